@@ -1,4 +1,4 @@
-// The JSON that the page lives on, for the check of its types; docs/console.md describes it.
+// The JSON that the page lives on, for the check of its types; docs/reference/console.md describes it.
 
 interface Cluster {
   name: string;
@@ -15,6 +15,12 @@ interface Endpoint {
   host: string;
   port: number;
   leads_to: string[];
+}
+
+/** The administrator's account, without its password. */
+interface Account {
+  user: string;
+  database: string;
 }
 
 type State = "starting" | "ready" | "unready" | "paused" | "stopped" | "dead";

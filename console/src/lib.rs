@@ -4,7 +4,7 @@
 //! callback that runs actions. The console records the timeline of each failover ([`failover_timeline`]),
 //! scrapes the nodes' metrics ([`metrics`]), lists restore points ([`restore_points`]), runs SQL for the
 //! lessons ([`sessions`]) and traces individual writes ([`write_trace`]). [`server`] serves all of this as a
-//! JSON API, together with the web page (`docs/console.md`).
+//! JSON API, together with the web page (`docs/reference/console.md`).
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 

@@ -1,4 +1,4 @@
-//! The console's HTTP server: the web page and its JSON API (`docs/console.md`).
+//! The console's HTTP server: the web page and its JSON API (`docs/reference/console.md`).
 //!
 //! Every request must authenticate as the cluster's administrator, with the access key in the printed URL,
 //! the login form, or HTTP basic authentication. To prevent cross-site request forgery, the cookie is
@@ -31,13 +31,14 @@ use crate::view::ConsoleAction;
 use crate::write_trace;
 
 /// The static files: URL path, content type and contents.
-const STATIC_FILES: [(&str, &str, &str); 16] = [
+const STATIC_FILES: [(&str, &str, &str); 17] = [
     ("/", "text/html; charset=utf-8", include_str!("../web/index.html")),
     ("/style.css", "text/css", include_str!("../web/style.css")),
     ("/app.js", "text/javascript", include_str!("../web/app.js")),
     ("/dom.js", "text/javascript", include_str!("../web/dom.js")),
     ("/terms.js", "text/javascript", include_str!("../web/terms.js")),
     ("/topology.js", "text/javascript", include_str!("../web/topology.js")),
+    ("/connect.js", "text/javascript", include_str!("../web/connect.js")),
     ("/writes.js", "text/javascript", include_str!("../web/writes.js")),
     ("/conflicts.js", "text/javascript", include_str!("../web/conflicts.js")),
     ("/failovers.js", "text/javascript", include_str!("../web/failovers.js")),
@@ -72,6 +73,7 @@ pub(crate) fn router(console: ConsoleConfig, sources: EventSources) -> Router {
     let state = Arc::new(ConsoleState { console, sources, sessions: SqlSessions::default() });
     let mut app = Router::new()
         .route("/v1/cluster", get(cluster))
+        .route("/v1/account", get(account))
         .route("/v1/events", get(events))
         .route("/v1/writes/next", get(next_write))
         .route("/v1/actions", post(run_action))
@@ -175,6 +177,12 @@ fn constant_time_eq(one: &str, other: &str) -> bool {
 
 async fn cluster(State(state): State<Arc<ConsoleState>>) -> Response {
     Json(&**state.console.cluster.borrow()).into_response()
+}
+
+/// Returns the administrator's user name and database for the page's `mysql` command, but never the password.
+async fn account(State(state): State<Arc<ConsoleState>>) -> Response {
+    let login = state.console.login.borrow();
+    Json(json!({ "user": login.user, "database": login.database })).into_response()
 }
 
 /// Streams server-sent events: the current state first, then every change.

@@ -124,7 +124,8 @@ impl SqlSessions {
                 .prefer_socket(false)
                 .tcp_connect_timeout(Some(CONNECT_TIMEOUT));
             let thread = std::thread::Builder::new().name("console-sql".into());
-            if thread.spawn(move || run_session(options, receiver)).is_ok() {
+            // Without a stored sender, the thread exits after this statement.
+            if thread.spawn(move || run_session(options, receiver)).is_ok() && !statement.last {
                 open.insert(key, sender);
             }
         }

@@ -11,14 +11,15 @@ try {
   page.on("pageerror", (error) => errors.push(error.stack));
   await page.goto(process.argv[2]);
   await well(page);
+  assert.equal(await page.locator("#past").isVisible(), false, "backtrack is offered on Kubernetes");
   const failover = page.locator(".failover").first();
   const leads = async () =>
     (await page.evaluate(async () => (await fetch("v1/cluster")).json())).endpoints[0].leads_to[0];
   const writer = await leads();
-  await page.getByRole("button", { name: "Have the writer hand over" }).click();
+  await page.getByRole("button", { name: "Start a planned failover" }).click();
   await failover
     .filter({ hasText: `${writer} →` })
-    .filter({ hasText: "handed over" })
+    .filter({ hasText: "Planned failover" })
     .waitFor();
   await well(page);
   const next = await leads();

@@ -21,6 +21,23 @@ before(async () => {
 });
 after(() => browser?.close());
 
+/** Runs in the page. Stores the text and bounding box of every label on a canvas in `canvas.labels`. */
+function recordCanvasLabels() {
+  const { clearRect, fillText } = CanvasRenderingContext2D.prototype;
+  Object.assign(CanvasRenderingContext2D.prototype, {
+    clearRect(...area) {
+      this.canvas.labels = [];
+      clearRect.apply(this, area);
+    },
+    fillText(text, x, y) {
+      const size = this.measureText(text);
+      const [left, right] = [x - size.actualBoundingBoxLeft, x + size.actualBoundingBoxRight];
+      this.canvas.labels.push({ text, left, right, top: y - size.actualBoundingBoxAscent, bottom: y });
+      fillText.call(this, text, x, y);
+    },
+  });
+}
+
 /** A playground of its own, and its console in a page. */
 class Cluster {
   async up(manifest, ...options) {
@@ -34,6 +51,7 @@ class Cluster {
     page.setDefaultTimeout(PATIENCE);
     this.errors ??= [];
     page.on("pageerror", (error) => this.errors.push(error.stack));
+    await page.addInitScript(recordCanvasLabels);
     await page.goto((await this.status()).console);
     await well(page);
     return page;
@@ -59,8 +77,46 @@ class Cluster {
     await this.page.getByRole("dialog").getByRole("button", { name: "Close" }).click();
   }
 
-  learn(title) {
-    return learn(this.page, title);
+  /** Runs a lesson and returns its text. */
+  async learn(title, inspect) {
+    const text = (await learn(this.page, title, inspect)).join("\n");
+    assert.doesNotMatch(text, /\b1 (requests|orders|errors)\b|undefined|NaN|[{}`]/);
+    return text;
+  }
+
+  /** The titles of the visible sections. The navigation bar must link to exactly these sections. */
+  async sections() {
+    const ids = await this.page.locator("main > section:visible").evaluateAll((all) => all.map(({ id }) => `#${id}`));
+    const links = this.page.locator('nav a[href^="#"]:visible');
+    assert.deepEqual(await links.evaluateAll((all) => all.map(({ hash }) => hash)), ids);
+    return this.page.locator("main h2:visible").allTextContents();
+  }
+
+  /** Checks that a lesson is disabled, and that the page says how to start the mode that it needs. */
+  async offersOtherMode(title, mode) {
+    const card = this.page.getByRole("article").filter({ hasText: title });
+    assert.ok(await card.getByRole("button").isDisabled());
+    assert.match(await card.textContent(), new RegExp(`Requires a ${mode} cluster`));
+    const command = await this.page.locator("#other-mode .command code").textContent();
+    assert.match(command, new RegExp(`^borealis-node playground up -f examples/${mode}.yaml .*--data-dir `));
+  }
+
+  /** Runs the stale-read lesson, which must show stale reads first and none with strong consistency. */
+  async showsStaleReads() {
+    const text = await this.learn("Stale reads on another instance", async () => {
+      assert.ok(await this.page.locator(".requests .stale").count());
+      const variable = "SELECT @@GLOBAL.borealis_replica_lag_milliseconds";
+      for (const { name } of (await this.status()).instances) {
+        assert.deepEqual((await this.sql(name, variable)).rows, [["0"]], `${name} is still delayed`);
+      }
+    });
+    assert.match(text, /\b[1-9]\d* of \d+ reads returned a stale value.*\b0 of 3 reads returned a stale value/s);
+  }
+
+  /** Runs a statement through the console's API, and closes the connection. */
+  async sql(endpoint, sql) {
+    const data = { session: "test", endpoint, sql, last: true };
+    return (await this.page.request.post(new URL("v1/sql", this.page.url()).href, { data })).json();
   }
 
   well() {
@@ -89,13 +145,49 @@ describe("single-master", () => {
     assert.match(await cluster.page.locator(".endpoint").first().textContent(), new RegExp(`:${status.cluster.port}`));
   });
 
+  test("lessons come first, and sections for the other mode are hidden", async () => {
+    await cluster.page.locator("#past").waitFor();
+    const titles = ["Lessons", "Cluster", "Write path", "Failovers", "Backtrack and snapshots", "Metrics"];
+    assert.deepEqual(await cluster.sections(), titles);
+    const first = await cluster.page.getByRole("button", { name: "Start lesson" }).first().boundingBox();
+    assert.ok(first.y + first.height < cluster.page.viewportSize().height, "the first lesson is below the fold");
+    await cluster.offersOtherMode("Two writers update the same row", "multi-master");
+  });
+
+  test("the page links to the manual and offers a mysql command without the password", async () => {
+    const { page } = cluster;
+    const manual = await page.getByRole("link", { name: "Documentation" }).getAttribute("href");
+    assert.match(manual, /^https:.*\/docs\/README\.md$/);
+    await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
+    await page.locator("#connect").getByRole("button", { name: "Copy" }).click();
+    await page.locator("#connect").getByRole("button", { name: "Copied" }).waitFor();
+    const { port } = (await cluster.status()).cluster;
+    const copied = await page.evaluate(() => navigator.clipboard.readText());
+    assert.equal(copied, `mysql -h 127.0.0.1 -P ${port} -u admin -p app`);
+    const account = await page.evaluate(async () => (await fetch("v1/account")).json());
+    assert.deepEqual(account, { user: "admin", database: "app" });
+  });
+
+  test("counts use the singular for one", async () => {
+    const texts = await cluster.page.evaluate(async () => {
+      const { counted } = await import("./dom.js");
+      return [0, 1, 2].map((number) => counted(number, "request"));
+    });
+    assert.deepEqual(texts, ["0 requests", "1 request", "2 requests"]);
+  });
+
+  test("`last` closes a session after its first statement", async () => {
+    await cluster.sql("cluster", "SET @kept = 1");
+    assert.deepEqual((await cluster.sql("cluster", "SELECT @kept")).rows, [[null]]);
+  });
+
   test("every fault is seen at once, and mended", async () => {
     const replica = (await cluster.status()).instances.find((one) => one.role === "reader").name;
     const faults = [
       ["Kill", "dead", "Start"],
       ["Stop", "stopped", "Start"],
-      ["Freeze", "paused", "Unfreeze"],
-      ["Cut off", "cut", "Connect again"],
+      ["Pause", "paused", "Resume"],
+      ["Partition", "cut", "Heal partition"],
     ];
     for (const name of [replica, "shop-storage-1"]) {
       for (const [fault, state, remedy] of faults) {
@@ -105,63 +197,108 @@ describe("single-master", () => {
         await cluster.well();
       }
     }
-    await cluster.press("shop-storage-2", "Lose its disk");
+    await cluster.press("shop-storage-2", "Erase disk");
     await cluster.well();
   });
 
   test("a failover is told step by step", async () => {
     await cluster.page.getByRole("button", { name: "Kill the writer" }).click();
     const failover = cluster.page.locator(".failover").first();
-    await failover.getByText("New writer", { exact: true }).waitFor();
+    await failover.getByText("Replica promoted", { exact: true }).waitFor();
     await failover
       .filter({ hasText: "shop-0" })
       .or(failover.filter({ hasText: "shop-1" }))
       .first()
       .waitFor();
-    await cluster.page.getByRole("button", { name: "Mend everything" }).click();
+    await cluster.page.getByRole("button", { name: "Recover all nodes" }).click();
     await cluster.well();
     const writer = (await cluster.status()).instances.find((one) => one.role === "writer").name;
-    await cluster.page.getByRole("button", { name: "Have the writer hand over" }).click();
+    await cluster.page.getByRole("button", { name: "Start a planned failover" }).click();
     await cluster.page
       .locator(".failover")
       .first()
       .filter({ hasText: `${writer} →` })
-      .filter({ hasText: "handed over" })
+      .filter({ hasText: `Planned failover: the writer ${writer} stepped down` })
+      .waitFor();
+    assert.doesNotMatch(await failover.textContent(), /failed/);
+    await cluster.page
+      .locator("#marks")
+      .getByRole("button", { name: /^Planned failover/ })
       .waitFor();
     await cluster.well();
   });
 
   test("a write is followed on its way", async () => {
     await cluster.well();
-    await cluster.page.getByRole("button", { name: "Write something, and follow it" }).click();
+    await cluster.page.getByRole("button", { name: "Insert a row and trace it" }).click();
     const steps = cluster.page.locator("#way li");
-    await steps.filter({ hasText: "That is 4 of 6: a quorum" }).waitFor();
-    await steps.filter({ hasText: "confirms the COMMIT" }).waitFor();
-    assert.equal(await steps.filter({ hasText: "reads here see it" }).count(), 2);
+    await steps.filter({ hasText: "the quorum (4 of 6) is reached" }).waitFor();
+    await steps.filter({ hasText: "acknowledges the commit" }).waitFor();
+    assert.equal(await steps.filter({ hasText: "reads on this instance now see it" }).count(), 2);
   });
 
-  for (const [title, expected] of [
-    ["The writer fails", /after the kill/],
-    ["Your pool still writes to the old writer", /The one that keeps it has written 0, and was refused [1-9]/],
-    ["Written here, read there", /0 old numbers/],
-    ["Disks and zones are lost", /since then 0 orders/],
-    ["Somebody dropped the table", /The table is back, with [1-9]\d* orders/],
-  ]) {
-    test(`lesson: ${title}`, async () => {
-      assert.match((await cluster.learn(title)).join("\n"), expected);
+  test("lesson: the writer fails, and the failed request stays in view", async () => {
+    const text = await cluster.learn("The writer fails", async () => {
+      const log = cluster.page.locator(".requests");
+      await log
+        .locator("li:last-child:not(.failed) .repeats")
+        .filter({ hasText: /\d\d requests/ })
+        .waitFor();
+      const [outer, row] = [await log.boundingBox(), await log.locator(".failed").last().boundingBox()];
+      assert.ok(row.y >= outer.y && row.y + row.height <= outer.y + outer.height);
     });
-  }
+    assert.match(text, /after the kill/);
+  });
+
+  test("lesson: a connection pool keeps using the old writer", async () => {
+    const text = await cluster.learn("A connection pool keeps using the old writer", async () => {
+      assert.deepEqual(await cluster.page.locator(".apart h5").allTextContents(), ["Default pool", "Evicting pool"]);
+      const width = await cluster.page
+        .locator(".requests code")
+        .first()
+        .evaluate((code) => code.clientWidth);
+      assert.ok(width > 400, `the SQL is ${width} pixels wide`);
+    });
+    assert.match(text, /The default pool has inserted 0 orders and received [1-9]/);
+  });
+
+  test("lesson: stale reads", () => cluster.showsStaleReads());
+
+  test("lesson: storage nodes and zones fail", async () => {
+    assert.match(await cluster.learn("Storage nodes and zones fail"), /committed 0 orders since the third node failed/);
+  });
+
+  test("charts have a time axis, and their labels do not overlap after many faults", async () => {
+    const canvas = cluster.page.locator("#plot-writes canvas");
+    await canvas.scrollIntoViewIfNeeded();
+    await cluster.page.waitForFunction(() =>
+      document.querySelector("#plot-writes canvas").labels?.some(({ text }) => text === "now"),
+    );
+    await cluster.page.locator("#chart-events").filter({ hasText: "shop-storage-4 exited" }).waitFor();
+    const labels = await canvas.evaluate((element) => element.labels);
+    assert.ok(labels.some(({ text }) => text === "−60 s"));
+    for (const [index, a] of labels.entries()) {
+      for (const b of labels.slice(index + 1)) {
+        const apart = a.right < b.left || b.right < a.left || a.bottom < b.top || b.bottom < a.top;
+        assert.ok(apart, `"${a.text}" overlaps "${b.text}"`);
+      }
+    }
+  });
+
+  test("lesson: recover a dropped table", async () => {
+    assert.match(await cluster.learn("Recover a dropped table"), /The table is back with [1-9]\d* order/);
+  });
 
   test("one keeps, clones and goes back on the line of time, with the keyboard", async () => {
-    const line = cluster.page.getByRole("region", { name: "Back in time" });
+    const line = cluster.page.getByRole("region", { name: "Backtrack and snapshots" });
     const press = (name) => line.getByRole("button", { name }).press("Enter");
     const said = (text) => line.getByRole("status").filter({ hasText: text }).waitFor();
-    await press("Keep a snapshot");
+    await press("Create a snapshot");
     await said("Created snapshot");
-    const moment = line.getByRole("slider", { name: "Moment" });
+    const moment = line.getByRole("slider", { name: "Target time" });
     await moment.press("ArrowLeft");
     const chosen = await moment.getAttribute("aria-valuetext");
-    await press(`Clone ${chosen}`);
+    await press(`Clone from ${chosen}`);
     await said("The clone is running on its own ports");
     const clone = await browser.newPage();
     await clone.goto(await line.getByRole("link").getAttribute("href"));
@@ -169,19 +306,19 @@ describe("single-master", () => {
     await clone.close();
     await run(node, ["playground", "down", "--data-dir", path.join(cluster.directory, "clones/1")]);
     await press(/^Snapshot snapshot-1,/);
-    await press("Go back to the snapshot snapshot-1");
+    await press("Restore snapshot snapshot-1");
     await said("Restored the cluster to snapshot-1");
     await cluster.well();
   });
 
   test("it paints its picture", { skip: !process.env.PICTURE }, async () => {
     const page = await cluster.open({ viewport: { width: 1180, height: 1240 } });
-    await page.getByRole("button", { name: "Write something, and follow it" }).click();
-    await page.locator("#way li").last().waitFor();
-    await page
-      .locator("#way")
-      .evaluate((way) => Promise.all(way.getAnimations({ subtree: true }).map((one) => one.finished)));
-    await page.screenshot({ path: process.env.PICTURE });
+    await learn(page, "The writer fails", async () => {
+      const { y, height } = await page.locator("#orders").boundingBox();
+      const clip = { x: 0, y: 0, width: 1180, height: y + height + 16 + (await page.evaluate(() => scrollY)) };
+      await page.evaluate(() => scrollTo(0, 0));
+      await page.screenshot({ path: process.env.PICTURE, fullPage: true, clip });
+    });
     await page.close();
   });
 
@@ -198,6 +335,7 @@ describe("single-master", () => {
     for (const [place, options] of [
       ["/", {}],
       ["/v1/cluster", {}],
+      ["/v1/account", {}],
       ["/?key=wrong", {}],
       ["/v1/actions", { method: "POST", body: "{}" }],
     ]) {
@@ -211,21 +349,35 @@ describe("multi-master", () => {
   before(() => cluster.up("multi-master.yaml"));
   after(() => cluster.down());
 
-  for (const [title, expected] of [
-    ["One of several writers fails", /slowest request/],
-    ["Who wins", /error 1213/],
-    ["Written here, read there", /0 old numbers/],
-  ]) {
-    test(`lesson: ${title}`, async () => {
-      assert.match((await cluster.learn(title)).join("\n"), expected);
-    });
-  }
+  test("the page shows conflicts and does not offer failovers", async () => {
+    await cluster.page.locator("#past").waitFor();
+    const titles = ["Lessons", "Cluster", "Write path", "Conflicts", "Backtrack and snapshots", "Metrics"];
+    assert.deepEqual(await cluster.sections(), titles);
+    assert.equal(await cluster.page.getByRole("button", { name: /Kill the writer|planned failover/ }).count(), 0);
+    await cluster.offersOtherMode("The writer fails", "single-master");
+  });
 
-  test("a conflict is told with its row, its winner and what the other application got", async () => {
-    const told = cluster.page.locator("#conflict-list li").filter({ hasText: "lesson_stock" }).first();
-    assert.match(
-      await told.textContent(),
-      /orders-\d had changed \w+\.lesson_stock, id = 1, before orders-\d\. Its application got error 1213/,
+  test("lesson: a client moves to another writer", async () => {
+    const text = await cluster.learn("One of several writers fails", async () => {
+      const rows = cluster.page.locator(".requests li:not(.failed) b").filter({ hasText: "Client 1" });
+      assert.deepEqual(await rows.allTextContents(), ["Client 1 → orders-0", "Client 1 → orders-1"]);
+    });
+    assert.match(text, /Client 1 lost its connection and moved to orders-1.*For client 2, no request failed/);
+  });
+
+  test("lesson: two writers conflict, and the feed names the instance whose application got 1213", async () => {
+    const text = await cluster.learn("Two writers update the same row");
+    assert.match(text, /committed on orders-\d.*The quantity is now 9/);
+    const [, winner] = text.match(/committed on (orders-\d)/);
+    const [, loser] = text.match(/received error 1213 from (orders-\d)/);
+    const entry = await cluster.page.locator("#conflict-list li").filter({ hasText: "1213" }).first().textContent();
+    assert.equal(
+      entry.slice(entry.indexOf("A transaction")),
+      `A transaction on ${loser} was rolled back because ${winner} changed the same row first ` +
+        `(app.lesson_inventory, id = 1). The application connected to ${loser} received error 1213 ` +
+        "and must retry its transaction.",
     );
   });
+
+  test("lesson: stale reads", () => cluster.showsStaleReads());
 });

@@ -5,12 +5,19 @@ import { chromium } from "playwright-core";
 export const browse = () =>
   chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium", args: ["--no-sandbox"] });
 
-export const well = (page) => page.getByRole("status").filter({ hasText: "All is well" }).waitFor();
+export const well = (page) =>
+  page
+    .getByRole("status")
+    .filter({ hasText: /^Healthy: / })
+    .waitFor();
 
-/** Follows a lesson: presses the button of each step until there is none. What it said. */
-export async function learn(page, title) {
+/**
+ * Follows a lesson: presses the button of each step until there is none. What it said.
+ * `inspect` runs after the last step, while the lesson is still open.
+ */
+export async function learn(page, title, inspect) {
   const card = page.getByRole("article").filter({ hasText: title });
-  await card.getByRole("button", { name: "Begin" }).click();
+  await card.getByRole("button", { name: "Start lesson" }).click();
   const steps = page.locator(".steps > li");
   for (let number = 1; ; number++) {
     await steps.nth(number - 1).waitFor();
@@ -27,8 +34,9 @@ export async function learn(page, title) {
         }),
     ]);
   }
-  const told = await steps.allTextContents();
-  await page.getByRole("button", { name: "End the lesson" }).click();
+  const told = await steps.allInnerTexts();
+  await inspect?.();
+  await page.getByRole("button", { name: "End lesson" }).click();
   await well(page);
   return told;
 }

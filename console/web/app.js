@@ -1,6 +1,7 @@
 // The page lives on one stream of events; each says how something is now.
 import * as charts from "./charts.js";
 import * as conflicts from "./conflicts.js";
+import * as connect from "./connect.js";
 import { byId, find, say } from "./dom.js";
 import * as failovers from "./failovers.js";
 import * as lessons from "./lessons.js";
@@ -29,7 +30,7 @@ const on = (name, ...takers) =>
     const now = JSON.parse(data);
     for (const take of takers) take(now);
   });
-on("cluster", topology.draw, writes.see, conflicts.see, past.see, lessons.see);
+on("cluster", topology.draw, connect.see, writes.see, conflicts.see, failovers.see, past.see, charts.see, lessons.see);
 on("conflicts", conflicts.draw);
 on("story", failovers.draw, charts.mark, past.hear, lessons.hear);
 on("past", past.draw);
@@ -39,6 +40,9 @@ events.addEventListener("open", () => {
 });
 events.addEventListener("error", () => {
   document.body.classList.add("alone");
-  say(byId("health"), "The console does not answer: has the cluster been ended? Trying again …");
+  say(
+    byId("health"),
+    "The connection to the console was lost. Check that the cluster is still running. Reconnecting …",
+  );
   byId("health").dataset.mood = "bad";
 });

@@ -1,18 +1,24 @@
 // An application for the lessons: its clients write and read through the cluster's endpoints, one request after the other.
 // A lost connection is opened again with the next request, as a pool does.
-import { clock, h, milliseconds, sql } from "./dom.js";
+import { clock, counted, h, milliseconds, newSession, sql } from "./dom.js";
 
-const PAUSE = 150; // milliseconds between two requests of a client
+export const PAUSE = 150; // milliseconds between two requests of a client
 const SHOWN = 60;
+const SERVER_SHUTDOWN = 1053;
 
 /** @param {number} time */
 export const wait = (time) => new Promise((done) => setTimeout(done, time));
 
 /**
  * What it asks for the n-th time, and after which answers it gives its connection up.
- * @typedef {{ name: string, endpoint: string, ask: (number: number) => string, leaves?: (answer: Answer) => boolean }} Client
+ * A client with `hosts` moves to the next endpoint in that list when it loses its connection.
+ * @typedef {{ name: string, endpoint: string, hosts?: string[], ask: (number: number) => string, leaves?: (answer: Answer) => boolean }} Client
  */
-/** @typedef {Answer & { at: number, client: string, sql: string }} Request */
+/** @typedef {Answer & { at: number, ended: number, client: string, sql: string, stale?: boolean }} Request */
+/**
+ * A row of the request log: consecutive requests of one client that had the same outcome.
+ * @typedef {{ element: HTMLElement, outcome: string, since: number, repeats: number, slowest: number }} Row
+ */
 
 export class Application {
   /**
@@ -24,8 +30,13 @@ export class Application {
     /** @type {Request[]} */
     this.requests = [];
     this.running = false;
-    const list = (of = "the application") =>
-      h("ol", { className: "requests", "aria-label": `Requests of ${of}, newest first` });
+    /** Sessions are not shared with earlier lessons, whose connections may be broken or inside a transaction. */
+    this.id = newSession();
+    /** @type {Map<string, [session: string, endpoint: string]>} */
+    this.sessions = new Map();
+    /** @type {Map<string, Row>} The latest row of each client. */
+    this.rows = new Map();
+    const list = (of = "the application") => h("ol", { className: "requests", "aria-label": `Requests of ${of}` });
     const single = list();
     /** @type {Map<string, HTMLOListElement>} */
     this.lists = new Map(clients.map(({ name }) => [name, apart ? list(name) : single]));
@@ -43,17 +54,36 @@ export class Application {
   async stop() {
     this.running = false;
     await this.done;
+    // Closing a connection rolls back its transaction and releases its locks.
+    await Promise.all([...this.sessions.values()].map(([session, endpoint]) => sql(session, endpoint, "DO 0", true)));
+  }
+
+  /**
+   * @param {string} client
+   * @param {string} endpoint
+   * @param {string} text
+   * @returns {Promise<Request>}
+   */
+  async send(client, endpoint, text, last = false) {
+    const [session, at] = [`${this.id} ${client}`, Date.now()];
+    this.sessions.set(`${client} ${endpoint}`, [session, endpoint]);
+    const answer = await sql(session, endpoint, text, last);
+    return { ...answer, at, ended: Date.now(), client, sql: text };
   }
 
   /** @param {Client} client */
   async serve(client) {
     for (let number = 1; this.running; number++) {
-      const text = client.ask(number);
-      const begun = Date.now();
-      const answer = await sql(client.name, client.endpoint, text);
-      if (client.leaves?.(answer)) await sql(client.name, client.endpoint, "DO 0", true);
-      this.note({ ...answer, at: begun, client: client.name, sql: text });
-      await wait(PAUSE);
+      const request = await this.send(client.name, client.endpoint, client.ask(number));
+      if (client.leaves?.(request)) await this.send(client.name, client.endpoint, "DO 0", true);
+      const { hosts, endpoint } = client;
+      const moves = hosts && request.error && (request.error.code ?? SERVER_SHUTDOWN) === SERVER_SHUTDOWN;
+      if (moves) client.endpoint = hosts[(hosts.indexOf(endpoint) + 1) % hosts.length];
+      const outcome = request.error ? `error ${request.error.code}` : "ok";
+      // A failed connection attempt has no server, and belongs in the row of the lost connection before it.
+      this.note(request, request.error && !request.error.code ? outcome : `${request.server} ${outcome}`);
+      // The other hosts are tried at once. The client pauses only after the last host in its list has failed too.
+      if (!moves || client.endpoint === hosts[0]) await wait(PAUSE);
     }
   }
 
@@ -62,40 +92,57 @@ export class Application {
    * @param {string} client
    * @param {string} endpoint
    * @param {string} text
+   * @param {string} [latest] for a read, the value that was last committed
    */
-  async ask(client, endpoint, text) {
-    const answer = await sql(client, endpoint, text);
-    this.note({ ...answer, at: Date.now(), client, sql: text });
-    return answer;
+  async ask(client, endpoint, text, latest) {
+    const request = await this.send(client, endpoint, text);
+    request.stale = latest !== undefined && !request.error && request.rows[0]?.[0] !== latest;
+    this.note(request);
+    return request;
   }
 
-  /** @param {Request} request */
-  note(request) {
+  /**
+   * Logs a request. Repeated outcomes share a row, so that a single failure stays in view.
+   * @param {Request} request
+   * @param {string} outcome empty if the request gets a row of its own
+   */
+  note(request, outcome = "") {
     this.requests.push(request);
-    const by = request.server ? `${request.server}, ` : "";
     const list = this.lists.get(request.client) ?? this.rest;
-    list.prepend(
-      h(
-        "li",
-        { className: request.error ? "failed" : "" },
-        h("time", {}, clock(request.at)),
-        h("b", {}, request.client),
-        h("code", {}, request.sql),
-        h("span", {}, `${result(request)} (${by}${milliseconds(request.milliseconds)})`),
-      ),
+    let row = this.rows.get(request.client);
+    const added = !row || !outcome || row.outcome !== outcome;
+    if (!row || added) {
+      const element = h("li", { className: request.error ? "failed" : "" });
+      element.classList.toggle("stale", request.stale === true);
+      row = { element, outcome, since: request.at, repeats: 0, slowest: 0 };
+      this.rows.set(request.client, row);
+      list.append(element);
+    }
+    row.repeats++;
+    row.slowest = Math.max(row.slowest, request.milliseconds);
+    const slowest = row.repeats > 1 ? `, slowest ${milliseconds(row.slowest)}` : "";
+    row.element.replaceChildren(
+      h("time", {}, clock(row.since)),
+      h("b", {}, request.server ? `${request.client} → ${request.server}` : request.client),
+      h("span", { className: "repeats" }, outcome && counted(row.repeats, "request")),
+      h("code", {}, request.sql),
+      h("span", { className: "result" }, `${result(request)} (${milliseconds(request.milliseconds)}${slowest})`),
     );
-    while (list.children.length > SHOWN) list.lastChild?.remove();
+    while (list.children.length > SHOWN) list.firstChild?.remove();
+    if (added) list.scrollTop = list.scrollHeight;
   }
 
   /** @param {number} at */
   since(at) {
-    return this.requests.filter((request) => request.at + request.milliseconds >= at);
+    return this.requests.filter((request) => request.ended >= at);
   }
 }
 
-/** @param {Answer} answer */
-function result({ error, rows }) {
-  if (error) return `${error.code ? `error ${error.code}` : "connection lost"}: ${error.text}`;
+/** @param {Request} request */
+function result({ error, rows, stale }) {
+  if (error?.code) return `Error ${error.code}: ${error.text}`;
+  // The server's MySQL driver wraps its message in the name of a type: "IoError { server disconnected }".
+  if (error) return `Connection error: ${error.text.replace(/^\w+ \{ (.*) \}$/, "$1")}`;
   const text = rows.map((row) => row.join(", ")).join("; ");
-  return rows.length ? text.slice(0, 80) : "done";
+  return rows.length ? `${stale ? "Stale result" : "Result"}: ${text.slice(0, 80)}` : "OK";
 }

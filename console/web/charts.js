@@ -1,7 +1,14 @@
 // What happened in the last minutes: a line for each figure, and the faults marked on it.
-import { byId, clock, find, h, say } from "./dom.js";
+import { byId, clock, find, h, say, sync } from "./dom.js";
 
 const SPAN = 120_000; // milliseconds
+const TICK = 30_000; // milliseconds between two labels of the time axis
+/** Faults within this many milliseconds share one numbered marker, so that the numbers never overlap on a phone. */
+const MARKER_SPAN = 10_000;
+/** Pixels around the plot area, for the axis labels and the markers' numbers. */
+const MARGIN = { left: 42, right: 14, top: 16, bottom: 18 };
+/** @type {Partial<Record<State, string>>} */
+const FAULTS = { dead: "exited", paused: "was paused", stopped: "was stopped" };
 
 /**
  * What a member adds to a plot: from its counts now and before, and the seconds between.
@@ -14,16 +21,16 @@ const SPAN = 120_000; // milliseconds
 
 /** @type {{ id: string, title: string, of: Part, all: (...parts: number[]) => number, line: Line }[]} */
 const PLOTS = [
-  { id: "writes", title: "Writes a second", of: rate("commits"), all: sum, line: [] },
+  { id: "writes", title: "Commits per second", of: rate("commits"), all: sum, line: [] },
   {
     id: "latency",
-    title: "Time of a commit, in ms",
+    title: "Commit latency (ms)",
     of: mean("commit_microseconds", "commits", 0.001),
     all: Math.max,
     line: [],
   },
-  { id: "conflicts", title: "Conflicts a second", of: rate("conflicts"), all: sum, line: [] },
-  { id: "lag", title: "Replicas behind, in ms", of: behind, all: Math.max, line: [] },
+  { id: "conflicts", title: "Conflicts at commit, per second", of: rate("conflicts"), all: sum, line: [] },
+  { id: "lag", title: "Replica lag (ms)", of: behind, all: Math.max, line: [] },
 ];
 /** @type {Figures | null} */
 let last = null;
@@ -77,6 +84,12 @@ for (const { id, title } of PLOTS) {
   eyes.observe(figure);
 }
 
+/** @param {Cluster} cluster */
+export function see({ mode }) {
+  byId("plot-conflicts").hidden = mode !== "MultiMaster";
+  byId("plot-lag").hidden = mode !== "SingleMaster";
+}
+
 /** @param {Figures} figures */
 export function count(figures) {
   const before = last;
@@ -96,9 +109,30 @@ export function count(figures) {
 function paint() {
   requestAnimationFrame(() => {
     if (!last) return;
+    const markers = markersAt(last.at);
+    const legend = markers.map(({ number, at, events }) => `${number}. ${clock(at)}: ${events.join(", ")}`);
+    sync(byId("chart-events"), legend, String, (text) => h("li", {}, text));
     for (const { id, title, line } of PLOTS)
-      if (visible.has(`plot-${id}`)) draw(byId(`plot-${id}`), title, line, last.at);
+      if (visible.has(`plot-${id}`)) draw(byId(`plot-${id}`), title, line, markers, last.at);
   });
+}
+
+/** @typedef {{ number: number, at: number, events: string[] }} Marker */
+
+/**
+ * The faults that are in the charts' time range, grouped and numbered.
+ * @param {number} now
+ */
+function markersAt(now) {
+  /** @type {Marker[]} */
+  const markers = [];
+  for (const { at, name, state } of faults) {
+    if (at <= now - SPAN || at > now) continue;
+    const [previous, event] = [markers.at(-1), `${name} ${FAULTS[state]}`];
+    if (previous && at - previous.at < MARKER_SPAN) previous.events.push(event);
+    else markers.push({ number: markers.length + 1, at, events: [event] });
+  }
+  return markers;
 }
 
 /**
@@ -106,16 +140,17 @@ function paint() {
  * @param {Story} story
  */
 export function mark(story) {
-  faults = story.changes.filter((change) => ["dead", "paused", "stopped"].includes(change.state));
+  faults = story.changes.filter((change) => change.state in FAULTS);
 }
 
 /**
  * @param {HTMLElement} figure
  * @param {string} title
  * @param {Line} line
+ * @param {Marker[]} markers
  * @param {number} now
  */
-function draw(figure, title, line, now) {
+function draw(figure, title, line, markers, now) {
   const canvas = find(figure, "canvas", HTMLCanvasElement);
   const context = canvas.getContext("2d");
   if (!context) return;
@@ -125,28 +160,33 @@ function draw(figure, title, line, now) {
     Object.assign(canvas, { width: Math.round(width * scale), height: Math.round(height * scale) });
   }
   const style = getComputedStyle(figure);
-  const most = Math.max(...line.map(([, value]) => value ?? 0), 1);
+  const most = Math.ceil(Math.max(...line.map(([, value]) => value ?? 0), 1));
+  const [right, bottom] = [width - MARGIN.right, height - MARGIN.bottom];
   /** @param {number} at */
-  const x = (at) => width * (1 - (now - at) / SPAN);
+  const x = (at) => right - ((right - MARGIN.left) * (now - at)) / SPAN;
   context.setTransform(scale, 0, 0, scale, 0, 0);
   context.clearRect(0, 0, width, height);
   context.font = "11px system-ui";
   context.fillStyle = style.getPropertyValue("--soft");
-  context.fillText(String(Math.round(most)), 2, 11);
-  context.fillStyle = style.getPropertyValue("--bad");
-  for (const { at, name } of faults) {
-    if (at <= now - SPAN) continue;
-    context.globalAlpha = 0.7;
-    context.fillRect(x(at), 0, 1, height);
-    context.fillText(name, Math.min(x(at) + 3, width - 70), 11);
+  context.textAlign = "right";
+  context.fillText(most.toLocaleString(undefined, { notation: "compact" }), MARGIN.left - 8, MARGIN.top + 9);
+  context.fillText("0", MARGIN.left - 8, bottom);
+  context.textAlign = "center";
+  context.fillRect(MARGIN.left, bottom, right - MARGIN.left, 1);
+  for (let ago = 0; ago <= SPAN; ago += TICK) {
+    context.fillRect(x(now - ago), bottom, 1, 4);
+    context.fillText(ago > 0 ? `−${ago / 1000} s` : "now", x(now - ago), height - 2);
   }
-  context.globalAlpha = 1;
+  context.fillStyle = style.getPropertyValue("--bad");
+  for (const { at } of faults)
+    if (at > now - SPAN && at <= now) context.fillRect(x(at), MARGIN.top, 1, bottom - MARGIN.top);
+  for (const { number, at } of markers) context.fillText(String(number), x(at), MARGIN.top - 4);
   context.strokeStyle = style.getPropertyValue("--line");
   context.lineWidth = 2;
   context.beginPath();
   let drawing = false;
   for (const [at, value] of line) {
-    if (value !== null) context[drawing ? "lineTo" : "moveTo"](x(at), height - 4 - ((height - 18) * value) / most);
+    if (value !== null) context[drawing ? "lineTo" : "moveTo"](x(at), bottom - ((bottom - MARGIN.top) * value) / most);
     drawing = value !== null;
   }
   context.stroke();

@@ -1,9 +1,9 @@
 // Two writers on one row: which row, who won, and what the application of the other was told.
-import { byId, clock, h, sync } from "./dom.js";
+import { byId, clock, h, showSection, sync } from "./dom.js";
 
 /** @param {Cluster} cluster */
 export const see = (cluster) => {
-  byId("conflict-feed").hidden = cluster.mode !== "MultiMaster";
+  showSection("conflict-feed", cluster.mode === "MultiMaster");
 };
 
 /** @param {{ last: Conflict[] }} conflicts */
@@ -15,16 +15,16 @@ export function draw({ last }) {
 /** @param {Conflict} conflict */
 function make({ at, loser, winner, table, row, again }) {
   const told = again
-    ? "Its statement stood alone, so it is carried out again by itself: the application need not know."
-    : "Its application got error 1213, and has to run its transaction again.";
+    ? `${loser} retried the autocommit statement automatically.`
+    : `The application connected to ${loser} received error 1213 and must retry its transaction.`;
   return h(
     "li",
     { className: "conflict" },
     h("time", {}, clock(at)),
-    " ",
-    h("b", {}, winner ?? "Another instance"),
-    ` had changed ${table}, ${row}, before `,
+    ": A transaction on ",
     h("b", {}, loser),
-    `. ${told}`,
+    " was rolled back because ",
+    winner ? h("b", {}, winner) : "another instance",
+    ` changed the same row first (${table}, ${row}). ${told}`,
   );
 }

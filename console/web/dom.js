@@ -17,6 +17,18 @@ export function find(parent, selector, kind) {
 /** @param {string} id */
 export const byId = (id) => find(document, `#${id}`, HTMLElement);
 
+/**
+ * Shows or hides a section together with its link in the navigation bar.
+ * @param {string} id
+ * @param {boolean} shown
+ */
+export function showSection(id, shown) {
+  for (const part of [byId(id), find(document, `nav [href="#${id}"]`, HTMLElement)]) part.hidden = !shown;
+}
+
+/** The operator serves a console at /NAMESPACE/CLUSTER/, and the playground serves it at /. */
+export const onKubernetes = location.pathname !== "/";
+
 /** @typedef {Node | string | false | null | undefined} Child */
 
 /**
@@ -74,8 +86,36 @@ export function sync(parent, items, key, make, change) {
 /** @param {number | null | undefined} value */
 export function milliseconds(value) {
   if (value === null || value === undefined) return "…";
-  if (value < 10) return `${value.toFixed(1)} ms`;
-  return value < 1000 ? `${Math.round(value)} ms` : `${(value / 1000).toFixed(2)} s`;
+  if (value < 10) return `${value.toFixed(1)}\u00a0ms`;
+  return value < 1000 ? `${Math.round(value)}\u00a0ms` : `${(value / 1000).toFixed(2)}\u00a0s`;
+}
+
+/**
+ * A number and its noun: "1 request", "2 requests".
+ * @param {number} number
+ * @param {string} singular
+ */
+export const counted = (number, singular, plural = `${singular}s`) => `${number} ${number === 1 ? singular : plural}`;
+
+/**
+ * A shell command with a button that copies it.
+ * @param {string} text
+ */
+export function command(text) {
+  const code = h("code", {}, text);
+  const button = h("button", { type: "button", "aria-live": "polite" }, "Copy");
+  button.addEventListener("click", async () => {
+    try {
+      await navigator.clipboard.writeText(text);
+      say(button, "Copied");
+    } catch {
+      // Browsers offer the clipboard only over HTTPS and on localhost.
+      getSelection()?.selectAllChildren(code);
+      say(button, "Press Ctrl+C");
+    }
+  });
+  button.addEventListener("blur", () => say(button, "Copy"));
+  return h("div", { className: "command" }, code, button);
 }
 
 /** @param {number} at */
@@ -96,6 +136,9 @@ async function post(path, body) {
   return { refused: await response.text() };
 }
 
+/** The prefix of the message for an action that the server refused. */
+export const FAILED = "The action failed: ";
+
 /**
  * Does something to the cluster; answers with a sentence.
  * @param {string} action
@@ -104,7 +147,17 @@ async function post(path, body) {
  */
 export async function act(action, about = {}) {
   const answer = await post("v1/actions", { action, ...about });
-  return answer.done ?? `Not done: ${answer.refused}`;
+  return answer.done ?? FAILED + answer.refused;
+}
+
+/**
+ * Like `act`, but throws if the server refuses, so that a lesson does not wait for an effect that never comes.
+ * @param {string} action
+ * @param {object} about
+ */
+export async function actOrThrow(action, about = {}) {
+  const answer = await post("v1/actions", { action, ...about });
+  if (answer.done === undefined) throw new Error(answer.refused);
 }
 
 /**
@@ -118,4 +171,18 @@ export async function act(action, about = {}) {
 export async function sql(session, endpoint, text, last = false) {
   const answer = await post("v1/sql", { session, endpoint, sql: text, last });
   return answer.refused ? { error: { text: answer.refused }, rows: [], columns: [], milliseconds: 0 } : answer;
+}
+
+/** A name for a new session. Every page of a console shares one set of sessions. */
+export const newSession = () => Math.random().toString(36).slice(2);
+
+/**
+ * Runs one statement on a connection of its own, and throws if the statement fails.
+ * @param {string} endpoint
+ * @param {string} text
+ */
+export async function query(endpoint, text) {
+  const { rows, error } = await sql(newSession(), endpoint, text, true);
+  if (error) throw new Error(error.text);
+  return rows;
 }

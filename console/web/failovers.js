@@ -1,19 +1,26 @@
 // Each failover as a bar: from the moment something broke to the next committed write.
-import { byId, clock, find, h, milliseconds, say, sync } from "./dom.js";
+import { byId, clock, find, h, milliseconds, say, showSection, sync } from "./dom.js";
 
 const CAUSES = {
-  ended: "its process ended",
-  paused: "its process was frozen",
-  unreachable: "nobody heard it any more",
-  resigned: "it handed over",
+  ended: "exited",
+  paused: "was paused",
+  unreachable: "became unreachable",
+  resigned: "stepped down",
 };
 /** @type {["noticed" | "seat_taken" | "endpoint_moved" | "first_write", string, string][]} */
 const STEPS = [
-  ["noticed", "Noticed", "the others know that the writer is gone"],
-  ["seat_taken", "New writer", "the storage nodes let a replica write, and nobody else"],
-  ["endpoint_moved", "Endpoint moved", "the cluster endpoint leads to it"],
-  ["first_write", "First write", "an application has written again"],
+  ["noticed", "Detected", "A replica detected that the cluster has no writer."],
+  ["seat_taken", "Replica promoted", "The storage nodes now accept writes only from the promoted replica."],
+  ["endpoint_moved", "Endpoint updated", "The cluster endpoint routes to the new writer."],
+  ["first_write", "First commit", "The new writer committed its first transaction, which can be an internal one."],
 ];
+
+/** @param {Failover} failover */
+export const describe = ({ from, cause }) =>
+  `${cause === "resigned" ? "Planned failover" : "Failover"}: the writer ${from} ${CAUSES[cause]}`;
+
+/** @param {Cluster} cluster */
+export const see = (cluster) => showSection("failovers", cluster.mode === "SingleMaster");
 
 /** @param {Story} story */
 export function draw(story) {
@@ -22,8 +29,7 @@ export function draw(story) {
   sync(byId("timeline"), newest, (one) => String(one.at), make, change);
 }
 
-/** @param {Failover} failover */
-function make(failover) {
+function make() {
   const steps = STEPS.map(([key, label, meaning]) =>
     h(
       "li",
@@ -36,7 +42,7 @@ function make(failover) {
     "li",
     { className: "failover" },
     h("h3"),
-    h("p", {}, `${clock(failover.at)}: ${failover.from} failed, ${CAUSES[failover.cause]}.`),
+    h("p"),
     h("div", { className: "bar", "aria-hidden": "true" }, ...STEPS.map(([key]) => h("i", { className: key }))),
     h("ol", {}, ...steps),
   );
@@ -49,12 +55,14 @@ function make(failover) {
 function change(element, failover) {
   const { from, to, seat_taken: taken, endpoint_moved: moved } = failover;
   const end = failover.first_write ?? moved;
-  const way = to && taken !== null ? `${to}: a new writer after ${milliseconds(taken)}` : "…";
+  const way = to && taken !== null ? `${to}: promoted after ${milliseconds(taken)}` : "…";
   say(find(element, "h3", HTMLElement), `${from} → ${way}`);
+  // The cause can change while the failover is in progress.
+  say(find(element, "p", HTMLElement), `${describe(failover)} at ${clock(failover.at)}.`);
   let before = 0;
   for (const [key] of STEPS) {
     const at = failover[key];
-    const missing = key === "first_write" && to ? "no write yet" : "…";
+    const missing = key === "first_write" && to ? "no commit yet" : "…";
     say(find(element, `ol .${key} .after`, HTMLElement), at === null ? missing : `after ${milliseconds(at)}`);
     const share = at === null || !end ? 0 : Math.max((at - before) / end, 0);
     find(element, `.bar .${key}`, HTMLElement).style.flexGrow = String(share);

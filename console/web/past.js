@@ -1,5 +1,6 @@
 // The line of time: moments and snapshots to which the cluster can go back, and what has happened in between.
-import { act, byId, clock, find, h, say, sync } from "./dom.js";
+import { act, byId, clock, find, h, say, showSection, sync } from "./dom.js";
+import { describe } from "./failovers.js";
 import { UNKNOWN } from "./topology.js";
 
 /**
@@ -36,7 +37,7 @@ export function see(seen) {
 }
 /** @param {Story} story */
 export function hear(story) {
-  failovers = story.failovers.map(({ at, from }) => ({ at, kind: "failover-mark", text: `${from} failed` }));
+  failovers = story.failovers.map((failover) => ({ at: failover.at, kind: "failover-mark", text: describe(failover) }));
   paint();
 }
 /** @param {Past} seen */
@@ -86,7 +87,7 @@ function edges() {
 }
 
 function paint() {
-  for (const part of [byId("past"), find(document, 'nav [href="#past"]', HTMLElement)]) part.hidden = !past.at;
+  showSection("past", past.at > 0);
   if (!past.at) return;
   const may = (/** @type {string} */ action) => cluster.actions.includes(action);
   const [from, to] = edges();
@@ -132,8 +133,8 @@ function paint() {
   slider.setAttribute("aria-valuetext", what || "now");
   line.classList.toggle("chosen", chosen !== null);
   for (const [button, action, label] of /** @type {const} */ ([
-    [back, "backtrack", chosen ? `Go back to ${what}` : "Go back"],
-    [clone, "clone", chosen ? `Clone ${what}` : "Clone the present"],
+    [back, "backtrack", chosen ? `${chosen.snapshot === undefined ? "Backtrack to" : "Restore"} ${what}` : "Backtrack"],
+    [clone, "clone", chosen ? `Clone from ${what}` : "Clone the current state"],
   ])) {
     button.hidden = !may(action);
     say(button, label);
@@ -143,15 +144,15 @@ function paint() {
 }
 
 /** @param {Choice} choice */
-const nameOf = ({ at, snapshot }) => (snapshot === undefined ? timeOf(at) : `the snapshot ${snapshot}`);
+const nameOf = ({ at, snapshot }) => (snapshot === undefined ? timeOf(at) : `snapshot ${snapshot}`);
 
 function described() {
-  const trouble = past.trouble ? ` But ${past.trouble}.` : "";
-  if (!past.kept) return "Snapshots can be reached. Moments are not recorded yet.";
+  const trouble = past.trouble ? ` Warning: ${past.trouble}.` : "";
+  if (!past.kept) return "Backtrack is not enabled, so you can restore only snapshots.";
   const [first] = past.spans;
-  if (!first) return `From now on every moment is recorded. The first one can be reached in a few seconds.${trouble}`;
-  const where = past.spans.length > 1 ? "where the line is drawn" : `since ${timeOf(first[0])}`;
-  return `Every moment ${where} can be reached. Choose one, or something that has happened: then it is the moment before.${trouble}`;
+  if (!first) return `Backtrack is enabled. The first restore point will be available in a few seconds.${trouble}`;
+  const where = past.spans.length > 1 ? "in the highlighted ranges" : `since ${timeOf(first[0])}`;
+  return `You can backtrack to any second ${where}. Drag the slider to choose a time, or click an event to choose the second before it.${trouble}`;
 }
 
 /** @param {Mark} mark */
@@ -173,30 +174,34 @@ async function work(before, deed) {
   working = true;
   say(byId("past-outcome"), before);
   paint();
-  const parts = (await deed()).split(/(http:\S+)/);
+  const parts = (await deed()).split(/(http:\S+|`[^`]+`)/);
   byId("past-outcome").replaceChildren(
-    ...parts.map((part, index) =>
-      index % 2 ? h("a", { href: part, target: "_blank", rel: "noopener" }, "its console") : part,
-    ),
+    ...parts.map((part, index) => {
+      if (index % 2 === 0) return part;
+      if (part.startsWith("`")) return h("code", {}, part.slice(1, -1));
+      return h("a", { href: part, target: "_blank", rel: "noopener" }, part.split("?")[0]);
+    }),
   );
   working = false;
   paint();
 }
 
 /** @param {number} at */
-export const backTo = (at) => act("backtrack", { to: new Date(at).toISOString() });
+const backTo = (at) => act("backtrack", { to: new Date(at).toISOString() });
 
 slider.addEventListener("input", () => {
   const at = nearest(Number(slider.value));
   if (at !== undefined) choose({ at });
 });
 span.addEventListener("change", paint);
-byId("keep-moments").addEventListener("click", () => work("…", () => act("keep_moments", { window: "24h" })));
-byId("keep").addEventListener("click", () => work("Keeping it …", () => act("snapshot")));
+byId("keep-moments").addEventListener("click", () =>
+  work("Enabling backtrack …", () => act("keep_moments", { window: "24h" })),
+);
+byId("keep").addEventListener("click", () => work("Creating the snapshot …", () => act("snapshot")));
 back.addEventListener("click", async () => {
   if (!chosen) return;
   const { at, snapshot } = chosen;
-  await work("All connections close, and the cluster goes back …", () =>
+  await work("Closing all connections and restoring the cluster …", () =>
     snapshot === undefined ? backTo(at) : act("restore", { name: snapshot }),
   );
   choose(null);
@@ -204,5 +209,5 @@ back.addEventListener("click", async () => {
 clone.addEventListener("click", () => {
   const { at, snapshot } = chosen ?? {};
   const from = snapshot === undefined ? { at: at && new Date(at).toISOString() } : { snapshot };
-  return work("A second cluster starts …", () => act("clone", from));
+  return work("Starting the clone …", () => act("clone", from));
 });

@@ -1,12 +1,12 @@
 // Two pools side by side: one keeps its connection whatever it is told, the other gives it up when the server only reads.
 
 import { Application } from "./application.js";
-import { act, sql } from "./dom.js";
+import { actOrThrow, query } from "./dom.js";
 
 /** @typedef {import("./application.js").Client} Client */
 
-export const KEEPS = "keeps it";
-export const RENEWS = "renews it";
+export const KEEPS = "Default pool";
+export const RENEWS = "Evicting pool";
 const READ_ONLY = 1290;
 /** For how long the cluster endpoint leads to the old writer during the lesson, in seconds. */
 export const STALE = 8;
@@ -17,8 +17,8 @@ const VARIABLE = "borealis_stale_endpoint_seconds";
  * @returns {Client[]}
  */
 export const pools = (order) => [
-  { name: KEEPS, endpoint: "cluster", ask: order("keeps") },
-  { name: RENEWS, endpoint: "cluster", ask: order("renews"), leaves: ({ error }) => error?.code === READ_ONLY },
+  { name: KEEPS, endpoint: "cluster", ask: order("default") },
+  { name: RENEWS, endpoint: "cluster", ask: order("evicting"), leaves: ({ error }) => error?.code === READ_ONLY },
 ];
 
 /**
@@ -28,22 +28,18 @@ export const pools = (order) => [
  */
 export async function slowEndpoint(instances, before) {
   for (const name of instances) {
-    if (!before.has(name)) {
-      const { rows, error } = await sql("manners", name, `SELECT @@GLOBAL.${VARIABLE}`);
-      if (error) throw new Error(error.text);
-      before.set(name, rows[0]?.[0] ?? "0");
-    }
-    const { error } = await sql("manners", name, `SET GLOBAL ${VARIABLE} = ${STALE}`);
-    if (error) throw new Error(error.text);
+    if (!before.has(name)) before.set(name, (await query(name, `SELECT @@GLOBAL.${VARIABLE}`))[0]?.[0] ?? "0");
+    await query(name, `SET GLOBAL ${VARIABLE} = ${STALE}`);
   }
 }
 
 /** @param {Map<string, string>} before */
 export async function restoreEndpoint(before) {
-  for (const [name, value] of before) await sql("manners", name, `SET GLOBAL ${VARIABLE} = ${value}`);
+  // An instance that cannot be reached is restarting, which resets the variable too.
+  await Promise.allSettled([...before].map(([name, value]) => query(name, `SET GLOBAL ${VARIABLE} = ${value}`)));
 }
 
-export const handOver = () => act("fail_over");
+export const handOver = () => actOrThrow("fail_over");
 
 /**
  * How many of a pool's orders since then were refused because its server only reads, and how many were taken.

@@ -3,26 +3,30 @@ import { h } from "./dom.js";
 
 /** @type {Record<string, string>} */
 const TERMS = {
-  writer: "The one instance that may change rows, in single-master mode. All others answer a change with error 1290.",
-  replica: "An instance that only reads. It follows the writer, a moment behind, and can take its place.",
+  writer:
+    "The only instance that accepts writes in a single-master cluster. The other instances reject writes with error 1290.",
+  replica:
+    "A read-only instance. A replica applies the writer's changes after a short delay, and can be promoted if the writer fails.",
   instance:
-    "A MySQL server that applications connect to. It has no disk of its own: its rows are in the storage nodes.",
-  "storage node": "Keeps a whole copy of the data on its disk. Six of them, two in each zone, vote on every write.",
+    "A MySQL-compatible server that applications connect to. An instance keeps no data on its own disk; the storage nodes hold the data.",
+  "storage node":
+    "A process that keeps a full copy of the data on disk and votes on every write. A cluster usually has six storage nodes, two in each zone.",
   quorum:
-    "Enough storage nodes to decide: a write counts once four of six have it on disk. So two may be lost, or a whole zone.",
-  zone: "What can fail together: a room, a power line, a data centre. This cluster is spread over three.",
+    "The number of storage nodes that must store a write before it commits: four of six, or two of three. Writes therefore continue when a whole zone fails.",
+  zone: "An availability zone: a group of hosts that can fail together, such as one data center.",
   endpoint:
-    "An address that applications connect to. The cluster endpoint always leads to the writer, also after a failover.",
-  failover: "A replica becomes the writer because the old one has failed or hands over.",
-  seat: "The right to write. Storage nodes give it to one instance at a time, and refuse whoever had it before.",
-  lag: "How far a replica is behind the writer: a row written now shows there after so long.",
-  moment:
-    "Each second the cluster notes what has been confirmed by then. It can go back to every one of these moments, and forwards again.",
+    "An address that applications connect to. The cluster endpoint routes to the current writer, and the reader endpoint routes to the replicas.",
+  failover:
+    "The promotion of a replica to writer. A failover happens automatically when the writer fails, and you can also request a planned one.",
+  lag: "The time between a commit on the writer and the time when a replica can read that commit.",
+  backtrack:
+    "Rewinds the cluster in place to any second within the backtrack window. A backtrack is reversible: you can backtrack again to a later time.",
   conflict:
-    "Two instances have changed the same row at the same time. The storage nodes let one through; the application of the other gets error 1213 and tries again.",
+    "Transactions on two instances changed the same row at the same time. One transaction commits. The other is rolled back with error 1213, and its application must retry it.",
   "multi-master":
-    "Every instance writes. Nothing has to be promoted when one fails; two that change one row at the same time collide instead.",
-  "single-master": "One instance writes, the others read. When it fails, one of them takes its place.",
+    "A mode in which every instance accepts writes. No failover is needed when an instance fails, but concurrent changes to the same row on different instances conflict.",
+  "single-master":
+    "A mode in which one instance accepts writes and the other instances are read-only replicas. If the writer fails, a replica is promoted.",
 };
 
 let number = 0;
@@ -40,11 +44,14 @@ export function term(word, shown = word) {
 
 /**
  * A text in which words between braces explain themselves: "the {writer} …", "{replica|replicas}".
+ * Words between backticks are shown as code.
  * @param {string} text
  */
 export function explained(text) {
-  return text.split(/\{([^}]+)\}/).map((part, index) => {
-    const [word, shown] = part.split("|");
-    return index % 2 ? term(word, shown) : part;
+  return text.split(/(\{[^}]+\}|`[^`]+`)/).map((part, index) => {
+    if (index % 2 === 0) return part;
+    if (part.startsWith("`")) return h("code", {}, part.slice(1, -1));
+    const [word, shown] = part.slice(1, -1).split("|");
+    return term(word, shown);
   });
 }

@@ -1,12 +1,12 @@
 // The cluster as a picture: endpoints, zones, members, and what leads where. Each member can be opened, and broken.
-import { act, byId, find, h, say, sync } from "./dom.js";
+import { act, byId, counted, FAILED, find, h, say, sync } from "./dom.js";
 import { explained } from "./terms.js";
 
 const STATES = {
   starting: "starting",
-  ready: "serves",
-  unready: "cannot serve",
-  paused: "frozen",
+  ready: "ready",
+  unready: "not ready",
+  paused: "paused",
   stopped: "stopped",
   dead: "dead",
 };
@@ -18,48 +18,48 @@ const DEEDS = [
   {
     action: "kill",
     label: "Kill",
-    meaning: "Ends its process at once, like a power cut.",
+    meaning: "Terminates the process immediately, as in a crash.",
     states: ["starting", "ready", "unready", "paused"],
   },
   {
     action: "stop",
     label: "Stop",
-    meaning: "Lets it finish what it is doing first.",
+    meaning: "Shuts the process down gracefully.",
     states: ["starting", "ready", "unready", "paused"],
   },
   {
     action: "pause",
-    label: "Freeze",
-    meaning: "It stands still and answers nobody; its connections stay open, as if its machine hung.",
+    label: "Pause",
+    meaning: "Freezes the process, as if its host had hung. Its connections stay open.",
     states: ["starting", "ready", "unready"],
   },
-  { action: "resume", label: "Unfreeze", meaning: "It goes on where it stood.", states: ["paused"] },
-  { action: "start", label: "Start", meaning: "Starts it again.", states: ["stopped", "dead"] },
+  { action: "resume", label: "Resume", meaning: "Resumes the paused process.", states: ["paused"] },
+  { action: "start", label: "Start", meaning: "Starts the process again.", states: ["stopped", "dead"] },
   {
     action: "cut",
-    label: "Cut off",
-    meaning: "Nothing passes between it and the others any more.",
+    label: "Partition",
+    meaning: "Blocks network traffic between this node and all other nodes.",
     states: ["starting", "ready", "unready"],
   },
   {
     action: "heal",
-    label: "Connect again",
-    meaning: "Ends the cut.",
+    label: "Heal partition",
+    meaning: "Restores network traffic to and from this node.",
     states: ["starting", "ready", "unready", "paused"],
   },
   {
     action: "lose_disk",
-    label: "Lose its disk",
-    meaning: "Its copy of the data is gone. It comes back empty, and gets a new copy from the others.",
+    label: "Erase disk",
+    meaning: "Simulates a disk loss. The node restarts empty and copies the data from the other storage nodes.",
     states: ["starting", "ready", "unready", "paused", "stopped", "dead"],
   },
 ];
 /** What each mode is, said once above the picture. */
 const MODES = {
   SingleMaster:
-    "This is a {single-master} cluster. Applications write through the cluster {endpoint}, which leads to the {writer}, and read from the {replica|replicas}. Every write is on its way to six {storage node|storage nodes}, and counts as soon as a {quorum} of them has it.",
+    "This is a {single-master} cluster. Applications write through the cluster {endpoint}, which routes to the {writer}, and read from the {replica|replicas}. A write commits when a {quorum} of the {storage node|storage nodes} has stored it. Click a node to see its details and actions.",
   MultiMaster:
-    "This is a {multi-master} cluster. Applications write to any {instance}. Every write is put to the vote of six {storage node|storage nodes}, and counts as soon as a {quorum} has accepted it; of two that change one row at the same time, one is refused: a {conflict}.",
+    "This is a {multi-master} cluster. Applications can write to any {instance}, so there is no cluster endpoint and no failover. A write commits when a {quorum} of the {storage node|storage nodes} has accepted it. Concurrent changes to one row on different instances cause a {conflict}. Click a node to see its details and actions.",
 };
 
 /**
@@ -86,7 +86,7 @@ export const writerOf = (of) => of.writer ?? undefined;
 /** @param {string} name */
 const isCut = (name) => cluster.cuts.some((cut) => cut.from === name || cut.to === name);
 /** @param {Member} member */
-const shownState = (member) => (isCut(member.name) ? "cut off" : STATES[member.state]);
+const shownState = (member) => (isCut(member.name) ? "partitioned" : STATES[member.state]);
 /** @param {Member} member */
 const works = (member) => member.state === "ready" && !isCut(member.name);
 /** @param {Member} member */
@@ -95,7 +95,7 @@ const isDown = (member) => ["dead", "stopped"].includes(member.state);
 /** @param {Member} member */
 function role(member) {
   if (!member.instance) return "storage node";
-  if (cluster.mode === "MultiMaster") return "writes";
+  if (cluster.mode === "MultiMaster") return "writer";
   return writerOf(cluster) === member.name ? "writer" : "replica";
 }
 
@@ -106,14 +106,15 @@ function health() {
   const [votes, serving] = [storage.filter(works).length, instances.filter(works).length];
   const needed = Math.floor(storage.length / 2) + 1;
   const nodes = `${votes} of ${storage.length} storage nodes`;
-  if (votes < needed) return ["bad", `No writes: only ${nodes} are there, and ${needed} have to agree.`];
+  if (votes < needed) return ["bad", `Writes unavailable: ${nodes} ready, but a quorum needs ${needed}.`];
+  if (!serving) return ["bad", "Unavailable: no instance is ready."];
   const single = cluster.mode === "SingleMaster";
-  const writer = writerOf(cluster);
-  if (single && !writer) return ["bad", "No writer at the moment: a replica is about to take its place."];
-  if (!serving) return ["bad", "No instance serves."];
-  const who = single ? `${writer} writes, ${serving - 1} read` : `${serving} of ${instances.length} instances write`;
+  const writer = instances.find((member) => member.name === writerOf(cluster) && works(member));
+  if (single && !writer) return ["bad", "Writes unavailable: waiting for a replica to be promoted."];
+  const ready = `${serving} of ${counted(instances.length, single ? "instance" : "writer")} and ${nodes} are ready.`;
+  const summary = single ? `the writer is ${writer?.name}; ${ready}` : ready;
   const whole = votes === storage.length && serving === instances.length;
-  return whole ? ["good", `All is well: ${who}; ${nodes} vote.`] : ["hurt", `It goes on: ${who}; ${nodes} vote.`];
+  return whole ? ["good", `Healthy: ${summary}`] : ["hurt", `Degraded: ${summary}`];
 }
 
 /** @param {Cluster} now */
@@ -148,9 +149,9 @@ export function count(now) {
     element.classList.toggle("busy", writes > 0);
     const lag = one.replica_lag_seconds;
     const parts = [];
-    if (one.client_connections !== undefined) parts.push(`${one.client_connections} connected`);
-    if (writes > 0) parts.push(`${Math.round(writes)} writes/s`);
-    else if (lag !== undefined) parts.push(`${Math.round(lag * 1000)} ms behind`);
+    if (one.client_connections !== undefined) parts.push(counted(one.client_connections, "connection"));
+    if (writes > 0) parts.push(`${counted(Math.round(writes), "commit")}/s`);
+    else if (lag !== undefined) parts.push(`lag ${Math.round(lag * 1000)} ms`);
     say(find(element, ".figures", HTMLElement), parts.join(", "));
   }
 }
@@ -173,7 +174,7 @@ function makeEndpoint(endpoint) {
  */
 function changeEndpoint(element, endpoint) {
   const to = endpoint.leads_to.join(", ");
-  say(find(element, ".to", HTMLElement), to ? `leads to ${to}` : "leads nowhere");
+  say(find(element, ".to", HTMLElement), to ? `routes to ${to}` : "no instance available");
   element.classList.toggle("lost", !to);
 }
 
@@ -248,14 +249,14 @@ function drawOrders(zones) {
     orders.set("writer", { label: "Kill the writer", deed: () => act("kill", { name: writerOf(cluster) }) });
   }
   if (may("fail_over") && single)
-    orders.set("over", { label: "Have the writer hand over", deed: () => act("fail_over") });
+    orders.set("over", { label: "Start a planned failover", deed: () => act("fail_over") });
   if (may("kill")) {
     for (const zone of zones) {
       const lose = () => all("kill", (member) => member.zone === zone && !isDown(member));
-      orders.set(zone, { label: `Lose ${zone}`, deed: lose });
+      orders.set(zone, { label: `Kill ${zone}`, deed: lose });
     }
   }
-  if (may("start")) orders.set("mend", { label: "Mend everything", deed: mend });
+  if (may("start")) orders.set("mend", { label: "Recover all nodes", deed: mend });
   sync(byId("orders"), [...orders], ([key]) => key, makeOrder);
 }
 
@@ -273,13 +274,13 @@ function makeOrder([key, { label }]) {
 async function all(action, chosen) {
   const members = cluster.members.filter(chosen);
   const said = await Promise.all(members.map((member) => act(action, { name: member.name })));
-  return said.find((text) => text.startsWith("Not done")) ?? said.join("; ");
+  return said.find((text) => text.startsWith(FAILED)) ?? said.join("; ");
 }
 
 export async function mend() {
   if (cluster.cuts.length) await act("heal");
   await all("resume", (member) => member.state === "paused");
-  return (await all("start", isDown)) || "Everything runs.";
+  return (await all("start", isDown)) || "All nodes are running.";
 }
 
 const details = find(document, "#details", HTMLDialogElement);
@@ -290,8 +291,8 @@ function fillDetails() {
   if (details.dataset.of !== member.name) {
     details.dataset.of = member.name;
     const what = member.instance
-      ? "An {instance}: applications connect to it."
-      : "A {storage node}: it keeps a copy of the data, and votes.";
+      ? "This node is an {instance}. Applications connect to it to run SQL."
+      : "This is a {storage node}. It keeps a copy of the data and votes on writes.";
     details.replaceChildren(
       h("h2", { id: "details-title" }, member.name),
       h("p", {}, ...explained(what)),
@@ -335,12 +336,15 @@ function factsOf(member) {
     const own = cluster.endpoints.find((one) => one.name === member.name);
     if (own) facts.push(["Address", `${own.host}:${own.port}`]);
     const outdated = status.outdated_tables;
-    const left = `${outdated} tables are still to be stored anew; writes of them wait`;
-    if (outdated) facts.push(["Of an earlier release", left]);
+    const left = `${counted(outdated ?? 0, "table")} left to rebuild. Writes to a table wait until it is rebuilt.`;
+    if (outdated) facts.push(["Upgrade", left]);
   } else {
-    facts.push(["Votes", status.voting ? "yes" : "no"], ["Connected to", `${status.peers ?? 0} others`]);
-    if (status.refusing) facts.push(["Refuses writes", status.refusing]);
-    if (status.set_aside?.length) facts.push(["Set aside", status.set_aside.join("; ")]);
+    facts.push(
+      ["Voting", status.voting ? "yes" : "no"],
+      ["Connected to", counted(status.peers ?? 0, "other storage node")],
+    );
+    if (status.refusing) facts.push(["Rejecting writes", status.refusing]);
+    if (status.set_aside?.length) facts.push(["Quarantined", status.set_aside.join("; ")]);
   }
   return facts;
 }

@@ -1,6 +1,6 @@
 // The way of one write, slowed down: who was asked, who answered when, when it counted, and when the others had it.
 import { wait } from "./application.js";
-import { byId, find, h, milliseconds, say, sql } from "./dom.js";
+import { byId, counted, find, h, milliseconds, say, sql } from "./dom.js";
 import { UNKNOWN, writerOf } from "./topology.js";
 
 const SHOWN_IN = 4000; // milliseconds for the whole way
@@ -36,7 +36,7 @@ async function follow() {
   say(byId("way-said"), "Waiting for the next write …");
   const response = await fetch("v1/writes/next");
   if (response.status !== 200) {
-    say(byId("way-said"), "Nobody has written anything for five seconds. Write something yourself.");
+    say(byId("way-said"), "No write occurred within five seconds. Run a write and try again.");
     return;
   }
   show(await response.json());
@@ -52,20 +52,28 @@ async function follow() {
 function stepsOf(way) {
   const storage = cluster.members.filter((one) => !one.instance);
   const needed = Math.floor(storage.length / 2) + 1;
-  const changed = `${way.rows} ${way.rows === 1 ? "row or index entry" : "rows and index entries"} (${way.bytes} bytes)`;
+  const changed = `${counted(way.rows, "row or index entry", "rows and index entries")} (${counted(way.bytes, "byte")})`;
   const accepted = way.votes.filter((vote) => vote.accepted);
   const votes = way.votes.map((vote) => {
     const who = storage.find((one) => one.status?.id === vote.storage)?.name ?? `storage node ${vote.storage}`;
-    const last = accepted.indexOf(vote) + 1 === needed ? `. That is ${needed} of ${storage.length}: a quorum` : "";
-    const what = vote.accepted ? `has it on disk: yes${last}` : "says no: another write was first";
+    const last =
+      accepted.indexOf(vote) + 1 === needed ? `; the quorum (${needed} of ${storage.length}) is reached` : "";
+    const what = vote.accepted
+      ? `writes the change to disk and accepts it${last}`
+      : "rejects the change because another write came first";
     return { after: vote.after, who, what, kind: vote.accepted ? "yes" : "no" };
   });
   const arrivals = Object.entries(way.arrived).map(([who, after]) => {
-    return { after: Math.max(after, 0), who, what: "has the change in its cache: reads here see it", kind: "seen" };
+    return {
+      after: Math.max(after, 0),
+      who,
+      what: "applies the change; reads on this instance now see it",
+      kind: "seen",
+    };
   });
   const end = way.committed
-    ? { what: "confirms the COMMIT to the application", kind: "done" }
-    : { what: "tells the application about the conflict (error 1213)", kind: "no" };
+    ? { what: "acknowledges the commit to the application", kind: "done" }
+    : { what: "reports the conflict to the application (error 1213)", kind: "no" };
   return [
     { after: 0, who: way.instance, what: `proposes a change of ${changed} to all storage nodes`, kind: "asked" },
     ...votes,
@@ -79,7 +87,7 @@ function show(way) {
   const steps = stepsOf(way);
   const end = Math.max(...steps.map(({ after }) => after), 0.001);
   const slower = Math.round(SHOWN_IN / end).toLocaleString();
-  say(byId("way-said"), `It took ${milliseconds(way.decided)}; you see it ${slower} times slower.`);
+  say(byId("way-said"), `The write took ${milliseconds(way.decided)}. The animation is ${slower} times slower.`);
   byId("way").replaceChildren(
     ...steps.map(({ after, who, what, kind }) => {
       const [time, bar] = [h("time", {}, milliseconds(after)), h("i", { "aria-hidden": "true" })];
