@@ -12,6 +12,7 @@ mod driver;
 mod faults;
 mod group_commit;
 mod links;
+mod quorum_log;
 mod write_trace;
 
 use std::sync::Arc;

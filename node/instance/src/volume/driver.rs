@@ -28,6 +28,7 @@ use super::apply_delay::{DelayQueue, DelayedReply};
 use super::faults::{DiskFaults, ReplicaFaults};
 use super::group_commit::GroupCommit;
 use super::links::{EVENTS_MAX, LinkConfig, LinkEvent, maintain_link};
+use super::quorum_log::QuorumLog;
 use super::write_trace::{TraceRegistry, WriteTracer};
 use super::{COMMIT_TIMEOUT, READ_TIMEOUT, SessionChannels, VolumeCounters, VolumeHandle, VolumeSharedState};
 use crate::engine::Engine;
@@ -75,6 +76,7 @@ struct VolumeDriver {
     /// Since when decisions have been buffered. `urgent` is set if other requests are buffered too.
     decisions_since: Option<Instant>,
     urgent: bool,
+    quorum_log: QuorumLog,
 }
 
 /// Starts the volume thread, which feeds the engine until its stop token is cancelled.
@@ -123,6 +125,7 @@ pub fn start(
         tracer: WriteTracer::default(),
         decisions_since: None,
         urgent: false,
+        quorum_log: QuorumLog::new(quorum),
         name: config.name.clone(),
         tier: config.tier,
         mode: config.mode,
@@ -451,6 +454,7 @@ impl VolumeDriver {
         self.engine.purge(&low);
         self.shared.counters.reproposed.store(self.machine.reproposal_count(), Ordering::Relaxed);
         let status = self.machine.status();
+        self.quorum_log.update(status.nodes_up);
         self.status.send_if_modified(|old| {
             let changed = *old != status;
             *old = status;
