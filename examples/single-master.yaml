@@ -7,12 +7,7 @@ metadata:
 spec:
   mode: SingleMaster
   instances: 3
-  # shop-2 takes over first when the writer fails; the others have tier 1.
-  promotionTiers:
-    shop-2: 0
   storage:
     nodes: 6
     size: 1Gi
   database: app
-  parameters:
-    max_connections: "200"

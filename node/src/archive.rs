@@ -79,10 +79,10 @@ pub(crate) async fn bootstrap(args: BootstrapArgs) -> Result<(), RoleError> {
         certificates: role::load_peer_certificates(&args.cluster, &args.peers)?,
         archive: args.archive,
         cluster: args.cluster,
-        target_time: RestorePoint(args.moment),
+        target_time: RestorePoint(args.target_time),
         name: args.name,
         overwrite: args.replace,
-        volume_formed: args.formed,
+        volume_formed: args.volume_formed,
     };
     disk_bootstrap.apply(&args.data_dir).await.map_err(|error| RoleError::Role(Box::new(error)))
 }
@@ -117,6 +117,6 @@ fn to_snapshot_status(snapshot: &SnapshotInfo) -> SnapshotStatus {
 
 /// Rebuilds a snapshot of a point in time from an archive.
 pub(crate) fn rebuild(args: &RebuildArgs) -> Result<(), RoleError> {
-    let built = node_storage::rebuild(&args.archive, RestorePoint(args.moment), &args.into);
+    let built = node_storage::rebuild(&args.archive, RestorePoint(args.target_time), &args.into);
     built.map(drop).map_err(|error| RoleError::Role(Box::new(error)))
 }

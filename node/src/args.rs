@@ -1,42 +1,63 @@
 //! The command line of `borealis-node`.
 
+use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
+use clap_complete::Shell;
 use node_instance::server::TokenKeys;
 use node_playground::{ContainerArgs, PlaygroundArgs};
 
 use crate::object_store::{ObjectStoreArgs, RecoverArgs};
 use crate::verify::VerifyArgs;
 
+const EXAMPLES: &str = "\
+Examples:
+  borealis-node playground up         Start a cluster on this host
+  borealis-node playground --help     List the commands for that cluster";
+
 /// Borealis: MySQL-compatible clusters that behave like Amazon Aurora, in single-master or multi-master mode.
 ///
 /// This binary runs every part of a cluster. To try Borealis, run `borealis-node playground up`. The
 /// `storage`, `instance` and `archive` commands are run by the playground and the Kubernetes operator.
 #[derive(Parser, Debug)]
-#[command(name = "borealis-node", version, max_term_width = 110)]
+#[command(name = "borealis-node", version, propagate_version = true, max_term_width = 110, after_help = EXAMPLES)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
-    pub(crate) role: NodeCommand,
+    pub(crate) command: NodeCommand,
     #[command(flatten)]
     pub(crate) telemetry: TelemetryArgs,
 }
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum NodeCommand {
+    /// Run a whole cluster as local processes, without Kubernetes.
+    Playground(PlaygroundArgs),
+    /// Run a whole cluster in one container, as a drop-in replacement for the MySQL image.
+    Container(ContainerArgs),
     /// Run a storage node, which holds a replica of the cluster's volume and votes on writes.
     Storage(Box<StorageArgs>),
     /// Run an instance: a MySQL-compatible server on the cluster's volume.
     Instance(Box<InstanceArgs>),
     /// Archive a cluster's changes for backtrack and point-in-time recovery.
     Archive(Box<ArchiveArgs>),
+    /// Print a shell completion script.
+    #[command(
+        after_help = "Examples:\n  source <(borealis-node completion bash)\n  borealis-node completion fish | source"
+    )]
+    Completion {
+        /// Shell to print the script for.
+        #[arg(value_enum)]
+        shell: Shell,
+    },
     /// Rebuild a snapshot of a point in time from an archive. Used by the playground.
     #[command(hide = true)]
     Rebuild(RebuildArgs),
     /// Bootstrap an empty disk from a point in time in an archive. Used by the operator.
-    #[command(hide = true)]
-    Begin(BootstrapArgs),
+    #[command(hide = true, alias = "begin")]
+    Bootstrap(BootstrapArgs),
     /// Rebuild a snapshot of a point in time from an object store. Used by the playground.
     #[command(hide = true)]
     Recover(RecoverArgs),
@@ -44,27 +65,18 @@ pub(crate) enum NodeCommand {
     /// and the kubectl plugin.
     #[command(hide = true)]
     Verify(Box<VerifyArgs>),
-    /// Run a whole cluster as local processes, without Kubernetes.
-    Playground(PlaygroundArgs),
-    /// Run a whole cluster in one container, as a drop-in replacement for the MySQL image.
-    Container(ContainerArgs),
 }
 
 /// Logging options.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct TelemetryArgs {
     /// Format of the log, which is written to standard error.
-    #[arg(long, value_enum, default_value_t = LogFormat::Text, env = "BOREALIS_LOG_FORMAT", global = true)]
+    #[arg(long, value_enum, default_value_t = LogFormat::Text, env = "BOREALIS_LOG_FORMAT", global = true, help_heading = "Global options")]
     pub(crate) log_format: LogFormat,
-    /// Log level (error, warn, info, debug, trace), or filters such as node_storage=debug.
-    #[arg(
-        long,
-        value_name = "FILTER",
-        default_value = "info,fjall=warn,lsm_tree=warn",
-        env = "BOREALIS_LOG",
-        global = true
-    )]
-    pub(crate) log: String,
+    /// Log level (error, warn, info, debug, trace), or filters such as node_storage=debug. Default: info, or
+    /// warn for playground commands.
+    #[arg(long, value_name = "FILTER", env = "BOREALIS_LOG", global = true, help_heading = "Global options")]
+    pub(crate) log: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -118,10 +130,10 @@ pub(crate) struct CommonArgs {
 pub(crate) struct PeerArgs {
     /// Directory of PEM files for mutual TLS between nodes: this node's tls.crt and tls.key, and the trusted
     /// CAs in ca.crt. The files are reloaded for new connections.
-    #[arg(long, value_name = "DIR", env = "BOREALIS_PEER_CERTIFICATES")]
+    #[arg(long, value_name = "DIR", env = "BOREALIS_PEER_CERTIFICATES", help_heading = "Mutual TLS options")]
     pub(crate) peer_certificates: Option<PathBuf>,
     /// Whether connections between nodes use mutual TLS. Applies only with --peer-certificates.
-    #[arg(long, value_enum, default_value_t = PeerTls::Required, env = "BOREALIS_PEER_TLS")]
+    #[arg(long, value_enum, default_value_t = PeerTls::Required, env = "BOREALIS_PEER_TLS", help_heading = "Mutual TLS options")]
     pub(crate) peer_tls: PeerTls,
 }
 
@@ -145,13 +157,19 @@ pub(crate) struct StorageArgs {
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: PathBuf,
     /// Seconds from startup to the first scrub, which checks the disk for corruption.
-    #[arg(long, value_name = "N", default_value_t = 60, env = "BOREALIS_SCRUB_FIRST_SECONDS")]
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = 60,
+        env = "BOREALIS_SCRUB_FIRST_SECONDS",
+        help_heading = "Scrubbing options"
+    )]
     pub(crate) scrub_first_seconds: u64,
     /// Seconds between scrubs, which check the disk for corruption.
-    #[arg(long, value_name = "N", default_value_t = 6 * 3600, env = "BOREALIS_SCRUB_PERIOD_SECONDS")]
+    #[arg(long, value_name = "N", default_value_t = 6 * 3600, env = "BOREALIS_SCRUB_PERIOD_SECONDS", help_heading = "Scrubbing options")]
     pub(crate) scrub_period_seconds: u64,
     /// Maximum read rate of a scrub, in bytes per second.
-    #[arg(long, value_name = "N", default_value_t = 8 << 20, env = "BOREALIS_SCRUB_BYTES_PER_SECOND", value_parser = clap::value_parser!(u64).range(1 << 16..))]
+    #[arg(long, value_name = "N", default_value_t = 8 << 20, env = "BOREALIS_SCRUB_BYTES_PER_SECOND", help_heading = "Scrubbing options", value_parser = clap::value_parser!(u64).range(1 << 16..))]
     pub(crate) scrub_bytes_per_second: u64,
     /// Accept snapshot requests over HTTP, and write each snapshot to an existing subdirectory of DIR. Used
     /// by the playground.
@@ -200,8 +218,8 @@ pub(crate) struct BootstrapArgs {
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) archive: String,
     /// Point in time to restore to, in milliseconds since the Unix epoch.
-    #[arg(long, value_name = "N")]
-    pub(crate) moment: u64,
+    #[arg(long, alias = "moment", value_name = "N")]
+    pub(crate) target_time: u64,
     /// Data directory of a storage node that is not running.
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: PathBuf,
@@ -213,8 +231,8 @@ pub(crate) struct BootstrapArgs {
     pub(crate) replace: bool,
     /// The other disks have already formed the volume. With --replace, an old disk is only erased and then
     /// copies the data from them.
-    #[arg(long, env = "BOREALIS_VOLUME_FORMED")]
-    pub(crate) formed: bool,
+    #[arg(long, alias = "formed", env = "BOREALIS_VOLUME_FORMED")]
+    pub(crate) volume_formed: bool,
     #[command(flatten)]
     pub(crate) peers: PeerArgs,
 }
@@ -225,8 +243,8 @@ pub(crate) struct RebuildArgs {
     #[arg(long, value_name = "DIR")]
     pub(crate) archive: PathBuf,
     /// Point in time to restore to, in milliseconds since the Unix epoch.
-    #[arg(long, value_name = "N")]
-    pub(crate) moment: u64,
+    #[arg(long, alias = "moment", value_name = "N")]
+    pub(crate) target_time: u64,
     /// Empty directory to write the snapshot to.
     #[arg(long, value_name = "DIR")]
     pub(crate) into: PathBuf,
@@ -257,8 +275,8 @@ pub(crate) struct InstanceArgs {
     pub(crate) advertised_port: Option<u16>,
     /// Also serve connections that the parent process accepts and hands over through a Unix socket on
     /// standard input. Used by the playground's endpoints.
-    #[arg(long, hide = true)]
-    pub(crate) side_door: bool,
+    #[arg(long, alias = "side-door", hide = true)]
+    pub(crate) socket_handoff: bool,
     /// Promotion tier in single-master mode: 0 is promoted first, 15 last.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(0..=15))]
     pub(crate) tier: u8,
@@ -307,19 +325,45 @@ pub(crate) struct InstanceArgs {
     pub(crate) parameters: Vec<(String, String)>,
 }
 
-fn parse_parameter(text: &str) -> Result<(String, String), String> {
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum AssignmentError {
+    #[error("must be {0}")]
+    Syntax(&'static str),
+    #[error("a promotion tier must be between 0 and 15")]
+    TierOutOfRange,
+}
+
+fn parse_parameter(text: &str) -> Result<(String, String), AssignmentError> {
     match text.split_once('=') {
         Some((name, value)) if !name.trim().is_empty() => Ok((name.trim().to_owned(), value.to_owned())),
-        Some(_) | None => Err("must be NAME=VALUE".to_owned()),
+        Some(_) | None => Err(AssignmentError::Syntax("NAME=VALUE")),
     }
 }
 
-fn parse_tier(text: &str) -> Result<(String, u8), String> {
-    let (name, tier) = text.split_once('=').ok_or("must be NAME=N")?;
+fn parse_tier(text: &str) -> Result<(String, u8), AssignmentError> {
+    let (name, tier) = text.split_once('=').ok_or(AssignmentError::Syntax("NAME=N"))?;
     match tier.parse() {
         Ok(tier @ 0..=15) => Ok((name.trim().to_owned(), tier)),
-        Ok(_) | Err(_) => Err("a promotion tier must be between 0 and 15".to_owned()),
+        Ok(_) | Err(_) => Err(AssignmentError::TierOutOfRange),
     }
+}
+
+/// Parses the command line. For a playground command typed without `playground`, the error suggests it.
+pub(crate) fn parse(
+    words: impl IntoIterator<Item = impl Into<OsString> + Clone>,
+) -> Result<Arguments, clap::Error> {
+    Arguments::try_parse_from(words).map_err(|mut error| {
+        let root = Arguments::command();
+        let playground = root.find_subcommand("playground").expect("the subcommand is declared above");
+        if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand)
+            && error.kind() == ErrorKind::InvalidSubcommand
+            && playground.find_subcommand(word).is_some()
+        {
+            let suggestion = ContextValue::String(format!("playground {word}"));
+            error.insert(ContextKind::SuggestedSubcommand, suggestion);
+        }
+        error
+    })
 }
 
 /// Returns the number at the end of a name: 3 for `shop-storage-3`.
@@ -330,11 +374,64 @@ pub(crate) fn ordinal(name: &str) -> Option<u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
 
     #[test]
     fn command_line_is_consistent() {
         Arguments::command().debug_assert();
+    }
+
+    #[test]
+    fn every_command_and_option_has_help_text() {
+        let mut commands = vec![Arguments::command()];
+        while let Some(command) = commands.pop() {
+            assert!(command.get_about().is_some(), "{command}");
+            for argument in command.get_arguments() {
+                assert!(argument.get_help().is_some(), "{command} {}", argument.get_id());
+            }
+            commands.extend(command.get_subcommands().cloned());
+        }
+    }
+
+    fn parse_line(line: &str) -> Result<Arguments, clap::Error> {
+        parse(["borealis-node"].into_iter().chain(line.split(' ')))
+    }
+
+    #[test]
+    fn released_spellings_mean_the_same_as_the_standard_names() {
+        let instance = "instance --cluster a --mode multi-master --name a-0 --storage b --password c";
+        let bootstrap = "--cluster a --archive b --data-dir c --name d";
+        let recover = "recover --cluster a --into b";
+        for (released, standard) in [
+            ("playground cut a b".to_owned(), "playground partition a b".to_owned()),
+            (
+                "playground up --cuttable --seed a --trusted".to_owned(),
+                "playground up --partitionable --from-snapshot a --skip-verification".to_owned(),
+            ),
+            (format!("{instance} --side-door"), format!("{instance} --socket-handoff")),
+            (
+                format!("begin {bootstrap} --moment 1 --formed"),
+                format!("bootstrap {bootstrap} --target-time 1 --volume-formed"),
+            ),
+            (
+                "rebuild --archive a --into b --moment 1".to_owned(),
+                "rebuild --archive a --into b --target-time 1".to_owned(),
+            ),
+            (format!("{recover} --moment 1"), format!("{recover} --target-time 1")),
+            (
+                format!("{recover} --copied c --once d"),
+                format!("{recover} --copied-archive c --restore-id d"),
+            ),
+        ] {
+            let [released, standard] =
+                [released, standard].map(|line| format!("{:?}", parse_line(&line).expect("valid")));
+            assert_eq!(released, standard);
+        }
+    }
+
+    #[test]
+    fn playground_command_without_its_prefix_gets_a_hint() {
+        let error = parse_line("up --detach").expect_err("unknown command").to_string();
+        assert!(error.contains("'playground up'"), "{error}");
     }
 
     #[test]

@@ -104,9 +104,9 @@ fn build_config(args: InstanceArgs) -> Result<InstanceConfig, RoleError> {
         Some(file) => read_text(file)?,
         None => args.password.expect("clap requires a password or a password file"),
     };
-    let handoff_receiver = args.side_door.then(HandoffReceiver::from_stdin).transpose();
+    let handoff_receiver = args.socket_handoff.then(HandoffReceiver::from_stdin).transpose();
     let handoff_receiver = handoff_receiver.map_err(|error| {
-        RoleError::Argument(format!("--side-door needs a Unix socket as standard input: {error}"))
+        RoleError::Argument(format!("--socket-handoff needs a Unix socket as standard input: {error}"))
     })?;
     Ok(InstanceConfig {
         certificates: role::load_peer_certificates(&args.common.cluster, &args.common.peers)?,

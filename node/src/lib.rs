@@ -21,7 +21,8 @@ mod verify;
 use std::io::Write;
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::CommandFactory;
+use clap_complete::Shell;
 use mimalloc::MiMalloc;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -33,19 +34,22 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 
 /// Parses the command line, runs the command and returns its exit code.
 pub fn main() -> ExitCode {
-    let arguments = Arguments::parse();
-    if let Err(text) = telemetry::start(&arguments.telemetry) {
-        eprintln!("borealis-node: {text}");
+    let arguments = args::parse(std::env::args_os()).unwrap_or_else(|error| error.exit());
+    let interactive =
+        matches!(&arguments.command, NodeCommand::Playground(args) if !args.runs_in_background());
+    if let Err(error) = telemetry::start(&arguments.telemetry, interactive) {
+        eprintln!("borealis-node: {error}");
         return ExitCode::from(2);
     }
     raise_open_file_limit();
     memory::start_purge_thread();
-    let result = match arguments.role {
+    let result = match arguments.command {
         NodeCommand::Storage(args) => role::run(storage::run(*args)),
         NodeCommand::Instance(args) => role::run(instance::run(*args)),
         NodeCommand::Archive(args) => role::run(archive::run(*args)),
+        NodeCommand::Completion { shell } => print_completion_script(shell),
         NodeCommand::Rebuild(args) => archive::rebuild(&args),
-        NodeCommand::Begin(args) => role::run(archive::bootstrap(args)),
+        NodeCommand::Bootstrap(args) => role::run(archive::bootstrap(args)),
         NodeCommand::Recover(args) => role::run(object_store::recover(args)),
         NodeCommand::Verify(args) => role::run(verify::run(*args)),
         NodeCommand::Playground(args) => {
@@ -63,6 +67,18 @@ pub fn main() -> ExitCode {
             let _ = writeln!(std::io::stderr(), "borealis-node: {}", node_storage::error_chain(&error));
             ExitCode::from(error.exit_code())
         }
+    }
+}
+
+fn print_completion_script(shell: Shell) -> Result<(), RoleError> {
+    // The generator panics on a write error, so it writes to memory.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Arguments::command(), "borealis-node", &mut script);
+    match std::io::stdout().write_all(&script) {
+        Err(source) if source.kind() != std::io::ErrorKind::BrokenPipe => {
+            Err(RoleError::System { action: "print the completion script", source })
+        }
+        Ok(()) | Err(_) => Ok(()),
     }
 }
 

@@ -23,29 +23,35 @@ const DEFAULT_RETENTION: Duration = Duration::from_secs(7 * 86_400);
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ObjectStoreArgs {
     /// S3 bucket that holds the backup.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = "Object store options")]
     store_bucket: Option<String>,
     /// Key prefix of all backup objects in the bucket.
-    #[arg(long, value_name = "TEXT", requires = "store_bucket")]
+    #[arg(long, value_name = "TEXT", requires = "store_bucket", help_heading = "Object store options")]
     store_prefix: Option<String>,
     /// URL of an S3-compatible object store. Default: Amazon S3.
-    #[arg(long, value_name = "URL", requires = "store_bucket")]
+    #[arg(long, value_name = "URL", requires = "store_bucket", help_heading = "Object store options")]
     store_endpoint: Option<String>,
-    #[arg(long, value_name = "NAME", requires = "store_bucket")]
+    /// AWS region of the bucket. Default: us-east-1.
+    #[arg(long, value_name = "NAME", requires = "store_bucket", help_heading = "Object store options")]
     store_region: Option<String>,
     /// File that sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, one per line, or a directory with one file
     /// for each. Default: read them from the environment.
-    #[arg(long, value_name = "FILE", requires = "store_bucket")]
+    #[arg(long, value_name = "FILE", requires = "store_bucket", help_heading = "Object store options")]
     store_keys: Option<PathBuf>,
     /// How long every point in time stays restorable from the object store, at least, in seconds. Default:
     /// one week.
-    #[arg(long, value_name = "N", requires = "store_bucket")]
+    #[arg(long, value_name = "N", requires = "store_bucket", help_heading = "Object store options")]
     store_retention_seconds: Option<u64>,
     /// Never write to the object store, because the cluster is a restore drill.
-    #[arg(long, requires = "store_bucket")]
+    #[arg(long, requires = "store_bucket", help_heading = "Object store options")]
     store_drill: bool,
     /// Take ownership of the backup prefix immediately from the cluster that owns it.
-    #[arg(long, requires = "store_bucket", conflicts_with = "store_drill")]
+    #[arg(
+        long,
+        requires = "store_bucket",
+        conflicts_with = "store_drill",
+        help_heading = "Object store options"
+    )]
     store_take_over: bool,
 }
 
@@ -58,25 +64,25 @@ pub(crate) struct RecoverArgs {
     store: ObjectStoreArgs,
     /// Point in time to restore to, in milliseconds since the Unix epoch. Default: the latest restorable
     /// time.
-    #[arg(long, value_name = "N")]
-    moment: Option<u64>,
+    #[arg(long, alias = "moment", value_name = "N")]
+    target_time: Option<u64>,
     /// Snapshot to restore instead of a point in time.
-    #[arg(long, value_name = "NAME", conflicts_with = "moment")]
+    #[arg(long, value_name = "NAME", conflicts_with = "target_time")]
     snapshot: Option<String>,
     /// Volume to restore, if several clusters of the same name have used the object store.
     #[arg(long, value_name = "ID")]
     volume: Option<String>,
     /// Restore from this copy of another cluster's archive instead of an object store. Only the named
     /// snapshot, or else the newest, is kept.
-    #[arg(long, value_name = "DIR", requires = "once", conflicts_with_all = ["store_bucket", "moment", "volume"])]
-    copied: Option<PathBuf>,
+    #[arg(long, alias = "copied", value_name = "DIR", requires = "restore_id", conflicts_with_all = ["store_bucket", "target_time", "volume"])]
+    copied_archive: Option<PathBuf>,
     /// Empty directory to write the snapshot to.
     #[arg(long, value_name = "DIR")]
     into: PathBuf,
     /// Unique name that makes the restore idempotent. Data restored earlier under the same name is kept, and
     /// anything else in the directory is deleted.
-    #[arg(long, value_name = "TEXT")]
-    once: Option<String>,
+    #[arg(long, alias = "once", value_name = "TEXT")]
+    restore_id: Option<String>,
 }
 
 impl ObjectStoreArgs {
@@ -138,13 +144,13 @@ impl ObjectStoreArgs {
 /// time.
 pub(crate) async fn recover(args: RecoverArgs) -> Result<(), RoleError> {
     let marker_file = args.into.with_added_extension("name");
-    if let Some(name) = &args.once {
+    if let Some(name) = &args.restore_id {
         let same = std::fs::read_to_string(&marker_file).is_ok_and(|recorded_name| recorded_name == *name);
         if let Some(restore_point) = base_backup_time(&args.into).filter(|_| same) {
             println!("{}", restore_point.0);
             return Ok(());
         }
-        if let Some(copied) = &args.copied {
+        if let Some(copied) = &args.copied_archive {
             return adopt_copied_snapshot(copied, &args, (&marker_file, name, same));
         }
         let _ = std::fs::remove_dir_all(&args.into);
@@ -161,7 +167,7 @@ pub(crate) async fn recover(args: RecoverArgs) -> Result<(), RoleError> {
     // The downloaded archive is no longer needed, whether or not the rebuild succeeded.
     let _ = std::fs::remove_dir_all(&archive);
     let restore_point = restore_point?;
-    if let Some(name) = &args.once {
+    if let Some(name) = &args.restore_id {
         let written = std::fs::write(&marker_file, name);
         written.map_err(|source| RoleError::System { action: "record the completed restore", source })?;
     }
@@ -191,7 +197,7 @@ async fn rebuild(args: &RecoverArgs, archive: &Path) -> Result<RestorePoint, Rol
     let failed = |error| RoleError::Role(Box::new(error));
     let bucket = args.store.bucket(&args.cluster).map_err(failed)?;
     let bucket = bucket.ok_or_else(|| RoleError::Argument("--store-bucket is required".to_owned()))?;
-    let (volume, target_time) = (args.volume.as_deref(), args.moment.map(RestorePoint));
+    let (volume, target_time) = (args.volume.as_deref(), args.target_time.map(RestorePoint));
     if let Some(name) = &args.snapshot {
         return fetch_snapshot(&bucket, &args.cluster, volume, name, &args.into).await.map_err(failed);
     }

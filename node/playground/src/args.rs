@@ -1,7 +1,8 @@
 //! Command-line arguments of the playground.
 
+use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
 use crds::moments::When;
@@ -10,110 +11,201 @@ use crate::domain::Domain;
 use crate::object_store::RestoreFromStoreArgs;
 use crate::verify::VerifyArgs;
 
+const EXAMPLES: &str = "\
+Examples:
+  borealis-node playground up --detach    Start one writer, two replicas and six storage nodes
+  borealis-node playground connect        Open a MySQL prompt on the writer
+  borealis-node playground kill writer    Cause a failover
+  borealis-node playground down           Stop the cluster and delete its data";
+
 /// Arguments of `borealis-node playground`.
 #[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
 pub struct PlaygroundArgs {
     #[command(subcommand)]
     pub(crate) command: PlaygroundCommand,
-    /// Directory for the playground's data, logs and password. Default: $XDG_DATA_HOME/borealis/playground,
-    /// or ~/.local/share/borealis/playground.
-    #[arg(long, value_name = "DIR", env = "BOREALIS_PLAYGROUND_DIR", global = true)]
+    /// Directory for the playground's data, logs and password. Default: the playground that you started last
+    /// in $XDG_DATA_HOME/borealis or ~/.local/share/borealis.
+    #[arg(
+        long,
+        value_name = "DIR",
+        env = "BOREALIS_PLAYGROUND_DIR",
+        global = true,
+        help_heading = "Global options"
+    )]
     pub(crate) data_dir: Option<PathBuf>,
+}
+
+impl PlaygroundArgs {
+    /// Returns whether this process writes to a log file rather than to the user's terminal.
+    pub fn runs_in_background(&self) -> bool {
+        matches!(&self.command, PlaygroundCommand::Up(args) if args.supervise)
+    }
 }
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum PlaygroundCommand {
     /// Start a cluster and print its endpoints.
+    ///
+    /// Without --data-dir, the data is stored in ~/.local/share/borealis/playground. If that directory holds a
+    /// cluster with another name, the new cluster gets the directory playground-NAME beside it.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground up\n  borealis-node playground up -f examples/multi-master.yaml --detach\n  borealis-node playground up --from-snapshot shop.snapshot --data-dir ./copy"
+    )]
     Up(Box<UpArgs>),
-    /// Show the endpoints, instances and storage nodes.
-    Status {
-        /// Output format.
-        #[arg(short = 'o', long = "output", value_enum, default_value_t = OutputFormat::Table)]
-        output: OutputFormat,
+    /// Show the cluster's health, endpoints, instances and storage nodes.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground status\n  borealis-node playground status -o json"
+    )]
+    Status(OutputArgs),
+    /// Run the mysql client on the cluster, as the database administrator.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground connect\n  borealis-node playground connect reader -- -e 'SELECT @@aurora_server_id'\n  borealis-node playground connect < dump.sql"
+    )]
+    Connect(ConnectArgs),
+    /// Print the logs of one node, or of all nodes.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground logs --tail 50\n  borealis-node playground logs writer --follow"
+    )]
+    Logs(LogsArgs),
+    /// List the playgrounds in the default data directories.
+    #[command(after_help = "Example:\n  borealis-node playground list")]
+    List(OutputArgs),
+    /// Check a manifest without starting a cluster.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground validate -f cluster.yaml\n  borealis-node playground validate -f - < cluster.yaml"
+    )]
+    Validate {
+        /// AuroraCluster manifest, or - for standard input.
+        #[arg(short = 'f', long = "file", value_name = "FILE")]
+        file: PathBuf,
     },
-    /// Kill a process (SIGKILL). It stays down until you run `start`.
-    Kill(ProcessNameArgs),
-    /// Shut down a process gracefully (SIGTERM) and wait for it to exit. It stays down until you run `start`.
-    Stop(ProcessNameArgs),
-    /// Start a process that was killed or stopped.
-    Start(ProcessNameArgs),
-    /// Freeze a process (SIGSTOP) to simulate a host that hangs or loses its network.
-    Pause(ProcessNameArgs),
-    /// Resume a paused process (SIGCONT).
-    Resume(ProcessNameArgs),
+    /// Kill processes (SIGKILL). They stay down until you run `start`.
+    ///
+    /// If you select the writer as `writer` or by its zone, the command waits for the new writer and reports
+    /// the failover time. `stop` and `pause` do the same.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground kill writer\n  borealis-node playground kill shop-storage-0 shop-storage-1\n  borealis-node playground kill zone-1"
+    )]
+    Kill(ProcessTargetArgs),
+    /// Shut down processes gracefully (SIGTERM). They stay down until you run `start`.
+    #[command(after_help = "Example:\n  borealis-node playground stop writer")]
+    Stop(ProcessTargetArgs),
+    /// Start processes that were killed or stopped.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground start shop-0\n  borealis-node playground start zone-1"
+    )]
+    Start(ProcessTargetArgs),
+    /// Freeze processes (SIGSTOP) to simulate a host that hangs or loses its network.
+    #[command(after_help = "Example:\n  borealis-node playground pause writer")]
+    Pause(ProcessTargetArgs),
+    /// Resume paused processes (SIGCONT).
+    #[command(after_help = "Example:\n  borealis-node playground resume shop-0")]
+    Resume(ProcessTargetArgs),
     /// Erase a storage node's disk. The node restarts and copies the data from the other storage nodes.
-    LoseDisk(ProcessNameArgs),
-    /// Switch the writer role over to a replica (single-master mode), as for planned maintenance.
-    #[command(name = "failover")]
-    FailOver {
+    #[command(after_help = "Example:\n  borealis-node playground lose-disk shop-storage-3")]
+    LoseDisk(ProcessTargetArgs),
+    /// Switch the writer role over to a replica (single-master mode), and report the new writer.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground failover\n  borealis-node playground failover shop-1"
+    )]
+    Failover {
         /// Replica to promote. Default: the replica with the lowest promotion tier.
         #[arg(value_name = "NAME")]
-        to: Option<String>,
+        target: Option<String>,
     },
     /// Simulate Aurora's DNS delay, replica lag, failover time and connection limit. With no arguments, show
     /// the current settings.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground realism aurora\n  borealis-node playground realism aurora staleEndpointSeconds=5\n  borealis-node playground realism off"
+    )]
     Realism {
         /// `aurora` for the preset, `off`, or individual settings, which may also follow `aurora`:
         /// staleEndpointSeconds=10 replicaLagMilliseconds=50 minFailoverSeconds=6 maxFailoverSeconds=16
-        /// instanceClass=db.t4g.medium.
-        #[arg(value_name = "WORD")]
-        words: Vec<String>,
+        /// instanceClass=db.t4g.medium. The arguments replace all earlier settings.
+        #[arg(value_name = "SETTING")]
+        settings: Vec<String>,
     },
     /// Simulate a network partition between a node and the rest of the cluster, or between two nodes.
-    /// Requires `up --cuttable`. Client connections are not affected.
-    Cut {
+    /// Requires `up --partitionable`. Client connections are not affected.
+    #[command(alias = "cut")]
+    #[command(
+        after_help = "Examples:\n  borealis-node playground partition shop-0\n  borealis-node playground partition shop-0 shop-storage-1 --one-way"
+    )]
+    Partition {
         /// Instance or storage node to isolate, as named in `status`.
         #[arg(value_name = "NAME")]
         name: String,
         /// Node to disconnect it from. Default: all of its peers. Instances connect only to storage nodes.
-        #[arg(value_name = "NAME")]
-        other: Option<String>,
+        #[arg(value_name = "PEER")]
+        peer: Option<String>,
         /// Close existing connections and refuse new ones, so that both sides notice immediately. By default,
         /// connections stay open and traffic stalls.
         #[arg(long, conflicts_with = "one_way")]
         refuse: bool,
-        /// Block only the traffic that the first NAME sends. It still receives traffic.
+        /// Block only the traffic that NAME sends. It still receives traffic.
         #[arg(long)]
         one_way: bool,
     },
     /// Remove network partitions: those between two nodes, those of one node, or all.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground heal\n  borealis-node playground heal shop-0"
+    )]
     Heal {
         /// Node whose partitions to remove. Default: remove all partitions.
         #[arg(value_name = "NAME")]
         name: Option<String>,
-        /// Remove only the partition between the first NAME and this node.
-        #[arg(value_name = "NAME")]
-        other: Option<String>,
+        /// Remove only the partition between NAME and this node.
+        #[arg(value_name = "PEER")]
+        peer: Option<String>,
     },
     /// Create a snapshot that contains all acknowledged writes. Writes are not blocked.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground snapshot before-migration\n  borealis-node playground snapshot --export shop.snapshot"
+    )]
     Snapshot {
-        /// Name of the snapshot. Default: snapshot-1, snapshot-2 and so on.
+        /// Name of the snapshot. Default: snapshot-1, snapshot-2 and so on. With --export and no name,
+        /// only the file is kept.
         #[arg(value_name = "NAME")]
         name: Option<String>,
-        /// Export the snapshot's live rows to a new file that you can share or copy to another host. Without
-        /// NAME, only the file is kept.
-        #[arg(long, value_name = "FILE")]
-        output: Option<PathBuf>,
+        #[command(flatten)]
+        output: SnapshotOutputArgs,
     },
     /// List snapshots, or delete or export one.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground snapshots -o json\n  borealis-node playground snapshots before-migration --delete"
+    )]
     Snapshots(SnapshotsArgs),
     /// Start an independent copy of the cluster from its current state, a snapshot or a point in time.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground clone --to ./copy\n  borealis-node playground clone --at 5m --to ./earlier"
+    )]
     Clone(CloneArgs),
     /// Rewind the cluster in place to a point in time. The current state is saved as a snapshot, and you can
     /// backtrack again to a later time. Requires spec.backtrackWindow in the manifest.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground backtrack 5m\n  borealis-node playground backtrack --to 2026-12-24T08:30:00Z"
+    )]
     Backtrack(BacktrackArgs),
     /// Restore the cluster in place from a snapshot. The current state is saved as another snapshot.
+    #[command(after_help = "Example:\n  borealis-node playground restore before-migration")]
     Restore {
         /// Snapshot to restore, as listed by `snapshots`.
         #[arg(value_name = "NAME")]
         name: String,
         #[command(flatten)]
-        going: RestoreOptions,
+        options: RestoreOptions,
     },
     /// Verify that the snapshots, the archive and the backup in the object store can be restored. Checks all
     /// checksums and writes nothing to the object store.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground verify\n  borealis-node playground verify --only snapshots"
+    )]
     Verify(VerifyArgs),
     /// Stop the cluster and delete its data, except snapshots. Asks for confirmation on a terminal.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground down --keep-data\n  borealis-node playground down --yes"
+    )]
     Down {
         /// Keep the data, password and logs for the next `up` in the same directory.
         #[arg(long)]
@@ -130,11 +222,66 @@ pub(crate) struct SnapshotsArgs {
     #[arg(value_name = "NAME")]
     pub(crate) name: Option<String>,
     /// Delete the snapshot. Clusters created from it are not affected.
-    #[arg(long, requires = "name")]
+    #[arg(long, requires = "name", conflicts_with_all = ["export", "format", "output"])]
     pub(crate) delete: bool,
-    /// Export the snapshot's live rows to a new file.
-    #[arg(long, value_name = "FILE", requires = "name", conflicts_with = "delete")]
-    pub(crate) output: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) output: SnapshotOutputArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct SnapshotOutputArgs {
+    /// Export the snapshot's live rows to a new file that you can share or copy to another host.
+    #[arg(long, value_name = "FILE")]
+    export: Option<PathBuf>,
+    /// Output format. Default: table.
+    #[arg(short = 'o', value_enum, conflicts_with = "export")]
+    format: Option<OutputFormat>,
+    /// An output format, or else the file to export to, as in earlier releases.
+    #[arg(long, hide = true, conflicts_with_all = ["export", "format"])]
+    output: Option<PathBuf>,
+}
+
+impl SnapshotOutputArgs {
+    /// Returns the output format and the file to export to.
+    pub(crate) fn format_and_file(&self) -> (OutputFormat, Option<&Path>) {
+        let output = self.output.as_deref();
+        match output.and_then(Path::to_str).and_then(|text| OutputFormat::from_str(text, true).ok()) {
+            Some(format) => (format, None),
+            None => (self.format.unwrap_or(OutputFormat::Table), self.export.as_deref().or(output)),
+        }
+    }
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct OutputArgs {
+    /// Output format.
+    #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t = OutputFormat::Table)]
+    pub(crate) output: OutputFormat,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ConnectArgs {
+    /// `cluster`, `reader` or the name of an instance. Default: the cluster endpoint, or in multi-master mode
+    /// the first ready instance.
+    #[arg(value_name = "ENDPOINT")]
+    pub(crate) endpoint: Option<String>,
+    /// Arguments for the mysql client. Option files are read only if the first argument is --defaults-file or
+    /// --defaults-extra-file.
+    #[arg(value_name = "MYSQL_ARGS", last = true)]
+    pub(crate) client_arguments: Vec<OsString>,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct LogsArgs {
+    /// Instance or storage node as named in `status`, or `writer`. Default: all logs, merged by time.
+    #[arg(value_name = "NODE")]
+    pub(crate) node: Option<String>,
+    /// Keep printing new lines until you press Ctrl-C.
+    #[arg(short, long)]
+    pub(crate) follow: bool,
+    /// Print only the last N lines. Default: all lines.
+    #[arg(short = 'n', long, value_name = "N")]
+    pub(crate) tail: Option<usize>,
 }
 
 #[derive(Args, Debug)]
@@ -146,7 +293,7 @@ pub(crate) struct BacktrackArgs {
     #[arg(long, value_name = "TIME", conflicts_with = "ago")]
     pub(crate) to: Option<When>,
     #[command(flatten)]
-    pub(crate) going: RestoreOptions,
+    pub(crate) options: RestoreOptions,
 }
 
 #[derive(Args, Debug)]
@@ -178,33 +325,25 @@ pub(crate) struct CloneArgs {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct UpArgs {
-    /// AuroraCluster manifest, in the same format as on Kubernetes. Default: the manifest of the existing
-    /// data or snapshot, or else one writer, two replicas and six storage nodes.
+    /// AuroraCluster manifest, in the same format as on Kubernetes, or - for standard input. Default: the
+    /// manifest of the existing data or snapshot, or else one writer, two replicas and six storage nodes.
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
-    /// Create the cluster from a snapshot: a file written by `snapshot --output`, or a snapshot directory.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) seed: Option<PathBuf>,
-    #[command(flatten)]
-    pub(crate) store: RestoreFromStoreArgs,
-    /// Skip verification of the snapshot, because it has just been verified.
-    #[arg(long, hide = true, requires = "seed")]
-    pub(crate) trusted: bool,
     /// IP address for the endpoints, instances and console to listen on, such as 0.0.0.0 to accept clients
     /// from other hosts. Default: loopback only.
-    #[arg(long, value_name = "ADDRESS", conflicts_with = "domain")]
+    #[arg(long, value_name = "ADDRESS", conflicts_with = "domain", help_heading = "Network options")]
     pub(crate) bind: Option<IpAddr>,
     /// First MySQL port. Consecutive ports go to the cluster endpoint, the reader endpoint and the instances
     /// (multi-master: only the instances). Use 0 for any free ports. Default: 3306, or free ports if it is in
     /// use.
-    #[arg(long, value_name = "PORT")]
+    #[arg(long, value_name = "PORT", help_heading = "Network options")]
     pub(crate) port: Option<u16>,
     /// Give each endpoint an Aurora-style DNS name under DOMAIN and its own address in 127.0.0.0/8, all with
     /// the same port. Prints the lines to add to /etc/hosts.
-    #[arg(long, value_name = "DOMAIN")]
+    #[arg(long, value_name = "DOMAIN", help_heading = "Network options")]
     pub(crate) domain: Option<Domain>,
     /// Give each endpoint its own address in 127.0.0.0/8, all with the same port, without DNS names.
-    #[arg(long, conflicts_with = "bind")]
+    #[arg(long, conflicts_with = "bind", help_heading = "Network options")]
     pub(crate) one_port: bool,
     /// Create the cluster without instances. They are added while it runs.
     #[arg(long, hide = true)]
@@ -218,13 +357,13 @@ pub(crate) struct UpArgs {
     pub(crate) iam: bool,
     /// Serve the Amazon RDS API on this port, for `aws rds`, the AWS SDKs and Terraform. Without a manifest,
     /// no cluster exists until a client creates one.
-    #[arg(long, value_name = "PORT", conflicts_with_all = ["bind", "console", "cuttable"])]
+    #[arg(long, value_name = "PORT", conflicts_with_all = ["bind", "console", "partitionable"], help_heading = "Network options")]
     pub(crate) aws: Option<u16>,
     /// Port of the web console, which shows the cluster and injects faults. Default: a free port.
-    #[arg(long, value_name = "PORT")]
+    #[arg(long, value_name = "PORT", help_heading = "Console options")]
     pub(crate) console: Option<u16>,
     /// Make the console read-only: no fault injection and no SQL.
-    #[arg(long)]
+    #[arg(long, help_heading = "Console options")]
     pub(crate) read_only: bool,
     /// Return when the cluster is ready, and keep it running in the background until `down`.
     #[arg(long)]
@@ -232,10 +371,10 @@ pub(crate) struct UpArgs {
     /// Size of each instance's row cache, in bytes. Default: 256 MiB.
     #[arg(long, value_name = "BYTES")]
     pub(crate) cache_bytes: Option<u64>,
-    /// Proxy all connections between nodes so that `cut` can simulate network partitions. Reduces
+    /// Proxy all connections between nodes so that `partition` can simulate network partitions. Reduces
     /// performance.
-    #[arg(long)]
-    pub(crate) cuttable: bool,
+    #[arg(long, alias = "cuttable", help_heading = "Network options")]
+    pub(crate) partitionable: bool,
     /// How long to wait for the cluster to be ready, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     pub(crate) wait: u64,
@@ -245,12 +384,24 @@ pub(crate) struct UpArgs {
     /// Copy of the manifest that the foreground process of `up --detach` has validated.
     #[arg(long, hide = true, value_name = "FILE", requires = "supervise")]
     pub(crate) accepted_manifest: Option<PathBuf>,
-    /// Container server options that have no effect, each with a warning to show in the status.
+    /// Create the cluster from a snapshot: a file written by `snapshot --export`, or a snapshot directory.
+    #[arg(long, alias = "seed", value_name = "FILE", help_heading = "Restore options")]
+    pub(crate) from_snapshot: Option<PathBuf>,
+    /// Skip verification of the snapshot, because it has just been verified.
+    #[arg(long, alias = "trusted", hide = true, requires = "from_snapshot")]
+    pub(crate) skip_verification: bool,
+    #[command(flatten)]
+    pub(crate) store: RestoreFromStoreArgs,
+    /// Container options and manifest fields that have no effect, each with a warning to show in the status.
     #[arg(skip)]
     pub(crate) ignored_options: Vec<(String, String)>,
 }
 
 impl UpArgs {
+    /// Returns false for the clusters of a container or of the RDS API, which keep running whatever fails.
+    pub(crate) fn is_started_by_user(&self) -> bool {
+        !self.supervise || self.accepted_manifest.is_some()
+    }
     /// Returns whether each endpoint has its own address and all share one port.
     pub(crate) fn uses_shared_port(&self) -> bool {
         self.one_port || self.domain.is_some()
@@ -261,7 +412,7 @@ impl UpArgs {
     }
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum OutputFormat {
     /// Human-readable tables.
     Table,
@@ -270,8 +421,9 @@ pub(crate) enum OutputFormat {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct ProcessNameArgs {
-    /// Instance or storage node, as named in `status`.
-    #[arg(value_name = "NAME")]
-    pub(crate) name: String,
+pub(crate) struct ProcessTargetArgs {
+    /// Instances or storage nodes as named in `status`, `writer` for the current writer, or a zone such as
+    /// zone-1 for all of its nodes.
+    #[arg(value_name = "TARGET", required = true)]
+    pub(crate) targets: Vec<String>,
 }

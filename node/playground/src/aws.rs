@@ -21,11 +21,12 @@ use tokio::sync::oneshot;
 
 use crate::PlaygroundError;
 use crate::args::UpArgs;
-use crate::commands::{print_line, start_in_background, system_error};
+use crate::commands::{print_line, system_error};
 use crate::container::ParameterCheck;
 use crate::control::{self, ControlError, ControlRequest, ControlResponse, ReplyTo};
 use crate::data_dir::{DataDir, LayoutError};
 use crate::ports;
+use crate::up::start_in_background;
 
 use self::clusters::{ClusterNotification, PlaygroundPlatform};
 

@@ -7,28 +7,37 @@ use std::time::Instant;
 
 use crds::moments::When;
 use crds::validate::ValidatedCluster;
+use node_archive::Archive;
 use node_base_backup::BaseBackup;
+use serde_json::json;
 
 use crate::PlaygroundError;
-use crate::args::{BacktrackArgs, CloneArgs, SnapshotsArgs};
-use crate::commands::{print_line, send_request, system_error};
+use crate::args::{BacktrackArgs, CloneArgs, OutputFormat, SnapshotOutputArgs, SnapshotsArgs};
+use crate::commands::{print_json, print_line, send_request, system_error};
 use crate::control::{ControlRequest, ControlResponse};
 use crate::data_dir::{DataDir, LayoutError, UNPACKED, command_hint};
 use crate::point_in_time;
 use crate::process;
-use crate::snapshots::{self, SnapshotDir, SnapshotError, format_size};
+use crate::snapshots::{self, SnapshotDir, SnapshotError, SnapshotReport, format_size};
 use crate::status::shell_quote;
 
 /// Copies only the live rows of the base backup in `from` to a new base backup in the empty directory `into`.
 pub type ExportFn = fn(from: &Path, into: &Path) -> Result<(), String>;
 
-/// Creates a snapshot and exports it to `output`, if given. With `output` but no name, only the file is kept.
+/// Words after `snapshot` that are more likely meant as a subcommand than as a name.
+const RESERVED_NAMES: [&str; 2] = ["list", "ls"];
+
+/// Creates a snapshot and exports it, if requested. An export without a name keeps only the file.
 pub(crate) fn snapshot(
     layout: &DataDir,
     name: Option<String>,
-    output: Option<&Path>,
+    output: &SnapshotOutputArgs,
     export: ExportFn,
 ) -> Result<(), PlaygroundError> {
+    if let Some(name) = name.clone().filter(|name| RESERVED_NAMES.contains(&name.as_str())) {
+        return Err(SnapshotError::ReservedName { name, data_dir: layout.root().to_owned() }.into());
+    }
+    let (format, output) = output.format_and_file();
     if let Some(path) = output.filter(|path| path.exists()) {
         return Err(SnapshotError::FileExists(path.to_owned()).into());
     }
@@ -37,6 +46,10 @@ pub(crate) fn snapshot(
     let snapshot_dir = SnapshotDir::new(layout);
     let backup = BaseBackup::open(&snapshot_dir.dir().join(&name)).map_err(SnapshotError::from)?;
     let Some(path) = output else {
+        if format == OutputFormat::Json {
+            print_json(&SnapshotReport::new(&name, Some(&backup)));
+            return Ok(());
+        }
         let (bytes, restore) =
             (format_size(backup.manifest().total_bytes()), layout.command_hint(&format!("restore {name}")));
         print_line(&format!("Created snapshot {name} ({bytes}). To restore it, run {restore}."));
@@ -67,8 +80,10 @@ fn export_to_file(
         Ok(format_size(live.manifest().total_bytes()))
     });
     snapshot_dir.remove(&hidden)?;
-    let up =
-        command_hint(Path::new("NEW_DIR"), &format!("up --seed {}", shell_quote(&path.to_string_lossy())));
+    let up = command_hint(
+        Path::new("NEW_DIR"),
+        &format!("up --from-snapshot {}", shell_quote(&path.to_string_lossy())),
+    );
     print_line(&format!(
         "Exported the snapshot to {} ({}). To start a cluster from it, run {up}.",
         path.display(),
@@ -94,7 +109,14 @@ pub(crate) fn snapshots(
     export: ExportFn,
 ) -> Result<(), PlaygroundError> {
     let snapshot_dir = SnapshotDir::new(layout);
+    let (format, file) = args.output.format_and_file();
     let Some(name) = &args.name else {
+        if file.is_some() {
+            return Err(SnapshotError::ExportWithoutName.into());
+        }
+        if format == OutputFormat::Json {
+            return print_snapshots_as_json(layout);
+        }
         print_line(&snapshot_dir.format_table()?);
         point_in_time::describe_restorable_ranges(layout)?.iter().for_each(|text| print_line(text));
         return Ok(());
@@ -109,8 +131,9 @@ pub(crate) fn snapshots(
         return Ok(());
     }
     let backup = snapshot_dir.find(name)?;
-    match &args.output {
+    match file {
         Some(path) => export_to_file(&snapshot_dir, &backup, path, export)?,
+        None if format == OutputFormat::Json => print_json(&SnapshotReport::new(name, Some(&backup))),
         None => print_line(&format!(
             "Snapshot {name} is in {} ({}).",
             backup.dir().display(),
@@ -120,11 +143,26 @@ pub(crate) fn snapshots(
     Ok(())
 }
 
+/// Prints the snapshots and the restorable time ranges, in milliseconds since the Unix epoch.
+fn print_snapshots_as_json(layout: &DataDir) -> Result<(), PlaygroundError> {
+    let all = SnapshotDir::new(layout).list()?;
+    let snapshots: Vec<_> =
+        all.iter().map(|(name, backup)| SnapshotReport::new(name, backup.as_ref())).collect();
+    let archive = Archive::new(&layout.archive_dir());
+    let ranges = match archive.exists() {
+        true => archive.restorable_ranges().map_err(PlaygroundError::Archive)?,
+        false => Vec::new(),
+    };
+    let restorable: Vec<_> = ranges.iter().map(|(start, end)| (start.0, end.0)).collect();
+    print_json(&json!({ "snapshots": snapshots, "restorable": restorable }));
+    Ok(())
+}
+
 /// Starts a clone of the cluster in another data directory.
 pub(crate) fn clone(layout: &DataDir, args: &CloneArgs) -> Result<(), PlaygroundError> {
     let began = Instant::now();
     let snapshot_dir = SnapshotDir::new(layout);
-    let to = DataDir::resolve(Some(&args.to))?;
+    let to = DataDir::at(&args.to)?;
     if to.record()?.is_some() {
         return Err(LayoutError::ClusterExists { path: to.root().to_path_buf() }.into());
     }
@@ -171,7 +209,7 @@ pub(crate) fn backtrack(layout: &DataDir, args: &BacktrackArgs) -> Result<(), Pl
     // Check that the cluster is running before the archive is read.
     send_request(layout, &ControlRequest::Status)?;
     let when = args.to.or(args.ago).expect("clap requires AGO or --to");
-    if let ControlResponse::Success(text) = backtrack_to(layout, when, args.going.force)? {
+    if let ControlResponse::Success(text) = backtrack_to(layout, when, args.options.force)? {
         print_line(&text);
     }
     Ok(())
@@ -213,7 +251,7 @@ fn verify_and_restore(
 /// interrupted attempt.
 pub(crate) fn bootstrap_from_snapshot(
     path: &Path,
-    trusted: bool,
+    skip_verification: bool,
     layout: &DataDir,
     cluster: &ValidatedCluster,
 ) -> Result<(), PlaygroundError> {
@@ -226,7 +264,7 @@ pub(crate) fn bootstrap_from_snapshot(
             true => BaseBackup::open(path)?,
             false => BaseBackup::unpack(path, &unpacked)?,
         };
-        if path.is_dir() && !trusted {
+        if path.is_dir() && !skip_verification {
             backup.verify()?;
         }
         let names: Vec<String> = (0..cluster.storage_nodes).map(|id| cluster.name.storage_node(id)).collect();

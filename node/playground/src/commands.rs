@@ -1,31 +1,21 @@
-//! Implementations of the `up`, `status` and `down` commands, and helpers shared by all commands.
+//! The `status` and `down` commands, and helpers shared by all commands.
 
-use std::ffi::OsStr;
-use std::io::{IsTerminal, Write};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::io::{ErrorKind, IsTerminal, Write};
 use std::time::Duration;
 
-use crds::node_api::Role;
+use serde::Serialize;
 
 use crate::PlaygroundError;
-use crate::args::{OutputFormat, UpArgs};
+use crate::args::OutputFormat;
 use crate::control::{self, ControlError, ControlRequest, ControlResponse, ProcessAction};
-use crate::data_dir::{DataDir, LayoutError, command_hint};
-use crate::manifest;
-use crate::process;
-use crate::snapshots::{self, SnapshotDir};
-use crate::start::ReservedCluster;
+use crate::data_dir::{DataDir, LayoutError};
+use crate::snapshots::SnapshotDir;
 use crate::status::StatusReport;
 
 /// Timeout for a request that only reads the status or sends a signal.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for `stop` and `down`: the processes' grace period plus a margin.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
-/// Interval between checks of whether the background process is listening.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// Name of the background process's log.
-const SUPERVISOR_LOG: &str = "playground";
 /// Default name of the database administrator, the same as on Kubernetes.
 pub(crate) const DEFAULT_USER: &str = "admin";
 
@@ -34,148 +24,59 @@ pub(crate) fn system_error(action: &'static str) -> impl FnOnce(std::io::Error) 
     move |source| PlaygroundError::System { action, source }
 }
 
-pub(crate) fn up(args: &UpArgs, layout: DataDir) -> Result<(), PlaygroundError> {
-    if args.supervise {
-        process::detach_from_terminal();
-    }
-    // The file may be a pipe, which can be read only once.
-    let file = args.accepted_manifest.as_ref().or(args.file.as_ref());
-    let (manifest, origin) = match (file, &args.seed) {
-        (None, Some(snapshot_path)) => {
-            manifest::read_from_snapshot(snapshot_path, &snapshots::read_backup_manifest(snapshot_path)?)?
-        }
-        (file, _) => manifest::read(file.map(PathBuf::as_path), layout.record()?.as_ref())?,
-    };
-    if args.accepted_manifest.is_some() {
-        // If this fails, `down` removes the file.
-        let _ = std::fs::remove_file(layout.accepted_manifest());
-    }
-    let accepted_cluster = manifest::validate_for_playground(manifest, origin)?;
-    let last = layout.record()?.and_then(|last| last.user);
-    let user = args.user.clone().or(last).unwrap_or_else(|| DEFAULT_USER.to_owned());
-    let name = accepted_cluster.cluster.name.clone();
-    let text = serde_json::to_string(&accepted_cluster.manifest).expect("plain data becomes JSON");
-    let reserved = ReservedCluster::reserve(args, &layout, accepted_cluster)?;
-    if args.detach && !args.supervise {
-        // All validation errors have been reported in the foreground by now.
-        let accepted = layout.accepted_manifest();
-        std::fs::write(&accepted, text).map_err(LayoutError::io("write", &accepted))?;
-        drop(reserved);
-        return detach(args, name.as_str(), &layout);
-    }
-    let ready = reserved.prepare(args.clone(), layout, &user)?;
-    let endpoints = ready.pending_endpoints().open()?;
-    ready.run()?;
-    // The endpoint thread exits because the supervisor has dropped the routes' sender.
-    let _ = endpoints.join();
-    Ok(())
-}
-
-/// Starts the supervisor in the background and waits until the cluster is ready.
-fn detach(args: &UpArgs, cluster: &str, layout: &DataDir) -> Result<(), PlaygroundError> {
-    let started = std::time::Instant::now();
-    let timeout = Duration::from_secs(args.wait);
-    let accepted = layout.accepted_manifest();
-    let mut supervisor =
-        start_in_background(layout, &["--accepted-manifest".as_ref(), accepted.as_os_str()])?;
-    let socket = layout.control_socket();
-    loop {
-        match control::send_request(
-            &socket,
-            &ControlRequest::WaitUntilReady,
-            timeout.saturating_sub(started.elapsed()).max(POLL_INTERVAL),
-        ) {
-            Ok(ControlResponse::Status(report)) => {
-                print_ready_message(&report, layout.root(), started.elapsed());
-                return Ok(());
-            }
-            Ok(ControlResponse::Success(text) | ControlResponse::Rejected(text)) => {
-                return Err(PlaygroundError::Rejected(text));
-            }
-            // The supervisor is not listening yet, or did not respond in time.
-            Err(ControlError::NotRunning { .. } | ControlError::NoResponse { .. }) => {}
-            Err(error) => return Err(error.into()),
-        }
-        if let Ok(Some(status)) = supervisor.try_wait() {
-            let log = layout.log_tail(SUPERVISOR_LOG, 5).join("\n");
-            return Err(PlaygroundError::BackgroundExited { how: status.to_string(), log });
-        }
-        if started.elapsed() >= timeout {
-            return Err(not_ready_error(cluster, layout, timeout));
-        }
-        std::thread::park_timeout(POLL_INTERVAL);
-    }
-}
-
-pub(crate) fn start_in_background(layout: &DataDir, more: &[&OsStr]) -> Result<Child, PlaygroundError> {
-    let failed = || system_error("start the background process");
-    let log = layout.open_log(SUPERVISOR_LOG)?;
-    let mut command = Command::new(process::current_binary().map_err(failed())?);
-    // Reuse the command line, including its logging options.
-    command.args(std::env::args_os().skip(1)).arg("--supervise").args(more);
-    command.stdin(Stdio::null()).stdout(log.try_clone().map_err(failed())?).stderr(log);
-    command.spawn().map_err(failed())
-}
-
-fn not_ready_error(cluster: &str, layout: &DataDir, timeout: Duration) -> PlaygroundError {
-    let missing =
-        match control::send_request(&layout.control_socket(), &ControlRequest::Status, REQUEST_TIMEOUT) {
-            Ok(ControlResponse::Status(report)) => report.unready_processes(),
-            Ok(ControlResponse::Success(_) | ControlResponse::Rejected(_)) | Err(_) => Vec::new(),
-        };
-    let lines = missing.iter().map(|(name, state)| {
-        let last_log_line = layout.log_tail(name, 1).join("");
-        format!("  {name} is {state:?}: {last_log_line}")
-    });
-    PlaygroundError::NotReady {
-        cluster: cluster.to_owned(),
-        seconds: timeout.as_secs(),
-        missing: lines.collect::<Vec<_>>().join("\n"),
-        data_dir: layout.root().to_owned(),
-    }
-}
-
-/// Prints the endpoints of a cluster that has become ready.
-pub(crate) fn print_ready_message(report: &StatusReport, data_dir: &Path, took: Duration) {
-    let endpoints = report.format_endpoints();
-    let writer = report.instances.iter().find(|instance| instance.role == Role::Writer);
-    let writer = writer.map_or("NAME", |instance| instance.name.as_str());
-    print_line(&format!("Ready after {:.1} s.\n\n{endpoints}", took.as_secs_f64()));
-    if let Some(names) = report.format_dns_instructions() {
-        print_line(&names);
-    }
-    if let Some(console) = &report.console {
-        print_line(&format!("Web console: {console}"));
-    }
-    print_line(&format!("Data, logs and the password are in {}.", data_dir.display()));
-    let ca_file = data_dir.join("tls/ca.crt");
-    print_line(&format!("TLS: --ssl-mode=VERIFY_IDENTITY --ssl-ca={}", ca_file.display()));
-    for (purpose, words) in [
-        ("Kill the writer:", format!("kill {writer}")),
-        ("Start it again:", format!("start {writer}")),
-        ("Show the status:", "status".to_owned()),
-        ("Stop, keep data:", "down --keep-data".to_owned()),
-        ("Stop, delete data:", "down".to_owned()),
-    ] {
-        print_line(&format!("{purpose:<19}{}", command_hint(data_dir, &words).trim_matches('`')));
-    }
-}
-
 /// Prints a line to standard output, ignoring a pipe closed by a reader such as `head`.
 pub(crate) fn print_line(text: &str) {
     let _ = writeln!(std::io::stdout().lock(), "{text}");
 }
 
+/// Prints progress or a warning to standard error.
+pub(crate) fn print_notice(text: &str) {
+    let _ = writeln!(std::io::stderr().lock(), "{text}");
+}
+
+pub(crate) fn print_json(value: &impl Serialize) {
+    print_line(&serde_json::to_string(value).expect("command output serializes to JSON"));
+}
+
 pub(crate) fn status(layout: &DataDir, output: OutputFormat) -> Result<(), PlaygroundError> {
-    if let ControlResponse::Status(report) = send_request(layout, &ControlRequest::Status)? {
-        match output {
-            OutputFormat::Table => print_line(report.format_table().trim_end()),
-            OutputFormat::Json => {
-                print_line(&serde_json::to_string(&report).expect("plain values serialise"))
-            }
-        }
+    let report = fetch_status(layout)?;
+    match output {
+        OutputFormat::Table => print_line(report.format_table().trim_end()),
+        OutputFormat::Json => print_json(&report.with_health()),
     }
     Ok(())
+}
+
+pub(crate) fn fetch_status(layout: &DataDir) -> Result<StatusReport, PlaygroundError> {
+    into_status(send_request(layout, &ControlRequest::Status)?)
+}
+
+/// Waits until the status differs from `last`. Returns `None` after the timeout.
+pub(crate) fn wait_for_status_change(
+    layout: &DataDir,
+    last: StatusReport,
+    timeout: Duration,
+) -> Result<Option<StatusReport>, PlaygroundError> {
+    if timeout.is_zero() {
+        return Ok(None);
+    }
+    match send_request_within(layout, &ControlRequest::WaitForChange(Box::new(last)), timeout) {
+        Err(PlaygroundError::Control(ControlError::NoResponse { source, .. }))
+            if matches!(source.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) =>
+        {
+            Ok(None)
+        }
+        response => into_status(response?).map(Some),
+    }
+}
+
+fn into_status(response: ControlResponse) -> Result<StatusReport, PlaygroundError> {
+    match response {
+        ControlResponse::Status(report) => Ok(*report),
+        ControlResponse::Success(text) | ControlResponse::Rejected(text) => {
+            Err(PlaygroundError::Rejected(text))
+        }
+    }
 }
 
 /// Sends a control request and prints the message in its response.
@@ -234,13 +135,21 @@ pub(crate) fn send_request(
     layout: &DataDir,
     request: &ControlRequest,
 ) -> Result<ControlResponse, PlaygroundError> {
-    let record =
-        layout.record()?.ok_or_else(|| LayoutError::NotFound { path: layout.root().to_path_buf() })?;
     let timeout = match request {
         ControlRequest::Down | ControlRequest::Process(ProcessAction::Stop, _) => SHUTDOWN_TIMEOUT,
         ControlRequest::Snapshot { .. } | ControlRequest::Restore { .. } => control::SNAPSHOT_TIMEOUT,
         _ => REQUEST_TIMEOUT,
     };
+    send_request_within(layout, request, timeout)
+}
+
+fn send_request_within(
+    layout: &DataDir,
+    request: &ControlRequest,
+    timeout: Duration,
+) -> Result<ControlResponse, PlaygroundError> {
+    let record =
+        layout.record()?.ok_or_else(|| LayoutError::NotFound { path: layout.root().to_path_buf() })?;
     match control::send_request(&layout.control_socket_for(&record), request, timeout)? {
         ControlResponse::Rejected(text) => Err(PlaygroundError::Rejected(text)),
         answer => Ok(answer),

@@ -157,9 +157,9 @@ fn start(
     let accepted_cluster = manifest::validate_for_playground(manifest, origin)?;
     let up = UpArgs {
         file: None,
-        seed: None,
+        from_snapshot: None,
         store: RestoreFromStoreArgs::default(),
-        trusted: false,
+        skip_verification: false,
         bind: Some(args.bind),
         port: Some(port),
         domain: None,
@@ -172,7 +172,7 @@ fn start(
         read_only: false,
         detach: false,
         cache_bytes: None,
-        cuttable: false,
+        partitionable: false,
         wait: SLOW_START_SECONDS,
         supervise: true,
         accepted_manifest: None,
@@ -202,7 +202,7 @@ fn start(
     opening
         .spawn(move || initializer.run(first, pending_endpoints, &sender))
         .map_err(system_error("start a thread"))?;
-    ready.run()?;
+    ready.run(None)?;
     drop(api_shutdown_sender);
     if let Some(api_thread) = api_thread {
         let _ = api_thread.join();
@@ -239,9 +239,6 @@ fn build_manifest(
             "multimaster" => Mode::MultiMaster,
             _ => Err(invalid_setting("BOREALIS_MODE", EXPECTED_MODE, mode))?,
         };
-    }
-    if path.is_none() && spec.mode == Mode::MultiMaster {
-        spec.promotion_tiers.clear();
     }
     if let Some(number) = get("BOREALIS_INSTANCES")? {
         let allowed = number.parse().ok().filter(|number| (1..=16).contains(number));

@@ -139,15 +139,8 @@ pub(crate) struct DataDir {
 pub(crate) type DataDirLock = File;
 
 impl DataDir {
-    /// Resolves the directory given on the command line, or the default, to an absolute path.
-    pub(crate) fn resolve(requested: Option<&Path>) -> Result<DataDir, LayoutError> {
-        let root = match requested {
-            Some(path) => path.to_path_buf(),
-            None => default_root(std::env::var_os("XDG_DATA_HOME"), std::env::var_os("HOME"))
-                .ok_or(LayoutError::HomeNotSet)?,
-        };
-        let root = std::path::absolute(&root).map_err(LayoutError::io("use", &root))?;
-        Ok(DataDir { root })
+    pub(crate) fn at(path: &Path) -> Result<DataDir, LayoutError> {
+        Ok(DataDir { root: std::path::absolute(path).map_err(LayoutError::io("use", path))? })
     }
 
     pub(crate) fn root(&self) -> &Path {
@@ -192,8 +185,11 @@ impl DataDir {
     pub(crate) fn archive_dir(&self) -> PathBuf {
         self.root.join("archive")
     }
+    pub(crate) fn logs_dir(&self) -> PathBuf {
+        self.root.join("logs")
+    }
     pub(crate) fn log_file(&self, name: &str) -> PathBuf {
-        self.root.join("logs").join(format!("{name}.log"))
+        self.logs_dir().join(format!("{name}.log"))
     }
     pub(crate) fn pid_file(&self, name: &str) -> PathBuf {
         self.root.join("run").join(format!("{name}.pid"))
@@ -271,7 +267,7 @@ impl DataDir {
             && self.try_lock().is_ok()
     }
 
-    /// Removes the base backups left by an interrupted `clone` or `up --seed`, so that a new cluster does not
+    /// Removes the base backups left by an interrupted `clone` or `up --from-snapshot`, so that a new cluster does not
     /// bootstrap from them.
     pub(crate) fn discard_staged_backups(&self) -> Result<(), LayoutError> {
         let (disks, ..) = self.disk_dirs();
@@ -313,6 +309,11 @@ impl DataDir {
             Err(TryLockError::WouldBlock) => Err(LayoutError::AlreadyRunning { path: self.root.clone() }),
             Err(TryLockError::Error(source)) => Err(LayoutError::io("lock", &self.lock_file())(source)),
         }
+    }
+
+    /// Returns whether a supervisor has locked the directory.
+    pub(crate) fn is_running(&self) -> bool {
+        self.lock_file().exists() && matches!(self.try_lock(), Err(LayoutError::AlreadyRunning { .. }))
     }
 
     /// Locks the directory, waiting for a supervisor that is shutting down to release it.
@@ -521,14 +522,6 @@ fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
     }
 }
 
-fn default_root(data_home: Option<std::ffi::OsString>, home: Option<std::ffi::OsString>) -> Option<PathBuf> {
-    let base = match data_home.map(PathBuf::from).filter(|path| path.is_absolute()) {
-        Some(path) => path,
-        None => PathBuf::from(home.filter(|home| !home.is_empty())?).join(".local/share"),
-    };
-    Some(base.join("borealis/playground"))
-}
-
 pub(crate) fn random_password() -> Result<String, LayoutError> {
     const ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
     let mut password = String::with_capacity(PASSWORD_CHARS);
@@ -551,7 +544,7 @@ mod tests {
 
     fn layout() -> (tempfile::TempDir, DataDir) {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let layout = DataDir::resolve(Some(&dir.path().join("play"))).expect("a path");
+        let layout = DataDir::at(&dir.path().join("play")).expect("a path");
         (dir, layout)
     }
 
@@ -580,7 +573,7 @@ mod tests {
     fn directory_with_other_files_is_refused() {
         let (dir, _) = layout();
         fs::write(dir.path().join("thesis.tex"), "years of work").expect("written");
-        let layout = DataDir::resolve(Some(dir.path())).expect("a path");
+        let layout = DataDir::at(dir.path()).expect("a path");
         assert!(matches!(layout.create_and_lock(), Err(LayoutError::NotADataDir { .. })));
     }
 
@@ -594,17 +587,6 @@ mod tests {
         let left: Vec<_> =
             fs::read_dir(layout.root()).expect("kept").map(|e| e.expect("entry").file_name()).collect();
         assert_eq!(left, ["notes.txt"]);
-    }
-
-    #[test]
-    fn default_directory_follows_xdg_then_home() {
-        let path = |text: &str| Some(std::ffi::OsString::from(text));
-        assert_eq!(default_root(path("/x"), path("/h")), Some("/x/borealis/playground".into()));
-        assert_eq!(
-            default_root(path("relative"), path("/h")),
-            Some("/h/.local/share/borealis/playground".into())
-        );
-        assert_eq!(default_root(None, None), None);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Fault proxies that simulate network partitions in a playground started with `--cuttable`. Every connection
+//! Fault proxies that simulate network partitions in a playground started with `--partitionable`. Every connection
 //! to a storage node goes through a listener in the supervisor, one for each pair of a node and a storage
 //! node.
 //!

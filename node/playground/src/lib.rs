@@ -4,7 +4,7 @@
 //! the storage nodes and instances as child processes of the same binary ([`setup`], [`process`]) and watches
 //! their status ([`status_watch`]). In single-master mode it routes connections to the writer and the
 //! replicas, as Kubernetes Services would ([`routes`], [`endpoints`]). It also serves the console
-//! ([`web_console`]). With `up --cuttable` it proxies the connections between nodes to simulate network
+//! ([`web_console`]). With `up --partitionable` it proxies the connections between nodes to simulate network
 //! partitions ([`fault_proxy`]). A cluster can be created or restored from a [snapshot](snapshots)
 //! ([`backup_commands`]). The other commands talk to the supervisor through a socket ([`control`]).
 //!
@@ -20,29 +20,36 @@ mod args;
 mod aws;
 mod backup_commands;
 mod commands;
+mod connect;
 mod container;
 mod control;
 mod custom_endpoints;
 mod data_dir;
+mod default_dirs;
 mod domain;
 mod endpoints;
+mod failover;
 mod fault_proxy;
 mod listeners;
+mod logs;
 mod managed_process;
 mod manifest;
 mod object_store;
 mod point_in_time;
 mod ports;
 mod process;
+mod process_commands;
 mod restore_points;
 mod roster;
 mod routes;
 mod setup;
 mod snapshots;
 mod start;
+mod startup_progress;
 mod status;
 mod status_watch;
 mod supervisor;
+mod up;
 mod verify;
 mod web_console;
 
@@ -52,13 +59,17 @@ pub use args::PlaygroundArgs;
 pub use backup_commands::ExportFn;
 pub use container::{ContainerArgs, ContainerError, ParameterCheck, ParameterError, run as run_container};
 
-use args::{PlaygroundCommand, ProcessNameArgs};
+use args::{PlaygroundCommand, ProcessTargetArgs};
+use connect::ConnectError;
 use control::{ControlError, ControlRequest, ProcessAction};
 use data_dir::{DataDir, LayoutError, command_hint};
+use default_dirs::DefaultDirs;
+use failover::FailoverError;
 use fault_proxy::PartitionKind;
 use manifest::ManifestError;
 use node_archive::ArchiveError;
 use ports::PortsError;
+use process_commands::TargetError;
 use snapshots::SnapshotError;
 
 /// The error of a playground command. Its message tells the user what to do next.
@@ -76,6 +87,16 @@ pub enum PlaygroundError {
     Container(#[from] ContainerError),
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
+    #[error(transparent)]
+    Target(#[from] TargetError),
+    #[error(transparent)]
+    Failover(#[from] FailoverError),
+    #[error(transparent)]
+    Connect(#[from] ConnectError),
+    #[error(
+        "the instances exit at startup, so the cluster was stopped. Last lines of the log of {instance}:\n{log}"
+    )]
+    InstancesCrashed { instance: String, log: String },
     #[error("cannot read the archive")]
     Archive(#[source] ArchiveError),
     #[error("cannot {action}")]
@@ -86,9 +107,9 @@ pub enum PlaygroundError {
     #[error("the playground's background process failed ({how}). Last lines of its log:\n{log}")]
     BackgroundExited { how: String, log: String },
     #[error(
-        "{cluster} is not ready after {seconds} s and was left running: run {}, check the logs in {:?}, or stop it with {}\n{missing}",
+        "{cluster} is not ready after {seconds} s and was left running: run {} or {} for details, or stop it with {}\n{missing}",
         command_hint(data_dir, "status"),
-        data_dir.join("logs"),
+        command_hint(data_dir, "logs"),
         command_hint(data_dir, "down --keep-data")
     )]
     NotReady {
@@ -112,6 +133,8 @@ impl PlaygroundError {
                 SnapshotError::InvalidName(_)
                 | SnapshotError::AlreadyExists { .. }
                 | SnapshotError::NotFound { .. }
+                | SnapshotError::ReservedName { .. }
+                | SnapshotError::ExportWithoutName
                 | SnapshotError::FileExists(_),
             )
             | PlaygroundError::Ports(_)
@@ -120,6 +143,10 @@ impl PlaygroundError {
             | PlaygroundError::Snapshot(_)
             | PlaygroundError::Container(_)
             | PlaygroundError::Control(_)
+            | PlaygroundError::Target(_)
+            | PlaygroundError::Failover(_)
+            | PlaygroundError::Connect(_)
+            | PlaygroundError::InstancesCrashed { .. }
             | PlaygroundError::Archive(_)
             | PlaygroundError::System { .. }
             | PlaygroundError::Rejected(_)
@@ -131,46 +158,48 @@ impl PlaygroundError {
 
 /// Runs one playground command. Must be called on the process's main thread.
 pub fn run(args: &PlaygroundArgs, check: ParameterCheck, export: ExportFn) -> Result<(), PlaygroundError> {
-    let data_dir = DataDir::resolve(args.data_dir.as_deref())?;
-    let process = |action, target: &ProcessNameArgs| {
-        commands::send_and_print(&data_dir, &ControlRequest::Process(action, target.name.clone()))
+    // `up` chooses its own directory, and `validate` and `list` need none.
+    let data_dir = || match &args.data_dir {
+        Some(path) => DataDir::at(path),
+        None => DefaultDirs::from_environment()?.current(),
     };
+    let process =
+        |action, args: &ProcessTargetArgs| process_commands::apply(&data_dir()?, action, &args.targets);
+    let send = |request| commands::send_and_print(&data_dir()?, &request);
     match &args.command {
-        PlaygroundCommand::Up(args) => match args.aws {
-            Some(port) => aws::up(args, port, &data_dir, check),
-            None => commands::up(args, data_dir),
-        },
-        PlaygroundCommand::Status { output } => commands::status(&data_dir, *output),
-        PlaygroundCommand::Kill(target) => process(ProcessAction::Kill, target),
-        PlaygroundCommand::Stop(target) => process(ProcessAction::Stop, target),
-        PlaygroundCommand::Start(target) => process(ProcessAction::Start, target),
-        PlaygroundCommand::Pause(target) => process(ProcessAction::Pause, target),
-        PlaygroundCommand::Resume(target) => process(ProcessAction::Resume, target),
-        PlaygroundCommand::LoseDisk(target) => process(ProcessAction::LoseDisk, target),
-        PlaygroundCommand::FailOver { to } => {
-            commands::send_and_print(&data_dir, &ControlRequest::FailOver(to.clone()))
-        }
-        PlaygroundCommand::Realism { words } => {
-            commands::send_and_print(&data_dir, &ControlRequest::Realism(words.clone()))
-        }
-        PlaygroundCommand::Cut { name, other, refuse, one_way } => {
+        PlaygroundCommand::Up(up_args) => up::up(up_args, args.data_dir.as_deref(), check),
+        PlaygroundCommand::Status(args) => commands::status(&data_dir()?, args.output),
+        PlaygroundCommand::Connect(args) => connect::connect(&data_dir()?, args),
+        PlaygroundCommand::Logs(args) => logs::logs(&data_dir()?, args),
+        PlaygroundCommand::List(args) => default_dirs::list(args.output),
+        PlaygroundCommand::Validate { file } => up::validate(file, check),
+        PlaygroundCommand::Kill(args) => process(ProcessAction::Kill, args),
+        PlaygroundCommand::Stop(args) => process(ProcessAction::Stop, args),
+        PlaygroundCommand::Start(args) => process(ProcessAction::Start, args),
+        PlaygroundCommand::Pause(args) => process(ProcessAction::Pause, args),
+        PlaygroundCommand::Resume(args) => process(ProcessAction::Resume, args),
+        PlaygroundCommand::LoseDisk(args) => process(ProcessAction::LoseDisk, args),
+        PlaygroundCommand::Failover { target } => failover::fail_over(&data_dir()?, target.as_deref()),
+        PlaygroundCommand::Realism { settings } => send(ControlRequest::Realism(settings.clone())),
+        PlaygroundCommand::Partition { name, peer, refuse, one_way } => {
             let kind = if *refuse { PartitionKind::Refusing } else { PartitionKind::Silent };
-            let (name, other, one_way) = (name.clone(), other.clone(), *one_way);
-            commands::send_and_print(&data_dir, &ControlRequest::Cut { name, other, kind, one_way })
+            send(ControlRequest::Cut { name: name.clone(), other: peer.clone(), kind, one_way: *one_way })
         }
-        PlaygroundCommand::Heal { name, other } => commands::send_and_print(
-            &data_dir,
-            &ControlRequest::Heal { name: name.clone(), other: other.clone() },
-        ),
+        PlaygroundCommand::Heal { name, peer } => {
+            send(ControlRequest::Heal { name: name.clone(), other: peer.clone() })
+        }
         PlaygroundCommand::Snapshot { name, output } => {
-            backup_commands::snapshot(&data_dir, name.clone(), output.as_deref(), export)
+            backup_commands::snapshot(&data_dir()?, name.clone(), output, export)
         }
-        PlaygroundCommand::Snapshots(args) => backup_commands::snapshots(&data_dir, args, export),
-        PlaygroundCommand::Clone(args) => backup_commands::clone(&data_dir, args),
-        PlaygroundCommand::Backtrack(args) => backup_commands::backtrack(&data_dir, args),
-        PlaygroundCommand::Restore { name, going } => backup_commands::restore(&data_dir, name, going.force),
-        PlaygroundCommand::Verify(args) => verify::verify(&data_dir, args),
+        PlaygroundCommand::Snapshots(args) => backup_commands::snapshots(&data_dir()?, args, export),
+        PlaygroundCommand::Clone(args) => backup_commands::clone(&data_dir()?, args),
+        PlaygroundCommand::Backtrack(args) => backup_commands::backtrack(&data_dir()?, args),
+        PlaygroundCommand::Restore { name, options } => {
+            backup_commands::restore(&data_dir()?, name, options.force)
+        }
+        PlaygroundCommand::Verify(args) => verify::verify(&data_dir()?, args),
         PlaygroundCommand::Down { keep_data, yes } => {
+            let data_dir = data_dir()?;
             if !keep_data && !yes {
                 commands::confirm_deletion(&data_dir)?;
             }

@@ -3,18 +3,33 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crds::cluster::IntOrText;
+use crds::cluster::{AuroraClusterSpec, IntOrText};
 use crds::manifest::{self, AuroraClusterManifest, ManifestMetadata};
 use crds::validate::{SpecError, ValidatedCluster, validate, validate_change};
 use node_base_backup::BackupManifest;
 
+use crate::container::{ParameterCheck, ParameterError};
 use crate::data_dir::{DataDir, PlaygroundRecord, command_hint};
 
 /// The manifest used when none is given.
 const DEFAULT_MANIFEST: &str = include_str!("../../../examples/single-master.yaml");
 
+/// The fields of `spec` that only the Kubernetes operator acts on.
+const KUBERNETES_ONLY_FIELDS: [&str; 8] = [
+    "credentials",
+    "deletionProtection",
+    "endpoints",
+    "image",
+    "instanceTemplate",
+    "maintenance",
+    "service",
+    "storageTemplate",
+];
+
 #[derive(Debug, thiserror::Error)]
 pub enum ManifestError {
+    #[error("`up --aws` cannot read the manifest from standard input: pass a file name to -f")]
+    StandardInputWithAws,
     #[error("cannot read the manifest {path:?}")]
     Read { path: PathBuf, source: std::io::Error },
     #[error("{path:?} is not a valid manifest:\n{}", format_errors(errors))]
@@ -65,8 +80,16 @@ pub(crate) fn read(
         ));
     };
     let read_error = |source| ManifestError::Read { path: path.to_path_buf(), source };
+    if is_standard_input(path) {
+        let (text, origin) = (std::io::read_to_string(std::io::stdin()), PathBuf::from("standard input"));
+        return Ok((parse(&origin, &text.map_err(read_error)?)?, origin));
+    }
     let text = std::fs::read_to_string(path).map_err(read_error)?;
     Ok((parse(path, &text)?, path.to_path_buf()))
+}
+
+pub(crate) fn is_standard_input(path: &Path) -> bool {
+    path.as_os_str() == "-"
 }
 
 fn parse(path: &Path, text: &str) -> Result<AuroraClusterManifest, ManifestError> {
@@ -102,6 +125,40 @@ pub(crate) fn validate_for_playground(
         return Err(invalid(vec![error]));
     }
     Ok(AcceptedManifest { manifest, cluster, origin })
+}
+
+/// Rejects the parameters with which an instance would refuse to start.
+pub(crate) fn check_parameters(
+    accepted: &AcceptedManifest,
+    check: ParameterCheck,
+) -> Result<(), ManifestError> {
+    let to_error = |(name, value): (&String, &String)| {
+        let message = match check(name, value).err()? {
+            ParameterError::Unknown => "unknown parameter; check its spelling".to_owned(),
+            ParameterError::InvalidValue(reason) => reason,
+        };
+        Some(SpecError { field: format!("spec.parameters.{name}"), message })
+    };
+    let errors: Vec<SpecError> = accepted.cluster.parameters.iter().filter_map(to_error).collect();
+    match errors.is_empty() {
+        true => Ok(()),
+        false => Err(ManifestError::Invalid { path: accepted.origin.clone(), errors }),
+    }
+}
+
+/// Returns the fields that are set but have no effect in the playground, each with a warning.
+pub(crate) fn ignored_fields(spec: &AuroraClusterSpec) -> Vec<(String, String)> {
+    let to_json = |spec: &AuroraClusterSpec| serde_json::to_value(spec).expect("a spec serializes to JSON");
+    let (given, default) = (to_json(spec), to_json(&AuroraClusterSpec::default()));
+    let set_fields =
+        KUBERNETES_ONLY_FIELDS.into_iter().filter(|field| given.get(field) != default.get(field));
+    let warn = |field| {
+        (
+            format!("spec.{field}"),
+            format!("spec.{field} applies only on Kubernetes and has no effect in the playground"),
+        )
+    };
+    set_fields.map(warn).collect()
 }
 
 /// Rejects changes to fields that are immutable for existing data.

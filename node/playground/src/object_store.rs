@@ -25,10 +25,11 @@ const DOWNLOAD_DIR: &str = "recovered";
 const DRILL_MARKER_FILE: &str = "drill";
 
 #[derive(Args, Clone, Debug, Default)]
+#[command(next_help_heading = "Restore options")]
 pub(crate) struct RestoreFromStoreArgs {
     /// Create the cluster from the backup in the object store that the manifest names (spec.backup). Restores
     /// to the latest restorable time by default.
-    #[arg(long, conflicts_with = "seed")]
+    #[arg(long, conflicts_with = "from_snapshot")]
     pub(crate) from_store: bool,
     /// Restore to this point in time: 2026-12-24T08:30:00Z, or 5m for five minutes ago.
     #[arg(long, value_name = "TIME", requires = "from_store")]

@@ -75,7 +75,7 @@ pub(crate) fn clone(layout: &DataDir, at: Option<String>, snapshot: Option<Strin
     let clone = move || {
         run_playground_command(root, words)?;
         let text = |error: &dyn std::error::Error| error.to_string();
-        let clone_dir = DataDir::resolve(Some(&clone_path)).map_err(|error| text(&error))?;
+        let clone_dir = DataDir::at(&clone_path).map_err(|error| text(&error))?;
         let response =
             control::send_request(&clone_dir.control_socket(), &ControlRequest::Status, CLONE_STATUS_TIMEOUT);
         let ControlResponse::Status(report) = response.map_err(|error| text(&error))? else {

@@ -12,6 +12,8 @@ use std::sync::Arc;
 use crds::node_api::{InstanceState, InstanceStatus, Role};
 use node_mysql::HandoffSender;
 
+use crate::status::EndpointTargets;
+
 /// An instance that an endpoint can route to.
 #[derive(Clone, Debug)]
 pub(crate) struct RouteTarget {
@@ -41,6 +43,17 @@ pub(crate) struct Routes {
     pub(crate) replicas: Vec<RouteTarget>,
     /// All instances that accept connections, including those that cannot run every statement.
     pub(crate) instances: Vec<RouteTarget>,
+}
+
+impl Routes {
+    pub(crate) fn targets(&self) -> EndpointTargets {
+        let names = |targets: &[RouteTarget]| targets.iter().map(|target| target.name.clone()).collect();
+        let writer = self.writer.as_slice();
+        EndpointTargets {
+            cluster: self.stale_writer.clone().map_or_else(|| names(writer), |stale| vec![stale]),
+            reader: names(if self.replicas.is_empty() { writer } else { &self.replicas }),
+        }
+    }
 }
 
 /// The observed state of a running instance.

@@ -55,7 +55,7 @@ pub(crate) struct ClusterSetup {
     pub(crate) pending_restart: BTreeSet<String>,
     /// HTTP port of the archive process, if there is one.
     pub(crate) archive_port: Option<u16>,
-    /// The fault proxies between the nodes, with `--cuttable`.
+    /// The fault proxies between the nodes, with `--partitionable`.
     pub(crate) network: Option<ProxyNetwork>,
     pub(crate) routes: watch::Sender<Routes>,
     pub(crate) console: ConsoleListener,
@@ -186,7 +186,7 @@ impl ClusterSetup {
         command
     }
 
-    /// Returns the storage node addresses for a node's command line. With `--cuttable` these are the
+    /// Returns the storage node addresses for a node's command line. With `--partitionable` these are the
     /// addresses of its fault proxies.
     fn storage_addresses_for(&self, node_process: &NodeProcess) -> String {
         let address = |node: &NodeProcess| {

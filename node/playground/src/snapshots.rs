@@ -14,6 +14,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crds::snapshots::is_name;
 use node_base_backup::{BackupManifest, BaseBackup, BaseBackupError};
+use serde::Serialize;
 
 use crate::data_dir::{DataDir, LayoutError, command_hint, sync_dir};
 use crate::status::format_columns;
@@ -41,6 +42,13 @@ pub enum SnapshotError {
     AlreadyExists { name: String, data_dir: PathBuf },
     #[error("snapshot {name} not found. {}", describe_available(others))]
     NotFound { name: String, others: Vec<String> },
+    #[error(
+        "no snapshot was created. To list the snapshots, run {}. To create one, choose a name other than {name:?}",
+        command_hint(data_dir, "snapshots")
+    )]
+    ReservedName { name: String, data_dir: PathBuf },
+    #[error("name the snapshot to export: `snapshots NAME --export FILE`")]
+    ExportWithoutName,
     #[error("{0:?} already exists: choose another file name")]
     FileExists(PathBuf),
     #[error(transparent)]
@@ -55,6 +63,33 @@ fn describe_available(names: &[String]) -> String {
         _ if names.is_empty() => "There are no snapshots".to_owned(),
         0 => format!("Available snapshots: {}", names.join(", ")),
         older => format!("Newest of {} snapshots: {}", names.len(), names[older..].join(", ")),
+    }
+}
+
+/// A snapshot in the JSON output of `snapshot` and `snapshots`. A corrupt snapshot has only a name.
+#[derive(Serialize)]
+pub(crate) struct SnapshotReport {
+    name: String,
+    corrupt: bool,
+    cluster: Option<String>,
+    /// Milliseconds since the Unix epoch.
+    created_at: Option<u64>,
+    bytes: Option<u64>,
+    /// The disk space that deleting the snapshot would free.
+    exclusive_bytes: Option<u64>,
+}
+
+impl SnapshotReport {
+    pub(crate) fn new(name: &str, backup: Option<&BaseBackup>) -> SnapshotReport {
+        let manifest = backup.map(BaseBackup::manifest);
+        SnapshotReport {
+            name: name.to_owned(),
+            corrupt: backup.is_none(),
+            cluster: manifest.map(|manifest| manifest.cluster.clone()),
+            created_at: manifest.map(|manifest| manifest.created_at_ms),
+            bytes: manifest.map(BackupManifest::total_bytes),
+            exclusive_bytes: backup.map(BaseBackup::exclusive_bytes),
+        }
     }
 }
 
@@ -271,7 +306,7 @@ mod tests {
 
     fn test_snapshot_dir() -> (tempfile::TempDir, SnapshotDir) {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let layout = DataDir::resolve(Some(&dir.path().join("play"))).expect("a path");
+        let layout = DataDir::at(&dir.path().join("play")).expect("a path");
         (dir, SnapshotDir::new(&layout))
     }
 

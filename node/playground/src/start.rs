@@ -24,8 +24,9 @@ use crate::roster::{self, RosterEntry};
 use crate::routes::Routes;
 use crate::setup::{self, AddressPlan, ClusterSetup};
 use crate::snapshots::SnapshotDir;
+use crate::startup_progress::StartupProgress;
 use crate::status::Credentials;
-use crate::supervisor;
+use crate::supervisor::{self, ShutdownCause};
 use crate::web_console::ConsoleListener;
 
 /// Time that processes get to shut down gracefully before they are killed.
@@ -65,7 +66,7 @@ impl ReservedCluster {
         if let Some(previous_record) = &previous_record {
             manifest::check_compatible_with_data(&accepted, layout, previous_record)?;
         }
-        let bootstraps = args.seed.is_some() || args.store.from_store;
+        let bootstraps = args.from_snapshot.is_some() || args.store.from_store;
         let from_snapshot =
             previous_record.as_ref().map_or(bootstraps, |previous_record| previous_record.from_snapshot);
         if from_snapshot {
@@ -96,10 +97,10 @@ impl ReservedCluster {
             if previous_record.is_some() {
                 return Err(LayoutError::ClusterExists { path: layout.root().to_path_buf() }.into());
             }
-            match &args.seed {
+            match &args.from_snapshot {
                 Some(snapshot_path) => backup_commands::bootstrap_from_snapshot(
                     snapshot_path,
-                    args.trusted,
+                    args.skip_verification,
                     layout,
                     &accepted.cluster,
                 )?,
@@ -170,9 +171,9 @@ impl ReservedCluster {
         })?;
         let mut threads = Vec::new();
         let mut network = None;
-        if args.cuttable {
+        if args.partitionable {
             let (links, thread) = ProxyNetwork::start(&members)
-                .map_err(system_error("start the network proxies for --cuttable"))?;
+                .map_err(system_error("start the network proxies for --partitionable"))?;
             network = Some(links);
             threads.push(thread);
         }
@@ -242,15 +243,16 @@ impl PreparedCluster {
     }
 
     /// Runs the cluster until it is shut down. Must be called on the main thread.
-    pub(crate) fn run(self) -> Result<(), PlaygroundError> {
+    pub(crate) fn run(self, progress: Option<StartupProgress>) -> Result<ShutdownCause, PlaygroundError> {
         let PreparedCluster { setup, routes, threads, _dir_lock } = self;
         drop(routes);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.map_err(system_error("start the runtime"))?.block_on(supervisor::run(setup))?;
+        let cause =
+            runtime.map_err(system_error("start the runtime"))?.block_on(supervisor::run(setup, progress))?;
         // The proxy thread exits because the supervisor has dropped the network.
         for thread in threads {
             let _ = thread.join();
         }
-        Ok(())
+        Ok(cause)
     }
 }

@@ -1,5 +1,7 @@
 //! The output of `status`: stable JSON for scripts and tables for users.
 
+mod health;
+
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -8,6 +10,7 @@ use crds::cluster::Mode;
 use crds::node_api::{Role, StoreStatus};
 use serde::{Deserialize, Serialize};
 
+use self::health::Health;
 use crate::fault_proxy::PartitionKind;
 
 /// The status of a playground. Scripts rely on its JSON format, so fields may only be added.
@@ -24,7 +27,7 @@ pub(crate) struct StatusReport {
     /// URL of the console, including its access key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) console: Option<String>,
-    /// The blocked directions of the network. `None` without `up --cuttable`.
+    /// The blocked directions of the network. `None` without `up --partitionable`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "cuts")]
     pub(crate) partitions: Option<Vec<PartitionReport>>,
@@ -41,6 +44,24 @@ pub(crate) struct StatusReport {
     /// Parameters and container options that have no effect, each with a warning.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) ineffective_parameters: BTreeMap<String, String>,
+    /// The instances that the endpoints route to; none in multi-master mode.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) targets: Option<EndpointTargets>,
+}
+
+/// The instances that receive new connections to each endpoint.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EndpointTargets {
+    pub(crate) cluster: Vec<String>,
+    pub(crate) reader: Vec<String>,
+}
+
+/// The JSON output of `status`.
+#[derive(Serialize)]
+pub(crate) struct StatusWithHealth<'a> {
+    #[serde(flatten)]
+    report: &'a StatusReport,
+    health: Health,
 }
 
 /// Status of the archive process. All times are in milliseconds since the Unix epoch.
@@ -107,6 +128,12 @@ pub(crate) struct StorageReport {
     pub(crate) zone: String,
     pub(crate) state: ProcessState,
     pub(crate) pid: Option<u32>,
+    /// The storage node's HTTP port, on 127.0.0.1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) http: Option<u16>,
+    /// The reason why the node rejects writes, such as a full disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) write_error: Option<String>,
 }
 
 /// One direction of a network partition: traffic from `from` does not reach `to`.
@@ -118,6 +145,27 @@ pub(crate) struct PartitionReport {
 }
 
 impl StatusReport {
+    pub(crate) fn with_health(&self) -> StatusWithHealth<'_> {
+        StatusWithHealth { report: self, health: self.health() }
+    }
+
+    /// Returns the writer of a single-master cluster, if it has one.
+    pub(crate) fn writer(&self) -> Option<&InstanceReport> {
+        self.instances
+            .iter()
+            .find(|instance| self.mode == Mode::SingleMaster && instance.role == Role::Writer)
+    }
+
+    pub(crate) fn ready_instances(&self) -> impl Iterator<Item = &InstanceReport> {
+        self.instances.iter().filter(|instance| instance.state == ProcessState::Ready)
+    }
+
+    /// Returns the previous writer, while a simulated DNS delay keeps the cluster endpoint on it.
+    pub(crate) fn stale_cluster_target(&self) -> Option<&str> {
+        let target = self.targets.as_ref()?.cluster.first()?;
+        self.writer().is_none_or(|writer| writer.name != *target).then_some(target)
+    }
+
     pub(crate) fn is_ready(&self) -> bool {
         let writes = |instance: &InstanceReport| instance.role == Role::Writer;
         let writer =
@@ -133,22 +181,23 @@ impl StatusReport {
 
     /// Formats the endpoints, each with a `mysql` command to paste, followed by the parameter warnings.
     pub(crate) fn format_endpoints(&self) -> String {
-        let mut rows = vec![["ENDPOINT", "ADDRESS", "CONNECT"].map(str::to_owned)];
-        let mut add = |name: String, host: &str, port: u16| {
-            rows.push([name, format!("{host}:{port}"), self.mysql_command(host, port)]);
+        let mut rows = vec![["ENDPOINT", "ADDRESS", "TARGET", "CONNECT"].map(str::to_owned)];
+        let mut add = |name: &str, host: &str, port: u16, target: String| {
+            rows.push([name.to_owned(), format!("{host}:{port}"), target, self.mysql_command(host, port)]);
         };
-        if let Some(EndpointAddress { host, port }) = &self.cluster {
-            add("cluster (writer)".into(), host, *port);
+        // A supervisor of an earlier release reports no targets.
+        let targets = self.targets.as_ref().map(|targets| [&targets.cluster, &targets.reader]);
+        let targets =
+            targets.map_or(["-", "-"].map(str::to_owned), |both| both.map(|names| join_names(names)));
+        for ((name, address), target) in
+            [("cluster", &self.cluster), ("reader", &self.reader)].into_iter().zip(targets)
+        {
+            if let Some(EndpointAddress { host, port }) = address {
+                add(name, host, *port, target);
+            }
         }
-        if let Some(EndpointAddress { host, port }) = &self.reader {
-            add("reader (replicas)".into(), host, *port);
-        }
-        for instance in &self.instances {
-            add(
-                format!("{} ({})", instance.name, serialized_name(&instance.role)),
-                &instance.host,
-                instance.port,
-            );
+        for InstanceReport { name, host, port, .. } in &self.instances {
+            add(name, host, *port, name.clone());
         }
         let warnings: String =
             self.ineffective_parameters.values().map(|warning| format!("Warning: {warning}.\n")).collect();
@@ -170,9 +219,10 @@ impl StatusReport {
         }
         for one in &self.storage {
             let role = format!("storage, {}", one.zone);
-            rows.push([one.name.clone(), role, serialized_name(&one.state), pid_text(one.pid), "-".into()]);
+            let http = one.http.map_or_else(|| "-".to_owned(), |port| format!("http://127.0.0.1:{port}"));
+            rows.push([one.name.clone(), role, serialized_name(&one.state), pid_text(one.pid), http]);
         }
-        let mut trouble = String::new();
+        let mut errors = String::new();
         if let Some(one) = &self.archive {
             let http = format!("http://127.0.0.1:{}", one.http);
             rows.push([
@@ -183,25 +233,28 @@ impl StatusReport {
                 http,
             ]);
             let store = one.store.as_ref().and_then(|store| store.trouble.as_ref());
-            trouble =
+            errors =
                 one.last_error.iter().chain(store).map(|text| format!("{}: {text}\n", one.name)).collect();
         }
         format!(
-            "{}\n{}{}{}",
+            "{}\n\n{}\n{}{}{}",
+            self.health(),
             self.format_endpoints(),
             format_columns(&rows),
-            trouble,
+            errors,
             self.format_partitions()
         )
     }
 
     fn format_partitions(&self) -> String {
-        let cuts = self.partitions.as_deref().unwrap_or_default();
-        if cuts.is_empty() {
+        let partitions = self.partitions.as_deref().unwrap_or_default();
+        if partitions.is_empty() {
             return String::new();
         }
         let mut rows = vec![["TRAFFIC BLOCKED FROM", "TO", "KIND"].map(str::to_owned)];
-        rows.extend(cuts.iter().map(|cut| [cut.from.clone(), cut.to.clone(), serialized_name(&cut.kind)]));
+        rows.extend(
+            partitions.iter().map(|one| [one.from.clone(), one.to.clone(), serialized_name(&one.kind)]),
+        );
         format!("\n{}", format_columns(&rows))
     }
 
@@ -233,6 +286,11 @@ impl StatusReport {
         let [user, password] = [user, password].map(|text| shell_quote(text));
         format!("MYSQL_PWD={password} mysql -h {host} -P {port} -u {user} {database}")
     }
+}
+
+/// Formats a list of names for a message or a table.
+pub(crate) fn join_names(names: &[String]) -> String {
+    if names.is_empty() { "none".to_owned() } else { names.join(", ") }
 }
 
 /// Quotes a string for a POSIX shell, if necessary.
@@ -267,7 +325,7 @@ pub(crate) fn format_columns<const COLUMNS: usize>(rows: &[[String; COLUMNS]]) -
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
     fn report() -> StatusReport {
@@ -293,6 +351,8 @@ mod tests {
                 zone: "zone-1".into(),
                 state: ProcessState::Dead,
                 pid: None,
+                http: None,
+                write_error: None,
             }],
             console: None,
             partitions: None,
@@ -300,7 +360,68 @@ mod tests {
             custom_endpoints: Vec::new(),
             archive: None,
             ineffective_parameters: BTreeMap::new(),
+            targets: None,
         }
+    }
+
+    /// Returns the status of the default cluster, with shop-0 as the writer.
+    pub(crate) fn healthy_report() -> StatusReport {
+        let base = report();
+        let zone = |number: u16| format!("zone-{}", number % 3 + 1);
+        let instance = |number| InstanceReport {
+            name: format!("shop-{number}"),
+            role: if number == 0 { Role::Writer } else { Role::Reader },
+            port: 3308 + number,
+            zone: zone(number),
+            ..base.instances[0].clone()
+        };
+        let node = |number| StorageReport {
+            name: format!("shop-storage-{number}"),
+            zone: zone(number),
+            state: ProcessState::Ready,
+            ..base.storage[0].clone()
+        };
+        let targets = EndpointTargets {
+            cluster: vec!["shop-0".into()],
+            reader: vec!["shop-1".into(), "shop-2".into()],
+        };
+        StatusReport {
+            instances: (0..3).map(instance).collect(),
+            storage: (0..6).map(node).collect(),
+            targets: Some(targets),
+            ..report()
+        }
+    }
+
+    #[test]
+    fn first_line_says_whether_the_cluster_accepts_writes() {
+        let first_line = |change: fn(&mut StatusReport)| {
+            let mut report = healthy_report();
+            change(&mut report);
+            report.format_table().lines().next().expect("there are lines").to_owned()
+        };
+        assert_eq!(
+            first_line(|_| {}),
+            "Healthy: shop-0 is the writer. 3 of 3 instances and 6 of 6 storage nodes are ready."
+        );
+        assert!(first_line(|report| report.storage[0].state = ProcessState::Paused).starts_with("Degraded"));
+        assert_eq!(
+            first_line(|report| report.storage[..3]
+                .iter_mut()
+                .for_each(|node| node.state = ProcessState::Dead)),
+            "Unavailable: writes fail because 3 of 6 storage nodes are ready, and the write quorum needs 4."
+        );
+        assert_eq!(
+            first_line(|report| report
+                .storage
+                .iter_mut()
+                .for_each(|node| node.write_error = Some("disk full".into()))),
+            "Unavailable: 6 storage nodes reject writes: disk full."
+        );
+        assert!(first_line(|report| report.instances[0].state = ProcessState::Paused).contains("no writer"));
+        let stale =
+            first_line(|report| report.targets.as_mut().expect("set").cluster = vec!["shop-2".into()]);
+        assert!(stale.starts_with("Unavailable") && stale.contains("still points to shop-2"), "{stale}");
     }
 
     #[test]
@@ -313,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_are_shown_in_a_cuttable_playground() {
+    fn partitions_are_shown_in_a_partitionable_playground() {
         let cut = PartitionReport {
             from: "shop-0".into(),
             to: "shop-storage-0".into(),

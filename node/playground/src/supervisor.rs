@@ -35,6 +35,7 @@ use crate::control::{self, ControlRequest, ControlResponse, ReplyTo};
 use crate::data_dir::LayoutError;
 use crate::managed_process::{LifecycleState, NodeProcess, RunningProcess, StopReason};
 use crate::setup::ClusterSetup;
+use crate::startup_progress::{PROGRESS_INTERVAL, StartupProgress};
 use crate::status::StatusReport;
 use crate::status_watch::watch_node_status;
 use crate::web_console;
@@ -47,6 +48,17 @@ const RESPONSE_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 const INSTANCE_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of log lines to quote when a process crashes.
 const CRASH_LOG_LINES: usize = 3;
+/// `up` fails once every instance has crashed this many times in a row before the cluster was ready.
+const STARTUP_CRASHES_MAX: u32 = 2;
+
+/// The reason why a cluster was shut down in an orderly way.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ShutdownCause {
+    /// A signal, such as Ctrl-C.
+    Signal,
+    /// The `down` command.
+    Request,
+}
 
 enum SupervisorEvent {
     ChildExited,
@@ -72,6 +84,8 @@ enum SupervisorEvent {
     ScheduleDue,
     /// Timer for reading the password file.
     PasswordDue,
+    /// Timer for reporting the progress of a slow start.
+    ProgressDue,
     StartupTimedOut,
     Interrupted(&'static str),
 }
@@ -103,11 +117,18 @@ struct Supervisor {
     /// The instance that the cluster endpoint last routed to.
     last_routed_writer: Option<String>,
     announced: bool,
+    /// Set in the foreground until the cluster is ready.
+    progress: Option<StartupProgress>,
+    /// The error that made the supervisor abandon the start.
+    startup_error: Option<PlaygroundError>,
     started: Instant,
 }
 
 /// Runs the cluster until shutdown is requested.
-pub(crate) async fn run(setup: ClusterSetup) -> Result<(), PlaygroundError> {
+pub(crate) async fn run(
+    setup: ClusterSetup,
+    progress: Option<StartupProgress>,
+) -> Result<ShutdownCause, PlaygroundError> {
     let (events, mut incoming) = mpsc::unbounded_channel();
     let timeout = Duration::from_secs(setup.args.wait);
     let requests = events.clone();
@@ -134,6 +155,8 @@ pub(crate) async fn run(setup: ClusterSetup) -> Result<(), PlaygroundError> {
         highest_epoch: 0,
         last_routed_writer: None,
         announced: false,
+        progress,
+        startup_error: None,
         started: Instant::now(),
         setup,
     };
@@ -146,10 +169,17 @@ pub(crate) async fn run(setup: ClusterSetup) -> Result<(), PlaygroundError> {
     supervisor.start_archiver();
     supervisor.run_snapshot_schedule();
     supervisor.poll_password_file();
+    supervisor.report_progress();
     while !supervisor.shutting_down {
         let event = incoming.recv().await.expect("the supervisor has a sender");
         supervisor.handle_event(event);
     }
+    let cause = if supervisor.waiting_for_shutdown.is_empty() {
+        ShutdownCause::Signal
+    } else {
+        ShutdownCause::Request
+    };
+    supervisor.progress = None;
     supervisor.shut_down(&mut incoming).await;
     for reply_to in std::mem::take(&mut supervisor.waiting_for_shutdown) {
         supervisor.respond(reply_to, ControlResponse::Success("all processes have stopped".into()));
@@ -160,7 +190,7 @@ pub(crate) async fn run(setup: ClusterSetup) -> Result<(), PlaygroundError> {
     if !supervisor.is_data_dir_moved() {
         let _ = std::fs::remove_file(supervisor.setup.layout.control_socket());
     }
-    Ok(())
+    supervisor.startup_error.map_or(Ok(cause), Err)
 }
 
 impl Supervisor {
@@ -260,11 +290,34 @@ impl Supervisor {
             SupervisorEvent::Archive(archive_event) => self.handle_archiver_event(archive_event),
             SupervisorEvent::ScheduleDue => self.run_snapshot_schedule(),
             SupervisorEvent::PasswordDue => self.poll_password_file(),
+            SupervisorEvent::ProgressDue => self.report_progress(),
             SupervisorEvent::StartupTimedOut => self.log_unready_processes(),
             SupervisorEvent::Interrupted(by) => {
                 info!(signal = by, "shutting down");
                 self.shutting_down = true;
             }
+        }
+    }
+
+    fn report_progress(&mut self) {
+        if self.progress.is_some() {
+            self.publish_state();
+            self.schedule_event(PROGRESS_INTERVAL, SupervisorEvent::ProgressDue);
+        }
+    }
+
+    /// Shuts the cluster down if none of its instances can start, so that `up` fails without waiting for its
+    /// timeout. `crashed` names the process that has just exited.
+    fn abandon_start_if_instances_crash(&mut self, crashed: &str) {
+        let instances = || self.setup.processes.iter().filter(|one| one.component == Component::Instance);
+        let all_crash = instances().any(|instance| instance.name == crashed)
+            && instances().all(|instance| instance.crashes >= STARTUP_CRASHES_MAX);
+        if all_crash && !self.announced && !self.shutting_down && self.setup.args.is_started_by_user() {
+            self.startup_error = Some(PlaygroundError::InstancesCrashed {
+                instance: crashed.to_owned(),
+                log: self.setup.layout.log_tail(crashed, CRASH_LOG_LINES).join("\n"),
+            });
+            self.shutting_down = true;
         }
     }
 
@@ -332,9 +385,10 @@ impl Supervisor {
         let (name, run) = (node_process.name.clone(), node_process.incarnation);
         match restart {
             Some(pause) => {
-                let last_words = self.setup.layout.log_tail(&name, CRASH_LOG_LINES).join(" | ");
-                warn!(process = name, how, last_words, restart_in = ?pause, "process exited unexpectedly and will be restarted");
+                let last_log_lines = self.setup.layout.log_tail(&name, CRASH_LOG_LINES).join(" | ");
+                warn!(process = name, how, last_log_lines, restart_in = ?pause, "process exited unexpectedly and will be restarted");
                 self.schedule_event(pause, SupervisorEvent::RestartDue { run });
+                self.abandon_start_if_instances_crash(&name);
             }
             None => info!(process = name, how, "process exited"),
         }
@@ -396,7 +450,11 @@ impl Supervisor {
                 self.waiting_for_shutdown.push(reply_to)
             }
             Some(SupervisorEvent::Request { reply_to, .. }) => {
-                self.respond(reply_to, ControlResponse::Rejected("the playground is shutting down".into()));
+                let text = self
+                    .startup_error
+                    .as_ref()
+                    .map_or("the playground is shutting down".to_owned(), ToString::to_string);
+                self.respond(reply_to, ControlResponse::Rejected(text));
             }
             _ => {}
         }

@@ -14,7 +14,7 @@ use crate::{PlaygroundError, manifest, object_store, process};
 
 #[derive(Args, Debug)]
 pub(crate) struct VerifyArgs {
-    /// Verify only this snapshot: a name, or a file written by `snapshot --output`.
+    /// Verify only this snapshot: a name, or a file written by `snapshot --export`.
     #[arg(value_name = "SNAPSHOT", conflicts_with = "only")]
     snapshot: Option<String>,
     /// Verify only one kind of backup: snapshots, archive or store.

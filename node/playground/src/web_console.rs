@@ -4,7 +4,7 @@ use std::io;
 use std::net::TcpListener;
 use std::sync::Arc;
 
-use ::console::view::{ClusterView, ConsoleAction, EndpointView, NetworkPartition, NodeView as Shown};
+use ::console::view::{ClusterView, ConsoleAction, EndpointView, NetworkPartition, NodeView};
 use ::console::{ActionFuture, ConsoleConfig, ConsoleLogin};
 use crds::cluster::Mode;
 use crds::names::Component;
@@ -13,9 +13,8 @@ use tokio::sync::{oneshot, watch};
 use crate::control::{ControlRequest, ControlResponse, ProcessAction, ReplyTo};
 use crate::ports;
 use crate::restore_points;
-use crate::routes::RouteTarget;
 use crate::setup::ClusterSetup;
-use crate::status::Credentials;
+use crate::status::{Credentials, EndpointTargets};
 
 /// The console's listener and the access key in its URL.
 #[derive(Debug)]
@@ -119,26 +118,19 @@ fn handler_for(action: ConsoleAction) -> ActionHandler {
 /// Builds the console's view of the cluster's current state.
 pub(crate) fn cluster_view(setup: &ClusterSetup) -> ClusterView {
     let mode = setup.cluster.mode;
-    let names =
-        |backends: &[RouteTarget]| backends.iter().map(|backend| backend.name.clone()).collect::<Vec<_>>();
     let routes = setup.routes.borrow();
-    let readers = if routes.replicas.is_empty() { routes.writer.as_slice() } else { &routes.replicas };
-    let cluster = routes
-        .stale_writer
-        .clone()
-        .map_or_else(|| names(routes.writer.as_slice()), |stale_writer| vec![stale_writer]);
-    let leads_to = [cluster, names(readers)];
-    let endpoints = setup.endpoints.iter().zip(["cluster", "reader"]).zip(leads_to);
-    let endpoints = endpoints.map(|((address, name), leads_to)| (name.to_owned(), address, leads_to));
+    let EndpointTargets { cluster, reader } = routes.targets();
+    let endpoints = setup.endpoints.iter().zip(["cluster", "reader"]).zip([cluster, reader]);
+    let endpoints = endpoints.map(|((address, name), targets)| (name.to_owned(), address, targets));
     let instances = setup.processes.iter().filter(|member| member.component == Component::Instance);
     let instances = instances.map(|one| (one.name.clone(), &one.client_address, vec![one.name.clone()]));
-    let endpoint = |(name, address, leads_to): (String, &std::net::SocketAddr, Vec<String>)| EndpointView {
+    let endpoint = |(name, address, targets): (String, &std::net::SocketAddr, Vec<String>)| EndpointView {
         name,
         host: ports::local_connect_address(*address).ip().to_string(),
         port: address.port(),
-        targets: leads_to,
+        targets,
     };
-    let members = setup.processes.iter().map(|member| Shown {
+    let members = setup.processes.iter().map(|member| NodeView {
         name: member.name.clone(),
         zone: member.zone(),
         state: member.process_state(),

@@ -428,9 +428,9 @@ pub(crate) fn borealis_node() -> Command {
 pub(crate) fn playground(data: &Path, arguments: &[&str]) -> Output {
     borealis_node()
         .arg("playground")
-        .args(arguments)
         .arg("--data-dir")
         .arg(data)
+        .args(arguments)
         .output()
         .expect("the binary starts")
 }

@@ -10,6 +10,7 @@ mod container;
 mod ddl_crashes;
 mod disk;
 mod endpoints;
+mod first_run;
 mod forwarding;
 mod harness;
 mod isolation;

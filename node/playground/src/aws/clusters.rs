@@ -42,9 +42,8 @@ pub(super) struct PlaygroundPlatform {
 /// Returns the directories that hold, or once held, a cluster.
 fn candidate_dirs(root: &DataDir) -> impl Iterator<Item = DataDir> {
     let entries = std::fs::read_dir(root.clusters_dir()).into_iter().flatten().flatten();
-    let others = entries
-        .filter(|entry| entry.path().is_dir())
-        .filter_map(|entry| DataDir::resolve(Some(&entry.path())).ok());
+    let others =
+        entries.filter(|entry| entry.path().is_dir()).filter_map(|entry| DataDir::at(&entry.path()).ok());
     std::iter::once(root.clone()).chain(others)
 }
 
@@ -220,9 +219,7 @@ impl PlaygroundPlatform {
         let taken = self.all().values().any(|runner| runner.layout.root() == self.root.root());
         match taken {
             false => self.root.clone(),
-            true => {
-                DataDir::resolve(Some(&self.root.clusters_dir().join(name))).expect("the path is absolute")
-            }
+            true => DataDir::at(&self.root.clusters_dir().join(name)).expect("the path is absolute"),
         }
     }
 

@@ -13,9 +13,9 @@ pub(super) fn choose_data_dir(
     default_dir: &Path,
     requested: Option<&str>,
 ) -> Result<(DataDir, Option<String>), LayoutError> {
-    let default_dir = DataDir::resolve(Some(default_dir))?;
+    let default_dir = DataDir::at(default_dir)?;
     let Some(requested) = requested else { return Ok((default_dir, None)) };
-    let requested = DataDir::resolve(Some(Path::new(requested)))?;
+    let requested = DataDir::at(Path::new(requested))?;
     if requested.root() == default_dir.root() || requested.has_record() {
         return Ok((requested, None));
     }

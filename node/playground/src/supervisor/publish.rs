@@ -76,6 +76,9 @@ impl Supervisor {
             return;
         }
         let report = self.report();
+        if let Some(progress) = &mut self.progress {
+            progress.update(&report);
+        }
         if report.is_ready() {
             self.announce_ready(&report);
         }
@@ -85,13 +88,8 @@ impl Supervisor {
         if !self.announced {
             self.announced = true;
             info!(seconds = self.started.elapsed().as_secs_f64(), "ready");
-            // Print the endpoints only when running in the foreground.
-            if !self.setup.args.supervise {
-                crate::commands::print_ready_message(
-                    report,
-                    self.setup.layout.root(),
-                    self.started.elapsed(),
-                );
+            if self.progress.take().is_some() {
+                crate::up::print_ready_message(report, self.setup.layout.root(), self.started.elapsed());
             }
         }
         for reply_to in std::mem::take(&mut self.waiting_for_ready) {
@@ -104,8 +102,8 @@ impl Supervisor {
             return;
         }
         for (name, state) in self.report().unready_processes() {
-            let last_words = self.setup.layout.log_tail(&name, CRASH_LOG_LINES).join(" | ");
-            warn!(process = name, ?state, last_words, "process is not ready yet");
+            let last_log_lines = self.setup.layout.log_tail(&name, CRASH_LOG_LINES).join(" | ");
+            warn!(process = name, ?state, last_log_lines, "process is not ready yet");
         }
     }
 
@@ -128,6 +126,7 @@ impl Supervisor {
             custom_endpoints: Vec::new(),
             archive: self.archiver.as_ref().map(ArchiverProcess::report),
             ineffective_parameters: self.setup.args.ignored_options.iter().cloned().collect(),
+            targets: (mode == Mode::SingleMaster).then(|| self.setup.routes.borrow().targets()),
         };
         report.custom_endpoints.extend(
             self.setup.custom_endpoints.addresses().map(|(name, address)| HostEntry {
@@ -153,7 +152,12 @@ impl Supervisor {
                     report.ineffective_parameters.extend(member.ineffective_parameters());
                 }
                 Component::Storage => {
-                    report.storage.push(StorageReport { name, zone: member.zone(), state, pid });
+                    let write_error = match member.running().and_then(|running| running.status.as_ref()) {
+                        Some(NodeStatus::Storage(status)) => status.refusing.clone(),
+                        _ => None,
+                    };
+                    let (zone, http) = (member.zone(), Some(member.http_port));
+                    report.storage.push(StorageReport { name, zone, state, pid, http, write_error });
                 }
             }
         }

@@ -1,0 +1,108 @@
+//! Summarizes a status report in one line: whether the cluster accepts writes, and what is missing.
+
+use std::fmt;
+
+use crds::cluster::Mode;
+use serde::Serialize;
+
+use super::{ProcessState, StatusReport};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum HealthState {
+    Healthy,
+    /// The cluster accepts writes, but a node is down or unreachable.
+    Degraded,
+    /// The cluster accepts no writes, or none through its cluster endpoint.
+    Unavailable,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Health {
+    pub(crate) state: HealthState,
+    pub(crate) summary: String,
+}
+
+impl fmt::Display for Health {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let state = match self.state {
+            HealthState::Healthy => "Healthy",
+            HealthState::Degraded => "Degraded",
+            HealthState::Unavailable => "Unavailable",
+        };
+        write!(out, "{state}: {}", self.summary)
+    }
+}
+
+impl StatusReport {
+    /// Returns the number of storage nodes that must accept a write.
+    fn write_quorum(&self) -> usize {
+        self.storage.len() / 2 + 1
+    }
+
+    pub(crate) fn ready_storage_nodes(&self) -> usize {
+        self.storage.iter().filter(|node| node.state == ProcessState::Ready).count()
+    }
+
+    /// Describes the lost write quorum, if too few storage nodes are ready.
+    pub(crate) fn quorum_loss(&self) -> Option<String> {
+        let (ready, all, needed) = (self.ready_storage_nodes(), self.storage.len(), self.write_quorum());
+        (ready < needed)
+            .then(|| format!("{ready} of {all} storage nodes are ready, and the write quorum needs {needed}"))
+    }
+
+    pub(crate) fn health(&self) -> Health {
+        if let Some(reason) = self.outage() {
+            return Health { state: HealthState::Unavailable, summary: format!("{reason}.") };
+        }
+        let mut summary = match self.writer() {
+            Some(writer) => format!("{} is the writer.", writer.name),
+            None => "every ready instance accepts writes.".to_owned(),
+        };
+        summary += &format!(
+            " {} of {} instances and {} of {} storage nodes are ready.",
+            self.ready_instances().count(),
+            self.instances.len(),
+            self.ready_storage_nodes(),
+            self.storage.len()
+        );
+        let mut problems = Vec::new();
+        if self.partitions.as_ref().is_some_and(|partitions| !partitions.is_empty()) {
+            problems.push(" A network partition is active.".to_owned());
+        }
+        let rejecting = self.storage.iter().filter(|node| node.write_error.is_some());
+        problems.extend(rejecting.map(|node| format!(" {} rejects writes.", node.name)));
+        let archive = self.archive.iter().filter(|archive| archive.state != ProcessState::Ready);
+        problems.extend(archive.map(|archive| format!(" {} is not ready.", archive.name)));
+        let is_healthy = problems.is_empty() && self.unready_processes().is_empty();
+        let state = if is_healthy { HealthState::Healthy } else { HealthState::Degraded };
+        Health { state, summary: summary + &problems.concat() }
+    }
+
+    /// Returns the reason why writes fail, if they do.
+    fn outage(&self) -> Option<String> {
+        if let Some(loss) = self.quorum_loss() {
+            return Some(format!("writes fail because {loss}"));
+        }
+        let ready = self.storage.iter().filter(|node| node.state == ProcessState::Ready);
+        let errors: Vec<&str> = ready.filter_map(|node| node.write_error.as_deref()).collect();
+        if self.ready_storage_nodes() - errors.len() < self.write_quorum() {
+            return Some(format!("{} storage nodes reject writes: {}", errors.len(), errors[0]));
+        }
+        if self.ready_instances().next().is_none() {
+            return Some("no instance is ready".to_owned());
+        }
+        if self.mode == Mode::MultiMaster {
+            return None;
+        }
+        let Some(writer) = self.writer().filter(|writer| writer.state == ProcessState::Ready) else {
+            return Some("there is no writer until a replica has been promoted".to_owned());
+        };
+        self.stale_cluster_target().map(|stale| {
+            format!(
+                "{} is the writer, but the cluster endpoint still points to {stale} (simulated DNS delay)",
+                writer.name
+            )
+        })
+    }
+}

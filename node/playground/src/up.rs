@@ -1,0 +1,270 @@
+//! The `up` command, which starts a cluster in the foreground or in the background.
+
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use crate::args::UpArgs;
+use crate::commands::{
+    DEFAULT_USER, fetch_status, print_line, print_notice, system_error, wait_for_status_change,
+};
+use crate::container::ParameterCheck;
+use crate::control::ControlError;
+use crate::data_dir::{DataDir, LayoutError, command_hint};
+use crate::default_dirs::DefaultDirs;
+use crate::manifest::{self, AcceptedManifest};
+use crate::start::ReservedCluster;
+use crate::startup_progress::{PROGRESS_INTERVAL, StartupProgress};
+use crate::status::{StatusReport, shell_quote};
+use crate::supervisor::ShutdownCause;
+use crate::{PlaygroundError, aws, process, snapshots};
+
+/// Interval between checks of whether the background process is listening.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Name of the background process's log.
+const SUPERVISOR_LOG: &str = "playground";
+
+pub(crate) fn up(
+    args: &UpArgs,
+    data_dir: Option<&Path>,
+    check: ParameterCheck,
+) -> Result<(), PlaygroundError> {
+    if let Some(port) = args.aws {
+        if args.file.as_deref().is_some_and(manifest::is_standard_input) {
+            return Err(manifest::ManifestError::StandardInputWithAws.into());
+        }
+        let layout = choose_data_dir(args, data_dir, DefaultDirs::first)?;
+        make_current(&layout)?;
+        return aws::up(args, port, &layout, check);
+    }
+    if args.supervise {
+        process::detach_from_terminal();
+    }
+    let (accepted, layout) = read_manifest(args, data_dir)?;
+    let mut args = args.clone();
+    if args.is_started_by_user() {
+        manifest::check_parameters(&accepted, check)?;
+        args.ignored_options.extend(manifest::ignored_fields(&accepted.manifest.spec));
+    }
+    let last_user = layout.record()?.and_then(|last| last.user);
+    let user = args.user.clone().or(last_user).unwrap_or_else(|| DEFAULT_USER.to_owned());
+    let AcceptedManifest { manifest, cluster, .. } = accepted.clone();
+    let reserved = ReservedCluster::reserve(&args, &layout, accepted)?;
+    if args.supervise {
+        return run(reserved, args, &layout, &user, None).map(drop);
+    }
+    make_current(&layout)?;
+    let progress = StartupProgress::begin(&cluster);
+    if args.detach {
+        // All validation errors have been reported in the foreground by now.
+        let (path, text) = (layout.accepted_manifest(), serde_json::to_string(&manifest));
+        std::fs::write(&path, text.expect("a manifest serializes to JSON"))
+            .map_err(LayoutError::io("write", &path))?;
+        drop(reserved);
+        return detach(&args, cluster.name.as_str(), &layout, progress);
+    }
+    match run(reserved, args, &layout, &user, Some(progress))? {
+        ShutdownCause::Signal => print_line(&format!(
+            "\nStopped. The data is kept in {}.\n{}",
+            layout.root().display(),
+            format_hints(layout.root(), &[("Start again:", "up"), ("Delete the data:", "down")])
+        )),
+        ShutdownCause::Request => print_line("Stopped by `borealis-node playground down`."),
+    }
+    Ok(())
+}
+
+/// Reads and validates the manifest, and chooses the data directory for its cluster.
+fn read_manifest(
+    args: &UpArgs,
+    data_dir: Option<&Path>,
+) -> Result<(AcceptedManifest, DataDir), PlaygroundError> {
+    // The file may be a pipe, which can be read only once.
+    let file = args.accepted_manifest.as_ref().or(args.file.as_ref());
+    let (manifest, origin) = match (file, &args.from_snapshot) {
+        (Some(file), _) => manifest::read(Some(file), None)?,
+        (None, Some(snapshot)) => {
+            manifest::read_from_snapshot(snapshot, &snapshots::read_backup_manifest(snapshot)?)?
+        }
+        (None, None) => {
+            let layout = choose_data_dir(args, data_dir, |dirs| dirs.for_cluster(None))?;
+            manifest::read(None, layout.record()?.as_ref())?
+        }
+    };
+    if let Some(path) = &args.accepted_manifest {
+        // If this fails, `down` removes the file.
+        let _ = std::fs::remove_file(path);
+    }
+    let accepted = manifest::validate_for_playground(manifest, origin)?;
+    let name = (file.is_some() || args.from_snapshot.is_some()).then(|| accepted.cluster.name.as_str());
+    let layout = choose_data_dir(args, data_dir, |dirs| dirs.for_cluster(name))?;
+    Ok((accepted, layout))
+}
+
+fn choose_data_dir(
+    args: &UpArgs,
+    requested: Option<&Path>,
+    choose_default: impl FnOnce(&DefaultDirs) -> Result<DataDir, LayoutError>,
+) -> Result<DataDir, LayoutError> {
+    // The foreground process of `up --detach` has already chosen the directory.
+    if let Some(path) = args.accepted_manifest.as_deref().and_then(Path::parent).or(requested) {
+        return DataDir::at(path);
+    }
+    let dirs = DefaultDirs::from_environment()?;
+    if !args.supervise {
+        dirs.ensure_current_is_stopped()?;
+    }
+    choose_default(&dirs)
+}
+
+/// Directs later commands without `--data-dir` to this playground, if it is in a default directory.
+fn make_current(layout: &DataDir) -> Result<(), LayoutError> {
+    DefaultDirs::from_environment().map_or(Ok(()), |dirs| dirs.set_current(layout))
+}
+
+/// Runs the cluster in this process until it is shut down.
+fn run(
+    reserved: ReservedCluster,
+    args: UpArgs,
+    layout: &DataDir,
+    user: &str,
+    progress: Option<StartupProgress>,
+) -> Result<ShutdownCause, PlaygroundError> {
+    let prepared = reserved.prepare(args, layout.clone(), user)?;
+    let endpoints = prepared.pending_endpoints().open()?;
+    let cause = prepared.run(progress)?;
+    // The endpoint thread exits because the supervisor has dropped the routes' sender.
+    let _ = endpoints.join();
+    Ok(cause)
+}
+
+/// Starts the supervisor in the background and waits until the cluster is ready.
+fn detach(
+    args: &UpArgs,
+    cluster: &str,
+    layout: &DataDir,
+    mut progress: StartupProgress,
+) -> Result<(), PlaygroundError> {
+    let (started, timeout) = (Instant::now(), Duration::from_secs(args.wait));
+    let accepted = layout.accepted_manifest();
+    let mut supervisor =
+        start_in_background(layout, &["--accepted-manifest".as_ref(), accepted.as_os_str()])?;
+    let mut last_report: Option<StatusReport> = None;
+    loop {
+        let wait = timeout.saturating_sub(started.elapsed()).min(PROGRESS_INTERVAL);
+        let response = match &last_report {
+            Some(last) => wait_for_status_change(layout, last.clone(), wait),
+            None => fetch_status(layout).map(Some),
+        };
+        match response {
+            Ok(report) => last_report = report.or(last_report),
+            // The supervisor is not listening yet, or has exited.
+            Err(
+                PlaygroundError::Layout(LayoutError::NotFound { .. })
+                | PlaygroundError::Control(ControlError::NotRunning { .. } | ControlError::NoResponse { .. }),
+            ) => std::thread::park_timeout(POLL_INTERVAL),
+            // The supervisor rejects status requests only while it shuts down.
+            Err(error @ PlaygroundError::Rejected(_)) => {
+                supervisor.wait().map_err(system_error("wait for the background process"))?;
+                return Err(error);
+            }
+            Err(error) => return Err(error),
+        }
+        if let Some(report) = &last_report {
+            progress.update(report);
+            if report.is_ready() {
+                print_ready_message(report, layout.root(), started.elapsed());
+                return Ok(());
+            }
+        }
+        if let Ok(Some(status)) = supervisor.try_wait() {
+            let log = layout.log_tail(SUPERVISOR_LOG, 5).join("\n");
+            return Err(PlaygroundError::BackgroundExited { how: status.to_string(), log });
+        }
+        if started.elapsed() >= timeout {
+            return Err(not_ready_error(cluster, layout, timeout, last_report.as_ref()));
+        }
+    }
+}
+
+pub(crate) fn start_in_background(layout: &DataDir, more: &[&OsStr]) -> Result<Child, PlaygroundError> {
+    let failed = || system_error("start the background process");
+    let log = layout.open_log(SUPERVISOR_LOG)?;
+    let mut command = Command::new(process::current_binary().map_err(failed())?);
+    // Reuse the command line, including its logging options.
+    command.args(std::env::args_os().skip(1)).arg("--supervise").args(more);
+    command.stdin(Stdio::null()).stdout(log.try_clone().map_err(failed())?).stderr(log);
+    command.spawn().map_err(failed())
+}
+
+/// Describes a start that timed out. The cluster is left running, because it may only be slow, and because
+/// `lose-disk` and `restore` need the supervisor to repair it.
+fn not_ready_error(
+    cluster: &str,
+    layout: &DataDir,
+    timeout: Duration,
+    report: Option<&StatusReport>,
+) -> PlaygroundError {
+    let missing = report.map(StatusReport::unready_processes).unwrap_or_default();
+    let lines = missing.iter().map(|(name, state)| {
+        let last_log_line = layout.log_tail(name, 1).join("");
+        format!("  {name} is {state:?}: {last_log_line}")
+    });
+    PlaygroundError::NotReady {
+        cluster: cluster.to_owned(),
+        seconds: timeout.as_secs(),
+        missing: lines.collect::<Vec<_>>().join("\n"),
+        data_dir: PathBuf::from(layout.root()),
+    }
+}
+
+/// Prints the endpoints of a cluster that has become ready, and the commands to try next.
+pub(crate) fn print_ready_message(report: &StatusReport, data_dir: &Path, took: Duration) {
+    print_line(&format!("Ready after {:.1} s.\n\n{}", took.as_secs_f64(), report.format_endpoints()));
+    if let Some(names) = report.format_dns_instructions() {
+        print_line(&names);
+    }
+    if let Some(console) = &report.console {
+        print_line(&format!("Web console: {console}"));
+    }
+    print_line(&format!("Data, logs and the password are in {}.", data_dir.display()));
+    let ca_file = shell_quote(&data_dir.join("tls/ca.crt").to_string_lossy());
+    print_line(&format!("TLS options for MySQL's client:   --ssl-mode=VERIFY_IDENTITY --ssl-ca={ca_file}"));
+    print_line(&format!("TLS options for MariaDB's client: --ssl-verify-server-cert --ssl-ca={ca_file}\n"));
+    let kill_instance = report.instances.first().map(|instance| format!("kill {}", instance.name));
+    let mut hints = vec![("Run SQL:", "connect"), ("Show the status:", "status")];
+    hints.extend(match report.writer() {
+        Some(_) => Some(("Kill the writer:", "kill writer")),
+        None => kill_instance.as_deref().map(|words| ("Kill an instance:", words)),
+    });
+    hints.extend([("Stop, keep data:", "down --keep-data"), ("Stop, delete data:", "down")]);
+    print_line(&format_hints(data_dir, &hints));
+}
+
+/// Formats one line for each suggested command, with its purpose.
+fn format_hints(data_dir: &Path, hints: &[(&str, &str)]) -> String {
+    let line = |(purpose, words): &(&str, &str)| {
+        format!("{purpose:<19}{}", command_hint(data_dir, words).trim_matches('`'))
+    };
+    hints.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Runs the `validate` command, which applies the same checks to a manifest as `up`.
+pub(crate) fn validate(file: &Path, check: ParameterCheck) -> Result<(), PlaygroundError> {
+    let (manifest, origin) = manifest::read(Some(file), None)?;
+    let accepted = manifest::validate_for_playground(manifest, origin)?;
+    manifest::check_parameters(&accepted, check)?;
+    for (_, warning) in manifest::ignored_fields(&accepted.manifest.spec) {
+        print_notice(&format!("Warning: {warning}."));
+    }
+    let cluster = &accepted.cluster;
+    print_line(&format!(
+        "The manifest is valid: cluster {}, {} mode, instances: {}, storage nodes: {}.",
+        cluster.name.as_str(),
+        cluster.mode.argument(),
+        cluster.instances,
+        cluster.storage_nodes
+    ));
+    Ok(())
+}
