@@ -1,0 +1,23 @@
+#!/usr/bin/env bash
+# usage: e2e/docs.sh [PAGE...]
+# Runs the command blocks of the README, the laptop quickstart and the tutorials as they are written; see docs.py.
+# The pages use fixed ports, so they run in a network namespace that has only a loopback interface.
+set -euo pipefail
+root=$(cd "$(dirname "$0")/.." && pwd)
+target=$(realpath "${CARGO_TARGET_DIR:-$root/target}")
+[ $# -gt 0 ] || set -- "$root"/{README.md,docs/getting-started/laptop.md} "$root"/docs/tutorials/*.md
+
+# shellcheck source=e2e/skip.sh
+. "$root/e2e/skip.sh"
+# shellcheck source=e2e/alone.sh
+. "$root/e2e/alone.sh"
+
+# The tutorials install their client library here. That step needs the network, so it runs outside the namespace.
+requirements=$root/examples/clients/requirements.txt
+cmp -s "$requirements" "$target/clients/installed" || {
+  python3 -m venv --clear "$target/clients"
+  "$target/clients/bin/pip" install --quiet --disable-pip-version-check --requirement "$requirements"
+  cp "$requirements" "$target/clients/installed"
+}
+
+alone python3 "$root/e2e/docs.py" "$target" "$@"
