@@ -1,6 +1,7 @@
 //! Runs `kubectl` on behalf of the plugin.
 
 use std::io::{self, BufRead, BufReader, Write};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use crds::cluster::AuroraCluster;
@@ -19,28 +20,41 @@ pub(crate) fn print_error(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 
-/// Runs `kubectl` with a fixed context and namespace.
+/// Prints a value as indented JSON.
+pub(crate) fn print_json(value: &Value) {
+    print_line(&format!("{value:#}"));
+}
+
+/// Runs `kubectl` with a fixed kubeconfig file, context and namespace.
+#[derive(Clone)]
 pub(crate) struct Kubectl {
-    global_args: Vec<String>,
+    namespace: Option<String>,
+    context: Option<String>,
+    kubeconfig: Option<PathBuf>,
 }
 
 impl Kubectl {
-    pub(crate) fn new(namespace: Option<String>, context: Option<String>) -> Kubectl {
-        let option = |name: &str, value: Option<String>| value.map(|value| format!("--{name}={value}"));
-        let global_args =
-            option("namespace", namespace).into_iter().chain(option("context", context)).collect();
-        Kubectl { global_args }
+    pub(crate) fn new(
+        namespace: Option<String>,
+        context: Option<String>,
+        kubeconfig: Option<PathBuf>,
+    ) -> Kubectl {
+        Kubectl { namespace, context, kubeconfig }
     }
 
     /// Returns a client for another namespace in the same context.
     pub(crate) fn with_namespace(&self, namespace: &str) -> Kubectl {
-        let context = self.global_args.iter().filter(|option| option.starts_with("--context")).cloned();
-        Kubectl { global_args: context.chain([format!("--namespace={namespace}")]).collect() }
+        Kubectl { namespace: Some(namespace.to_owned()), ..self.clone() }
     }
 
     pub(crate) fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new("kubectl");
-        command.args(&self.global_args).args(args);
+        command.args(self.namespace.iter().map(|namespace| format!("--namespace={namespace}")));
+        command.args(self.context.iter().map(|context| format!("--context={context}")));
+        if let Some(path) = &self.kubeconfig {
+            command.arg("--kubeconfig").arg(path);
+        }
+        command.args(args);
         command
     }
 
@@ -177,6 +191,14 @@ pub(crate) fn list_items(list: &Value) -> impl Iterator<Item = &Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn another_namespace_keeps_the_context_and_kubeconfig() {
+        let kubectl = Kubectl::new(Some("prod".into()), Some("kind".into()), Some("config".into()));
+        let command = kubectl.with_namespace("ops").command(&["get"]);
+        let args: Vec<_> = command.get_args().collect();
+        assert_eq!(args, ["--namespace=ops", "--context=kind", "--kubeconfig", "config", "get"]);
+    }
 
     #[test]
     fn forwarded_port_is_parsed() {

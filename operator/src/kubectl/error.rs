@@ -24,6 +24,10 @@ pub(crate) enum PluginError {
     UnknownPod { pod: String },
     #[error("kubectl port-forward to {to} failed; see the error above")]
     PortForward { to: String },
+    #[error(
+        "{cluster} is the cluster's name; add a name for the snapshot, as in `kubectl aurora snapshot {cluster} monday`"
+    )]
+    MissingSnapshotName { cluster: String },
     #[error("cluster {cluster} already has a snapshot named {name}: choose another name")]
     SnapshotExists { cluster: String, name: String },
     #[error("cluster {cluster} has no snapshot named {name}")]
@@ -43,7 +47,7 @@ pub(crate) enum PluginError {
     #[error("cluster {cluster} has no instance that accepts writes")]
     NoWriter { cluster: String },
     #[error(
-        "no console Service found in namespace {operator}: pass the operator's namespace with --operator, or install its Helm chart with console.enabled=true"
+        "no console Service found in namespace {operator}: pass the operator's namespace with --operator-namespace, or install its Helm chart with console.enabled=true"
     )]
     NoConsole { operator: String },
     #[error(

@@ -21,7 +21,7 @@ const PARTITION_TIMEOUT: Duration = Duration::from_secs(15);
 /// Label of the NetworkPolicies that partition pods.
 const LABEL_PARTITION: &str = "borealis.dev/cut";
 
-#[derive(Subcommand)]
+#[derive(Debug, Subcommand)]
 #[command(
     after_help = "Kubernetes cannot freeze a process. To do that, run `kill -STOP` on the pod's Kubernetes node."
 )]
@@ -41,14 +41,16 @@ pub(super) enum FaultCommand {
         /// Name of the zone, as shown by `kubectl aurora status`.
         zone: String,
     },
-    /// Partition a pod from the network with a NetworkPolicy, until you run `break mend`. Fails if
+    /// Partition a pod from the network with a NetworkPolicy, until you run `break heal`. Fails if
     /// NetworkPolicies are not enforced.
-    Cut {
+    #[command(alias = "cut")]
+    Partition {
         /// Instance or storage node to partition. Defaults to the writer.
         pod: Option<String>,
     },
-    /// Heal all network partitions that `break cut` created for the cluster.
-    Mend,
+    /// Heal all network partitions that `break partition` created for the cluster.
+    #[command(alias = "mend")]
+    Heal,
     /// Delete a storage node's volume. The node restarts with an empty one and copies the data from its
     /// peers.
     LoseDisk {
@@ -63,11 +65,11 @@ pub(super) fn inject_fault(
     fault: &FaultCommand,
 ) -> Result<ExitCode, PluginError> {
     let target = match fault {
-        FaultCommand::Delete { pod } | FaultCommand::Kill { pod } | FaultCommand::Cut { pod } => {
+        FaultCommand::Delete { pod } | FaultCommand::Kill { pod } | FaultCommand::Partition { pod } => {
             pod.as_deref()
         }
         FaultCommand::LoseDisk { node } => Some(node.as_str()),
-        FaultCommand::Zone { .. } | FaultCommand::Mend => None,
+        FaultCommand::Zone { .. } | FaultCommand::Heal => None,
     };
     let cluster = kubectl.resolve_cluster(name, target)?;
     if let Some(unknown) = target.filter(|target| !is_pod_of_cluster(cluster_name(&cluster), target)) {
@@ -90,8 +92,8 @@ pub(super) fn inject_fault(
             }
             delete_pods(kubectl, &victims, true)?;
         }
-        FaultCommand::Cut { .. } => partition_pod(kubectl, &cluster, &victim()?)?,
-        FaultCommand::Mend => {
+        FaultCommand::Partition { .. } => partition_pod(kubectl, &cluster, &victim()?)?,
+        FaultCommand::Heal => {
             let label = format!("{LABEL_PARTITION}=true,{LABEL_INSTANCE}={}", cluster_name(&cluster));
             let output = kubectl.run(&["delete", "networkpolicies", "-l", &label])?;
             print_line(output.trim());
@@ -151,7 +153,7 @@ fn partition_pod(kubectl: &Kubectl, cluster: &AuroraCluster, pod: &str) -> Resul
     while started_at.elapsed() < PARTITION_TIMEOUT {
         if !is_reachable(&kubectl.resolve_cluster(Some(cluster_name(cluster)), None)?, pod) {
             print_line(&format!(
-                "{pod} is partitioned from the network; run `kubectl aurora break mend` to heal the partition"
+                "{pod} is partitioned from the network; run `kubectl aurora break heal` to heal the partition"
             ));
             return Ok(());
         }

@@ -24,10 +24,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const OPERATOR_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Requests a backtrack to a time or a snapshot, and prints its progress.
-pub(super) fn backtrack(kubectl: &Kubectl, name: &str, to: &str) -> Result<ExitCode, PluginError> {
+pub(super) fn backtrack(
+    kubectl: &Kubectl,
+    selected: Option<&str>,
+    to: &str,
+) -> Result<ExitCode, PluginError> {
+    let cluster = kubectl.resolve_cluster(selected, None)?;
+    let name = cluster_name(&cluster);
     let (started_at, earlier_events) = (Instant::now(), list_events(kubectl, name, &["BacktrackRefused"])?);
-    let value =
-        unused_request_value(&kubectl.resolve_cluster(Some(name), None)?, ANNOTATION_BACKTRACK_TO, to);
+    let value = unused_request_value(&cluster, ANNOTATION_BACKTRACK_TO, to);
     let request = format!("{ANNOTATION_BACKTRACK_TO}={value}");
     kubectl.run(&["annotate", "--overwrite", "auroraclusters.borealis.dev", name, &request])?;
     print_line(&format!(
@@ -85,12 +90,12 @@ fn is_ready(status: &AuroraClusterStatus) -> bool {
 /// Creates a clone with the source cluster's spec and data, and waits until it is ready.
 pub(super) fn clone_cluster(
     kubectl: &Kubectl,
-    source: &str,
+    source: Option<&str>,
     name: &str,
     at: Option<When>,
     snapshot: Option<String>,
 ) -> Result<ExitCode, PluginError> {
-    let source = kubectl.resolve_cluster(Some(source), None)?;
+    let source = kubectl.resolve_cluster(source, None)?;
     let (cluster, time) = (cluster_name(&source).to_owned(), at.map(|at| shown(at.milliseconds())));
     let bootstrap = match snapshot {
         None => {

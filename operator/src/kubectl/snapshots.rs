@@ -3,11 +3,11 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use crds::cluster::AuroraCluster;
 use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
 use crds::status::{AuroraClusterStatus, Condition, SnapshotSummary};
 
-use super::client::{Kubectl, print_line};
+use super::args::OutputFormat;
+use super::client::{Kubectl, cluster_name, print_json, print_line};
 use super::error::PluginError;
 use super::status::{format_table, sleep};
 use crate::requests::unused_request_value;
@@ -16,12 +16,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to wait for the operator to start, or to recover from a transient error.
 const OPERATOR_TIMEOUT: Duration = Duration::from_secs(30);
 
-fn get_cluster(kubectl: &Kubectl, cluster: &str) -> Result<AuroraCluster, PluginError> {
-    kubectl.get_json(&["get", "auroraclusters.borealis.dev", cluster])
-}
-
 fn status(kubectl: &Kubectl, cluster: &str) -> Result<AuroraClusterStatus, PluginError> {
-    Ok(get_cluster(kubectl, cluster)?.status.unwrap_or_default())
+    Ok(kubectl.resolve_cluster(Some(cluster), None)?.status.unwrap_or_default())
 }
 
 fn find_snapshot<'a>(status: &'a AuroraClusterStatus, name: &str) -> Option<&'a SnapshotSummary> {
@@ -58,8 +54,12 @@ fn wait_for_status<T>(
     }
 }
 
-pub(super) fn create(kubectl: &Kubectl, cluster: &str, name: &str) -> Result<ExitCode, PluginError> {
-    let existing = get_cluster(kubectl, cluster)?;
+pub(super) fn create(kubectl: &Kubectl, selected: Option<&str>, name: &str) -> Result<ExitCode, PluginError> {
+    let existing = kubectl.resolve_cluster(selected, None)?;
+    let cluster = cluster_name(&existing);
+    if selected.is_none() && name == cluster {
+        return Err(PluginError::MissingSnapshotName { cluster: cluster.to_owned() });
+    }
     if existing.status.as_ref().is_some_and(|status| find_snapshot(status, name).is_some()) {
         return Err(PluginError::SnapshotExists { cluster: cluster.to_owned(), name: name.to_owned() });
     }
@@ -79,8 +79,18 @@ pub(super) fn create(kubectl: &Kubectl, cluster: &str, name: &str) -> Result<Exi
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) fn list(kubectl: &Kubectl, cluster: &str) -> Result<ExitCode, PluginError> {
-    let snapshots = status(kubectl, cluster)?.snapshots;
+pub(super) fn list(
+    kubectl: &Kubectl,
+    selected: Option<&str>,
+    output: OutputFormat,
+) -> Result<ExitCode, PluginError> {
+    let existing = kubectl.resolve_cluster(selected, None)?;
+    let cluster = cluster_name(&existing);
+    let snapshots = existing.status.clone().unwrap_or_default().snapshots;
+    if output == OutputFormat::Json {
+        print_json(&serde_json::json!(snapshots));
+        return Ok(ExitCode::SUCCESS);
+    }
     if snapshots.is_empty() {
         print_line(&format!(
             "{cluster} has no snapshots. Create one with `kubectl aurora snapshot {cluster} NAME`"
@@ -93,11 +103,13 @@ pub(super) fn list(kubectl: &Kubectl, cluster: &str) -> Result<ExitCode, PluginE
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) fn delete(kubectl: &Kubectl, cluster: &str, name: &str) -> Result<ExitCode, PluginError> {
-    if find_snapshot(&status(kubectl, cluster)?, name).is_none() {
+pub(super) fn delete(kubectl: &Kubectl, selected: Option<&str>, name: &str) -> Result<ExitCode, PluginError> {
+    let existing = kubectl.resolve_cluster(selected, None)?;
+    let cluster = cluster_name(&existing);
+    if existing.status.as_ref().is_none_or(|status| find_snapshot(status, name).is_none()) {
         return Err(PluginError::NoSnapshot { cluster: cluster.to_owned(), name: name.to_owned() });
     }
-    let value = unused_request_value(&get_cluster(kubectl, cluster)?, ANNOTATION_DELETE_SNAPSHOT, name);
+    let value = unused_request_value(&existing, ANNOTATION_DELETE_SNAPSHOT, name);
     annotate(kubectl, cluster, &format!("{ANNOTATION_DELETE_SNAPSHOT}={value}"))?;
     wait_for_status(kubectl, cluster, |status| find_snapshot(status, name).is_none().then_some(()))?;
     print_line(&format!("Deleted snapshot {name}"));

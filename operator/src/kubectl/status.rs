@@ -8,9 +8,10 @@ use crds::cluster::{AuroraCluster, Mode};
 use crds::conditions::Reason;
 use crds::names::ANNOTATION_FAILOVER_TO;
 use crds::realism::{RealismSpec, slowest_failover};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::client::{Kubectl, cluster_name, list_items, print_line};
+use super::args::OutputFormat;
+use super::client::{Kubectl, cluster_name, list_items, print_json, print_line};
 use super::error::PluginError;
 use crate::requests::unused_request_value;
 
@@ -20,7 +21,11 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(20);
 const FAILOVER_FAILURE_REASONS: [&str; 2] = ["FailoverRefused", "FailoverTimedOut"];
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-pub(super) fn status(kubectl: &Kubectl, name: Option<&str>) -> Result<ExitCode, PluginError> {
+pub(super) fn status(
+    kubectl: &Kubectl,
+    name: Option<&str>,
+    output: OutputFormat,
+) -> Result<ExitCode, PluginError> {
     let clusters = match name {
         Some(name) => vec![kubectl.resolve_cluster(Some(name), None)?],
         None => kubectl.list_clusters()?,
@@ -28,13 +33,27 @@ pub(super) fn status(kubectl: &Kubectl, name: Option<&str>) -> Result<ExitCode, 
     if clusters.is_empty() {
         return Err(PluginError::NoCluster);
     }
-    let texts: Vec<String> = clusters.iter().map(describe).collect();
-    print_line(&texts.join("\n\n"));
-    let ready = |cluster: &AuroraCluster| {
-        let conditions = cluster.status.iter().flat_map(|status| &status.conditions);
-        conditions.into_iter().any(|one| one.condition_type == "Ready" && one.status == "True")
-    };
-    Ok(if clusters.iter().all(ready) { ExitCode::SUCCESS } else { ExitCode::from(2) })
+    match output {
+        OutputFormat::Table => print_line(&clusters.iter().map(describe).collect::<Vec<_>>().join("\n\n")),
+        OutputFormat::Json => print_json(&clusters.iter().map(to_json).collect()),
+    }
+    Ok(if clusters.iter().all(is_ready) { ExitCode::SUCCESS } else { ExitCode::from(2) })
+}
+
+fn is_ready(cluster: &AuroraCluster) -> bool {
+    let mut conditions = cluster.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|one| one.condition_type == "Ready" && one.status == "True")
+}
+
+/// Returns a cluster's entry in the output of `status -o json`.
+fn to_json(cluster: &AuroraCluster) -> Value {
+    json!({
+        "name": cluster.metadata.name,
+        "namespace": cluster.metadata.namespace,
+        "mode": cluster.spec.mode,
+        "ready": is_ready(cluster),
+        "status": cluster.status,
+    })
 }
 
 /// Formats a cluster's status for the terminal.

@@ -22,15 +22,16 @@ const SHARED_OPTIONS: [&str; 7] = [
     "--store-keys",
 ];
 
-#[derive(Args)]
+#[derive(Args, Debug)]
 pub(super) struct VerifyArgs {
-    /// Name of the cluster. Optional if the namespace has only one cluster.
-    name: Option<String>,
+    /// Name of the cluster, as an alternative to --cluster.
+    #[arg(hide = true)]
+    pub(super) name: Option<String>,
     /// Verify only the snapshot with this name.
     #[arg(long, value_name = "NAME", conflicts_with = "only")]
     snapshot: Option<String>,
     /// Verify only one backup location: snapshots, archive or store (object storage). Defaults to all.
-    #[arg(long, value_name = "PART")]
+    #[arg(long, value_name = "LOCATION")]
     only: Option<BackupPart>,
     /// ID of the cluster volume to verify. Needed only if several clusters with the same name have written to
     /// the object storage location.
@@ -43,7 +44,7 @@ pub(super) fn verify(
     cluster: Option<&str>,
     args: &VerifyArgs,
 ) -> Result<ExitCode, PluginError> {
-    let cluster = kubectl.resolve_cluster(args.name.as_deref().or(cluster), None)?;
+    let cluster = kubectl.resolve_cluster(cluster, None)?;
     let name = cluster_name(&cluster);
     let no_archive = || PluginError::NoArchive { name: name.to_string() };
     let pod = format!("{}-0", ClusterName::new(name).ok_or_else(no_archive)?.archive_set());
