@@ -466,7 +466,7 @@ manifests() {
   expect "no instances are refused" refused "instances must be between 1 and 16" "$(manifest wrong '{instances: 0}')"
   expect "17 instances are refused" refused "instances must be between 1 and 16" "$(manifest wrong '{instances: 17}')"
   expect "4 storage nodes are refused" refused "storage.nodes must be 3 or 6" "$(manifest wrong '{storage: {nodes: 4}}')"
-  expect "tier 16 is refused" refused "promotion tiers must be between 0 (promoted first) and 15" "$(manifest wrong '{promotionTiers: {wrong-1: 16}}')"
+  expect "tier 16 is refused" refused "promotionTiers values must be between 0 (promoted first) and 15" "$(manifest wrong '{promotionTiers: {wrong-1: 16}}')"
   expect "tiers of strangers are refused" refused "promotionTiers keys must be instance names" "$(manifest wrong '{promotionTiers: {other-1: 1}}')"
   expect "a change of mode is refused" refused "mode cannot change" "$(manifest fixed '{mode: MultiMaster, instances: 1, storage: {nodes: 3, size: 1Gi}}')"
   expect "a change of storage nodes is refused" refused "storage.nodes cannot change" "$(manifest fixed '{instances: 1, storage: {nodes: 6, size: 1Gi}}')"

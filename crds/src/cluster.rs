@@ -340,13 +340,54 @@ pub struct Toleration {
 }
 
 /// An integer or a string, such as `200` or `"200"`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum IntOrText {
     /// An unquoted integer.
     Int(i64),
     /// A string value.
     Text(String),
+}
+
+impl<'de> Deserialize<'de> for IntOrText {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<IntOrText, D::Error> {
+        deserializer.deserialize_any(IntOrTextVisitor)
+    }
+}
+
+/// Replaces the derived deserializer, whose error does not say which values are allowed.
+struct IntOrTextVisitor;
+
+impl serde::de::Visitor<'_> for IntOrTextVisitor {
+    type Value = IntOrText;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an integer or a string")
+    }
+
+    fn visit_str<E: serde::de::Error>(self, value: &str) -> Result<IntOrText, E> {
+        Ok(IntOrText::Text(value.to_owned()))
+    }
+
+    fn visit_i64<E: serde::de::Error>(self, value: i64) -> Result<IntOrText, E> {
+        Ok(IntOrText::Int(value))
+    }
+
+    fn visit_u64<E: serde::de::Error>(self, value: u64) -> Result<IntOrText, E> {
+        i64::try_from(value).map(IntOrText::Int).map_err(|_| needs_quotes(value))
+    }
+
+    fn visit_f64<E: serde::de::Error>(self, value: f64) -> Result<IntOrText, E> {
+        Err(needs_quotes(value))
+    }
+
+    fn visit_bool<E: serde::de::Error>(self, value: bool) -> Result<IntOrText, E> {
+        Err(needs_quotes(value))
+    }
+}
+
+fn needs_quotes<E: serde::de::Error>(value: impl fmt::Display) -> E {
+    E::custom(format_args!("the value must be quoted, as \"{value}\""))
 }
 
 impl fmt::Display for IntOrText {

@@ -158,11 +158,7 @@ fn find_unknown_fields(value: &Value, shape: Shape, path: &str, unknown: &mut Ve
                 let path = if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
                 match fields.iter().find(|(name, _)| *name == key) {
                     Some((_, shape)) => find_unknown_fields(inner, *shape, &path, unknown),
-                    None => {
-                        let names: Vec<&str> = fields.iter().map(|(name, _)| *name).collect();
-                        let message = format!("unknown field; allowed fields: {}", names.join(", "));
-                        unknown.push(SpecError::new(path, message));
-                    }
+                    None => unknown.push(SpecError::new(path, unknown_field_message(key, fields))),
                 }
             }
         }
@@ -180,6 +176,30 @@ fn find_unknown_fields(value: &Value, shape: Shape, path: &str, unknown: &mut Ve
         // Values of the wrong type are reported later, by deserialization.
         (Shape::Any | Shape::Object(_) | Shape::Map(_) | Shape::List(_), _) => {}
     }
+}
+
+/// Suggests the allowed field that is most like `key`, or lists all allowed fields if none is similar.
+fn unknown_field_message(key: &str, fields: &[(&str, Shape)]) -> String {
+    let names: Vec<&str> = fields.iter().map(|(name, _)| *name).collect();
+    let closest = names.iter().map(|name| (edit_distance(key, name), name)).min();
+    match closest.filter(|(distance, _)| *distance <= (key.len() / 2).min(2)) {
+        Some((_, name)) => format!("unknown field; did you mean {name}?"),
+        None => format!("unknown field; allowed fields: {}", names.join(", ")),
+    }
+}
+
+/// Returns the Levenshtein distance between two strings, ignoring ASCII case.
+fn edit_distance(left: &str, right: &str) -> usize {
+    let mut row: Vec<usize> = (0..=right.len()).collect();
+    for (i, left_byte) in left.bytes().enumerate() {
+        let mut diagonal = std::mem::replace(&mut row[0], i + 1);
+        for (j, right_byte) in right.bytes().enumerate() {
+            let substitution = diagonal + usize::from(!left_byte.eq_ignore_ascii_case(&right_byte));
+            diagonal = row[j + 1];
+            row[j + 1] = substitution.min(diagonal + 1).min(row[j] + 1);
+        }
+    }
+    row[right.len()]
 }
 
 #[cfg(test)]
@@ -200,6 +220,16 @@ mod tests {
             errors.contains("spec.storage.disks: unknown field; allowed fields: nodes, size"),
             "{errors}"
         );
+    }
+
+    #[test]
+    fn misspelled_field_gets_a_suggestion() {
+        for (wrong, right) in
+            [("instance", "instances"), ("backtrack_window", "backtrackWindow"), ("mdoe", "mode")]
+        {
+            let errors = parse_errors(&format!("{HEAD}spec: {{{wrong}: 3}}"));
+            assert_eq!(errors, format!("spec.{wrong}: unknown field; did you mean {right}?"));
+        }
     }
 
     #[test]

@@ -79,8 +79,8 @@ pub(crate) const NAME_SUFFIX: &str = "metadata.name must not end in -storage, be
 pub(crate) const MODE_IMMUTABLE: &str =
     "mode cannot change after creation: create a new cluster in the other mode and copy the data into it";
 pub(crate) const INSTANCES: &str = "instances must be between 1 and 16";
-pub(crate) const TIER_VALUES: &str = "promotion tiers must be between 0 (promoted first) and 15";
-pub(crate) const TIER_NAMES: &str = "promotionTiers keys must be instance names: the cluster name, '-' and a number from 0 to 15, such as shop-2";
+pub(crate) const TIER_VALUES: &str = "promotionTiers values must be between 0 (promoted first) and 15";
+pub(crate) const TIER_NAMES: &str = "promotionTiers keys must be instance names of this cluster: its metadata.name followed by a suffix from -0 to -15";
 pub(crate) const TIER_MODE: &str =
     "promotionTiers requires mode SingleMaster: in MultiMaster mode every instance is already a writer";
 pub(crate) const STORAGE_NODES: &str = "storage.nodes must be 3 or 6";
@@ -101,7 +101,7 @@ pub(crate) const ENDPOINT_NAMES: &str = "endpoint names must consist of lowercas
 pub(crate) const ENDPOINT_LENGTH: &str =
     "the endpoint name and the cluster name together must not exceed 55 characters";
 pub(crate) const ENDPOINT_INSTANCES_OR_EXCEPT: &str = "an endpoint may set instances or except, but not both";
-pub(crate) const ENDPOINT_INSTANCES: &str = "an endpoint's instances and except entries must be instance names: the cluster name, '-' and a number from 0 to 15, such as shop-2";
+pub(crate) const ENDPOINT_INSTANCES: &str = "an endpoint's instances and except entries must be instance names of this cluster: its metadata.name followed by a suffix from -0 to -15";
 pub(crate) const ENDPOINT_MODE: &str =
     "onlyReaders requires mode SingleMaster: in MultiMaster mode every instance is a writer";
 pub(crate) const SECRET_NAME: &str = "credentials.secretName must consist of 1 to 253 lowercase letters, digits, '-' or '.', and start and end with a letter or digit";

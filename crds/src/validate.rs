@@ -4,6 +4,7 @@
 //! [`validate_change`] checks the immutable fields, such as the mode.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
 
 use crate::backup::{Backup, VolumeSnapshotsSpec};
@@ -24,12 +25,27 @@ use crate::tls::{BetweenNodes, TlsMode, TlsSpec};
 
 /// A validation error in a manifest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{field}: {message}")]
 pub struct SpecError {
     /// Path of the invalid field, such as `spec.instances`.
     pub field: String,
     /// A message that says which values are allowed.
     pub message: String,
+}
+
+impl fmt::Display for SpecError {
+    /// Writes the field and the message. If the message starts with the end of the field's path, as the
+    /// messages of the CEL rules do, the two are joined so that the field is named only once.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let SpecError { field, message } = self;
+        let mut segment_starts = std::iter::once(0).chain(field.match_indices('.').map(|(dot, _)| dot + 1));
+        let is_repeated = |start: &usize| {
+            message.strip_prefix(&field[*start..]).is_some_and(|rest| rest.starts_with([' ', '.']))
+        };
+        match segment_starts.find(is_repeated) {
+            Some(start) => write!(f, "{}{message}", &field[..start]),
+            None => write!(f, "{field}: {message}"),
+        }
+    }
 }
 
 impl SpecError {
@@ -176,15 +192,20 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
             errors.push(SpecError::new(field, message));
         }
     };
-    require(ClusterName::is_well_formed(name), "metadata.name", rules::NAME);
-    require(!name.ends_with("-storage"), "metadata.name", rules::NAME_SUFFIX);
+    // The checks that depend on the name are skipped if it is invalid, so that one mistake gives one error.
+    let valid_name = Some(name).filter(|name| ClusterName::is_well_formed(name));
+    require(valid_name.is_some(), "metadata.name", rules::NAME);
+    require(valid_name.is_none_or(|name| !name.ends_with("-storage")), "metadata.name", rules::NAME_SUFFIX);
     require((1..=rules::INSTANCES_MAX).contains(instances), "spec.instances", rules::INSTANCES);
     require(matches!(nodes, 3 | 6), "spec.storage.nodes", rules::STORAGE_NODES);
     require(is_size(size), "spec.storage.size", rules::STORAGE_SIZE);
     require(archive_size.as_deref().is_none_or(is_size), "spec.storage.archiveSize", rules::ARCHIVE_SIZE);
     require(is_database_name(database), "spec.database", rules::DATABASE);
-    let secret_name = secret_name.clone().unwrap_or_else(|| format!("{name}-admin"));
-    require(is_subdomain(&secret_name), "spec.credentials.secretName", rules::SECRET_NAME);
+    require(
+        secret_name.as_deref().is_none_or(is_subdomain),
+        "spec.credentials.secretName",
+        rules::SECRET_NAME,
+    );
     require(parameters.keys().all(|key| is_variable_name(key)), "spec.parameters", rules::PARAMETER_NAMES);
     require(image.as_deref().is_none_or(is_image_reference), "spec.image", rules::IMAGE);
     let parsed_window = backtrack_window.as_deref().map(parse_backtrack_window);
@@ -201,16 +222,12 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         parameters.keys().any(|name| SINGLE_MASTER_PARAMETERS.contains(&name.as_str()));
     require(single || !has_single_master_parameters, "spec.parameters", rules::REALISM_MODE);
     require(single || promotion_tiers.is_empty(), "spec.promotionTiers", rules::TIER_MODE);
-    let values_allowed = promotion_tiers.values().all(|tier| (0..=rules::TIER_MAX).contains(tier));
-    require(values_allowed, "spec.promotionTiers", rules::TIER_VALUES);
-    let tiers: BTreeMap<u16, u8> = promotion_tiers
-        .iter()
-        .filter_map(|(instance, tier)| Some((parse_ordinal(name, instance)?, u8::try_from(*tier).ok()?)))
-        .collect();
-    let names_allowed = promotion_tiers.keys().all(|instance| parse_ordinal(name, instance).is_some());
-    require(names_allowed, "spec.promotionTiers", rules::TIER_NAMES);
+    let tiers = validate_tiers(promotion_tiers, valid_name, &mut require);
     let instance_ordinal = |instance: &str| parse_ordinal(name, instance);
-    let endpoints = endpoints::validate_endpoints(endpoints, name, *mode, instance_ordinal, &mut require);
+    let endpoints = valid_name
+        .map(|name| endpoints::validate_endpoints(endpoints, name, *mode, instance_ordinal, &mut require))
+        .unwrap_or_default();
+    let secret_name = secret_name.clone().unwrap_or_else(|| format!("{name}-admin"));
 
     let backup_bucket = backup.as_ref().map(|backup| &backup.s3);
     let recovers = bootstrap.as_ref().and_then(|bootstrap| bootstrap.source(name, backup_bucket));
@@ -243,6 +260,24 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         storage_template: storage_template.clone(),
         tiers,
     })
+}
+
+/// Validates the promotion tiers and returns them by ordinal. The keys are checked only if the cluster's name
+/// is valid.
+fn validate_tiers(
+    tiers: &BTreeMap<String, i32>,
+    cluster: Option<&str>,
+    require: &mut impl FnMut(bool, &str, &str),
+) -> BTreeMap<u16, u8> {
+    let values_allowed = tiers.values().all(|tier| (0..=rules::TIER_MAX).contains(tier));
+    require(values_allowed, "spec.promotionTiers", rules::TIER_VALUES);
+    let Some(cluster) = cluster else { return BTreeMap::new() };
+    let names_allowed = tiers.keys().all(|instance| parse_ordinal(cluster, instance).is_some());
+    require(names_allowed, "spec.promotionTiers", rules::TIER_NAMES);
+    tiers
+        .iter()
+        .filter_map(|(instance, tier)| Some((parse_ordinal(cluster, instance)?, u8::try_from(*tier).ok()?)))
+        .collect()
 }
 
 /// Checks that an update leaves the immutable fields unchanged.

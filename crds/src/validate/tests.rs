@@ -34,22 +34,48 @@ fn parameters_accept_quoted_and_unquoted_numbers() {
 }
 
 #[test]
+fn unquoted_float_or_boolean_names_the_parameter_and_asks_for_quotes() {
+    for (name, value) in [("long_query_time", "0.5"), ("require_secure_transport", "true")] {
+        let message = validation_errors(&format!("{{parameters: {{{name}: {value}}}}}"));
+        let expected = format!("spec.parameters.{name}: the value must be quoted, as \"{value}\"");
+        assert!(message.contains(&expected), "{message}");
+    }
+}
+
+#[test]
+fn invalid_name_gives_one_error() {
+    let head = "apiVersion: borealis.dev/v1alpha1\nkind: AuroraCluster\nmetadata: {name: My_Shop}";
+    let spec = "spec: {promotionTiers: {shop-1: 0}, endpoints: {reports: {instances: [shop-1]}}}";
+    let errors = validate(&parse(&format!("{head}\n{spec}")).unwrap()).unwrap_err();
+    assert_eq!(errors.iter().map(SpecError::to_string).collect::<Vec<_>>(), [rules::NAME]);
+}
+
+#[test]
+fn error_names_its_field_once() {
+    assert_eq!(
+        validation_errors("{maintenance: {autoUpgrade: true}}"),
+        "spec.maintenance.autoUpgrade requires maintenance.window"
+    );
+    assert_eq!(
+        validation_errors("{endpoints: {a: {except: [], instances: []}}}"),
+        "spec.endpoints: an endpoint may set instances or except, but not both"
+    );
+}
+
+#[test]
 fn zero_instances_are_rejected() {
-    assert_eq!(validation_errors("{instances: 0}"), "spec.instances: instances must be between 1 and 16");
+    assert_eq!(validation_errors("{instances: 0}"), "spec.instances must be between 1 and 16");
 }
 
 #[test]
 fn four_storage_nodes_are_rejected() {
-    assert_eq!(
-        validation_errors("{storage: {nodes: 4}}"),
-        "spec.storage.nodes: storage.nodes must be 3 or 6"
-    );
+    assert_eq!(validation_errors("{storage: {nodes: 4}}"), "spec.storage.nodes must be 3 or 6");
 }
 
 #[test]
 fn tier_sixteen_is_rejected() {
     let message = validation_errors("{promotionTiers: {shop-1: 16}}");
-    assert_eq!(message, "spec.promotionTiers: promotion tiers must be between 0 (promoted first) and 15");
+    assert_eq!(message, "spec.promotionTiers values must be between 0 (promoted first) and 15");
 }
 
 #[test]
@@ -82,7 +108,7 @@ fn backup_requires_bucket_and_defaults_to_seven_days() {
         365
     );
     for (wrong, expected) in [
-        ("{}", "spec.backup: backup must set at least one of store, snapshots and volumeSnapshots"),
+        ("{}", "spec.backup must set at least one of store, snapshots and volumeSnapshots"),
         ("{volumeSnapshots: {className: Fast}}", "volumeSnapshots.className must be"),
         ("{snapshots: {schedule: daily}}", "such as 0 3 * * *"),
         ("{snapshots: {schedule: 0 3 * * *, keep: 0}}", "keep must be between 1 and 100"),

@@ -1,10 +1,10 @@
-{{- if and .Values.crds.create (include "operator.definition.ours" (list . "d8c616c509f84160")) }}
+{{- if and .Values.crds.create (include "operator.definition.ours" (list . "62f02daae6b37ecd")) }}
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    borealis.dev/fingerprint: "d8c616c509f84160"
+    borealis.dev/fingerprint: "62f02daae6b37ecd"
   name: auroraclusters.borealis.dev
 spec:
   group: borealis.dev
@@ -1319,7 +1319,7 @@ spec:
                 maxProperties: 16
                 type: object
                 x-kubernetes-validations:
-                - message: promotion tiers must be between 0 (promoted first) and 15
+                - message: promotionTiers values must be between 0 (promoted first) and 15
                   rule: self.all(name, self[name] >= 0 && self[name] <= 15)
               realism:
                 description: |-
@@ -2685,13 +2685,13 @@ spec:
           rule: size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
         - message: metadata.name must not end in -storage, because it could collide with the storage nodes of another cluster
           rule: '!self.metadata.name.endsWith(''-storage'')'
-        - message: 'promotionTiers keys must be instance names: the cluster name, ''-'' and a number from 0 to 15, such as shop-2'
+        - message: 'promotionTiers keys must be instance names of this cluster: its metadata.name followed by a suffix from -0 to -15'
           rule: '!has(self.spec.promotionTiers) || self.spec.promotionTiers.all(name, name.matches(''-([0-9]|1[0-5])$'') && name.substring(0, name.lastIndexOf(''-'')) == self.metadata.name)'
         - message: the endpoint name and the cluster name together must not exceed 55 characters
           rule: '!has(self.spec.endpoints) || self.spec.endpoints.all(name, size(name) + size(self.metadata.name) <= 55)'
-        - message: 'an endpoint''s instances and except entries must be instance names: the cluster name, ''-'' and a number from 0 to 15, such as shop-2'
+        - message: 'an endpoint''s instances and except entries must be instance names of this cluster: its metadata.name followed by a suffix from -0 to -15'
           rule: '!has(self.spec.endpoints) || self.spec.endpoints.all(name, !has(self.spec.endpoints[name].instances) || self.spec.endpoints[name].instances.all(one, one.matches(''-([0-9]|1[0-5])$'') && one.substring(0, one.lastIndexOf(''-'')) == self.metadata.name))'
-        - message: 'an endpoint''s instances and except entries must be instance names: the cluster name, ''-'' and a number from 0 to 15, such as shop-2'
+        - message: 'an endpoint''s instances and except entries must be instance names of this cluster: its metadata.name followed by a suffix from -0 to -15'
           rule: '!has(self.spec.endpoints) || self.spec.endpoints.all(name, !has(self.spec.endpoints[name].except) || self.spec.endpoints[name].except.all(one, one.matches(''-([0-9]|1[0-5])$'') && one.substring(0, one.lastIndexOf(''-'')) == self.metadata.name))'
         - message: 'storage.size cannot be less than the current size of the volumes: volumes can only be expanded'
           rule: '!isQuantity(self.spec.storage.size) || self.spec.storage.size == oldSelf.spec.storage.size || quantity(self.spec.storage.size).compareTo(quantity(has(oldSelf.status) && has(oldSelf.status.storage.size) ? oldSelf.status.storage.size : oldSelf.spec.storage.size)) >= 0'
