@@ -48,7 +48,10 @@ pub(crate) fn run() -> ExitCode {
         PluginCommand::Snapshot { name, .. } => snapshots::create(&kubectl, cluster, &name),
         PluginCommand::Snapshots { name: None, output, .. } => snapshots::list(&kubectl, cluster, output),
         PluginCommand::Snapshots { name: Some(name), .. } => snapshots::delete(&kubectl, cluster, &name),
-        PluginCommand::Completion { shell } => Ok(print_completion(shell)),
+        PluginCommand::Completion { shell } => {
+            client::print_line(completion_script(shell).trim_end());
+            Ok(ExitCode::SUCCESS)
+        }
         PluginCommand::Verify(args) => verify::verify(&kubectl, cluster, &args),
         PluginCommand::Upgrade { image } => upgrade::upgrade(&kubectl, cluster, image.as_deref()),
         PluginCommand::Replace { node } => replace::replace_storage_node(&kubectl, cluster, &node),
@@ -73,10 +76,24 @@ pub(crate) fn run() -> ExitCode {
     }
 }
 
-fn print_completion(shell: Shell) -> ExitCode {
-    // The generator panics if a write fails, so it must not write to a pipe directly.
+fn completion_script(shell: Shell) -> String {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut PluginArgs::command(), PLUGIN_NAME, &mut script);
-    client::print_line(String::from_utf8_lossy(&script).trim_end());
-    ExitCode::SUCCESS
+    // The Bash generator encodes the hyphen in the binary's name in two different ways, so its `case` labels
+    // for subcommands would never match.
+    String::from_utf8_lossy(&script).replace("kubectl__subcmd__aurora", "kubectl__aurora")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bash_completes_nested_subcommands() {
+        let complete = "COMP_WORDS=(kubectl-aurora break he); COMP_CWORD=2
+            _kubectl__aurora kubectl-aurora he break; echo ${COMPREPLY[0]}";
+        let script = format!("{}\n{complete}", completion_script(Shell::Bash));
+        let output = std::process::Command::new("bash").args(["-c", &script]).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stdout), "heal\n");
+    }
 }
