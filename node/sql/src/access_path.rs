@@ -5,11 +5,11 @@ mod hash_join;
 
 use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::convert::{integer_value, rounded_integer};
-use node_sql_catalog::encoding::{
+use node_sql_catalog::schema::statistics::TableStatistics;
+use node_sql_catalog::storage::encoding::{
     ROW_INDEX, index_prefix, index_range, prefix_range, prefix_successor, push_key,
 };
-use node_sql_catalog::row_store::{Key, KeyRange};
-use node_sql_catalog::statistics::TableStatistics;
+use node_sql_catalog::storage::row_store::{Key, KeyRange};
 use node_sql_types::numeric_order::decimal_parts;
 use node_sql_types::temporal::parse_datetime;
 use node_sql_types::time_zone::SqlTimeZone;

@@ -7,8 +7,8 @@
 use bytes::Bytes;
 use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::convert::auto_increment_value;
-use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_prefix, index_range};
-use node_sql_catalog::row_store::{
+use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_prefix, index_range};
+use node_sql_catalog::storage::row_store::{
     Isolation, Key, LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions,
 };
 

@@ -12,14 +12,14 @@ use std::sync::{Arc, Once, atomic};
 use libsqlite3_sys as ffi;
 use node_locks::Mutex;
 use node_sql_catalog::catalog::{Catalog, TableDef};
-use node_sql_catalog::catalog_rows::table_stamp;
 use node_sql_catalog::context::{SessionContext, SessionState};
 use node_sql_catalog::convert::{decimal_text, rounded_integer};
 use node_sql_catalog::plan::{
     BindSource, MAX_SQLITE_PARAMETERS, Query, Statement, StatementPlan, TableReference,
 };
-use node_sql_catalog::row_store::{ReadMode, RowStore};
-use node_sql_catalog::table_locks::{LockKey, MetadataLockMode, MetadataLockSet};
+use node_sql_catalog::session::table_locks::{LockKey, MetadataLockMode, MetadataLockSet};
+use node_sql_catalog::storage::catalog_rows::table_stamp;
+use node_sql_catalog::storage::row_store::{ReadMode, RowStore};
 use node_sql_frontend::{TranslateContext, translate};
 use node_sql_functions::{RegisteredFunctions, uses_only_pure_functions};
 use node_sql_types::collation::{ComparisonRule, compare, comparison_by_sqlite_name};

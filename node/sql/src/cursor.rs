@@ -9,20 +9,21 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use node_sql_catalog::catalog::{IndexDef, TableDef};
-use node_sql_catalog::catalog_rows::{definition_key, key_after};
-use node_sql_catalog::encoding::{Cell, ColumnOffsets, cell_at, decode_row, index_entry, push_key};
 use node_sql_catalog::performance_schema::RowIoCounts;
 use node_sql_catalog::plan::TableAccess;
-use node_sql_catalog::row_store::{Key, LockWait, ReadMode, StoreError, StoreTxn};
+use node_sql_catalog::storage::catalog_rows::{definition_key, key_after};
+use node_sql_catalog::storage::encoding::{Cell, ColumnOffsets, cell_at, decode_row, index_entry, push_key};
+use node_sql_catalog::storage::row_store::{Key, LockWait, ReadMode, StoreError, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::format_timestamp_in_zone;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
 
-use self::adaptive_hash_join::AdaptiveJoin;
-use self::hash_table::JoinHashTable;
 use crate::access_path::{AccessPath, KeySpan, ROWS_BY_HIDDEN_KEY, ScanArgument, spans};
 use crate::virtual_table::TableModule;
+
+use self::adaptive_hash_join::AdaptiveJoin;
+use self::hash_table::JoinHashTable;
 
 /// Number of rows in the first batch. Each later batch is four times as large.
 const FIRST_BATCH_ROWS: usize = 8;

@@ -31,24 +31,27 @@ use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::{
     COLLATION_VERSION, Catalog, DatabaseDef, ForeignKey, ReferencingForeignKey, TableDef, TableState,
 };
-use node_sql_catalog::catalog_rows::{
+use node_sql_catalog::context::Host;
+use node_sql_catalog::plan::{Ddl, TableName};
+use node_sql_catalog::schema::event_schedule::EventDef;
+use node_sql_catalog::storage::catalog_rows::{
     GarbageKeys, PendingDdl, all_tables_range, database_key, decode, definition_key, encode,
     encode_with_format, events_range, garbage_key, garbage_range, key_after, next_table_id_key,
     pending_ddl_key, routines_ranges, scan_all, table_key, table_stamp, tables_range, temporary_table_key,
     temporary_tables_range,
 };
-use node_sql_catalog::context::Host;
-use node_sql_catalog::encoding::{index_range, table_range};
-use node_sql_catalog::event_schedule::EventDef;
-use node_sql_catalog::format_versions;
-use node_sql_catalog::plan::{Ddl, TableName};
-use node_sql_catalog::row_store::{Key, LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions};
+use node_sql_catalog::storage::encoding::{index_range, table_range};
+use node_sql_catalog::storage::format_versions;
+use node_sql_catalog::storage::row_store::{
+    Key, LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions,
+};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::time_zone::SqlTimeZone;
 
 use crate::connection::QueryEngine;
 use crate::events::last_run_key;
+
 pub(crate) use accounts::resolve_roles;
 
 /// Number of keys read, deleted or written per transaction.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use node_locks::Mutex;
 use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::context::{SessionContext, SessionState};
-use node_sql_catalog::stored_program::StoredProgram;
+use node_sql_catalog::schema::stored_program::StoredProgram;
 use node_sql_types::error::SqlResult;
 
 /// Switches the session to a definer's account until dropped. This affects everything that the session does

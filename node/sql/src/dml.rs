@@ -14,15 +14,16 @@ use std::sync::Arc;
 use node_sql_catalog::catalog::{
     Catalog, ColumnDef, ColumnDefault, TableDef, TableState, Trigger, TriggerEvent,
 };
-use node_sql_catalog::catalog_rows::{definition_key, matches_table_version};
 use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::convert::{
     ColumnConverter, auto_increment_value, default_literal, implicit_default, invalid_enum_value,
 };
 use node_sql_catalog::plan::{InsertKind, Statement, WriteFilter};
-use node_sql_catalog::row_store::{Key, LockWait, ReadMode, RowStore};
-use node_sql_catalog::table_locks::MetadataLockMode;
+use node_sql_catalog::session::table_locks::MetadataLockMode;
+use node_sql_catalog::storage::catalog_rows::{definition_key, matches_table_version};
+use node_sql_catalog::storage::row_store::{Key, LockWait, ReadMode, RowStore};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::{AllowedZeroDates, DateTime, format_timestamp_in_zone};
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
@@ -86,7 +87,7 @@ impl<'a> DmlExecutor<'a> {
             wait: LockWait::UpTo(variables.lock_wait_timeout()),
             strict: variables.is_strict(),
             row_limit_bytes: variables.transaction_limit().bytes(),
-            no_auto_value_on_zero: sql_mode.contains("NO_AUTO_VALUE_ON_ZERO"),
+            no_auto_value_on_zero: sql_mode.contains(SqlMode::NO_AUTO_VALUE_ON_ZERO),
             found_rows: false,
             foreign_key_checks: variables.get_int("foreign_key_checks") != 0,
             zone: variables.zone(),
@@ -175,7 +176,7 @@ impl<'a> DmlExecutor<'a> {
                         new[position] = value;
                     } else if value != given[position] {
                         // Zero dates follow the `sql_mode` of the trigger.
-                        let zeros = AllowedZeroDates::from_sql_mode(&trigger.sql_mode);
+                        let zeros = AllowedZeroDates::from_sql_mode(program.sql_mode);
                         new[position] = self.convert_value_with(zeros, value, column, number, self.strict)?;
                     }
                 }

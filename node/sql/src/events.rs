@@ -11,11 +11,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use node_sql_catalog::catalog::Catalog;
-use node_sql_catalog::catalog_rows::{decode, encode, event_key};
 use node_sql_catalog::context::KillSignal;
-use node_sql_catalog::encoding::index_prefix;
-use node_sql_catalog::event_schedule::{EventDef, EventStatus};
-use node_sql_catalog::row_store::{Key, LockWait, ReadMode, RowStore, TxnOptions};
+use node_sql_catalog::schema::event_schedule::{EventDef, EventStatus};
+use node_sql_catalog::storage::catalog_rows::{decode, encode, event_key};
+use node_sql_catalog::storage::encoding::index_prefix;
+use node_sql_catalog::storage::row_store::{Key, LockWait, ReadMode, RowStore, TxnOptions};
 use node_sql_types::error::SqlResult;
 
 use crate::session::{Session, SessionInterrupt, SessionManager};

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use node_sql_catalog::catalog::{
     Catalog, ForeignKey, IndexDef, ReferencingForeignKey, TableDef, TableState, column_ordinals,
 };
-use node_sql_catalog::catalog_rows::key_after as after_key;
-use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_prefix, prefix_range, push_key};
-use node_sql_catalog::row_store::{Key, ReadMode, StoreError, StoreTxn};
-use node_sql_catalog::table_locks::MetadataLockMode;
+use node_sql_catalog::session::table_locks::MetadataLockMode;
+use node_sql_catalog::storage::catalog_rows::key_after as after_key;
+use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_prefix, prefix_range, push_key};
+use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreError, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_identifier;
 use node_sql_types::types::Value;

@@ -6,15 +6,15 @@
 
 use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::context::{Warning, WarningLevel};
-use node_sql_catalog::encoding::{push_values, read_values};
-pub use node_sql_catalog::forwarding::{ForwardRequestError, Forwarder, ForwardingEndpoint};
 use node_sql_catalog::plan::IsolationLevel;
+use node_sql_catalog::storage::encoding::{push_values, read_values};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, Value};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::session::StatementCompletion;
+pub use node_sql_catalog::session::forwarding::{ForwardRequestError, Forwarder, ForwardingEndpoint};
 
 /// Session state that a forwarded statement can both read and change.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -11,18 +11,19 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use node_sql_catalog::catalog::{Catalog, IndexDef, TableDef};
-use node_sql_catalog::catalog_rows::key_after;
-use node_sql_catalog::encoding::{decode_row, index_prefix, prefix_range};
-use node_sql_catalog::fulltext::{
+use node_sql_catalog::schema::fulltext::{
     CachedRowCount, FulltextSearch, ROW_ENTRY_TAG, SearchMode, comparison, index_tokens, indexed_strings,
     is_indexable_word, normalize_word, word_prefix, words,
 };
-use node_sql_catalog::row_store::{Key, KeyRange, ReadMode};
+use node_sql_catalog::storage::catalog_rows::key_after;
+use node_sql_catalog::storage::encoding::{decode_row, index_prefix, prefix_range};
+use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode};
 use node_sql_types::collation::ComparisonRule;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use crate::connection::QueryEngine;
 use crate::rows::with_txn;
+
 use query_parser::{BooleanOperator, SearchTerm, SearchTerms, parse_boolean_mode, parse_natural_language};
 
 /// Number of index entries read per scan.

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use node_sql_catalog::catalog::{Catalog, CheckConstraint, ColumnDef, TableDef, TableStats};
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::fulltext::STOP_WORDS;
+use node_sql_catalog::schema::fulltext::STOP_WORDS;
 use node_sql_catalog::status;
 use node_sql_geometry::SpatialReferenceSystem;
 use node_sql_types::charset::NON_UTF8_CHARSETS;

@@ -14,10 +14,10 @@ use node_sql_catalog::context::{KillSignal, SessionContext, Warning, WarningLeve
 use node_sql_catalog::plan::{
     AssignmentTarget, CallStatement, Query, SetItem, SetValue, Statement, StatementPlan,
 };
-use node_sql_catalog::retry::MAX_ATTEMPTS;
-use node_sql_catalog::stored_program::{
+use node_sql_catalog::schema::stored_program::{
     Block, CompiledRoutine, ConditionHandler, ProgramStatement, SqlFragment, StoredProgram,
 };
+use node_sql_catalog::session::retry::MAX_ATTEMPTS;
 use node_sql_catalog::variables::NO_EFFECT_WARNING;
 use node_sql_types::error::{RetryReason, SqlError, SqlResult};
 use node_sql_types::types::Value;
@@ -188,7 +188,7 @@ pub(crate) fn run(
     locals.resize(program.variables.len(), Value::Null);
     let cursors = program.cursors.iter().map(|_| None).collect();
     let session = runner.context().session.clone();
-    session.lock().variables.enter_program(&program.sql_mode);
+    session.lock().variables.enter_program(program.sql_mode);
     let kill = session.lock().kill.clone();
     let mut run =
         Interpreter { program, locals, runner, cursors, active: Vec::new(), handled: Vec::new(), kill };
@@ -595,7 +595,7 @@ impl<'p> Interpreter<'p, '_> {
     /// Evaluates a value for a program variable. In strict mode, conditions that would be warnings become
     /// errors.
     fn with_strict_mode<T>(&mut self, read: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<T> {
-        let strict = self.program.sql_mode.contains("STRICT_");
+        let strict = self.program.sql_mode.is_strict();
         let outer = std::mem::replace(&mut self.runner.context().session.lock().strict_dml, strict);
         let result = read(self);
         let mut session = self.runner.context().session.lock();

@@ -32,12 +32,12 @@ mod testing;
 mod tests;
 mod virtual_table;
 
-pub use node_sql_catalog::administrator::Administrator;
-pub use node_sql_catalog::live_rows::LiveRowFilter;
-pub use node_sql_catalog::{
-    accounts, context, convert, encoding, faults, format_versions, row_store, variables,
-};
+pub use node_sql_catalog::accounts::administrator::Administrator;
+pub use node_sql_catalog::storage::live_rows::LiveRowFilter;
+pub use node_sql_catalog::storage::{encoding, format_versions, row_store};
+pub use node_sql_catalog::{accounts, context, convert, faults, variables};
+pub use node_sql_parser::lexer::decode_statement;
 pub use node_sql_types::{charset, coercibility, collation, error, temporal, types};
 
 pub use events::EventScheduler;
-pub use {node_sql_frontend as translate, node_sql_functions as functions};
+pub use node_sql_functions as functions;

@@ -2,12 +2,12 @@
 
 use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::convert::auto_increment_value;
-use node_sql_catalog::encoding::{
+use node_sql_catalog::performance_schema::RowIoCounts;
+use node_sql_catalog::storage::encoding::{
     IndexEntry, ROW_INDEX, decode_row, encode_row, hidden_row_key, hidden_row_number, index_entries,
     index_entry, index_range, row_key,
 };
-use node_sql_catalog::performance_schema::RowIoCounts;
-use node_sql_catalog::row_store::{
+use node_sql_catalog::storage::row_store::{
     HIDDEN_ROW_COUNTER_FLAG, Key, LockWait, ReadMode, RowStore, StoreError, StoreTxn,
 };
 use node_sql_types::error::{SqlError, SqlResult};

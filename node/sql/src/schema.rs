@@ -14,19 +14,18 @@ use node_sql_catalog::accounts::{AccountName, Accounts, EffectivePrivileges, Pri
 use node_sql_catalog::catalog::{
     Catalog, DatabaseDef, ReferencingForeignKey, Routine, TableDef, TableState, TableStats,
 };
-use node_sql_catalog::catalog_rows::{
+use node_sql_catalog::context::{InstanceState, SessionContext};
+use node_sql_catalog::schema::event_schedule::EventDef;
+use node_sql_catalog::schema::stored_program::{CompiledRoutine, StoredProgram};
+use node_sql_catalog::storage::catalog_rows::{
     accounts_range, all_events_range, all_tables_range, database_key, databases_range, decode, routine_key,
     routines_ranges, scan_all, table_key, table_stamp, tables_range,
 };
-use node_sql_catalog::context::{InstanceState, SessionContext};
-use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_range};
-use node_sql_catalog::event_schedule::EventDef;
-use node_sql_catalog::row_store::{
+use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
+use node_sql_catalog::storage::row_store::{
     Freshness, Isolation, Key, KeyRange, OpenTransaction, ReadMode, RowStore, StoreTxn, TxnOptions,
 };
-use node_sql_catalog::stored_program::{CompiledRoutine, StoredProgram};
-use node_sql_frontend::system_tables;
-use node_sql_frontend::{compile_routine, compile_trigger};
+use node_sql_frontend::{compile_routine, compile_trigger, system_tables};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
@@ -34,6 +33,7 @@ use serde::Deserialize;
 
 use crate::auto_increment::largest_used;
 use crate::events::{decode_last_run, last_run_key};
+
 use table_cache::TableDefinitionCache;
 
 /// Returns the definition of a system database, if `name` is one.

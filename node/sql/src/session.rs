@@ -10,6 +10,7 @@ mod checksum;
 mod create_table_as;
 mod events;
 mod execute;
+mod execute_ddl;
 mod forward;
 mod garbage_collector;
 mod handler_statement;
@@ -23,6 +24,7 @@ mod settings;
 mod takeover;
 mod temporary;
 mod time_limit;
+mod transactions;
 mod xa;
 
 use std::collections::{HashMap, HashSet};
@@ -36,17 +38,19 @@ use node_locks::large::MemoryReservation;
 use node_sql_catalog::accounts::{Account, AccountName, AccountPolicy, Accounts};
 use node_sql_catalog::catalog::{Catalog, ColumnDef, IndexDef, TableDef};
 use node_sql_catalog::context::{InstanceState, KillSignal, SessionContext, SessionState};
-use node_sql_catalog::encoding::{decode_row, index_prefix};
-use node_sql_catalog::forwarding::{Forwarder, ForwardingEndpoint};
 use node_sql_catalog::performance_schema::InstrumentedThread;
 use node_sql_catalog::plan::{InsertSource, IsolationLevel, Statement, TableName};
-use node_sql_catalog::profiling::Profiles;
-use node_sql_catalog::retry::UserVariableUndo;
-use node_sql_catalog::row_store::{Freshness, Isolation, Key, LockWait, RowStore, Savepoint, TxnOptions};
+use node_sql_catalog::session::forwarding::{Forwarder, ForwardingEndpoint};
+use node_sql_catalog::session::profiling::Profiles;
+use node_sql_catalog::session::retry::UserVariableUndo;
+use node_sql_catalog::session::xa::{XaBranch, XaState};
 use node_sql_catalog::status::StatusCounter;
+use node_sql_catalog::storage::encoding::{decode_row, index_prefix};
+use node_sql_catalog::storage::row_store::{
+    Freshness, Isolation, Key, LockWait, RowStore, Savepoint, TxnOptions,
+};
 use node_sql_catalog::variables::SessionVariables;
-use node_sql_catalog::xa::{XaBranch, XaState};
-use node_sql_frontend as translate;
+use node_sql_parser::lexer::split_first_statement;
 use node_sql_types::charset::Charset;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -58,6 +62,7 @@ use crate::connection::{QueryEngine, translated};
 use crate::rows::with_txn;
 use crate::schema::{SchemaCache, SchemaView};
 use crate::virtual_table::{SharedSlot, SystemTableProvider};
+
 pub use forward::ForwardingHandler;
 use garbage_collector::GarbageCollector;
 use locks::ExplicitLocks;
@@ -556,7 +561,7 @@ impl Session {
     }
 
     fn first_statement<'s>(&self, text: &'s str) -> (&'s str, &'s str) {
-        translate::split_first_statement(text, || self.context.session.lock().variables.sql_mode().to_owned())
+        split_first_statement(text, || self.context.session.lock().variables.sql_mode())
     }
 
     pub(crate) fn view(&self) -> SchemaView {

@@ -9,13 +9,15 @@ use node_sql_catalog::catalog::{
     RoutineParameter, TableDef, View,
 };
 use node_sql_catalog::context::{SessionContext, WarningLevel};
-use node_sql_catalog::event_schedule::{EventStatus, Schedule};
 use node_sql_catalog::plan::{RoleSelection, Show};
-use node_sql_frontend::{canonical_expression_text, table_option_order};
+use node_sql_catalog::schema::event_schedule::{EventStatus, Schedule};
+use node_sql_parser::print::canonical_expression_text;
+use node_sql_parser::table_option_order;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::keywords::is_keyword;
 use node_sql_types::literals::{quote_identifier, quote_string, upper_hex};
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use crate::ddl::resolve_roles;
@@ -127,7 +129,7 @@ pub(crate) fn run(
                     let sql = create_table(
                         &found,
                         catalog.table_stats(&found)?.next_auto_increment,
-                        has_mode(ctx, "ANSI"),
+                        has_mode(ctx, SqlMode::ANSI),
                     );
                     vec![vec![
                         found.name.as_str().into(),
@@ -405,16 +407,16 @@ fn create_routine(
     Ok(row)
 }
 
-fn has_mode(ctx: &SessionContext, name: &str) -> bool {
-    ctx.session.lock().variables.sql_mode().split(',').any(|mode| mode == name)
+fn has_mode(ctx: &SessionContext, mode: SqlMode) -> bool {
+    ctx.session.lock().variables.sql_mode().contains(mode)
 }
 
 fn is_ansi(ctx: &SessionContext) -> bool {
-    has_mode(ctx, "ANSI_QUOTES")
+    has_mode(ctx, SqlMode::ANSI_QUOTES)
 }
 
 fn has_ansi_quotes(sql_mode: &str) -> bool {
-    sql_mode.split(',').any(|mode| mode == "ANSI_QUOTES")
+    SqlMode::from_stored(sql_mode).contains(SqlMode::ANSI_QUOTES)
 }
 
 /// How identifiers are quoted in SHOW CREATE output.
@@ -509,7 +511,7 @@ fn create_view(table: &TableDef, view: &View, ctx: &SessionContext) -> (Vec<Colu
         AccountName::from_definer(&view.definer).quoted(),
         if view.invoker { "INVOKER" } else { "DEFINER" },
     );
-    let options = if has_mode(ctx, "ANSI") { "" } else { &options };
+    let options = if has_mode(ctx, SqlMode::ANSI) { "" } else { &options };
     let sql = format!(
         "CREATE {options}VIEW {name}{columns} AS {}{check}",
         strip_database_qualifier(&view.query, &current)

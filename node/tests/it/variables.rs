@@ -131,7 +131,7 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
     ),
     (
         &["borealis_autocommit_retries"],
-        include_str!("../../sql/src/tests/transactions.rs"),
+        include_str!("../../sql/src/tests/concurrency/transactions.rs"),
         "a_lost_vote_is_retried_for_single_statements_only",
     ),
     (

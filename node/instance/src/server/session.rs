@@ -11,9 +11,9 @@ use node_mysql::{
 };
 use node_sql::charset::Charset;
 use node_sql::context::ProcessInfo;
+use node_sql::decode_statement;
 use node_sql::error::{SqlError, SqlResult};
 use node_sql::session::{ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion};
-use node_sql::translate::decode_statement;
 use node_sql::types::{ColumnMeta, Value};
 
 use super::backend::to_mysql_error;

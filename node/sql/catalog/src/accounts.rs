@@ -1,5 +1,11 @@
 //! User accounts, roles, credentials and privileges.
 
+pub mod administrator;
+pub mod builtin;
+mod effective_privileges;
+pub mod policy;
+pub mod sha_crypt;
+
 use std::fmt;
 use std::net::IpAddr;
 
@@ -9,10 +15,11 @@ use serde::{Deserialize, Serialize};
 use sha1::Sha1;
 use sha2::{Digest, Sha256};
 
-pub use crate::account_policy::{AccountPolicy, ResourceUsage};
-use crate::builtin_accounts::builtin_accounts;
-pub use crate::effective_privileges::EffectivePrivileges;
-use crate::sha_crypt::SaltedHash;
+use crate::accounts::builtin::builtin_accounts;
+use crate::accounts::sha_crypt::SaltedHash;
+
+pub use crate::accounts::effective_privileges::EffectivePrivileges;
+pub use crate::accounts::policy::{AccountPolicy, ResourceUsage};
 
 /// A set of privileges, stored as a bit mask.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,12 +8,12 @@ use node_sql_types::types::{ColumnType, StorageClass, Value};
 use serde::{Deserialize, Serialize};
 
 use crate::accounts::{AccountName, Accounts, EffectivePrivileges};
-use crate::event_schedule::EventDef;
-use crate::format_versions;
-use crate::partitions::Partitioning;
-use crate::row_store::{Key, OpenTransaction};
-use crate::statistics::TableStatistics;
-use crate::stored_program::{CompiledRoutine, StoredProgram};
+use crate::schema::event_schedule::EventDef;
+use crate::schema::partitions::Partitioning;
+use crate::schema::statistics::TableStatistics;
+use crate::schema::stored_program::{CompiledRoutine, StoredProgram};
+use crate::storage::format_versions;
+use crate::storage::row_store::{Key, OpenTransaction};
 
 /// A column's DEFAULT clause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,7 +150,7 @@ pub struct IndexDef {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub invisible: bool,
     /// The index was created implicitly for a foreign key, and is dropped when another index starts with its
-    /// columns ([`crate::indexes::needed_indexes`]).
+    /// columns ([`crate::schema::indexes::needed_indexes`]).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub generated: bool,
     /// The index was declared USING BTREE. For display only.

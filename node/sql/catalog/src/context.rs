@@ -14,22 +14,22 @@ use node_locks::{Condvar, Mutex};
 use node_sql_types::error::{ConditionItems, SqlError, SqlResult};
 use node_sql_types::types::Value;
 
+use crate::accounts::administrator::Administrator;
+use crate::accounts::sha_crypt::LoginCache;
 use crate::accounts::{Account, AccountName, ResourceUsage};
-use crate::administrator::Administrator;
 use crate::faults::InjectedFault;
-use crate::forwarding::{ForwardedSession, Forwarder, ForwardingEndpoint};
-use crate::fulltext::RowCountCache;
-use crate::named_locks::NamedLocks;
 use crate::performance_schema::PerformanceSchema;
 use crate::plan::{LockedTable, VariableScope};
-use crate::profiling::Profiles;
-use crate::retry::UserVariableUndo;
-use crate::sha_crypt::LoginCache;
-use crate::statistics::StatisticsCache;
+use crate::schema::fulltext::RowCountCache;
+use crate::schema::statistics::StatisticsCache;
+use crate::session::forwarding::{ForwardedSession, Forwarder, ForwardingEndpoint};
+use crate::session::named_locks::NamedLocks;
+use crate::session::profiling::Profiles;
+use crate::session::retry::UserVariableUndo;
+use crate::session::table_locks::MetadataLockManager;
+use crate::session::xa::Xid;
 use crate::status::StatusCounters;
-use crate::table_locks::MetadataLockManager;
 use crate::variables::{AssignedValue, GlobalVariables, SessionVariables};
-use crate::xa::Xid;
 
 /// A row of SHOW PROCESSLIST.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub trait Host: Send + Sync + 'static {
     /// Returns whether the named instance is still a writer in the given term.
     fn is_current_writer(&self, server_id: &str, writer_term: u64) -> bool;
     /// Returns whether every instance in the cluster can read this catalog format version
-    /// ([`crate::format_versions`]).
+    /// ([`crate::storage::format_versions`]).
     fn all_support_format(&self, format_version: u8) -> bool;
     /// Returns all client connections.
     fn processes(&self) -> Vec<ProcessInfo>;

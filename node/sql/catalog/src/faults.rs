@@ -9,8 +9,8 @@ use bytes::Bytes;
 use node_sql_types::error::{SqlError, SqlResult};
 use serde::{Deserialize, Serialize};
 
-use crate::catalog_rows::{decode, encode, replica_fault_key};
-use crate::row_store::Key;
+use crate::storage::catalog_rows::{decode, encode, replica_fault_key};
+use crate::storage::row_store::Key;
 
 /// A fault requested by ALTER SYSTEM.
 #[derive(Clone, Debug, PartialEq)]

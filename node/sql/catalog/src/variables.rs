@@ -13,11 +13,13 @@ use node_locks::RwLock;
 use node_sql_types::charset::{Charset, is_valid_client_charset};
 use node_sql_types::collation::{Collation, charset_default_collation, collation_by_name};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
 
 use crate::plan::{IsolationLevel, VariableScope};
-use crate::row_store::{Freshness, TransactionLimit};
+use crate::storage::row_store::{Freshness, TransactionLimit};
+
 use definitions::{
     AssignmentEffect, VariableDef, VariableScopes, VariableType, apply_flags, definition, display_value,
     validate_value,
@@ -208,8 +210,7 @@ pub struct SessionVariables {
     initial_globals: Arc<VariableMap>,
     overrides: VariableMap,
     /// Cached `sql_mode` flags, which every result and expression needs.
-    no_backslash_escapes: bool,
-    is_strict: bool,
+    sql_mode: SqlMode,
     /// `@@timestamp`, in microseconds, if it was set.
     fixed_time: Option<i64>,
     /// Cached `@@time_zone`, which every statement reads.
@@ -242,8 +243,7 @@ impl SessionVariables {
             globals: globals.clone(),
             initial_globals: globals.session_defaults.read().clone(),
             overrides: VariableMap::new(),
-            no_backslash_escapes: false,
-            is_strict: false,
+            sql_mode: SqlMode::default(),
             fixed_time: None,
             zone: SqlTimeZone::UTC,
             read_only: false,
@@ -262,8 +262,7 @@ impl SessionVariables {
         all
     }
     fn refresh_cached_values(&mut self) {
-        self.no_backslash_escapes = self.sql_mode().contains("NO_BACKSLASH_ESCAPES");
-        self.is_strict = self.sql_mode().contains("STRICT_");
+        self.sql_mode = SqlMode::from_stored(&self.get_string("sql_mode"));
         self.zone = SqlTimeZone::by_name(&self.get_string("time_zone")).unwrap_or_default();
         self.read_only = self.is_enabled("transaction_read_only");
         self.profiling = self.is_enabled("profiling");
@@ -324,7 +323,7 @@ impl SessionVariables {
         self.fixed_time
     }
     pub fn no_backslash_escapes(&self) -> bool {
-        self.no_backslash_escapes
+        self.sql_mode.contains(SqlMode::NO_BACKSLASH_ESCAPES)
     }
     fn value(&self, name: &'static str) -> Value {
         let own = self.overrides.get(name).or_else(|| self.initial_globals.get(name));
@@ -440,7 +439,7 @@ impl SessionVariables {
         if (*low..=*high).contains(&number) {
             return Ok(None);
         }
-        if self.sql_mode().contains("STRICT_ALL_TABLES") {
+        if self.sql_mode().contains(SqlMode::STRICT_ALL_TABLES) {
             return Err(SqlError::wrong_variable_value(variable.name, &shown));
         }
         Ok(Some(SqlError::new(1292, format!("Truncated incorrect {} value: '{shown}'", variable.name))))
@@ -589,15 +588,12 @@ impl SessionVariables {
     pub fn recursion_depth(&self) -> i64 {
         self.get_int("cte_max_recursion_depth")
     }
-    pub fn sql_mode(&self) -> &str {
-        match self.overrides.get("sql_mode").or_else(|| self.initial_globals.get("sql_mode")) {
-            Some(Value::Text(modes)) => modes,
-            _ => "",
-        }
+    pub fn sql_mode(&self) -> SqlMode {
+        self.sql_mode
     }
     /// Returns whether `sql_mode` is strict.
     pub fn is_strict(&self) -> bool {
-        self.is_strict
+        self.sql_mode.is_strict()
     }
     pub fn zone(&self) -> SqlTimeZone {
         self.zone

@@ -9,27 +9,29 @@ use node_sql_catalog::plan::{
     BindSource, ExplainTable, LockedTable, MAX_SQLITE_PARAMETERS, Query, TableAccess, TableName,
     TableReference,
 };
-use node_sql_catalog::stored_program::LocalVariable;
+use node_sql_catalog::schema::stored_program::LocalVariable;
 use node_sql_functions::OperandInfo;
+use node_sql_parser::ast::{Expr, ExprKind, IntoTarget, QualifiedName};
+use node_sql_parser::names::canonical_database;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::TranslateContext;
-use super::aggregates::has_aggregate;
-use super::ast::{Expr, ExprKind, IntoTarget, QualifiedName};
-use super::grouping::{first_value_in_group, has_only_full_group_by};
 use super::privileges::AccessSet;
 use super::scope::{AliasLookup, Scope, qualified_name};
-use super::select::ColumnDependencies;
 use super::sql::{Sql, quote_identifier, sql};
-use super::stack_guard::OperatorChain;
-use super::type_rules::{TypeClass, type_class};
-use super::typed_expr::{TypedExpr, TypedNode};
-use super::user_variables::VariableAssignments;
-use super::windows::find_window_function;
+use crate::expression::aggregates::has_aggregate;
+use crate::expression::operator_chains::OperatorChain;
+use crate::expression::type_rules::{TypeClass, type_class};
+use crate::expression::typed_expr::{TypedExpr, TypedNode};
+use crate::expression::user_variables::VariableAssignments;
+use crate::expression::windows::find_window_function;
+use crate::query::grouping::first_value_in_group;
+use crate::query::select::ColumnDependencies;
 
 /// A common table expression that is in scope.
 #[derive(Clone, Debug)]
@@ -182,7 +184,7 @@ impl<'a> Binder<'a> {
             outermost_view: None,
             in_aggregate: false,
             referenced_scopes: 0,
-            only_full_group_by: has_only_full_group_by(ctx.session.variables.sql_mode()),
+            only_full_group_by: ctx.session.variables.sql_mode().contains(SqlMode::ONLY_FULL_GROUP_BY),
             rollup: None,
             duplicate: None,
             collation: ctx.session.variables.connection_collation(),
@@ -524,15 +526,4 @@ impl<'a> Binder<'a> {
         }
         self.text.get(expr.start..expr.end).unwrap_or_default().trim().to_owned()
     }
-}
-
-/// Converts `information_schema` and `performance_schema` to lower case. Other database names are
-/// case-sensitive.
-pub(crate) fn canonical_database(name: &str) -> String {
-    for system_database in ["information_schema", "performance_schema"] {
-        if name.eq_ignore_ascii_case(system_database) {
-            return system_database.to_owned();
-        }
-    }
-    name.to_owned()
 }

@@ -1,6 +1,15 @@
 //! Binding of CREATE TABLE, CREATE VIEW and ALTER TABLE: resolves names and collations, and enforces MySQL's
 //! rules for definitions.
 
+pub(crate) mod canonical_view;
+pub(crate) mod columns;
+pub(crate) mod events;
+pub(crate) mod partition_rules;
+pub(crate) mod stored_programs;
+pub(crate) mod table_rules;
+pub(crate) mod view_dependencies;
+pub(crate) mod views;
+
 use std::sync::Arc;
 
 use node_sql_catalog::accounts::AccountName;
@@ -8,29 +17,33 @@ use node_sql_catalog::catalog::{
     ColumnDef, ColumnDefault, CreationContext, FUNCTIONAL_COLUMN_PREFIX, ForeignKey, GeneratedColumn,
     IndexDef, TableDef, View, ViewAlgorithm,
 };
-use node_sql_catalog::indexes::{build_index_def, check_key_part, needed_indexes};
 use node_sql_catalog::plan::{
     AlterAction, ColumnPosition, CreateTableSelect, Ddl, IndexSpec, InsertKind, TableAccess, TableName,
     TableReference,
 };
-use node_sql_types::collation::Collation;
-use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::literals::quote_identifier;
-use node_sql_types::types::{ColumnType, LobKind};
-
-use super::ast::{
+use node_sql_catalog::schema::indexes::{build_index_def, check_key_part, needed_indexes};
+use node_sql_parser::ast::{
     AlterItem, CollationSpec, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignKeySpec, ProgramOptions,
     QualifiedName, Query, TableElement, TableOptions,
 };
+use node_sql_parser::column_types::with_collation;
+use node_sql_parser::lexer::{Token, TokenKind, tokenize};
+use node_sql_parser::names::{check_table_name, contains_ignore_case};
+use node_sql_parser::{parse_expression_text, referenced_column_names};
+use node_sql_types::collation::Collation;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::literals::quote_identifier;
+use node_sql_types::sql_mode::SqlMode;
+use node_sql_types::types::{ColumnType, LobKind};
+
 use super::binder::Binder;
-use super::canonical_view::{canonical_view_text, make_column_names_unique};
-use super::columns::{apply_column_names, check_column_name, check_table_name, with_collation};
-use super::from::{filter_rereads_own_table, has_outer_join, may_be_updatable};
-use super::functions::is_volatile;
-use super::lexer::{LexMode, Token, TokenKind, tokenize};
-use super::select::SelectOptions;
-use super::table_rules::{check_auto_increment, check_table_definition, name_check_constraints};
-use super::{parse_expression_text, referenced_column_names, translate_row_expression};
+use super::translate_row_expression;
+use crate::ddl::canonical_view::{canonical_view_text, make_column_names_unique};
+use crate::ddl::columns::{apply_column_names, check_column_name};
+use crate::ddl::table_rules::{check_auto_increment, check_table_definition, name_check_constraints};
+use crate::expression::functions::is_volatile;
+use crate::query::from::{filter_rereads_own_table, has_outer_join, may_be_updatable};
+use crate::query::select::SelectOptions;
 
 /// Storage engine names that are accepted. All of them are treated as InnoDB.
 const ENGINES: &[&str] = &["InnoDB", "NDB", "NDBCLUSTER"];
@@ -53,7 +66,7 @@ impl Binder<'_> {
             contains_ignore_case(name, ENGINES) || contains_ignore_case(name, ENGINES_WITHOUT_FOREIGN_KEYS)
         };
         if let Some(name) = options.engine.as_ref().filter(|name| !known(name))
-            && self.ctx.session.variables.sql_mode().contains("NO_ENGINE_SUBSTITUTION")
+            && self.ctx.session.variables.sql_mode().contains(SqlMode::NO_ENGINE_SUBSTITUTION)
         {
             return Err(SqlError::unknown_storage_engine(name));
         }
@@ -256,7 +269,7 @@ impl Binder<'_> {
                 query: canonical.unwrap_or(text),
                 columns: names.clone(),
                 database: session.database.clone(),
-                sql_mode: session.variables.sql_mode().to_owned(),
+                sql_mode: session.variables.sql_mode().to_string(),
                 definer,
                 invoker: options.invoker == Some(true),
                 check,
@@ -300,7 +313,7 @@ impl Binder<'_> {
     fn check_view_query(&self, view: &TableName, text: &str, tables: &[TableReference]) -> SqlResult<()> {
         let is_variable =
             |token: &Token| matches!(token.tok, TokenKind::AtAt | TokenKind::UserVar(_) | TokenKind::Param);
-        let mode = LexMode::from_sql_mode(self.ctx.session.variables.sql_mode());
+        let mode = self.ctx.session.variables.sql_mode();
         if tokenize(text, mode)?.iter().any(is_variable) {
             return Err(SqlError::view_select_variable());
         }
@@ -618,10 +631,6 @@ fn check_primary_key(table: &TableDef, actions: &[AlterAction], nulls: &[String]
 /// Returns whether the index is a primary key that contains one of the columns in `nulls`.
 fn is_primary_key_with_null(index: &IndexSpec, nulls: &[String]) -> bool {
     index.primary && index.columns.iter().any(|(name, _)| contains_ignore_case(name, nulls))
-}
-
-pub(super) fn contains_ignore_case(name: &str, names: &[impl AsRef<str>]) -> bool {
-    names.iter().any(|other| other.as_ref().eq_ignore_ascii_case(name))
 }
 
 /// Returns the indexes declared by a column's PRIMARY KEY and UNIQUE attributes.

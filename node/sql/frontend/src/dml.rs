@@ -13,25 +13,26 @@ use node_sql_catalog::plan::{
     BindSource, Delete, DeleteTarget, Insert, InsertKind, InsertRow, InsertSource, InsertValue, OnDuplicate,
     Query, Statement, TableAccess, TableName, WriteFilter,
 };
+use node_sql_parser::ast::{
+    self, Assignment, DmlClauses, Expr, ExprKind, InsertStatement, InsertValues, IntoTarget, LoadDataSource,
+    QualifiedName, QueryBody, Select, SelectListItem, TableRef,
+};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
-use super::aggregates::has_aggregate;
-use super::ast::{
-    self, Assignment, DmlClauses, Expr, ExprKind, InsertStatement, InsertValues, IntoTarget, LoadDataSource,
-    QualifiedName, QueryBody, Select, SelectListItem, TableRef,
-};
 use super::binder::{Binder, DuplicateKeyContext, TargetTable};
-use super::coerce::integer_literal;
 use super::privileges::AccessSet;
 use super::scope::{
     AliasLookup, BaseTable, ColumnOrigin, Scope, ScopeColumn, ScopeTable, qualified_name, table_matches,
 };
-use super::select::SelectOptions;
 use super::sql::{Sql, sql};
-use super::type_rules::{TypeClass, type_class};
-use super::typed_expr::TypedExpr;
+use crate::expression::aggregates::has_aggregate;
+use crate::expression::coerce::integer_literal;
+use crate::expression::type_rules::{TypeClass, type_class};
+use crate::expression::typed_expr::TypedExpr;
+use crate::query::select::SelectOptions;
+
 use assignment::convert_hex_literals;
 
 impl Binder<'_> {

@@ -1,24 +1,38 @@
 //! Binds syntax tree expressions to typed expressions.
 
+pub(crate) mod aggregates;
 mod casts;
+pub(crate) mod coerce;
+pub(crate) mod collations;
+pub(crate) mod compare;
+pub(crate) mod conditional;
+pub(crate) mod fulltext;
+pub(crate) mod functions;
+pub(crate) mod operator_chains;
 mod operators;
+pub(crate) mod out_of_range;
+pub(crate) mod result_types;
+pub(crate) mod type_rules;
+pub(crate) mod typed_expr;
+pub(crate) mod user_variables;
+pub(crate) mod windows;
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault};
 use node_sql_catalog::plan::VariableScope;
+use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Limit, Query, QueryBody};
+use node_sql_parser::literals::canonical_temporal_literal;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::temporal::{self, AllowedZeroDates};
 use node_sql_types::types::{ColumnType, IntKind, LobKind, Value, flags};
 
-use super::ast::{BinaryOp, Expr, ExprKind, Limit, Query, QueryBody};
 use super::binder::Binder;
-use super::coerce::integer_literal;
-use super::result_types;
-use super::select::SelectOptions;
 use super::sql::{Sql, quote_text, sql};
-use super::type_rules::{TypeClass, decimal, double_with_scale, fsp, type_class, varchar};
-use super::typed_expr::{DecimalScale, TypedExpr, TypedNode, column_coercibility};
+use crate::expression::coerce::integer_literal;
+use crate::expression::type_rules::{TypeClass, decimal, double_with_scale, fsp, type_class, varchar};
+use crate::expression::typed_expr::{DecimalScale, TypedExpr, TypedNode, column_coercibility};
+use crate::query::select::SelectOptions;
+
 pub(crate) use operators::quotient_scale;
 
 /// The maximum length of the SQLite SQL generated for one expression.
@@ -141,36 +155,16 @@ impl Binder<'_> {
             }
             ExprKind::Temporal(ty, text) => {
                 let local = self.shift_to_session_time_zone(text);
-                temporal_literal(ty, &local, self.zero_dates())
+                let text = canonical_temporal_literal(ty, &local, self.zero_dates())?;
+                Ok(TypedExpr::literal(Value::Text(text), ty.clone()))
             }
             ExprKind::Param(number) => Ok(self.parameter_typed_by_value(*number)),
             kind @ (ExprKind::UserVar(_) | ExprKind::Column { .. }) if !self.load_data_fields.is_empty() => {
-                match (self.load_data_field_index(kind), kind) {
-                    (Some(field), _) => Ok(self.untyped_parameter(field)),
-                    (None, ExprKind::Column { name, .. }) => {
-                        Err(SqlError::unknown_column(name, "field list"))
-                    }
-                    (None, ExprKind::UserVar(name)) => Ok(self.bind_user_variable(name)),
-                    _ => Err(SqlError::internal(
-                        "a LOAD DATA field reference is neither a column nor a user variable",
-                    )),
-                }
+                self.bind_load_data_reference(kind)
             }
             ExprKind::Column { qualifier, name } => self.resolve_column(qualifier, name),
             ExprKind::UserVar(name) => Ok(self.bind_user_variable(name)),
-            ExprKind::Assign(name, value) => {
-                let value = self.bind_expr(value)?;
-                self.cacheable = false;
-                let decimal = u8::from(type_class(&value.ty) == TypeClass::Decimal);
-                let sql = sql!(
-                    "set_user_variable({},{},{}{})",
-                    quote_text(name),
-                    value.sql(),
-                    decimal,
-                    self.record_variable_use(name)
-                );
-                Ok(TypedExpr::new(sql, value.ty))
-            }
+            ExprKind::Assign(name, value) => self.bind_variable_assignment(name, value),
             ExprKind::SysVar(scope, name) => self.bind_system_variable(*scope, name),
             ExprKind::Not(inner) => {
                 Ok(TypedExpr::new(sql!("(NOT {})", self.bind_condition(inner)?), ColumnType::BIGINT))
@@ -297,6 +291,33 @@ impl Binder<'_> {
         Ok(if value.ty == ColumnType::Json { value.as_number().as_boolean() } else { value.as_boolean() })
     }
 
+    /// Binds a column or user variable in the SET clause of LOAD DATA, where it can name an input field.
+    fn bind_load_data_reference(&mut self, kind: &ExprKind) -> SqlResult<TypedExpr> {
+        match (self.load_data_field_index(kind), kind) {
+            (Some(field), _) => Ok(self.untyped_parameter(field)),
+            (None, ExprKind::Column { name, .. }) => Err(SqlError::unknown_column(name, "field list")),
+            (None, ExprKind::UserVar(name)) => Ok(self.bind_user_variable(name)),
+            _ => {
+                Err(SqlError::internal("a LOAD DATA field reference is neither a column nor a user variable"))
+            }
+        }
+    }
+
+    /// Binds `@name := value`.
+    fn bind_variable_assignment(&mut self, name: &str, value: &Expr) -> SqlResult<TypedExpr> {
+        let value = self.bind_expr(value)?;
+        self.cacheable = false;
+        let decimal = u8::from(type_class(&value.ty) == TypeClass::Decimal);
+        let sql = sql!(
+            "set_user_variable({},{},{}{})",
+            quote_text(name),
+            value.sql(),
+            decimal,
+            self.record_variable_use(name)
+        );
+        Ok(TypedExpr::new(sql, value.ty))
+    }
+
     fn bind_user_variable(&mut self, name: &str) -> TypedExpr {
         // A user variable has the type of its current value, so the plan cannot be cached.
         self.cacheable = false;
@@ -365,7 +386,7 @@ impl Binder<'_> {
                 Ok(TypedExpr::new(sql!("my_now({})", fsp(ty)), ColumnType::DateTime(fsp(ty))))
             }
             Some(ColumnDefault::Expression(text)) => {
-                let expr = super::parse_expression_text(text)?;
+                let expr = node_sql_parser::parse_expression_text(text)?;
                 self.bind_expr(&expr)
             }
         }
@@ -395,33 +416,4 @@ fn decimal_literal(digits: &str) -> TypedExpr {
     let text = if scale == 0 { shown.to_owned() } else { format!("{shown}.{}", &fraction[..scale]) };
     let ty = decimal((integer_part.len() + scale).max(1) as u32, scale as u32);
     TypedExpr::literal(Value::Text(text), ty)
-}
-
-pub(super) fn temporal_literal(ty: &ColumnType, text: &str, zeros: AllowedZeroDates) -> SqlResult<TypedExpr> {
-    let invalid = |kind: &str| SqlError::new(1525, format!("Incorrect {kind} value: '{text}'"));
-    let date = |kind: &str| {
-        let parsed = temporal::parse_datetime(text).or_else(|| temporal::parse_zero_date(text, zeros));
-        parsed.ok_or_else(|| invalid(kind))
-    };
-    // `2024-01-01 10:00:00` is not a valid DATE or TIME literal, and `2024-01-01` is not a valid TIMESTAMP
-    // literal.
-    let numbers = text.split(|c: char| !c.is_ascii_digit()).filter(|digits| !digits.is_empty());
-    let has_time = match numbers.clone().count() {
-        1 => numbers.map(str::len).sum::<usize>() > 8,
-        count => count > 3,
-    };
-    let canonical = match ty {
-        ColumnType::Date if has_time => return Err(invalid("DATE")),
-        ColumnType::Date => date("DATE")?.format_date(),
-        ColumnType::Time(_) if has_time && text.trim().get(1..).is_some_and(|rest| rest.contains('-')) => {
-            return Err(invalid("TIME"));
-        }
-        ColumnType::Time(digits) => {
-            let time = temporal::parse_time(text).filter(|time| time.abs() <= temporal::MAX_TIME_MICROS);
-            temporal::format_time(time.ok_or_else(|| invalid("TIME"))?, *digits)
-        }
-        _ if !has_time => return Err(invalid("DATETIME")),
-        other => date("DATETIME")?.format(fsp(other)),
-    };
-    Ok(TypedExpr::literal(Value::Text(canonical), ty.clone()))
 }

@@ -4,12 +4,12 @@
 use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::catalog::IndexDef;
 use node_sql_catalog::plan::{ChecksumTable, HistogramUpdate, InstrumentationChange, Statement, TableName};
+use node_sql_parser::ast::{
+    Assignment, DmlClauses, Expr, QualifiedName, Query, QueryBody, Select, SelectListItem, TableRef,
+};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_identifier;
 
-use super::ast::{
-    Assignment, DmlClauses, Expr, QualifiedName, Query, QueryBody, Select, SelectListItem, TableRef,
-};
 use super::binder::Binder;
 use super::privileges::TableUsage;
 use crate::system_tables;

@@ -4,15 +4,15 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::TableDef;
+use node_sql_parser::ast::{Expr, Window};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, flags};
 
-use super::ast::{Expr, Window};
-use super::select::ColumnDependencies;
 use super::sql::{Sql, quote_identifier, sql};
-use super::type_rules::max_char_length;
-use super::typed_expr::{TypedExpr, TypedNode, column_coercibility};
+use crate::expression::type_rules::max_char_length;
+use crate::expression::typed_expr::{TypedExpr, TypedNode, column_coercibility};
+use crate::query::select::ColumnDependencies;
 
 /// A stored table that can be modified through a table in scope: the table itself, or one that underlies a
 /// view.

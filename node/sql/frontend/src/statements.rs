@@ -7,22 +7,22 @@ use node_sql_catalog::plan::{
     GetDiagnostics, InstrumentationChange, LockStatement, Query, ResultPage, RoleSelection, SetItem,
     SetValue, Show, Statement, TableName,
 };
-use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::types::{ColumnMeta, Value};
-
-use super::ast::{
+use node_sql_parser::ast::{
     AlterItem, CollationSpec, Expr, ExprKind, IntoTarget, Limit, QualifiedName, Query as AstQuery, QueryBody,
     Select, SelectListItem, SetAssignment, Statement as Ast,
 };
+use node_sql_parser::names::{check_database_name, check_name, check_table_name};
+use node_sql_parser::parse;
+use node_sql_parser::program_rules::check_trigger_row_references;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::sql_mode::SqlMode;
+use node_sql_types::types::{ColumnMeta, Value};
+
 use super::binder::Binder;
-use super::columns::{check_database_name, check_name, check_table_name};
-use super::lexer::LexMode;
-use super::parser::parse;
 use super::performance_schema::plan_system_table_truncate;
-use super::program_rules::check_trigger_row_references;
 use super::scope::Scope;
-use super::select::SelectOptions;
 use super::sql::{Sql, sql};
+use crate::query::select::SelectOptions;
 
 /// SQLite's default limit on the number of result columns.
 const SQLITE_MAX_COLUMNS: usize = 2_000;
@@ -287,10 +287,10 @@ impl Binder<'_> {
     ) -> SqlResult<Box<Routine>> {
         self.fill_default_database(&mut routine.database)?;
         check_name(&routine.name, SqlError::sp_wrong_name)?;
-        routine.sql_mode = self.ctx.session.variables.sql_mode().to_owned();
+        routine.sql_mode = self.ctx.session.variables.sql_mode().to_string();
         (routine.definer, routine.creation_context) =
             (self.resolve_definer(definer)?, self.creation_charsets(&routine.database)?);
-        super::stored_programs::compile_routine((*routine).clone())?;
+        crate::ddl::stored_programs::compile_routine((*routine).clone())?;
         Ok(routine)
     }
 
@@ -313,11 +313,17 @@ impl Binder<'_> {
         if name.database.as_ref().is_some_and(|database| *database != on.database) {
             return Err(SqlError::trigger_in_wrong_schema());
         }
-        let sql_mode = self.ctx.session.variables.sql_mode().to_owned();
-        check_trigger_row_references(&trigger, &sql_mode, &on)?;
+        let sql_mode = self.ctx.session.variables.sql_mode();
+        check_trigger_row_references(&trigger, sql_mode, &on)?;
         let (definer, made_with) = (self.resolve_definer(definer)?, self.creation_charsets(&on.database)?);
-        let trigger = Trigger { name: name.name, sql_mode, definer, creation_context: made_with, ..trigger };
-        super::stored_programs::compile_trigger(&on, &trigger)?;
+        let trigger = Trigger {
+            name: name.name,
+            sql_mode: sql_mode.to_string(),
+            definer,
+            creation_context: made_with,
+            ..trigger
+        };
+        crate::ddl::stored_programs::compile_trigger(&on, &trigger)?;
         Ok((TableName::from_table(&on), Box::new(trigger)))
     }
 
@@ -370,7 +376,7 @@ impl Binder<'_> {
 
     /// Plans an internally generated query that is written in MySQL syntax.
     pub(super) fn plan_internal_query(&mut self, sql: &str) -> SqlResult<Query> {
-        match parse(sql, LexMode::default())?.0 {
+        match parse(sql, SqlMode::default())?.0 {
             Ast::Query(query) => self.plan_query(&query),
             _ => Err(SqlError::internal("an internally generated statement is not a query")),
         }

@@ -7,11 +7,11 @@ use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
 use node_sql_catalog::catalog::{ColumnDef, TableDef};
-use node_sql_catalog::column_spec::ColumnSpec;
+use node_sql_catalog::schema::column_spec::ColumnSpec;
+use node_sql_parser::parse_column_type;
 use node_sql_types::collation::Collation;
 use node_sql_types::types::ColumnType;
 
-use crate::parse_column_type;
 pub(crate) use privileges::ReadRequirement;
 
 /// The databases that exist without a catalog entry, each with the default collation of its string columns.

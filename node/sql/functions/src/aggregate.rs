@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, HashSet};
 use std::ffi::c_int;
 
 use node_sql_catalog::context::{SessionContext, WarningLevel};
-use node_sql_catalog::encoding::Cell;
-use node_sql_catalog::large_values;
+use node_sql_catalog::session::large_values;
+use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::SqlError;
 use node_sql_types::numeric_order::{push_decimal_key, time_micros};
 use node_sql_types::types::Value;

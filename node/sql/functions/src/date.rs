@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use node_sql_catalog::context::{SessionContext, WarningLevel};
-use node_sql_catalog::encoding::Cell;
+use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::SqlError;
 use node_sql_types::interval::{Interval, add_interval, micros, parse_composite_interval, unit_components};
 use node_sql_types::numeric_order::leading_double;

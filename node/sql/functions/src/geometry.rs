@@ -1,7 +1,7 @@
 //! Argument handling and errors of the spatial SQL functions. The computations are in `node-sql-geometry`.
 
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::encoding::Cell;
+use node_sql_catalog::storage::encoding::Cell;
 use node_sql_geometry::{
     AxisOrder, Geometry, Merge, Shape, SpatialReferenceSystem, SpatialRelation, apply_set_operation,
     build_from_parts, convex_hull, envelope, geometry_kind, invalid_gis_data_error, is_empty, is_valid,

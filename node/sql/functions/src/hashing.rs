@@ -3,18 +3,18 @@
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use base64::Engine as _;
-use base64::alphabet;
 use base64::engine::general_purpose::{GeneralPurpose, PAD};
+use base64::{Engine as _, alphabet};
 use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
 use flate2::{Compression, Crc};
 use md5::Md5;
 use node_sql_catalog::context::{SessionContext, WarningLevel};
-use node_sql_catalog::encoding::Cell;
 use node_sql_catalog::performance_schema;
+use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::SqlError;
 use node_sql_types::literals::lower_hex;
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::Value;
 use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
@@ -191,7 +191,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[("uuid_to_bin", |args, _| {
 
 /// Computes the digest of the SQL statement in the first argument.
 fn statement_digest(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult<performance_schema::Digest> {
-    let ansi_quotes = ctx.session.lock().variables.sql_mode().contains("ANSI_QUOTES");
+    let ansi_quotes = ctx.session.lock().variables.sql_mode().contains(SqlMode::ANSI_QUOTES);
     Ok(performance_schema::digest(&args.text(0)?, ansi_quotes))
 }
 

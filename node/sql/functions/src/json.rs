@@ -6,8 +6,8 @@ use std::ffi::c_int;
 use std::fmt::{self, Write};
 
 use node_sql_catalog::context::{KillSignal, SessionContext};
-use node_sql_catalog::encoding::Cell;
-use node_sql_catalog::large_values;
+use node_sql_catalog::session::large_values;
+use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::{Json, JsonNumber, JsonObject, JsonParseError, TOO_DEEP, sorted_members};
 use node_sql_types::types::Value;

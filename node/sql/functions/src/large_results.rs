@@ -11,7 +11,7 @@ use std::ffi::c_void;
 use std::sync::{Arc, Weak};
 
 use libsqlite3_sys as ffi;
-use node_sql_catalog::large_values;
+use node_sql_catalog::session::large_values;
 use node_sql_types::error::{SqlError, SqlResult};
 
 /// Strings shorter than this are copied instead of shared.

@@ -2,9 +2,10 @@
 
 use node_sql_catalog::context::{SessionContext, WarningLevel};
 use node_sql_catalog::convert::integer_value;
-use node_sql_catalog::encoding::Cell;
+use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::SqlError;
 use node_sql_types::numeric_order::{leading_double, leading_number};
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{Value, format_float};
 use num_bigint::BigInt;
 
@@ -410,7 +411,7 @@ fn shift(args: &Args<'_>, by: fn(u64, u32) -> Option<u64>) -> FunctionResult {
 /// Yields NULL, with a warning if `sql_mode` has ERROR_FOR_DIVISION_BY_ZERO.
 fn division_by_zero(ctx: &SessionContext) -> EarlyExit {
     let mut session = ctx.session.lock();
-    if session.variables.sql_mode().contains("ERROR_FOR_DIVISION_BY_ZERO") {
+    if session.variables.sql_mode().contains(SqlMode::ERROR_FOR_DIVISION_BY_ZERO) {
         session.warn(WarningLevel::Warning, 1365, "Division by 0");
     }
     EarlyExit::Null

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use fancy_regex::{Captures, CompileError, Error, ParseError, Regex, RegexBuilder};
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::large_values;
+use node_sql_catalog::session::large_values;
 use node_sql_types::error::SqlError;
 use node_sql_types::types::Value;
 

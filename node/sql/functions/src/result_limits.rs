@@ -5,8 +5,8 @@
 //! only protects the instance's memory ([`Args::check_memory_limit`]).
 
 use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::encoding::Cell;
-use node_sql_catalog::large_values;
+use node_sql_catalog::session::large_values;
+use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::SqlError;
 
 use super::sqlite_binding::{Args, EarlyExit, FunctionResult};

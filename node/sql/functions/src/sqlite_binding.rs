@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use libsqlite3_sys as ffi;
 use node_sql_catalog::context::{KillSignal, SessionContext};
-use node_sql_catalog::encoding::Cell;
-use node_sql_catalog::large_values;
+use node_sql_catalog::session::large_values;
+use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 use rusqlite::Connection;

@@ -1,7 +1,7 @@
 //! SQL string functions.
 
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::encoding::Cell;
+use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::charset::{Charset, replace_unrepresentable};
 use node_sql_types::collation::{ComparisonRule, compare, comparison_by_sqlite_name, push_weights};
 use node_sql_types::error::SqlError;

@@ -5,7 +5,7 @@
 //! SQLite filters the rows, so a scan that runs once has no extra cost.
 
 use node_sql_catalog::catalog::{IndexDef, TableDef};
-use node_sql_catalog::statistics::TableStatistics;
+use node_sql_catalog::schema::statistics::TableStatistics;
 
 use super::{AccessPlan, Constraint, ConstraintOp};
 

@@ -3,9 +3,9 @@
 //! join therefore costs at most twice the optimum, whatever the planner estimated.
 
 use bytes::Bytes;
-use node_sql_catalog::catalog_rows::key_after;
-use node_sql_catalog::encoding::{Cell, ROW_INDEX, index_prefix, index_range};
-use node_sql_catalog::row_store::{Key, ReadMode};
+use node_sql_catalog::storage::catalog_rows::key_after;
+use node_sql_catalog::storage::encoding::{Cell, ROW_INDEX, index_prefix, index_range};
+use node_sql_catalog::storage::row_store::{Key, ReadMode};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 

@@ -1,10 +1,10 @@
 //! Account management statements such as CREATE USER and GRANT. Each account is a catalog row.
 
+use node_sql_catalog::accounts::builtin::builtin_accounts;
 use node_sql_catalog::accounts::{Account, AccountName, Accounts, Grant, GrantLevel, Privileges};
-use node_sql_catalog::builtin_accounts::builtin_accounts;
-use node_sql_catalog::catalog_rows::{account_key, accounts_range, decode, encode, scan_all};
 use node_sql_catalog::plan::{AccountChange, AccountSpec, PolicyOption, RoleSelection};
-use node_sql_catalog::row_store::{ReadMode, StoreTxn};
+use node_sql_catalog::storage::catalog_rows::{account_key, accounts_range, decode, encode, scan_all};
+use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::DdlExecutor;

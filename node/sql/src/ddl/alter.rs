@@ -3,10 +3,10 @@
 use node_sql_catalog::catalog::{
     COLLATION_VERSION, CheckConstraint, ColumnDef, ColumnDefault, ForeignKey, IndexDef, TableDef, TableState,
 };
-use node_sql_catalog::catalog_rows::{GarbageKeys, database_key, key_after, table_key};
-use node_sql_catalog::encoding::{IndexEntry, ROW_INDEX, decode_row, index_entries, index_range};
 use node_sql_catalog::plan::{AlterAction, PartitionChange, TableName};
-use node_sql_catalog::row_store::{Key, ReadMode, StoreTxn};
+use node_sql_catalog::storage::catalog_rows::{GarbageKeys, database_key, key_after, table_key};
+use node_sql_catalog::storage::encoding::{IndexEntry, ROW_INDEX, decode_row, index_entries, index_range};
+use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreTxn};
 use node_sql_frontend::check_table_definition;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::AllowedZeroDates;

@@ -9,12 +9,12 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use node_sql_catalog::catalog::{ColumnDef, IndexDef, TableDef, column_ordinals};
-use node_sql_catalog::catalog_rows::{decode, key_after, table_key};
 use node_sql_catalog::convert::{ColumnConverter, invalid_enum_value};
-use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_entries, index_range, row_key};
 use node_sql_catalog::plan::TableName;
-use node_sql_catalog::row_store::{Isolation, Key, KeyRange, ReadMode, StoreTxn, TxnOptions};
-use node_sql_frontend::referenced_column_names;
+use node_sql_catalog::storage::catalog_rows::{decode, key_after, table_key};
+use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_entries, index_range, row_key};
+use node_sql_catalog::storage::row_store::{Isolation, Key, KeyRange, ReadMode, StoreTxn, TxnOptions};
+use node_sql_parser::referenced_column_names;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::{ColumnType, StorageClass, Value};

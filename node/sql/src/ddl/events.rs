@@ -1,9 +1,9 @@
 //! CREATE EVENT, ALTER EVENT and DROP EVENT.
 
-use node_sql_catalog::catalog_rows::{database_key, decode, encode, event_key};
-use node_sql_catalog::event_schedule::{EventDef, EventStatus, Schedule};
 use node_sql_catalog::plan::{EventSpec, TableName};
-use node_sql_catalog::row_store::ReadMode;
+use node_sql_catalog::schema::event_schedule::{EventDef, EventStatus, Schedule};
+use node_sql_catalog::storage::catalog_rows::{database_key, decode, encode, event_key};
+use node_sql_catalog::storage::row_store::ReadMode;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::DdlExecutor;

@@ -2,12 +2,12 @@
 //! foreign key, generated column or CHECK constraint needs cannot be dropped.
 
 use node_sql_catalog::catalog::{ForeignKey, IndexDef, TableDef, check_identifier_length, column_ordinals};
-use node_sql_catalog::catalog_rows::{all_tables_range, decode, scan_all, table_key};
-use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_range};
-use node_sql_catalog::partitions::Partitioning;
 use node_sql_catalog::plan::TableName;
-use node_sql_catalog::row_store::{ReadMode, StoreTxn};
-use node_sql_frontend::referenced_column_names;
+use node_sql_catalog::schema::partitions::Partitioning;
+use node_sql_catalog::storage::catalog_rows::{all_tables_range, decode, scan_all, table_key};
+use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
+use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
+use node_sql_parser::referenced_column_names;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnType;
 

@@ -5,11 +5,11 @@
 //! the next session that needs the table, discards those keys and restores the table.
 
 use node_sql_catalog::catalog::{TableDef, TableState};
-use node_sql_catalog::catalog_rows::{
+use node_sql_catalog::plan::TableName;
+use node_sql_catalog::storage::catalog_rows::{
     GarbageKeys, PendingDdl, decode, encode, pending_ddl_key, pending_ddl_range, scan_all, table_key,
 };
-use node_sql_catalog::plan::TableName;
-use node_sql_catalog::row_store::{Key, ReadMode, StoreTxn};
+use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::{DdlExecutor, definition, mark_garbage, write_table};

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use node_sql_catalog::catalog::{ColumnDef, TableDef, TableState};
 use node_sql_catalog::convert::ColumnConverter;
-use node_sql_catalog::encoding::{decode_row, push_key};
-use node_sql_catalog::partitions::{
+use node_sql_catalog::plan::{PartitionChange, TableAccess, TableName};
+use node_sql_catalog::schema::partitions::{
     MAX_PARTITIONS, MAXVALUE, Partition, PartitionMethod, PartitionRule, PartitionValues, Partitioning,
 };
-use node_sql_catalog::plan::{PartitionChange, TableAccess, TableName};
-use node_sql_catalog::row_store::{Key, ReadMode};
+use node_sql_catalog::storage::encoding::{decode_row, push_key};
+use node_sql_catalog::storage::row_store::{Key, ReadMode};
 use node_sql_frontend::{
-    PartitionExpression, analyze_partition_expression, assign_subpartitions, numbered_partitions,
-    translate_filtered_scan, translate_row_expression,
+    PartitionExpression, analyze_partition_expression, translate_filtered_scan, translate_row_expression,
 };
+use node_sql_parser::{assign_subpartitions, numbered_partitions};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_string;
 use node_sql_types::temporal::AllowedZeroDates;

@@ -4,14 +4,15 @@
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
-use node_sql_catalog::catalog_rows::{key_after, table_key};
 use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::convert::{ColumnConverter, default_literal, implicit_default};
-use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_range};
 use node_sql_catalog::plan::TableName;
-use node_sql_catalog::row_store::{Key, KeyRange, ReadMode};
+use node_sql_catalog::storage::catalog_rows::{key_after, table_key};
+use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
+use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode};
 use node_sql_types::charset::Charset;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::{AllowedZeroDates, format_timestamp_in_zone, parse_datetime_prefix};
 use node_sql_types::types::{ColumnType, StorageClass, Value};
 
@@ -50,7 +51,7 @@ impl DdlExecutor<'_> {
         let (mut rest, mut batch, mut number) = (index_range(old.id, ROW_INDEX), 16, 0);
         let zero_is_a_value = {
             let session = self.engine.context.session.lock();
-            session.variables.sql_mode().contains("NO_AUTO_VALUE_ON_ZERO")
+            session.variables.sql_mode().contains(SqlMode::NO_AUTO_VALUE_ON_ZERO)
         };
         let mut largest = 0;
         while let Some(rows) = self.read_batch(&mut rest, &mut batch)? {

@@ -5,12 +5,13 @@
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, IndexDef, TableDef};
 use node_sql_catalog::convert::implicit_default;
-use node_sql_catalog::indexes::{
+use node_sql_catalog::plan::{AlterAction, ColumnPosition};
+use node_sql_catalog::schema::indexes::{
     add_index, build_index_def, check_index_name, column_ordinal, duplicate_key_name, index_position,
     needed_indexes, no_such_key,
 };
-use node_sql_catalog::plan::{AlterAction, ColumnPosition};
-use node_sql_frontend::{check_auto_increment, name_check_constraints, referenced_column_names};
+use node_sql_frontend::{check_auto_increment, name_check_constraints};
+use node_sql_parser::referenced_column_names;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::alter::{find_check_constraint, set_columns};

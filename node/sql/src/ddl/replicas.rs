@@ -1,8 +1,8 @@
 //! Catalog rows that the writer publishes for replicas: its write forwarding address, and injected faults.
 
-use node_sql_catalog::catalog_rows::{encode, forwarding_endpoint_key, replica_fault_key};
 use node_sql_catalog::faults::ReplicaFault;
-use node_sql_catalog::forwarding::ForwardingEndpoint;
+use node_sql_catalog::session::forwarding::ForwardingEndpoint;
+use node_sql_catalog::storage::catalog_rows::{encode, forwarding_endpoint_key, replica_fault_key};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::DdlExecutor;

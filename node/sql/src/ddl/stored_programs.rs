@@ -2,10 +2,12 @@
 
 use node_sql_catalog::accounts::GrantLevel;
 use node_sql_catalog::catalog::{Routine, RoutineCharacteristics, TableDef, Trigger};
-use node_sql_catalog::catalog_rows::{database_key, decode, encode, routine_key, scan_all, tables_range};
 use node_sql_catalog::plan::TableName;
-use node_sql_catalog::row_store::ReadMode;
-use node_sql_frontend::parse_characteristics;
+use node_sql_catalog::storage::catalog_rows::{
+    database_key, decode, encode, routine_key, scan_all, tables_range,
+};
+use node_sql_catalog::storage::row_store::ReadMode;
+use node_sql_parser::parse_characteristics;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::{DdlExecutor, write_table};

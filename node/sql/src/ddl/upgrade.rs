@@ -8,9 +8,9 @@
 //! crash leaves the table unchanged, and the next writer starts over.
 
 use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::catalog_rows::{all_tables_range, decode, scan_all};
 use node_sql_catalog::plan::TableName;
-use node_sql_catalog::row_store::ReadMode;
+use node_sql_catalog::storage::catalog_rows::{all_tables_range, decode, scan_all};
+use node_sql_catalog::storage::row_store::ReadMode;
 use node_sql_types::error::{RetryReason, SqlResult};
 
 use super::DdlExecutor;

@@ -9,7 +9,7 @@ use node_sql_catalog::load_data::RowReader;
 use node_sql_catalog::plan::{
     BindSource, Insert, InsertKind, InsertRow, InsertSource, InsertValue, OnDuplicate,
 };
-use node_sql_catalog::row_store::StoreError;
+use node_sql_catalog::storage::row_store::StoreError;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, Value};
 

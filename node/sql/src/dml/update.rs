@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use node_sql_catalog::catalog::TriggerEvent;
 use node_sql_catalog::plan::{Delete, IsolationLevel, Query, Update, UpdateTarget};
-use node_sql_catalog::row_store::{Key, ReadMode};
+use node_sql_catalog::storage::row_store::{Key, ReadMode};
 use node_sql_types::error::{RetryReason, SqlResult};
 use node_sql_types::types::Value;
 

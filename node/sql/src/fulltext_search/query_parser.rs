@@ -1,6 +1,6 @@
 //! Parses the search string of MATCH ... AGAINST.
 
-use node_sql_catalog::fulltext::{WORD_MAX_CHARACTERS, WORD_MIN_CHARACTERS, is_word_char, words};
+use node_sql_catalog::schema::fulltext::{WORD_MAX_CHARACTERS, WORD_MIN_CHARACTERS, is_word_char, words};
 use node_sql_types::error::{SqlError, SqlResult};
 
 /// The operator before a term IN BOOLEAN MODE.

@@ -3,7 +3,7 @@
 use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::event_schedule::{EventDef, EventStatus, Schedule};
+use node_sql_catalog::schema::event_schedule::{EventDef, EventStatus, Schedule};
 use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::time_zone::SqlTimeZone;

@@ -6,8 +6,8 @@ use std::fmt::Write as _;
 
 use node_sql_catalog::catalog::{Catalog, TableDef, TableStats};
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::row_store::OpenTransaction;
 use node_sql_catalog::status;
+use node_sql_catalog::storage::row_store::OpenTransaction;
 use node_sql_types::types::{StorageClass, Value};
 
 use super::{count, datetime_from_seconds, row_with_zero_counters, size_columns, text};
@@ -282,7 +282,7 @@ pub(crate) fn status(catalog: &dyn Catalog, ctx: &SessionContext) -> String {
     let mut open = catalog.open_transactions();
     open.retain(|transaction| transaction.connection != 0);
     let mut transactions = "History list length 0\nLIST OF TRANSACTIONS FOR EACH SESSION:\n".to_owned();
-    for OpenTransaction { id: number, connection, age, locks } in &open {
+    for OpenTransaction { id: number, connection, age, locks, .. } in &open {
         let waits = if locks.iter().all(|lock| lock.granted) { "" } else { "LOCK WAIT " };
         let (seconds, locks) = (age.as_secs(), locks.len());
         let _ = write!(

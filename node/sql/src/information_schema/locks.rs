@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use node_sql_catalog::catalog::{Catalog, TableDef};
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::encoding::index_prefix;
-use node_sql_catalog::row_store::{Key, OpenTransaction, RowLock};
+use node_sql_catalog::storage::encoding::index_prefix;
+use node_sql_catalog::storage::row_store::{Key, OpenTransaction, RowLock};
 use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::Value;

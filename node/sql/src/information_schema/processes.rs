@@ -5,9 +5,10 @@ use std::collections::HashSet;
 use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::catalog::{Catalog, TableDef};
 use node_sql_catalog::context::{ProcessInfo, SessionContext};
-use node_sql_catalog::forwarding::ForwardedSession;
-use node_sql_frontend::redact_passwords;
+use node_sql_catalog::session::forwarding::ForwardedSession;
+use node_sql_parser::redaction::redact_passwords;
 use node_sql_types::error::SqlResult;
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::Value;
 
 use super::{count, row_from_cells, text};
@@ -94,7 +95,7 @@ pub(super) fn rows(
             text(process.command),
             count(process.seconds),
             text(state),
-            process.info.map(|sql| redact_passwords(&sql, "").into_owned()).into(),
+            process.info.map(|sql| redact_passwords(&sql, SqlMode::default()).into_owned()).into(),
         ];
         if forwarded {
             row.push(Value::Int(origin.is_some().into()));

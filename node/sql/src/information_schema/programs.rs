@@ -2,7 +2,7 @@
 
 use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::catalog::{CreationContext, ParameterMode, Routine, TableDef, Trigger, TriggerEvent};
-use node_sql_frontend::parse_characteristics;
+use node_sql_parser::parse_characteristics;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::{ColumnType, Value};
 

@@ -2,7 +2,7 @@
 
 use node_sql_catalog::catalog::{Catalog, TableDef, TableStats};
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::partitions::PartitionRule;
+use node_sql_catalog::schema::partitions::PartitionRule;
 use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::Value;

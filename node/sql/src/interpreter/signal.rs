@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::stored_program::Signal;
+use node_sql_catalog::schema::stored_program::Signal;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::{Interpreter, condition_level};

@@ -3,8 +3,9 @@
 use std::sync::{Arc, LazyLock};
 
 use node_sql_catalog::catalog::Routine;
-use node_sql_catalog::stored_program::CompiledRoutine;
-use node_sql_frontend::{compile_routine, parse_routine};
+use node_sql_catalog::schema::stored_program::CompiledRoutine;
+use node_sql_frontend::compile_routine;
+use node_sql_parser::parse_routine;
 
 static ALL: LazyLock<Vec<Arc<CompiledRoutine>>> = LazyLock::new(|| {
     let texts = include_str!("builtin.sql").split("\n\n").filter(|text| !text.starts_with("--"));

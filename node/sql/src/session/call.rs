@@ -5,15 +5,14 @@ use std::sync::Arc;
 use node_sql_catalog::catalog::{Catalog, ParameterMode};
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::plan::{AssignmentTarget, CallStatement, Query, Statement, StatementPlan};
-use node_sql_catalog::stored_program::{CompiledRoutine, SqlFragment, StoredProgram};
+use node_sql_catalog::schema::stored_program::{CompiledRoutine, SqlFragment, StoredProgram};
 use node_sql_frontend::translate_program_statement;
 use node_sql_types::error::{RetryReason, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::{ResultSink, Session, StatementCompletion};
 use crate::connection::{BindValues, with_translation};
-use crate::interpreter;
-use crate::interpreter::StatementRunner;
+use crate::interpreter::{self, StatementRunner};
 use crate::stored_programs::procedure;
 
 /// Runs a procedure's statements in the session, and sends their result sets to the client.

@@ -4,10 +4,10 @@
 //! checksums are summed, so row order does not matter.
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
-use node_sql_catalog::catalog_rows::key_after;
-use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_range};
 use node_sql_catalog::plan::ChecksumTable;
-use node_sql_catalog::row_store::ReadMode;
+use node_sql_catalog::storage::catalog_rows::key_after;
+use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
+use node_sql_catalog::storage::row_store::ReadMode;
 use node_sql_functions::Crc;
 use node_sql_types::charset::Charset;
 use node_sql_types::error::SqlResult;

@@ -7,9 +7,9 @@
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::{Catalog, TableDef, TableState};
-use node_sql_catalog::catalog_rows::pending_ddl_key;
 use node_sql_catalog::context::InstanceState;
 use node_sql_catalog::plan::{CreateTableSelect, Insert, InsertSource, Statement, TableName};
+use node_sql_catalog::storage::catalog_rows::pending_ddl_key;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;

@@ -5,13 +5,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use node_sql_catalog::accounts::{AccountName, Privileges};
 use node_sql_catalog::catalog::Catalog;
-use node_sql_catalog::event_schedule::{EventDef, Schedule};
 use node_sql_catalog::plan::{Ddl, EventChange, EventSpec, Query, ScheduleSpec};
-use node_sql_catalog::row_store::{Freshness, RowStore};
-use node_sql_frontend::{ProgramKind, parse_program};
+use node_sql_catalog::schema::event_schedule::{EventDef, Schedule};
+use node_sql_catalog::storage::row_store::{Freshness, RowStore};
+use node_sql_parser::parse_program;
+use node_sql_parser::program_rules::ProgramKind;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::interval::parse_interval;
 use node_sql_types::literals::quote_string;
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::parse_datetime;
 
 use super::call::DiscardSink;
@@ -62,7 +64,13 @@ impl Session {
     pub(crate) fn run_event(&mut self, event: &EventDef) -> SqlResult<()> {
         self.set_statement_time();
         let database = Some(event.database.as_str());
-        let program = parse_program(&event.body, &event.sql_mode, database, &[], ProgramKind::Procedure)?;
+        let program = parse_program(
+            &event.body,
+            SqlMode::from_stored(&event.sql_mode),
+            database,
+            &[],
+            ProgramKind::Procedure,
+        )?;
         self.run_program(&program, &mut DiscardSink)
     }
 

@@ -5,26 +5,26 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
-use node_sql_catalog::accounts::{Account, Grant, GrantLevel, Privileges};
-use node_sql_catalog::catalog::{Catalog, Routine};
-use node_sql_catalog::catalog_rows::{definition_key, matches_table_version};
+use node_sql_catalog::accounts::Account;
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::faults::InjectedFault;
 use node_sql_catalog::plan::{
-    AccountChange, AlterAction, AssignmentTarget, BindSource, Ddl, Delete, ExplainFormat, ExplainStatement,
-    GetDiagnostics, HandlerStatement, Insert, InsertKind, InsertSource, IsolationLevel, Query, RoleSelection,
-    Show, Statement, TableName, TableReference, Transaction, Update, is_diagnostic,
+    AssignmentTarget, BindSource, Delete, ExplainFormat, ExplainStatement, GetDiagnostics, HandlerStatement,
+    Insert, InsertKind, InsertSource, Query, RoleSelection, Show, Statement, TableReference, Update,
+    is_diagnostic,
 };
-use node_sql_catalog::row_store::{Freshness, ReadMode, TxnOptions};
-use node_sql_catalog::table_locks::MetadataLockMode;
-use node_sql_catalog::xa::XaStatement;
+use node_sql_catalog::session::table_locks::MetadataLockMode;
+use node_sql_catalog::session::xa::XaStatement;
+use node_sql_catalog::storage::catalog_rows::{definition_key, matches_table_version};
+use node_sql_catalog::storage::row_store::{Freshness, ReadMode};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 
 use super::plan_cache::PlanCache;
 use super::{PreparedText, ResultSink, Session, StatementCompletion};
 use crate::connection::BindValues;
-use crate::ddl::{DdlExecutor, resolve_roles};
+use crate::ddl::resolve_roles;
 use crate::diagnostics::get_diagnostics;
 use crate::dml::{DmlExecutor, DmlResult};
 use crate::explain;
@@ -181,7 +181,7 @@ impl Session {
         Ok(())
     }
 
-    fn complete_dml(&mut self, changed: DmlResult, sink: &mut dyn ResultSink) -> SqlResult<()> {
+    pub(super) fn complete_dml(&mut self, changed: DmlResult, sink: &mut dyn ResultSink) -> SqlResult<()> {
         let reported_id = {
             let mut session = self.context.session.lock();
             if changed.last_insert_id > 0 {
@@ -496,235 +496,8 @@ impl Session {
         change.execute(statement)
     }
 
-    pub(super) fn execute_ddl(
-        &mut self,
-        ddl: &Ddl,
-        values: BindValues<'_>,
-        sink: &mut dyn ResultSink,
-    ) -> SqlResult<()> {
-        if self.is_read_only() && !matches!(ddl, Ddl::Truncate(_)) {
-            return Err(SqlError::read_only_transaction());
-        }
-        let stored = self.resolve_temporary_names(ddl)?;
-        let original = ddl;
-        let mut ddl = stored.as_ref().unwrap_or(ddl);
-        let rest;
-        let temporary = match ddl {
-            Ddl::CreateTable { temporary, .. } | Ddl::CreateTableLike { temporary, .. } => *temporary,
-            Ddl::DropTable { tables, if_exists, temporary } => {
-                let tables = self.drop_temporary(tables, *if_exists, *temporary)?;
-                if tables.is_empty() {
-                    return self.complete_dml(DmlResult::default(), sink);
-                }
-                rest = Ddl::DropTable { tables, if_exists: *if_exists, temporary: false };
-                ddl = &rest;
-                false
-            }
-            _ => false,
-        };
-        if !temporary {
-            if self.is_read_only() {
-                return Err(SqlError::read_only_transaction());
-            }
-            if stored.is_none() {
-                self.check_ddl_under_lock_tables(ddl)?;
-            }
-            self.commit()?;
-        }
-        if !self.store.is_writable() {
-            return Err(SqlError::read_only_server());
-        }
-        let _holds = if temporary { None } else { Some(self.lock_ddl_targets(ddl)?) };
-        let _filling = match ddl {
-            Ddl::CreateTable { table, select: Some(_), .. } if !temporary => {
-                Some(self.register_unfilled_table(table))
-            }
-            _ => None,
-        };
-        let (affected, created) = match ddl {
-            Ddl::CreateTable { table, if_not_exists, .. } if temporary => {
-                let name = TableName { database: table.database.clone(), table: table.name.clone() };
-                (0, self.create_temporary(ddl, &name, *if_not_exists)?)
-            }
-            Ddl::CreateTableLike { name, if_not_exists, .. } if temporary => {
-                (0, self.create_temporary(ddl, name, *if_not_exists)?)
-            }
-            _ => self.with_ddl_executor(|executor| {
-                let affected = executor.run(ddl)?;
-                Ok((affected, executor.notes.is_empty()))
-            })?,
-        };
-        if let Ddl::CreateTable { table, select: Some(select), .. } = ddl
-            && created
-        {
-            let changed = self.populate_table(table, select, temporary, values)?;
-            return self.complete_dml(changed, sink);
-        }
-        if let Ddl::CreateRoutine { routine, .. } = ddl {
-            self.grant_creator_privileges(routine)?;
-        }
-        self.track_temporary_rename(original);
-        self.update_locks_after_ddl(ddl)?;
-        if let Ddl::DropDatabase { name, .. } = ddl {
-            let mut session = self.context.session.lock();
-            if session.database.as_ref() == Some(name) {
-                session.database = None;
-            }
-        }
-        let info = match ddl {
-            Ddl::Alter { actions, .. } if !is_rename_only(actions) => {
-                let warnings = self.context.session.lock().warning_count;
-                format!("Records: {affected}  Duplicates: 0  Warnings: {warnings}")
-            }
-            _ => String::new(),
-        };
-        self.complete_dml(DmlResult { affected, info, ..DmlResult::default() }, sink)
-    }
-
-    /// Grants a routine's creator the privileges to execute, alter and drop it.
-    fn grant_creator_privileges(&mut self, routine: &Routine) -> SqlResult<()> {
-        let (function, privileges) =
-            (routine.returns.is_some(), Privileges::EXECUTE.union(Privileges::ALTER_ROUTINE));
-        if self.privileges()?.on_routine(&routine.database, &routine.name, function).contains(privileges) {
-            return Ok(());
-        }
-        let on = GrantLevel::Routine(routine.database.clone(), routine.name.clone(), function);
-        let to = vec![self.context.session.lock().account.clone()];
-        let change = AccountChange::Grant { grants: vec![Grant { on, privileges }], to };
-        self.with_ddl_executor(|executor| executor.run(&Ddl::Accounts(change)))?;
-        Ok(())
-    }
-
-    pub(super) fn with_ddl_executor<T>(
-        &mut self,
-        body: impl FnOnce(&mut DdlExecutor<'_>) -> SqlResult<T>,
-    ) -> SqlResult<T> {
-        let view = self.view();
-        let (strict, foreign_keys, now_micros, zone) = {
-            let session = self.context.session.lock();
-            let variables = &session.variables;
-            let foreign_keys = variables.get_int("foreign_key_checks") != 0;
-            (variables.is_strict(), foreign_keys, session.statement_micros, variables.zone())
-        };
-        let administrator = self.context.instance.administrator.current();
-        let mut executor = DdlExecutor {
-            store: &self.store,
-            options: TxnOptions { read_only: false, ..self.txn_options() },
-            wait: self.lock_wait(),
-            host: &*self.context.instance.host,
-            administrator: &administrator,
-            notes: Vec::new(),
-            warnings: RefCell::default(),
-            strict,
-            foreign_key_checks: foreign_keys,
-            now_micros,
-            zone,
-            engine: &self.engine,
-            catalog: &view,
-            temporary: None,
-            has_garbage: false,
-            changing_tables: Vec::new(),
-        };
-        let result = body(&mut executor);
-        if !executor.changing_tables.is_empty() {
-            let mut changing = self.context.instance.tables_in_ddl.lock();
-            executor.changing_tables.iter().for_each(|table| _ = changing.remove(table));
-        }
-        let (notes, warnings) = (executor.notes, executor.warnings.into_inner());
-        if executor.has_garbage {
-            self.schedule_garbage_collection();
-        }
-        let result = result?;
-        let mut session = self.context.session.lock();
-        for (level, conditions) in [(WarningLevel::Note, notes), (WarningLevel::Warning, warnings)] {
-            conditions.into_iter().for_each(|it| session.warn(level, it.code, it.message));
-        }
-        Ok(result)
-    }
-
     // ---- transactions ----
-
-    fn execute_transaction_statement(&mut self, transaction: &Transaction) -> SqlResult<()> {
-        match transaction {
-            Transaction::Begin { read_only, consistent_snapshot } => {
-                let next = (self.next_isolation, self.next_read_only);
-                self.unlock_tables()?;
-                self.commit()?;
-                (self.next_isolation, self.next_read_only) = next;
-                self.start_transaction(*read_only);
-                if *consistent_snapshot {
-                    self.begin_statement()?;
-                    let taken = with_txn(&self.slot, |txn| txn.take_snapshot());
-                    taken.map_err(|error| self.abort_statement(error))?;
-                }
-            }
-            Transaction::Commit { chain, release: _ } => {
-                let next = (self.next_isolation, self.read_only);
-                self.commit()?;
-                if *chain {
-                    self.start_chained_transaction(next);
-                }
-            }
-            Transaction::Rollback { chain, release: _ } => {
-                if let Some(branch) = &self.branch {
-                    return Err(branch.state_error());
-                }
-                let next = (self.next_isolation, self.read_only);
-                self.reset_transaction();
-                if *chain {
-                    self.start_chained_transaction(next);
-                }
-            }
-            Transaction::Savepoint(name) => self.savepoint(name)?,
-            Transaction::RollbackTo(name) => {
-                let position = self.savepoint_position(name)?;
-                let mark = self.savepoints[position].1;
-                self.savepoints.truncate(position + 1);
-                if let Some(txn) = self.slot.lock().txn.as_mut() {
-                    txn.rollback_to(mark);
-                }
-            }
-            Transaction::Release(name) => {
-                let position = self.savepoint_position(name)?;
-                self.savepoints.truncate(position);
-            }
-            Transaction::Set { scope, isolation, read_only } => {
-                self.set_transaction(*scope, *isolation, *read_only)?;
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) fn start_transaction(&mut self, read_only: Option<bool>) {
-        let by_default = self.context.session.lock().variables.read_only();
-        self.explicit_transaction = true;
-        self.read_only = read_only.or(self.next_read_only).unwrap_or(by_default);
-    }
-
-    /// Starts a transaction with the characteristics of the previous one, for AND CHAIN.
-    fn start_chained_transaction(&mut self, (isolation, read_only): (Option<IsolationLevel>, bool)) {
-        self.next_isolation = isolation;
-        self.start_transaction(Some(read_only));
-    }
-
-    fn savepoint(&mut self, name: &str) -> SqlResult<()> {
-        if !self.keeps_transaction_open() {
-            return Ok(());
-        }
-        self.begin_statement()?;
-        self.savepoints.retain(|(other, _)| !other.eq_ignore_ascii_case(name));
-        let mark = with_txn(&self.slot, |txn| Ok(txn.savepoint()))?;
-        self.savepoints.push((name.to_owned(), mark));
-        Ok(())
-    }
-
-    fn savepoint_position(&self, name: &str) -> SqlResult<usize> {
-        let position = self.savepoints.iter().position(|(other, _)| other.eq_ignore_ascii_case(name));
-        position.ok_or_else(|| SqlError::does_not_exist("SAVEPOINT", name))
-    }
-
     // ---- PREPARE and EXECUTE ----
-
     fn prepare_named(&mut self, name: &str, text: &Query) -> SqlResult<()> {
         let text = self.query_scalar(text, BindValues::default())?;
         let text = text.display().unwrap_or_else(|| "NULL".to_owned());
@@ -782,15 +555,6 @@ fn is_plain_insert(statement: &Statement) -> bool {
         return false;
     };
     matches!(source, InsertSource::Rows(rows) if rows.iter().all(|row| row.expressions.is_none()))
-}
-
-/// Returns whether an ALTER TABLE only renames the table, in which case it reports no row counts.
-fn is_rename_only(actions: &[AlterAction]) -> bool {
-    let renames = |action: &AlterAction| matches!(action, AlterAction::RenameTable(_));
-    let is_algorithm_or_lock =
-        |action: &AlterAction| matches!(action, AlterAction::Algorithm(_) | AlterAction::LockOption(_));
-    actions.iter().any(renames)
-        && actions.iter().all(|action| renames(action) || is_algorithm_or_lock(action))
 }
 
 /// Returns the zero-based range of result rows that the client receives.

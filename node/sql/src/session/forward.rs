@@ -5,10 +5,12 @@
 use std::sync::Arc;
 
 use node_sql_catalog::context::{SessionState, Warning, WarningLevel};
-use node_sql_catalog::forwarding::{ForwardRequestError, ForwardedSession, Forwarder, ForwardingEndpoint};
 use node_sql_catalog::plan::{Statement, Transaction};
-use node_sql_catalog::row_store::StoreError;
-use node_sql_catalog::xa::XaStatement;
+use node_sql_catalog::session::forwarding::{
+    ForwardRequestError, ForwardedSession, Forwarder, ForwardingEndpoint,
+};
+use node_sql_catalog::session::xa::XaStatement;
+use node_sql_catalog::storage::row_store::StoreError;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, Value};
 

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 use node_locks::large;
 use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::plan::StatementPlan;
-use node_sql_catalog::retry::MAX_ATTEMPTS;
+use node_sql_catalog::session::retry::MAX_ATTEMPTS;
 use node_sql_catalog::status::StatusCounter;
-use node_sql_frontend::{TranslateContext, out_of_range_expression, translate, unexpected_parameter_error};
+use node_sql_frontend::{TranslateContext, out_of_range_expression, translate};
+use node_sql_parser::lexer::unexpected_parameter_error;
 use node_sql_types::error::{RetryReason, SqlError, SqlResult};
 use node_sql_types::types::Value;
 
@@ -44,7 +45,7 @@ impl Session {
         if let Some(begun) = profiled.filter(|_| !is_show_profile(sql)) {
             let mut session = self.context.session.lock();
             let most = session.variables.get_int("profiling_history_size");
-            let sql = node_sql_frontend::redact_passwords(sql, session.variables.sql_mode());
+            let sql = node_sql_parser::redaction::redact_passwords(sql, session.variables.sql_mode());
             session.profiles.add(&sql, begun.elapsed(), usize::try_from(most).unwrap_or(0));
         }
         self.purge_dropped_temporary_tables();

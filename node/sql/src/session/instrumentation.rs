@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 use node_sql_catalog::performance_schema::{Digest, QueryLogEntry, StatementOutcome, digest};
 use node_sql_catalog::plan::InstrumentationChange;
 use node_sql_catalog::status::StatusCounter;
-use node_sql_frontend::redact_passwords;
+use node_sql_parser::redaction::redact_passwords;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::sql_mode::SqlMode;
 
 use super::plan_cache::CachedPlan;
 use super::{Session, now_micros};
@@ -46,7 +47,7 @@ impl Session {
     }
 
     pub(super) fn statement_digest(&self, sql: &str) -> Digest {
-        digest(sql, self.context.session.lock().variables.sql_mode().contains("ANSI_QUOTES"))
+        digest(sql, self.context.session.lock().variables.sql_mode().contains(SqlMode::ANSI_QUOTES))
     }
 
     /// Records the statement's event name and digest after planning, even if planning failed.

@@ -12,7 +12,7 @@ use node_sql_catalog::catalog::{Catalog, TableDef};
 use node_sql_catalog::plan::{
     AlterAction, Ddl, InsertSource, LockStatement, LockedTable, Query, Statement, TableName,
 };
-use node_sql_catalog::table_locks::{LockKey, MetadataLockMode, MetadataLockSet};
+use node_sql_catalog::session::table_locks::{LockKey, MetadataLockMode, MetadataLockSet};
 use node_sql_frontend::{TranslateContext, translate_program_statement};
 use node_sql_types::error::{SqlError, SqlResult};
 

@@ -10,6 +10,7 @@ use node_sql_catalog::context::SessionState;
 use node_sql_catalog::performance_schema::Digest;
 use node_sql_catalog::plan::StatementPlan;
 use node_sql_catalog::status::StatusCounter;
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::Value;
 
 /// Maximum number of cached plans, and maximum length of a cached text. Long texts contain literal values and
@@ -43,7 +44,7 @@ pub(super) struct PlanValidity {
     account: AccountName,
     roles: Vec<AccountName>,
     database: Option<String>,
-    sql_mode: String,
+    sql_mode: SqlMode,
     /// See [`SessionVariables::plan_generation`].
     ///
     /// [`SessionVariables::plan_generation`]: node_sql_catalog::variables::Variables::planned_with
@@ -52,7 +53,7 @@ pub(super) struct PlanValidity {
 
 impl PlanValidity {
     pub(super) fn new(catalog: u64, session: &SessionState) -> Self {
-        let (database, sql_mode) = (session.database.clone(), session.variables.sql_mode().to_owned());
+        let (database, sql_mode) = (session.database.clone(), session.variables.sql_mode());
         let (account, roles) = (session.account.clone(), session.roles.clone());
         Self { catalog, account, roles, database, sql_mode, variables: session.variables.plan_generation() }
     }

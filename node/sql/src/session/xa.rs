@@ -2,10 +2,10 @@
 //! and any session can commit or roll it back.
 
 use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::row_store::TxnOptions;
-use node_sql_catalog::xa::{
+use node_sql_catalog::session::xa::{
     XaBranch, XaStartMode, XaState, XaStatement, Xid, rolled_back_error, unknown_xid_error, wrong_state_error,
 };
+use node_sql_catalog::storage::row_store::TxnOptions;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::upper_hex;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};

@@ -5,7 +5,7 @@
 //! file.
 
 use bytes::{Buf, BufMut, Bytes};
-use node_sql_catalog::row_store::Key;
+use node_sql_catalog::storage::row_store::Key;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 

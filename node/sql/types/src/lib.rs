@@ -15,6 +15,7 @@ pub mod like;
 pub mod literals;
 pub mod locales;
 pub mod numeric_order;
+pub mod sql_mode;
 pub mod tailoring;
 pub mod temporal;
 pub mod time_zone;

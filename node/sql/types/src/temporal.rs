@@ -1,6 +1,7 @@
 //! Parses dates and times as MySQL does, and formats them canonically.
 
 use crate::error::SqlError;
+use crate::sql_mode::SqlMode;
 use crate::time_zone::SqlTimeZone;
 
 /// A date and time of day, as separate fields. The zero date has year, month and day all 0.
@@ -162,9 +163,11 @@ pub struct AllowedZeroDates {
 impl AllowedZeroDates {
     pub const ALL: Self = Self { zero_date: true, zero_in_date: true };
 
-    pub fn from_sql_mode(sql_mode: &str) -> Self {
-        let has = |name: &str| sql_mode.split(',').any(|one| one == name);
-        Self { zero_date: !has("NO_ZERO_DATE"), zero_in_date: !has("NO_ZERO_IN_DATE") }
+    pub fn from_sql_mode(sql_mode: SqlMode) -> Self {
+        Self {
+            zero_date: !sql_mode.contains(SqlMode::NO_ZERO_DATE),
+            zero_in_date: !sql_mode.contains(SqlMode::NO_ZERO_IN_DATE),
+        }
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use node_sql_types::charset::is_valid_client_charset;
 use node_sql_types::collation::{charset_default_collation, collation_by_name};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::sql_mode::{SqlMode, UnknownSqlMode};
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
 
@@ -240,8 +241,11 @@ pub(super) fn validate_value(variable: &VariableDef, value: &Value) -> SqlResult
             Ok(charset.into())
         }
         VariableType::Collation => Ok(collation_by_name(&shown)?.name().into()),
-        VariableType::SqlMode => parse_sql_mode(value, &shown)
-            .map_err(|unknown| SqlError::wrong_variable_value(variable.name, unknown)),
+        VariableType::SqlMode if matches!(value, Value::Int(0)) => Ok("".into()),
+        VariableType::SqlMode => match shown.parse::<SqlMode>() {
+            Ok(modes) => Ok(Value::Text(modes.to_string())),
+            Err(UnknownSqlMode(name)) => Err(SqlError::wrong_variable_value(variable.name, &name)),
+        },
         VariableType::Locale => match node_sql_types::locales::find_locale(&shown) {
             Some((name, _)) => Ok(name.into()),
             None => Err(SqlError::new(1649, format!("Unknown locale: '{shown}'"))),
@@ -281,66 +285,3 @@ fn integer_value(number: i128) -> Value {
         Err(_) => Value::UInt(u64::try_from(number).unwrap_or(u64::MAX)),
     }
 }
-
-/// Normalizes a `sql_mode` value, or returns the first unknown mode as the error.
-fn parse_sql_mode<'s>(value: &Value, shown: &'s str) -> Result<Value, &'s str> {
-    if let Value::Int(0) = value {
-        return Ok(Value::Text(String::new()));
-    }
-    let mut modes: Vec<&str> = Vec::new();
-    for mode in shown.split(',').map(str::trim).filter(|m| !m.is_empty()) {
-        let known = SQL_MODES.iter().find(|m| m.eq_ignore_ascii_case(mode)).ok_or(mode)?;
-        let expanded: &[&str] = match *known {
-            "TRADITIONAL" => &[
-                "STRICT_TRANS_TABLES",
-                "STRICT_ALL_TABLES",
-                "NO_ZERO_IN_DATE",
-                "NO_ZERO_DATE",
-                "ERROR_FOR_DIVISION_BY_ZERO",
-                "TRADITIONAL",
-                "NO_ENGINE_SUBSTITUTION",
-            ],
-            "ANSI" => &[
-                "REAL_AS_FLOAT",
-                "PIPES_AS_CONCAT",
-                "ANSI_QUOTES",
-                "IGNORE_SPACE",
-                "ONLY_FULL_GROUP_BY",
-                "ANSI",
-            ],
-            _ => std::slice::from_ref(known),
-        };
-        for mode in expanded {
-            if !modes.contains(mode) {
-                modes.push(mode);
-            }
-        }
-    }
-    // MySQL prints modes in this fixed order.
-    modes.sort_by_key(|m| SQL_MODES.iter().position(|k| k == m));
-    Ok(Value::Text(modes.join(",")))
-}
-
-const SQL_MODES: &[&str] = &[
-    "REAL_AS_FLOAT",
-    "PIPES_AS_CONCAT",
-    "ANSI_QUOTES",
-    "IGNORE_SPACE",
-    "ONLY_FULL_GROUP_BY",
-    "NO_UNSIGNED_SUBTRACTION",
-    "NO_DIR_IN_CREATE",
-    "ANSI",
-    "NO_AUTO_VALUE_ON_ZERO",
-    "NO_BACKSLASH_ESCAPES",
-    "STRICT_TRANS_TABLES",
-    "STRICT_ALL_TABLES",
-    "NO_ZERO_IN_DATE",
-    "NO_ZERO_DATE",
-    "ALLOW_INVALID_DATES",
-    "ERROR_FOR_DIVISION_BY_ZERO",
-    "TRADITIONAL",
-    "HIGH_NOT_PRECEDENCE",
-    "NO_ENGINE_SUBSTITUTION",
-    "PAD_CHAR_TO_FULL_LENGTH",
-    "TIME_TRUNCATE_FRACTIONAL",
-];

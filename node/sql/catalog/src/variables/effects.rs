@@ -1,6 +1,7 @@
 //! Decides whether an assigned value takes effect. SET and cluster parameters follow the same rules.
 
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::Value;
 
 use super::GlobalVariables;
@@ -11,8 +12,9 @@ use super::definitions::{
 /// The warning code for a value that has no effect.
 pub const NO_EFFECT_WARNING: u16 = 1235;
 
-const UNSUPPORTED_MODES: &[&str] =
-    &["ALLOW_INVALID_DATES", "PAD_CHAR_TO_FULL_LENGTH", "TIME_TRUNCATE_FRACTIONAL"];
+const UNSUPPORTED_MODES: SqlMode = SqlMode::ALLOW_INVALID_DATES
+    .union(SqlMode::PAD_CHAR_TO_FULL_LENGTH)
+    .union(SqlMode::TIME_TRUNCATE_FRACTIONAL);
 
 /// Variables that configure failovers and replicas, which a multi-master cluster does not have.
 const SINGLE_MASTER_VARIABLES: &[&str] = &[
@@ -89,7 +91,7 @@ impl GlobalVariables {
                 Some(reverted("it is fixed in Borealis").refused_with(SqlError::read_only_variable(name)))
             }
             AssignmentEffect::Applied => match (name, self.multi_master) {
-                ("sql_mode", _) => unsupported_modes(&value.text()),
+                ("sql_mode", _) => unsupported_modes(SqlMode::from_stored(&value.text())),
                 ("auto_increment_increment" | "auto_increment_offset", true) => {
                     Some(reverted("in multi-master mode each instance has its own series of ids"))
                 }
@@ -165,13 +167,11 @@ pub fn needs_restart(name: &str) -> bool {
 }
 
 /// Reports unsupported modes in a `sql_mode` value. The remaining modes still take effect.
-fn unsupported_modes(modes: &str) -> Option<IneffectiveSetting> {
-    let (missing, supported): (Vec<&str>, Vec<&str>) =
-        modes.split(',').partition(|mode| UNSUPPORTED_MODES.contains(mode));
-    let refusal = SqlError::unsupported(format!("sql_mode = {}", missing.first()?));
-    let (missing, supported) = (missing.join(","), supported.join(","));
+fn unsupported_modes(modes: SqlMode) -> Option<IneffectiveSetting> {
+    let (missing, supported) = (modes.intersection(UNSUPPORTED_MODES), modes.difference(UNSUPPORTED_MODES));
+    let refusal = SqlError::unsupported(format!("sql_mode = {}", missing.names().next()?));
     let message = format!(
         "Setting 'sql_mode' to {missing} has no effect: {NOT_IMPLEMENTED}. The value in force is '{supported}'"
     );
-    Some(IneffectiveSetting { stored: supported.into(), message, refusal: Some(refusal) })
+    Some(IneffectiveSetting { stored: supported.to_string().into(), message, refusal: Some(refusal) })
 }

@@ -1,5 +1,6 @@
 //! Saves and restores the session variables that are scoped to a running stored program.
 
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::Value;
 
 use super::SessionVariables;
@@ -31,12 +32,12 @@ pub(super) struct ProgramScope {
 
 impl SessionVariables {
     /// Opens the scope of a stored program that was created with this `sql_mode`.
-    pub fn enter_program(&mut self, sql_mode: &str) {
+    pub fn enter_program(&mut self, sql_mode: SqlMode) {
         self.program_scopes
             .push(ProgramScope { scoped_variables: PROGRAM_SCOPED_VARIABLES, saved: Vec::new() });
         if self.sql_mode() != sql_mode {
             self.save_if_scoped("sql_mode");
-            self.overrides.insert("sql_mode", sql_mode.into());
+            self.overrides.insert("sql_mode", sql_mode.to_string().into());
             self.refresh_cached_values();
         }
     }

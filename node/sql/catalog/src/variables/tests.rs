@@ -34,9 +34,9 @@ fn set_global_does_not_affect_existing_sessions() {
     let mut all = variables();
     all.set(VariableScope::Global, "sql_mode", AssignedValue::Value("ANSI_QUOTES".into())).expect("set");
     assert!(all.is_strict());
-    assert_eq!(SessionVariables::new(&all.globals).sql_mode(), "ANSI_QUOTES");
+    assert_eq!(SessionVariables::new(&all.globals).sql_mode(), SqlMode::ANSI_QUOTES);
     all.set(VariableScope::Session, "sql_mode", AssignedValue::Default).expect("default");
-    assert_eq!((all.sql_mode(), all.is_strict()), ("ANSI_QUOTES", false));
+    assert_eq!((all.sql_mode(), all.is_strict()), (SqlMode::ANSI_QUOTES, false));
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn sql_mode_is_validated_and_sorted() {
     let mut all = variables();
     all.set(VariableScope::Session, "sql_mode", AssignedValue::Value("STRICT_ALL_TABLES,ansi_quotes".into()))
         .expect("set");
-    assert_eq!(all.sql_mode(), "ANSI_QUOTES,STRICT_ALL_TABLES");
+    assert_eq!(all.get_string("sql_mode"), "ANSI_QUOTES,STRICT_ALL_TABLES");
     assert!(all.is_strict());
     assert!(all.set(VariableScope::Session, "sql_mode", AssignedValue::Value("WRONG".into())).is_err());
 }

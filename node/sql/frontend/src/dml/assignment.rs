@@ -4,19 +4,19 @@ use std::sync::Arc;
 
 use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::convert::u64_from_be_bytes;
+use node_sql_parser::ast::{Expr, ExprKind, Query, QueryBody, SelectListItem};
 use node_sql_types::error::SqlResult;
 use node_sql_types::json;
 use node_sql_types::types::{ColumnType, Value};
 
-use super::super::ast::{Expr, ExprKind, Query, QueryBody, SelectListItem};
 use super::super::binder::Binder;
-use super::super::coerce::integer_literal;
-use super::super::select::BoundQuery;
 use super::super::sql::{Sql, quote_text, sql};
-use super::super::type_rules::{
+use crate::expression::coerce::integer_literal;
+use crate::expression::type_rules::{
     TypeClass, decimal, fsp, is_enum_or_set, max_char_length, type_class, varchar,
 };
-use super::super::typed_expr::TypedExpr;
+use crate::expression::typed_expr::TypedExpr;
+use crate::query::select::BoundQuery;
 
 impl Binder<'_> {
     /// Binds the right-hand side of an assignment. DEFAULT means the column's default.

@@ -2,10 +2,10 @@
 
 use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::plan::{Statement, Update, UpdateTarget};
+use node_sql_parser::ast::{Assignment, DmlClauses, ExprKind, TableRef};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnMeta;
 
-use super::super::ast::{Assignment, DmlClauses, ExprKind, TableRef};
 use super::super::binder::Binder;
 use super::super::scope::{AliasLookup, BaseTable, ColumnOrigin, Scope, qualified_name};
 use super::super::sql::{Sql, sql};

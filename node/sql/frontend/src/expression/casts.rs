@@ -1,5 +1,6 @@
 //! Binding of CAST, CONVERT … USING, character set introducers and COLLATE.
 
+use node_sql_parser::ast::{Expr, ExprKind};
 use node_sql_types::charset::{Charset, replace_unrepresentable};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::{Collation, charset_default_collation, collation_by_name};
@@ -7,13 +8,10 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::upper_hex;
 use node_sql_types::types::{ColumnType, LobKind, StorageClass, Value};
 
-use super::super::ast::{Expr, ExprKind};
 use super::super::binder::Binder;
 use super::super::sql::{Sql, sql};
-use super::super::type_rules::{
-    TypeClass, decimal, fsp, is_enum_or_set, max_char_length, type_class, varchar,
-};
-use super::super::typed_expr::TypedExpr;
+use super::type_rules::{TypeClass, decimal, fsp, is_enum_or_set, max_char_length, type_class, varchar};
+use super::typed_expr::TypedExpr;
 
 impl TypedExpr {
     /// Converts the value to `ty` with the semantics of MySQL's CAST.

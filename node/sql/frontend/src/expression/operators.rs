@@ -1,17 +1,18 @@
 //! Binding of arithmetic, bitwise and logical operators.
 
+use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
+use node_sql_parser::print::operator_symbol;
 use node_sql_types::error::SqlResult;
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{ColumnType, IntKind, Value};
 
-use super::super::ast::{BinaryOp, Expr, ExprKind};
 use super::super::binder::Binder;
-use super::super::print::operator_symbol;
 use super::super::sql::{Sql, sql};
-use super::super::type_rules::{
+use super::type_rules::{
     TypeClass, arithmetic_result_type, decimal, double_with_scale, fixed_scale, max_char_length,
     operand_precision_and_scale, precision_and_scale, type_class,
 };
-use super::super::typed_expr::TypedExpr;
+use super::typed_expr::TypedExpr;
 
 /// 2^63, the absolute value of the smallest BIGINT.
 const I64_MIN_MAGNITUDE: u64 = 1 << 63;
@@ -249,7 +250,7 @@ impl Binder<'_> {
 
     /// Returns whether `sql_mode` includes `NO_UNSIGNED_SUBTRACTION`.
     fn no_unsigned_subtraction(&self) -> bool {
-        self.ctx.session.variables.sql_mode().contains("NO_UNSIGNED_SUBTRACTION")
+        self.ctx.session.variables.sql_mode().contains(SqlMode::NO_UNSIGNED_SUBTRACTION)
     }
 
     /// Returns the number of digits that division adds to the dividend's scale.

@@ -12,13 +12,13 @@ use node_sql_catalog::accounts::{AccountName, Privileges};
 use node_sql_catalog::catalog::{ParameterMode, TableDef};
 use node_sql_catalog::context::SessionState;
 use node_sql_catalog::plan::{AssignmentTarget, SetItem, Statement, TableName};
+use node_sql_parser::ast::Select;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Principal;
-use crate::ast::Select;
 use crate::binder::Binder;
+use crate::ddl::views::invalid_view_error;
 use crate::system_tables::{self, ReadRequirement};
-use crate::views::invalid_view_error;
 
 /// The database and name of a table or function.
 type ObjectName = (String, String);

@@ -3,11 +3,12 @@
 
 use node_sql_catalog::accounts::{AccountName, Grant, GrantLevel, Privileges};
 use node_sql_catalog::plan::{AccountChange, AccountSpec};
+use node_sql_parser::ast::QualifiedName;
+use node_sql_parser::names::canonical_database;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Principal;
-use crate::ast::QualifiedName;
-use crate::binder::{Binder, canonical_database};
+use crate::binder::Binder;
 
 impl Principal {
     /// Requires CREATE USER, or this privilege on the database `mysql`, where MySQL stores accounts.

@@ -11,13 +11,14 @@ use node_sql_catalog::plan::{
     AlterAction, Ddl, EventSpec, HandlerStatement, LockStatement, PartitionChange, SetItem, Show, Statement,
     TableName, Transaction,
 };
-use node_sql_catalog::xa::XaStatement;
+use node_sql_catalog::session::xa::XaStatement;
+use node_sql_parser::ast::{AlterItem, QualifiedName, ShowKind, Statement as Ast};
+use node_sql_parser::names::canonical_database;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::variables::{SET_GLOBAL, privileges_required_to_set};
 use super::{Principal, canonical_table_name};
-use crate::ast::{AlterItem, QualifiedName, ShowKind, Statement as Ast};
-use crate::binder::{Binder, canonical_database};
+use crate::binder::Binder;
 use crate::system_tables;
 
 const PERFORMANCE_SCHEMA: &str = "performance_schema";

@@ -1,0 +1,9 @@
+//! Schema objects other than tables and databases, and their validation.
+
+pub mod column_spec;
+pub mod event_schedule;
+pub mod fulltext;
+pub mod indexes;
+pub mod partitions;
+pub mod statistics;
+pub mod stored_program;

@@ -1,0 +1,249 @@
+//! The parsed form of stored programs: procedures, functions and triggers.
+
+use std::sync::Arc;
+
+use node_locks::Mutex;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::sql_mode::SqlMode;
+use node_sql_types::temporal::AllowedZeroDates;
+use node_sql_types::time_zone::SqlTimeZone;
+use node_sql_types::types::Value;
+
+use crate::accounts::AccountName;
+use crate::catalog::{ColumnDef, Routine};
+use crate::context::SessionContext;
+use crate::convert::ColumnConverter;
+use crate::plan::{StatementPlan, TableName};
+
+/// A local variable or parameter that is in scope for a SQL fragment.
+#[derive(Clone, Debug)]
+pub struct LocalVariable {
+    pub name: String,
+    /// Index into the program's variables.
+    pub slot: usize,
+    pub column: Arc<ColumnDef>,
+}
+
+/// A SQL statement or expression inside a stored program.
+pub struct SqlFragment {
+    pub text: String,
+    /// The variables in scope, innermost last.
+    pub locals: Arc<Vec<LocalVariable>>,
+    /// The cached plan and its catalog version. Set only if the plan does not depend on the session.
+    plan: Mutex<Option<(u64, Arc<StatementPlan>)>>,
+}
+
+impl SqlFragment {
+    pub fn new(text: String, locals: Arc<Vec<LocalVariable>>) -> Self {
+        Self { text, locals, plan: Mutex::default() }
+    }
+    /// Returns the cached plan for this catalog version, or translates the fragment again.
+    pub fn get_or_translate(
+        &self,
+        catalog: Option<u64>,
+        translate: impl FnOnce() -> SqlResult<StatementPlan>,
+    ) -> SqlResult<Arc<StatementPlan>> {
+        if let Some((version, plan)) = &*self.plan.lock()
+            && Some(*version) == catalog
+        {
+            return Ok(plan.clone());
+        }
+        let plan = Arc::new(translate()?);
+        if let Some(catalog) = catalog.filter(|_| plan.cacheable) {
+            *self.plan.lock() = Some((catalog, plan.clone()));
+        }
+        Ok(plan)
+    }
+    pub fn invalidate_plan(&self) {
+        *self.plan.lock() = None;
+    }
+}
+
+pub enum ProgramStatement {
+    Block(Block),
+    /// IF: each condition with its statements, and the ELSE branch.
+    If(Vec<(SqlFragment, Vec<ProgramStatement>)>, Option<Vec<ProgramStatement>>),
+    /// CASE: like `If`, but it is an error if no branch matches.
+    Case(Vec<(SqlFragment, Vec<ProgramStatement>)>, Option<Vec<ProgramStatement>>),
+    /// LOOP, WHILE and REPEAT.
+    Loop {
+        label: Option<String>,
+        condition: Option<SqlFragment>,
+        body: Vec<ProgramStatement>,
+        until: Option<SqlFragment>,
+    },
+    Leave(String),
+    Iterate(String),
+    Return(SqlFragment),
+    Open(usize),
+    Fetch(usize, Vec<usize>),
+    Close(usize),
+    Signal(Signal),
+    /// RESIGNAL, optionally modifying the condition.
+    Resignal(Option<Signal>),
+    Sql(SqlFragment),
+}
+
+/// A `BEGIN … END` block.
+pub struct Block {
+    pub label: Option<String>,
+    /// Declared variables with their DEFAULT expressions.
+    pub variables: Vec<(Vec<usize>, Option<SqlFragment>)>,
+    /// Cursors to close when the block ends.
+    pub cursors: Vec<usize>,
+    pub handlers: Vec<ConditionHandler>,
+    pub body: Vec<ProgramStatement>,
+}
+
+/// `DECLARE … HANDLER FOR …`.
+pub struct ConditionHandler {
+    /// True for EXIT, false for CONTINUE.
+    pub exits: bool,
+    pub conditions: Vec<HandlerCondition>,
+    pub step: ProgramStatement,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HandlerCondition {
+    Code(u16),
+    SqlState(String),
+    Warning,
+    NotFound,
+    Exception,
+}
+
+impl HandlerCondition {
+    /// Returns how specifically this condition matches an error or warning (higher wins), or `None` if it
+    /// does not match.
+    pub fn match_priority(&self, error: &SqlError, warning: bool) -> Option<u8> {
+        let class = error.sqlstate.get(..2).unwrap_or_default();
+        match self {
+            Self::Code(code) => (*code == error.code).then_some(3),
+            Self::SqlState(state) => (*state == error.sqlstate).then_some(2),
+            Self::Warning => (warning || class == "01").then_some(1),
+            Self::NotFound => (class == "02").then_some(1),
+            Self::Exception => (!warning && !matches!(class, "00" | "01" | "02")).then_some(1),
+        }
+    }
+}
+
+/// A SIGNAL statement.
+pub struct Signal {
+    pub state: Option<String>,
+    /// The SET items, under their GET DIAGNOSTICS names.
+    pub items: Vec<(&'static str, SqlFragment)>,
+}
+
+/// A parsed stored program.
+pub struct StoredProgram {
+    pub body: ProgramStatement,
+    /// All variables, parameters first.
+    pub variables: Vec<Arc<ColumnDef>>,
+    /// The query of each cursor.
+    pub cursors: Vec<SqlFragment>,
+    /// The default database when the program was created.
+    pub database: Option<String>,
+    pub sql_mode: SqlMode,
+    /// The account whose privileges apply; `None` means the invoker's.
+    pub definer: Option<AccountName>,
+    /// The definer's default roles.
+    pub definer_roles: Vec<AccountName>,
+    /// Why the program cannot run: its definer does not exist, or lacks EXECUTE or TRIGGER.
+    pub definer_error: Option<SqlError>,
+    /// For a trigger, its subject table.
+    pub trigger_table: Option<TableName>,
+    /// Whether the body contains a RETURN statement.
+    pub has_return: bool,
+}
+
+impl StoredProgram {
+    /// Returns all SQL fragments in the program.
+    pub fn sql_fragments(&self) -> Vec<&SqlFragment> {
+        let mut all: Vec<&SqlFragment> = self.cursors.iter().collect();
+        self.body.for_each_fragment(&mut |fragment| all.push(fragment));
+        all
+    }
+}
+
+impl std::fmt::Debug for StoredProgram {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Program").field("database", &self.database).finish_non_exhaustive()
+    }
+}
+
+impl ProgramStatement {
+    fn for_each_fragment<'p>(&'p self, each: &mut dyn FnMut(&'p SqlFragment)) {
+        match self {
+            Self::Block(block) => {
+                block.variables.iter().filter_map(|(_, default)| default.as_ref()).for_each(&mut *each);
+                block.handlers.iter().for_each(|handler| handler.step.for_each_fragment(each));
+                block.body.iter().for_each(|step| step.for_each_fragment(each));
+            }
+            Self::If(arms, otherwise) | Self::Case(arms, otherwise) => {
+                for (condition, steps) in arms {
+                    each(condition);
+                    steps.iter().for_each(|step| step.for_each_fragment(each));
+                }
+                otherwise.iter().flatten().for_each(|step| step.for_each_fragment(each));
+            }
+            Self::Loop { condition, body, until, .. } => {
+                condition.iter().chain(until).for_each(&mut *each);
+                body.iter().for_each(|step| step.for_each_fragment(each));
+            }
+            Self::Return(fragment) | Self::Sql(fragment) => each(fragment),
+            Self::Signal(signal) | Self::Resignal(Some(signal)) => {
+                signal.items.iter().for_each(|(_, fragment)| each(fragment));
+            }
+            Self::Leave(_)
+            | Self::Iterate(_)
+            | Self::Open(_)
+            | Self::Fetch(..)
+            | Self::Close(_)
+            | Self::Resignal(None) => {}
+        }
+    }
+}
+
+/// A stored procedure or function that is ready to run.
+pub struct CompiledRoutine {
+    pub routine: Routine,
+    pub program: StoredProgram,
+}
+
+impl CompiledRoutine {
+    /// Converts a function's result to its declared return type.
+    pub fn convert_return_value(&self, value: Value, context: &SessionContext) -> SqlResult<Value> {
+        match &self.routine.returns {
+            Some(ty) => {
+                let column = ColumnDef::new(format!("{}()", self.routine.name), ty.clone());
+                self.program.convert_to_column(value, &column, context)
+            }
+            None => Ok(value),
+        }
+    }
+}
+
+impl StoredProgram {
+    /// Converts a value to the type of the variable in `slot`.
+    pub fn convert_for_variable(
+        &self,
+        slot: usize,
+        value: Value,
+        context: &SessionContext,
+    ) -> SqlResult<Value> {
+        self.convert_to_column(value, &self.variables[slot], context)
+    }
+
+    fn convert_to_column(
+        &self,
+        value: Value,
+        column: &ColumnDef,
+        context: &SessionContext,
+    ) -> SqlResult<Value> {
+        let strict = self.sql_mode.is_strict();
+        let zeros = AllowedZeroDates::from_sql_mode(self.sql_mode);
+        let mut warn = |level, error: SqlError| context.session.lock().add_condition(level, &error);
+        ColumnConverter { strict, row: 1, zone: SqlTimeZone::UTC, zero_dates: zeros, warn: &mut warn }
+            .convert(value, column)
+    }
+}

@@ -1,0 +1,9 @@
+//! State that sessions hold while they run statements: locks, XA transactions, retries and forwarding.
+
+pub mod forwarding;
+pub mod large_values;
+pub mod named_locks;
+pub mod profiling;
+pub mod retry;
+pub mod table_locks;
+pub mod xa;

@@ -1,0 +1,7 @@
+//! The row store interface, and the formats in which rows and definitions are stored.
+
+pub mod catalog_rows;
+pub mod encoding;
+pub mod format_versions;
+pub mod live_rows;
+pub mod row_store;

@@ -1,0 +1,246 @@
+//! Keys and value encoding of the catalog's rows in the row store.
+//!
+//! All catalog keys have table ID 0, and their fifth byte is the row kind. Each value starts with an
+//! eight-byte version stamp that changes whenever the row does, so a statement can cheaply check whether its
+//! plan is still valid.
+
+use bytes::Bytes;
+use node_sql_types::error::{SqlError, SqlResult};
+use serde::{Deserialize, Serialize};
+
+use crate::accounts::AccountName;
+use crate::catalog::TableDef;
+use crate::storage::encoding::prefix_range;
+use crate::storage::format_versions;
+use crate::storage::row_store::{Key, KeyRange, ReadMode, StoreTxn};
+
+const KIND_NEXT_TABLE_ID: u8 = 1;
+const KIND_DATABASE: u8 = 2;
+const KIND_TABLE: u8 = 3;
+const KIND_GARBAGE: u8 = 4;
+const KIND_PENDING: u8 = 5;
+const KIND_PROCEDURE: u8 = 6;
+const KIND_FUNCTION: u8 = 7;
+const KIND_TEMPORARY: u8 = 8;
+const KIND_ACCOUNT: u8 = 9;
+const KIND_EVENT: u8 = 10;
+const KIND_FAULT: u8 = 13;
+const KIND_FORWARDING_ENDPOINT: u8 = 14;
+
+const SCAN_BATCH_ROWS: usize = 200;
+
+fn catalog_key(kind: u8, rest: &[&[u8]]) -> Key {
+    // NUL is a safe separator because names cannot contain it.
+    [&[0, 0, 0, 0, kind], rest.join(&0).as_slice()].concat().into()
+}
+
+fn catalog_range(kind: u8, rest: &[&[u8]]) -> KeyRange {
+    prefix_range(catalog_key(kind, rest).to_vec())
+}
+
+/// Returns the key of the table ID counter.
+pub fn next_table_id_key() -> Key {
+    catalog_key(KIND_NEXT_TABLE_ID, &[])
+}
+pub fn database_key(name: &str) -> Key {
+    catalog_key(KIND_DATABASE, &[name.as_bytes()])
+}
+pub fn table_key(database: &str, table: &str) -> Key {
+    catalog_key(KIND_TABLE, &[database.as_bytes(), table.as_bytes()])
+}
+/// Returns the key under which a table's definition is stored.
+pub fn definition_key(table: &TableDef) -> Key {
+    table_key(&table.database, table.stored_name())
+}
+/// Returns the key of the row that records a temporary table's owner.
+pub fn temporary_table_key(database: &str, stored: &str) -> Key {
+    catalog_key(KIND_TEMPORARY, &[database.as_bytes(), stored.as_bytes()])
+}
+/// Returns the key range of all temporary-table owner rows.
+pub fn temporary_tables_range() -> KeyRange {
+    catalog_range(KIND_TEMPORARY, &[])
+}
+/// Returns the key range of one database's table definitions.
+pub fn tables_range(database: &str) -> KeyRange {
+    catalog_range(KIND_TABLE, &[database.as_bytes(), b""])
+}
+/// Returns the key range of all table definitions.
+pub fn all_tables_range() -> KeyRange {
+    catalog_range(KIND_TABLE, &[])
+}
+/// Returns the key range of all database definitions.
+pub fn databases_range() -> KeyRange {
+    catalog_range(KIND_DATABASE, &[])
+}
+/// Returns the key of the row that schedules a dropped table's or index's keys for deletion.
+pub fn garbage_key(table: u32, index: Option<u32>) -> Key {
+    catalog_key(KIND_GARBAGE, &[&table.to_be_bytes(), &index.unwrap_or(0).to_be_bytes()])
+}
+/// Returns the key range of all [`GarbageKeys`] rows.
+pub fn garbage_range() -> KeyRange {
+    catalog_range(KIND_GARBAGE, &[])
+}
+/// Returns the key of the row that marks a schema change in progress on a table.
+pub fn pending_ddl_key(table: u32) -> Key {
+    catalog_key(KIND_PENDING, &[&table.to_be_bytes()])
+}
+/// Returns the key range of all [`PendingDdl`] rows.
+pub fn pending_ddl_range() -> KeyRange {
+    catalog_range(KIND_PENDING, &[])
+}
+
+pub fn account_key(account: &AccountName) -> Key {
+    catalog_key(KIND_ACCOUNT, &[account.user.as_bytes(), account.host.as_bytes()])
+}
+pub fn accounts_range() -> KeyRange {
+    catalog_range(KIND_ACCOUNT, &[])
+}
+
+/// Returns the key of the row that requests a simulated replica failure.
+pub fn replica_fault_key() -> Key {
+    catalog_key(KIND_FAULT, &[])
+}
+
+/// Returns the key of the row that holds the writer's write-forwarding endpoint.
+pub fn forwarding_endpoint_key() -> Key {
+    catalog_key(KIND_FORWARDING_ENDPOINT, &[])
+}
+
+/// Returns the key of a stored procedure or function. Routine names are case-insensitive.
+pub fn routine_key(database: &str, name: &str, function: bool) -> Key {
+    let kind = if function { KIND_FUNCTION } else { KIND_PROCEDURE };
+    catalog_key(kind, &[database.as_bytes(), name.to_lowercase().as_bytes()])
+}
+/// Returns the key ranges of a database's procedures and functions.
+pub fn routines_ranges(database: &str) -> [KeyRange; 2] {
+    [KIND_PROCEDURE, KIND_FUNCTION].map(|kind| catalog_range(kind, &[database.as_bytes(), b""]))
+}
+
+/// Returns the key of an event. Event names are case-insensitive.
+pub fn event_key(database: &str, name: &str) -> Key {
+    catalog_key(KIND_EVENT, &[database.as_bytes(), name.to_lowercase().as_bytes()])
+}
+pub fn all_events_range() -> KeyRange {
+    catalog_range(KIND_EVENT, &[])
+}
+/// Returns the key range of one database's events.
+pub fn events_range(database: &str) -> KeyRange {
+    catalog_range(KIND_EVENT, &[database.as_bytes(), b""])
+}
+
+/// The keys of a table or index that are scheduled for deletion.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GarbageKeys {
+    pub table: u32,
+    /// The index to delete; `None` means the whole table.
+    pub index: Option<u32>,
+}
+
+impl GarbageKeys {
+    /// A placeholder that covers no keys.
+    pub const NONE: GarbageKeys = GarbageKeys { table: 0, index: Some(0) };
+}
+
+/// A multi-transaction schema change in progress. Records what to undo if the instance running it fails.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PendingDdl {
+    pub database: String,
+    pub table: String,
+    /// The instance that runs the schema change.
+    pub owner: String,
+    /// The owner's [`crate::context::Host::writer_term`].
+    #[serde(default)]
+    #[serde(rename = "run")]
+    pub writer_term: u64,
+    /// Keys written so far, to be deleted on rollback.
+    pub unfinished: GarbageKeys,
+    /// Additional keys to delete on rollback.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "more")]
+    pub more_unfinished: Vec<GarbageKeys>,
+    /// The schema change created the table, so a rollback drops it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "made")]
+    pub created_table: bool,
+}
+
+impl PendingDdl {
+    pub fn unfinished(&self) -> impl Iterator<Item = &GarbageKeys> {
+        std::iter::once(&self.unfinished)
+            .chain(&self.more_unfinished)
+            .filter(|one| **one != GarbageKeys::NONE)
+    }
+}
+
+/// Set in the format version byte to distinguish it from the first byte of JSON.
+const FORMAT_VERSION_FLAG: u8 = 0x80;
+
+/// Encodes a catalog value in the initial format: a version stamp followed by JSON.
+pub fn encode<T: Serialize>(stamp: u64, value: &T) -> SqlResult<Bytes> {
+    encode_with_format(format_versions::INITIAL, stamp, value)
+}
+
+/// Encodes a catalog value in the given format version, which all instances must be able to read.
+pub fn encode_with_format<T: Serialize>(format_version: u8, stamp: u64, value: &T) -> SqlResult<Bytes> {
+    let mut bytes = stamp.to_be_bytes().to_vec();
+    if format_version > format_versions::INITIAL {
+        bytes.push(FORMAT_VERSION_FLAG | format_version);
+    }
+    serde_json::to_writer(&mut bytes, value).map_err(SqlError::internal)?;
+    Ok(bytes.into())
+}
+
+/// Returns the version stamp of a catalog value, or 0 if the value is too short.
+pub(crate) fn stamp(bytes: &[u8]) -> u64 {
+    bytes.first_chunk().map_or(0, |stamp| u64::from_be_bytes(*stamp))
+}
+
+/// Decodes a catalog value, rejecting unsupported format versions.
+pub fn decode<T: for<'a> Deserialize<'a>>(bytes: &[u8]) -> SqlResult<T> {
+    let body = bytes.get(8..).ok_or_else(|| {
+        SqlError::internal("a catalog row is corrupt: it is shorter than its 8-byte header")
+    })?;
+    let text = match body {
+        [format_version, text @ ..] if format_version & FORMAT_VERSION_FLAG != 0 => {
+            format_versions::check_supported(format_version & !FORMAT_VERSION_FLAG)?;
+            text
+        }
+        text => text,
+    };
+    serde_json::from_slice(text).map_err(SqlError::internal)
+}
+
+/// Returns the version stamp of a table definition, which changes whenever the definition does.
+pub fn table_stamp(table: &TableDef) -> u64 {
+    (u64::from(table.id) << 32) | (table.version & 0xffff_ffff)
+}
+
+/// Returns whether a catalog value holds this version of the table definition.
+pub fn matches_table_version(bytes: &[u8], table: &TableDef) -> bool {
+    bytes.get(..8) == Some(table_stamp(table).to_be_bytes().as_slice())
+}
+
+/// Reads all rows in a key range, in batches.
+pub fn scan_all(txn: &mut dyn StoreTxn, range: &KeyRange, mode: ReadMode) -> SqlResult<Vec<(Key, Bytes)>> {
+    let mut all: Vec<(Key, Bytes)> = Vec::new();
+    let mut rest = range.clone();
+    loop {
+        let rows = txn.scan(&rest, false, SCAN_BATCH_ROWS, mode)?;
+        let done = rows.len() < SCAN_BATCH_ROWS;
+        all.extend(rows);
+        if done {
+            return Ok(all);
+        }
+        if let Some((last, _)) = all.last() {
+            rest.start = key_after(last);
+        }
+    }
+}
+
+/// Returns the smallest key greater than `key`.
+pub fn key_after(key: &Key) -> Key {
+    let mut next = Vec::with_capacity(key.len() + 1);
+    next.extend_from_slice(key);
+    next.push(0);
+    next.into()
+}

@@ -1,0 +1,38 @@
+//! Format versions of catalog rows: table definitions, stored programs and accounts.
+//!
+//! | version | adds |
+//! |---|---|
+//! | 1 | the format read by releases with wire version 4 |
+//! | 2 | tables that are still being populated ([`UNFILLED_TABLES`]) |
+//! | 3 | types and collations unknown to earlier releases ([`EXTENDED_TYPES`]) |
+//!
+//! A catalog row records the lowest version that can represent it, except that version 1 is implicit
+//! ([`crate::storage::catalog_rows::encode_with_format`]). An instance that reads an unsupported version fails without
+//! changing anything.
+//!
+//! Every instance advertises the highest version that it can read, and writes a version above 1 only if all
+//! other instances support it ([`crate::context::Host::all_support_format`]). Instances can therefore be
+//! upgraded or downgraded one at a time.
+
+use node_sql_types::error::{SqlError, SqlResult};
+
+/// The format that every release can read.
+pub const INITIAL: u8 = 1;
+/// Adds [`crate::catalog::TableState::Unfilled`].
+pub const UNFILLED_TABLES: u8 = 2;
+/// Adds spatial types, multi-valued indexes, and the collations marked
+/// [`node_sql_types::collation::CollationInfo::needs_extended_format`].
+pub const EXTENDED_TYPES: u8 = 3;
+/// The highest format version that this build can read.
+pub const MAX_SUPPORTED: u8 = EXTENDED_TYPES;
+
+/// Fails if this build cannot read the format version.
+pub fn check_supported(version: u8) -> SqlResult<()> {
+    if version <= MAX_SUPPORTED {
+        return Ok(());
+    }
+    let text = format!(
+        "The catalog entry has format version {version}, but this build of borealis-node reads only versions up to {MAX_SUPPORTED}. Run the release that wrote it, or a newer one"
+    );
+    Err(SqlError::new(1105, text))
+}

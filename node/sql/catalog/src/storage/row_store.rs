@@ -1,0 +1,431 @@
+//! The row store interface, through which all SQL statements access the volume.
+//!
+//! Keys and values are opaque bytes: the SQL layer encodes rows and index entries (see [`crate::storage::encoding`]),
+//! and the row store versions them. Rows and index entries are treated alike, so a unique index is just a key
+//! that two transactions cannot both write. Each session runs on its own thread, and any call may block it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use node_sql_types::error::{ErrorEffect, RetryReason, SqlError};
+
+/// An encoded key; see `encoding`.
+pub type Key = Bytes;
+
+/// A row store error. Converts to a MySQL error from [`node_sql_types::error`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum StoreError {
+    /// The transaction lost a conflict: it lost the vote, was doomed, or met a newer version under
+    /// `innodb_snapshot_isolation`. Error 1213; the whole transaction has been rolled back.
+    #[error("write conflict: {detail}")]
+    Conflict {
+        /// A description of the conflict, for logging.
+        detail: String,
+    },
+    /// Row locks on this instance form a cycle. Error 1213; the whole transaction has been rolled back.
+    #[error("deadlock among local transactions")]
+    Deadlock,
+    /// A row changed after the statement read it without a lock; see [`ReadMode::LockIfUnchanged`].
+    #[error("a row has changed since it was read")]
+    RowChanged,
+    /// A row lock was not granted in time. Error 1205; only the statement is rolled back.
+    #[error("lock wait timeout")]
+    LockTimeout,
+    /// This instance is a replica or a fenced writer. Error 1290.
+    #[error("this instance is read-only")]
+    ReadOnly,
+    /// The session or statement was killed. Error 1317.
+    #[error("interrupted")]
+    Killed,
+    /// The transaction's writes and locks exceed the size limit. Error 1197; only the statement is rolled
+    /// back.
+    #[error("the transaction is larger than {limit} bytes")]
+    TooLarge {
+        /// The limit in bytes.
+        limit: usize,
+    },
+    /// A row key or index key exceeds the maximum length. Error 1071; only the statement is rolled back.
+    #[error("a key is longer than {limit} bytes")]
+    KeyTooLong {
+        /// The limit in bytes.
+        limit: usize,
+    },
+    /// A row exceeds the maximum size that can be read back. Error 1118; only the statement is rolled back.
+    #[error("a row is larger than {limit} bytes")]
+    RowTooLarge {
+        /// The limit in bytes.
+        limit: usize,
+    },
+    /// The writes and locks of all open transactions exceed the instance's memory budget. Error 3170; only
+    /// the statement is rolled back.
+    #[error("open transactions use more than {limit} bytes of memory")]
+    OutOfMemory {
+        /// The memory budget in bytes.
+        limit: usize,
+    },
+    /// The volume has no quorum, or storage refused the request, for example because a disk is full. Error
+    /// 1030.
+    #[error("the volume is not available: {reason}")]
+    Unavailable {
+        /// A human-readable explanation.
+        reason: String,
+    },
+    /// The commit's outcome could not be determined in time, so it may or may not have committed. Error 3024;
+    /// the connection is closed.
+    #[error("the outcome of the commit is unknown: {reason}")]
+    OutcomeUnknown {
+        /// A human-readable explanation.
+        reason: String,
+    },
+}
+
+/// Added to a table ID to select its hidden row number counter instead of its AUTO_INCREMENT counter.
+pub const HIDDEN_ROW_COUNTER_FLAG: u32 = 1 << 31;
+
+/// The version that a read returns and the locks that it takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadMode {
+    /// Reads the transaction's snapshot plus its own changes.
+    Snapshot,
+    /// Reads the latest committed version plus the transaction's own changes, without locking.
+    Latest,
+    /// For scans: like `Latest`, but first waits for uncommitted inserts in the range. Under REPEATABLE READ
+    /// it blocks other inserts into the scanned range until the transaction ends.
+    GapLock,
+    /// Like `GapLock`, but fails immediately with [`StoreError::LockTimeout`] if the range has an uncommitted
+    /// insert.
+    GapLockNoWait,
+    /// Like `Latest`, for rows of which some will then be locked with `LockIfUnchanged`.
+    Optimistic,
+    /// For single keys: like `Update`, but fails if the key has changed since the statement's first
+    /// `Optimistic` read.
+    LockIfUnchanged,
+    /// Takes a shared lock (`LOCK IN SHARE MODE`) and reads the latest committed version. The key becomes a
+    /// read check of the transaction.
+    Share,
+    /// Takes an exclusive lock (`FOR UPDATE`, UPDATE, DELETE) and reads the latest committed version. The key
+    /// becomes a read check unless the transaction later writes it.
+    Update,
+}
+
+/// What to do when another transaction holds a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LockWait {
+    /// Wait up to this long (`innodb_lock_wait_timeout`).
+    UpTo(Duration),
+    /// Fail immediately with [`StoreError::LockTimeout`] (`NOWAIT`).
+    NoWait,
+}
+
+/// A half-open range of keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyRange {
+    /// The inclusive lower bound.
+    pub start: Key,
+    /// The exclusive upper bound; `None` means unbounded.
+    pub end: Option<Key>,
+}
+
+/// The isolation levels that the row store implements.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Isolation {
+    /// Each statement sees the transactions committed before it started.
+    ReadCommitted,
+    /// All statements see the transactions committed before the first read. Locking reads also take gap
+    /// locks, as in InnoDB.
+    #[default]
+    RepeatableRead,
+}
+
+/// Which commits a snapshot must include.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Freshness {
+    /// Everything applied on this instance (`INSTANCE_RAW`, replicas).
+    #[default]
+    Local,
+    /// Everything acknowledged by any instance (`REGIONAL_RAW`, `aurora_replica_read_consistency=GLOBAL`).
+    Global,
+}
+
+/// Session settings, captured when a transaction begins.
+#[derive(Clone, Debug, Default)]
+pub struct TxnOptions {
+    pub isolation: Isolation,
+    /// Applies to both snapshots and reads of the latest version.
+    pub freshness: Freshness,
+    /// `innodb_snapshot_isolation`: locking or writing a row that changed after the snapshot is a conflict.
+    pub snapshot_isolation: bool,
+    /// START TRANSACTION READ ONLY.
+    pub read_only: bool,
+    /// The transaction is a single statement, which is retried if it loses a conflict with another instance.
+    pub single_statement: bool,
+    /// `innodb_lock_wait_timeout`.
+    pub lock_wait: Duration,
+    /// Set by KILL and checked during every wait.
+    pub killed: Arc<AtomicBool>,
+    /// The maximum transaction size.
+    pub limit: TransactionLimit,
+    /// The session's connection ID, reported in lock diagnostics.
+    pub connection: u64,
+}
+
+/// A transaction that holds or is waiting for a lock.
+#[derive(Clone, Debug, Default)]
+pub struct OpenTransaction {
+    /// Unique within this instance.
+    pub id: u64,
+    /// See [`TxnOptions::connection`].
+    pub connection: u64,
+    /// Time since the transaction took its first lock.
+    pub age: Duration,
+    /// The transaction's locks, truncated for display.
+    pub locks: Vec<RowLock>,
+}
+
+/// A lock on a key.
+#[derive(Clone, Debug)]
+pub struct RowLock {
+    /// The key of a row or index entry.
+    pub key: Key,
+    pub exclusive: bool,
+    /// False while the transaction is waiting for the lock.
+    pub granted: bool,
+}
+
+/// `@@borealis_max_transaction_bytes`, shared by all open transactions. Raising it therefore lets a
+/// transaction that hit the limit continue.
+#[derive(Clone, Debug)]
+pub struct TransactionLimit(Arc<AtomicUsize>);
+
+impl TransactionLimit {
+    pub fn new(bytes: usize) -> Self {
+        Self(Arc::new(AtomicUsize::new(bytes)))
+    }
+    /// Returns the current limit.
+    pub fn bytes(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+    /// Changes the limit for all transactions that share it.
+    pub fn set(&self, bytes: usize) {
+        self.0.store(bytes, Ordering::Relaxed);
+    }
+}
+
+impl Default for TransactionLimit {
+    /// Defaults to 1 GiB.
+    fn default() -> Self {
+        Self::new(1 << 30)
+    }
+}
+
+/// A point to which a transaction can be rolled back: the start of a statement or a SAVEPOINT.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Savepoint(pub usize);
+
+/// Transactional access to an instance's rows.
+pub trait RowStore: Send + Sync + 'static {
+    /// Begins a transaction. No snapshot is taken before the first read.
+    fn begin(&self, options: TxnOptions) -> Box<dyn StoreTxn>;
+    /// Returns the transactions that hold locks, ordered by ID.
+    fn open_transactions(&self) -> Vec<OpenTransaction> {
+        Vec::new()
+    }
+    /// Returns whether this instance may write (the inverse of `@@innodb_read_only`).
+    fn is_writable(&self) -> bool;
+    /// The schema change barrier (`docs/rfcs/0015-schema-changes.md`). Blocks until this instance has applied
+    /// every transaction that other writers have committed so far, including those not yet acknowledged. A
+    /// single writer applies its commits in order and never has to wait.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Unavailable`], [`StoreError::Killed`].
+    fn barrier(&self, _killed: &AtomicBool) -> Result<(), StoreError> {
+        Ok(())
+    }
+    /// Reserves `count` consecutive AUTO_INCREMENT values for a table and returns the first. Values are
+    /// `auto_increment_step().0` apart. `last_used` returns the largest value in use; it is called once after
+    /// startup in single-master mode, and every time in multi-master mode.
+    ///
+    /// # Errors
+    ///
+    /// Any error from `last_used`, or [`StoreError::ReadOnly`].
+    fn reserve_auto_increment(
+        &self,
+        table: u32,
+        count: u64,
+        last_used: &mut dyn FnMut() -> Result<u64, StoreError>,
+    ) -> Result<u64, StoreError>;
+    /// Ensures that future AUTO_INCREMENT values are above an explicitly inserted `value`.
+    fn advance_auto_increment(&self, table: u32, value: u64);
+    /// Discards a table's AUTO_INCREMENT counter if [`auto_increment_resets`] has changed.
+    ///
+    /// [`auto_increment_resets`]: crate::catalog::TableDef::auto_increment_resets
+    fn reset_auto_increment_if_altered(&self, table: u32, reset_count: Option<u64>);
+    /// Returns unused reserved values to the counter, if no later values have been reserved.
+    fn release_auto_increment(&self, table: u32, first: u64, count: u64);
+    /// Returns the largest AUTO_INCREMENT value allocated or seen for a table, or `None` if none was
+    /// requested.
+    fn last_auto_increment(&self, table: u32) -> Option<u64>;
+    /// Returns `(auto_increment_increment, auto_increment_offset)`: `(1, 1)`, or `(16, ordinal + 1)` in
+    /// multi-master mode.
+    fn auto_increment_step(&self) -> (u64, u64);
+    /// Returns the names of prepared transactions (see [`StoreTxn::prepare`]).
+    ///
+    /// # Errors
+    ///
+    /// Any read error.
+    fn prepared_transactions(&self, options: TxnOptions) -> Result<Vec<Bytes>, StoreError>;
+    /// Commits or rolls back a prepared transaction. Returns false if none has that name. After an error the
+    /// transaction is still prepared, or its outcome is unknown.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`StoreTxn::commit`].
+    fn finish_prepared(&self, name: &[u8], commit: bool, options: TxnOptions) -> Result<bool, StoreError>;
+    /// Returns a counter that increases whenever this instance applies a change to a catalog key (see
+    /// [`crate::catalog`]). Caches of table definitions and plans use it for invalidation.
+    fn catalog_version(&self) -> u64;
+    /// Returns a rough estimate of the rows in a range, for query planning.
+    fn estimate_rows(&self, range: &KeyRange) -> Option<u64>;
+    /// Returns a few evenly spaced keys from a range, or none if nothing is known about it.
+    fn sample_keys(&self, _range: &KeyRange) -> Vec<Key> {
+        Vec::new()
+    }
+}
+
+/// A row store transaction. Dropping it rolls it back. Any method that reads or locks may fail with a
+/// [`StoreError`].
+pub trait StoreTxn: Send {
+    /// Starts a statement. Under READ COMMITTED the next read takes a new snapshot. With
+    /// [`Freshness::Global`], the statement's reads include every commit acknowledged by any instance so far.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Conflict`] if a remote commit has doomed the transaction, which is then rolled back.
+    fn begin_statement(&mut self) -> Result<(), StoreError>;
+    /// Lets the current statement treat this instance's state as up to date. This is safe if the statement
+    /// only writes based on what it reads, because the vote rejects writes based on stale versions. A
+    /// conflict or duplicate key may then be spurious, and is real only if the statement also fails without
+    /// this option.
+    fn allow_stale_reads(&mut self) {}
+    /// Makes the statement's reads of the latest version include every commit acknowledged by other writers,
+    /// regardless of [`Freshness`] and [`StoreTxn::allow_stale_reads`].
+    fn require_linearizable_reads(&mut self) -> Result<(), StoreError> {
+        Ok(())
+    }
+    /// Returns whether other instances write concurrently (multi-master mode). They do not see this
+    /// instance's locks.
+    fn has_other_writers(&self) -> bool {
+        false
+    }
+    /// Takes the snapshot now (START TRANSACTION WITH CONSISTENT SNAPSHOT).
+    fn take_snapshot(&mut self) -> Result<(), StoreError>;
+    /// Reads one key.
+    fn get(&mut self, key: &Key, mode: ReadMode) -> Result<Option<Bytes>, StoreError>;
+    /// Returns up to `limit` rows of the range in key order (descending if `reverse`). Fewer than `limit`
+    /// rows means that the range is exhausted. `Share` and `Update` behave like `GapLock` and also lock every
+    /// returned key.
+    fn scan(
+        &mut self,
+        range: &KeyRange,
+        reverse: bool,
+        limit: usize,
+        mode: ReadMode,
+    ) -> Result<Vec<(Key, Bytes)>, StoreError>;
+    /// Locks a key for insertion, whether or not it exists, and returns its latest value, including the
+    /// transaction's own change.
+    fn lock(&mut self, key: &Key, wait: LockWait) -> Result<Option<Bytes>, StoreError>;
+    /// Writes a key, locking it first if necessary.
+    ///
+    /// # Errors
+    ///
+    /// Locking errors, and [`StoreError::ReadOnly`], [`StoreError::KeyTooLong`], [`StoreError::RowTooLarge`],
+    /// [`StoreError::TooLarge`], [`StoreError::OutOfMemory`].
+    fn put(&mut self, key: Key, value: Bytes) -> Result<(), StoreError>;
+    /// Like [`StoreTxn::put`], for an index entry whose key contains its row's key. If the row has never
+    /// existed, neither has the entry, so no read is needed.
+    fn put_index_entry(&mut self, key: Key, row: Key) -> Result<(), StoreError> {
+        self.put(key, row)
+    }
+    /// Deletes a key, locking it as [`StoreTxn::put`] does. An over-long key cannot exist and is ignored.
+    fn delete(&mut self, key: Key) -> Result<(), StoreError>;
+    /// Makes the commit fail if the key changes from the version that the transaction read (or the latest
+    /// version, if it has not read the key). Takes a shared local lock. Writes use this on their tables'
+    /// catalog rows to conflict with concurrent DDL.
+    fn add_read_check(&mut self, key: &Key) -> Result<(), StoreError>;
+    /// Seals a parent row that the transaction has deleted or re-keyed, before it searches for referencing
+    /// rows. The commit then fails if another instance committed a [`StoreTxn::add_read_check`] on the row
+    /// that was not yet visible. With a single writer, local locks are sufficient.
+    fn seal(&mut self, _key: &Key) -> Result<(), StoreError> {
+        Ok(())
+    }
+    /// Makes the exclusive lock on a row exclude other instances too: if the transaction writes anything, it also writes
+    /// this row, unchanged, so that only one of two such transactions commits.
+    fn intend_write(&mut self, _key: &Key) {}
+    /// Returns a savepoint at the transaction's current state.
+    fn savepoint(&self) -> Savepoint;
+    /// Undoes every change made since the savepoint. Locks are kept.
+    fn rollback_to(&mut self, savepoint: Savepoint);
+    /// Returns true if the transaction has changes, or was aborted externally. In the latter case committing
+    /// fails, because its changes are lost.
+    fn has_writes(&self) -> bool;
+    /// Commits, and returns once the transaction is durable and visible on this instance.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Conflict`] or [`StoreError::Unavailable`] if nothing was committed;
+    /// [`StoreError::OutcomeUnknown`] if the outcome is in doubt.
+    fn commit(self: Box<Self>) -> Result<(), StoreError>;
+    fn rollback(self: Box<Self>);
+    /// Makes the changes durable under a name without committing them. Their locks are held until
+    /// [`RowStore::finish_prepared`], even across a failover. Single-master mode only.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`StoreTxn::commit`]. The transaction is rolled back unless the error is
+    /// [`StoreError::OutcomeUnknown`].
+    fn prepare(self: Box<Self>, name: &[u8]) -> Result<(), StoreError>;
+}
+
+impl From<StoreError> for SqlError {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::Conflict { .. } | StoreError::Deadlock => Self::deadlock(),
+            StoreError::RowChanged => {
+                Self { effect: ErrorEffect::Retry(RetryReason::RowChanged), ..Self::deadlock() }
+            }
+            StoreError::LockTimeout => Self::lock_timeout(),
+            StoreError::ReadOnly => Self::read_only_server(),
+            StoreError::Killed => Self::interrupted(),
+            StoreError::TooLarge { limit } => Self::new(
+                1197,
+                format!(
+                    "Multi-statement transaction required more than 'borealis_max_transaction_bytes' ({limit}) bytes of storage; increase this variable and try again"
+                ),
+            ),
+            StoreError::KeyTooLong { limit } => {
+                Self::new(1071, format!("Specified key was too long; max key length is {limit} bytes"))
+            }
+            StoreError::RowTooLarge { limit } => Self::new(
+                1118,
+                format!("Row size too large. The maximum row size, counting BLOBs, is {limit}"),
+            ),
+            StoreError::OutOfMemory { limit } => Self::new(
+                3170,
+                format!(
+                    "Memory capacity of {limit} bytes for 'open transactions' exceeded. Commit in smaller parts, or give the instance more memory"
+                ),
+            ),
+            StoreError::Unavailable { reason } => Self::new(
+                1030,
+                format!("Got error 168 - 'the volume is not available: {reason}' from storage engine"),
+            ),
+            StoreError::OutcomeUnknown { reason } => {
+                let text = "Query execution was interrupted: the outcome of the commit is unknown";
+                Self { effect: ErrorEffect::OutcomeUnknown, ..Self::new(3024, format!("{text}: {reason}")) }
+            }
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! Builds column definitions from CREATE TABLE syntax and from the result columns of queries.
+
+use std::collections::{HashMap, HashSet};
+
+use node_sql_catalog::catalog::{ColumnDef, ColumnDefault};
+use node_sql_catalog::convert::{ColumnConverter, default_literal, implicit_default};
+use node_sql_parser::ast::ColumnSpec;
+use node_sql_parser::column_types::with_collation;
+use node_sql_parser::names::{check_name, contains_ignore_case};
+use node_sql_types::collation::{Collation, push_weights};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::temporal::AllowedZeroDates;
+use node_sql_types::time_zone::SqlTimeZone;
+use node_sql_types::types::{ColumnMeta, ColumnType, LobKind, Value, flags, format_float};
+
+use crate::binder::Binder;
+
+/// Applies the column list of a derived table or common table expression. Without a list, checks that the
+/// names are unique.
+pub(crate) fn apply_column_names(
+    mut columns: Vec<ColumnMeta>,
+    names: &[String],
+) -> SqlResult<Vec<ColumnMeta>> {
+    if names.is_empty() {
+        let mut existing = HashSet::new();
+        return match columns.iter().find(|column| !existing.insert(column.name.to_lowercase())) {
+            Some(duplicate) => Err(SqlError::duplicate_column(&duplicate.name)),
+            None => Ok(columns),
+        };
+    }
+    if names.len() != columns.len() {
+        return Err(SqlError::view_wrong_list());
+    }
+    for (column, name) in columns.iter_mut().zip(names) {
+        column.name.clone_from(name);
+    }
+    Ok(columns)
+}
+
+pub(crate) fn check_column_name(name: &str) -> SqlResult<()> {
+    if contains_ignore_case(name, &["DB_ROW_ID", "DB_TRX_ID", "DB_ROLL_PTR"]) {
+        return Err(SqlError::wrong_column_name(name));
+    }
+    check_name(name, SqlError::wrong_column_name)
+}
+
+/// Strips trailing spaces from ENUM and SET members, and rejects duplicates in strict mode.
+fn normalize_enum_members(column: &mut ColumnDef, strict: bool) -> SqlResult<()> {
+    let is_set = matches!(column.ty, ColumnType::Set { .. });
+    let (ColumnType::Enum { labels, collation } | ColumnType::Set { labels, collation }) = &mut column.ty
+    else {
+        return Ok(());
+    };
+    let mut existing: HashMap<Vec<u8>, usize> = HashMap::new();
+    for position in 0..labels.len() {
+        let label = &mut labels[position];
+        label.truncate(label.trim_end_matches(' ').len());
+        if is_set && label.contains(',') {
+            return Err(SqlError::new(1367, format!("Illegal set '{label}' value found during parsing")));
+        }
+        let mut weights = Vec::new();
+        push_weights(collation.info().comparison, label.as_bytes(), &mut weights);
+        if let Some(duplicate) = existing.insert(weights, position).filter(|_| strict) {
+            let (name, kind) = (&column.name, if is_set { "SET" } else { "ENUM" });
+            return Err(SqlError::duplicated_value_in_type(name, &labels[duplicate], kind));
+        }
+    }
+    Ok(())
+}
+
+/// Rejects a length that exceeds the limit of the string type. Outside strict mode, VARCHAR and VARBINARY
+/// become TEXT and BLOB instead.
+fn check_string_length(column: &mut ColumnDef, strict: bool) -> SqlResult<()> {
+    let (length, max_length) = match &column.ty {
+        ColumnType::Char { length, .. } | ColumnType::Binary(length) => (*length, 255),
+        ColumnType::VarChar { length, collation } => (*length, 65_535 / collation.max_char_bytes()),
+        ColumnType::VarBinary(length) => (*length, 65_535),
+        _ => return Ok(()),
+    };
+    if length <= max_length {
+        return Ok(());
+    }
+    column.ty = match column.ty {
+        ColumnType::VarChar { collation, .. } if !strict => {
+            let kind = LobKind::for_length(u64::from(length) * u64::from(collation.max_char_bytes()));
+            ColumnType::Text { kind, collation }
+        }
+        ColumnType::VarBinary(_) if !strict => ColumnType::Blob(LobKind::for_length(length.into())),
+        _ => return Err(SqlError::too_big_fieldlength(&column.name, max_length)),
+    };
+    Ok(())
+}
+
+/// Formats a default value as the column would display it, with its scale and ZEROFILL padding.
+fn format_default_value(value: &Value, ty: &ColumnType) -> String {
+    use ColumnType::{Double, Float};
+    match (value, ty) {
+        (
+            Value::Double(number),
+            Float { digits: Some((_, scale)), .. } | Double { digits: Some((_, scale)), .. },
+        ) => format!("{number:.*}", usize::from(*scale)),
+        (Value::Double(number), Float { .. }) => format_float(*number as f32),
+        (value, ty) if ty.is_zerofill() => format!("{:0>1$}", value.text(), ty.protocol_length() as usize),
+        (value, _) => value.text().into_owned(),
+    }
+}
+
+impl Binder<'_> {
+    /// Validates a column specification and builds its definition. `table` is the table's default collation.
+    pub(crate) fn bind_column_def(&self, spec: &ColumnSpec, table: Collation) -> SqlResult<ColumnDef> {
+        use ColumnType::{Double, Float, Int};
+        let strict = self.ctx.session.variables.is_strict();
+        let mut column = spec.column.clone();
+        column.ty = with_collation(column.ty, spec.collation.resolve_or(table)?);
+        column.explicit_collation = column.ty.collation().is_some()
+            && (spec.collation.charset.is_some() || spec.collation.collation.is_some());
+        if column.functional_index_expression().is_none() {
+            check_column_name(&column.name)?;
+        }
+        check_string_length(&mut column, strict)?;
+        normalize_enum_members(&mut column, strict)?;
+        let allows_auto_increment = matches!(column.ty, Int { .. } | Float { .. } | Double { .. });
+        if column.auto_increment && !allows_auto_increment {
+            return Err(SqlError::wrong_field_spec(&column.name));
+        }
+        if column.auto_increment && column.default.is_some() {
+            return Err(match column.default {
+                Some(ColumnDefault::Null) if spec.primary => SqlError::primary_cant_have_null(),
+                _ => SqlError::invalid_default(&column.name),
+            });
+        }
+        column.nullable &= !column.auto_increment;
+        let default = self.normalize_default(&column)?.or(column.nullable.then_some(ColumnDefault::Null));
+        column.default = default.filter(|_| !column.auto_increment && column.generated.is_none());
+        Ok(column)
+    }
+
+    /// Validates the column's declared default and converts it to the form stored in the catalog.
+    pub(crate) fn normalize_default(&self, column: &ColumnDef) -> SqlResult<Option<ColumnDefault>> {
+        let name = &column.name;
+        let timestamp = matches!(column.ty, ColumnType::DateTime(_) | ColumnType::Timestamp(_));
+        let text = match &column.default {
+            Some(ColumnDefault::Null) if !column.nullable => return Err(SqlError::invalid_default(name)),
+            Some(ColumnDefault::CurrentTimestamp) if !timestamp => {
+                return Err(SqlError::invalid_default(name));
+            }
+            Some(ColumnDefault::Literal(_)) if column.ty.is_lob() => {
+                return Err(SqlError::blob_cant_have_default(name));
+            }
+            Some(ColumnDefault::Literal(text)) => text,
+            other => return Ok(other.clone()),
+        };
+        if let ColumnType::Enum { labels, collation } = &column.ty {
+            // An ENUM default must be a member's name, not its index.
+            let named = |label: &&String| collation.compare(label, text.trim_end_matches(' ')).is_eq();
+            let label = labels.iter().find(named).ok_or_else(|| SqlError::invalid_default(name))?;
+            return Ok(Some(ColumnDefault::Literal(label.clone())));
+        }
+        let variables = &self.ctx.session.variables;
+        let zeros = if variables.is_strict() {
+            AllowedZeroDates::from_sql_mode(variables.sql_mode())
+        } else {
+            AllowedZeroDates::ALL
+        };
+        let mut conversion = ColumnConverter {
+            strict: true,
+            row: 1,
+            zone: SqlTimeZone::UTC,
+            zero_dates: zeros,
+            warn: &mut |_, _| {},
+        };
+        let value = conversion.convert(default_literal(text, &column.ty), column);
+        // Numbers and temporal values are stored in the column's display format.
+        Ok(Some(ColumnDefault::Literal(match value.map_err(|_| SqlError::invalid_default(name))? {
+            Value::Int(0) if column.ty == ColumnType::Year => "0000".to_owned(),
+            Value::Bytes(_) | Value::Null => text.clone(),
+            value if column.ty.collation().is_none() => format_default_value(&value, &column.ty),
+            // The conversion has removed excess spaces and sorted SET members.
+            Value::Text(normalized) => normalized,
+            _ => text.clone(),
+        })))
+    }
+
+    /// Builds a column definition from a result column. A column selected directly from a table keeps its
+    /// default and comment.
+    pub(crate) fn column_def_from_result(&self, meta: &ColumnMeta) -> SqlResult<ColumnDef> {
+        let ty = match meta.stored_type.as_ref().unwrap_or(&meta.ty) {
+            ColumnType::Null => ColumnType::Binary(0),
+            other => other.clone(),
+        };
+        let nullable = meta.flags & flags::NOT_NULL == 0;
+        let column = ColumnDef { nullable, ..ColumnDef::new(meta.name.clone(), ty) };
+        let table = match meta.org_table.as_str() {
+            "" => None,
+            table => self.ctx.catalog.table(&meta.database, table)?,
+        };
+        let origin = table.as_ref().and_then(|table| Some(&table.columns[table.column(&meta.org_name)?]));
+        // AUTO_INCREMENT is not inherited, so such a column gets the same default as an expression.
+        if let Some(origin) = origin.filter(|origin| !origin.auto_increment) {
+            let absent = nullable.then_some(ColumnDefault::Null);
+            let (default, comment) = (origin.default.clone().or(absent), origin.comment.clone());
+            let (on_update_now, own_collation) = (origin.on_update_now, origin.explicit_collation);
+            return Ok(ColumnDef {
+                default,
+                comment,
+                on_update_now,
+                explicit_collation: own_collation,
+                ..column
+            });
+        }
+        if nullable {
+            return Ok(column);
+        }
+        // A NOT NULL column gets its type's implicit default, if there is one that `sql_mode` allows.
+        let is_date_type =
+            matches!(column.ty, ColumnType::Date | ColumnType::DateTime(_) | ColumnType::Timestamp(_));
+        let zeros = !self.ctx.session.variables.is_strict() && self.zero_dates().zero_date;
+        let none = column.ty.is_lob() || is_date_type && !zeros;
+        let default = match &column.ty {
+            _ if none => None,
+            ColumnType::Year => Some(ColumnDefault::Literal("0000".to_owned())),
+            ty => implicit_default(ty).display().map(ColumnDefault::Literal),
+        };
+        Ok(ColumnDef { default, ..column })
+    }
+}

@@ -1,0 +1,49 @@
+//! Recomputes a view's columns, because its underlying tables may have changed since it was created.
+
+use std::sync::Arc;
+
+use node_sql_catalog::catalog::{ColumnDef, TableDef};
+use node_sql_parser::stack_guard;
+use node_sql_types::collation::Collation;
+use node_sql_types::error::{SqlError, SqlResult};
+
+use super::columns::apply_column_names;
+use crate::TranslateContext;
+use crate::binder::Binder;
+
+pub(crate) fn invalid_view_error(view: &TableDef) -> SqlError {
+    let reason = "references invalid table(s) or column(s) or function(s) or definer/invoker of view lack rights to use them";
+    SqlError::view_invalid(format!("{}.{}", view.database, view.name), reason)
+}
+
+/// Returns a view's columns based on the current table definitions. Returns `None` if the stored columns
+/// apply: the table is not a user-defined view, or its query fails for another reason.
+///
+/// # Errors
+///
+/// 1356 if the view references an object that no longer exists.
+pub fn current_view_columns(
+    table: &Arc<TableDef>,
+    ctx: &TranslateContext<'_>,
+) -> SqlResult<Option<Vec<ColumnDef>>> {
+    let Some(view) = table.view.as_ref().filter(|_| table.id != 0) else { return Ok(None) };
+    let ctx = TranslateContext { nested: true, ..*ctx };
+    let columns = stack_guard::with_stack_for_statement(view.query.len(), || {
+        let mut binder = Binder::new(&ctx, "");
+        binder.collation = Collation::by_name(&view.creation_context.connection).unwrap_or(binder.collation);
+        let result_columns = apply_column_names(
+            binder.bind_view_query(table, view, &table.name, false)?.0.columns,
+            &view.columns,
+        )?;
+        result_columns
+            .iter()
+            .map(|column| binder.column_def_from_result(column))
+            .collect::<SqlResult<Vec<_>>>()
+    });
+    match columns {
+        Err(error) if matches!(error.code, 1054 | 1146 | 1305 | 1356 | 1473) => {
+            Err(invalid_view_error(table))
+        }
+        columns => Ok(columns.ok()),
+    }
+}

@@ -1,0 +1,471 @@
+//! Binding of aggregate functions and window functions.
+
+use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
+use node_sql_parser::functions::MultiRowFunction;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnType, IntKind, LobKind, Value};
+
+use super::functions::argument_count_error;
+use super::quotient_scale;
+use super::type_rules::{
+    TypeClass, decimal, fixed_scale, max_char_length, operand_precision_and_scale, passthrough_type,
+    type_class,
+};
+use super::typed_expr::{DecimalScale, TypedExpr, TypedNode};
+use super::windows::find_window_function;
+use crate::binder::Binder;
+use crate::scope::{AliasLookup, Scope};
+use crate::sql::{Sql, quote_text, sql};
+
+/// Returns whether an expression calls an aggregate function, ignoring its subqueries.
+pub(crate) fn has_aggregate(expr: &Expr) -> bool {
+    expr.contains_call(|call| call.over.is_none() && is_aggregate_or_window(call))
+}
+
+/// Returns whether an expression calls an aggregate or window function, ignoring its subqueries.
+pub(crate) fn has_aggregate_or_window(expr: &Expr) -> bool {
+    expr.contains_call(is_aggregate_or_window)
+}
+
+fn is_aggregate_or_window(call: &FunctionCall) -> bool {
+    MultiRowFunction::by_name(&call.name).is_some() && call.name != "any_value"
+}
+
+/// Returns the result type of a window function over `ty`: INT widens to BIGINT, and smaller integers to INT.
+fn window_result_type(ty: ColumnType) -> ColumnType {
+    match ty {
+        ColumnType::Int { kind, unsigned, .. } => {
+            let kind = if kind < IntKind::Int { IntKind::Int } else { IntKind::Big };
+            ColumnType::Int { kind, unsigned, width: None }
+        }
+        other => other,
+    }
+}
+
+/// Wraps an aggregate in a scalar subquery with the given FROM clause.
+fn wrap_in_subquery(value: TypedExpr, from: &'static str) -> TypedExpr {
+    let sql = sql!("(SELECT {}{})", value.unrounded().sql(), Sql::text(from));
+    TypedExpr { node: TypedNode::Subquery { sql, reads_tables: !from.is_empty() }, ..value }
+}
+
+/// Returns an argument as MySQL reads it back from a temporary table: rounded to its display scale for a
+/// window function (`over`), and as a plain string if it is the result of a conditional expression.
+fn as_materialized(value: TypedExpr, over: bool) -> TypedExpr {
+    let digits = if over { DecimalScale::Declared } else { value.digits };
+    let sql = if over { value.sql() } else { value.unrounded().sql() };
+    let sql = match &value.node {
+        _ if value.constant => return value,
+        TypedNode::Conditional(_) | TypedNode::StringWithNumber(..) | TypedNode::TemporalString { .. } => {
+            let as_text = value.has_separate_number() && type_class(&value.ty) == TypeClass::Text;
+            if as_text { sql!("my_text({})", sql) } else { sql }
+        }
+        _ if digits == value.digits => return value,
+        _ => sql,
+    };
+    TypedExpr { node: TypedNode::Computed(sql), digits, ..value }
+}
+
+impl Binder<'_> {
+    /// Binds a call of an aggregate or window function.
+    pub(crate) fn bind_aggregate(
+        &mut self,
+        call: &FunctionCall,
+        function_kind: MultiRowFunction,
+    ) -> SqlResult<TypedExpr> {
+        self.check_window_function_placement(call, function_kind)?;
+        let here = self.scopes.len().saturating_sub(1);
+        let use_counts: Vec<usize> = self.scopes.iter().map(|scope| scope.column_uses.len()).collect();
+        let referenced_scopes = std::mem::take(&mut self.referenced_scopes);
+        let outer = std::mem::replace(&mut self.in_aggregate, call.over.is_none());
+        // Names in the arguments resolve to columns before select-list aliases.
+        let alias_use = std::mem::replace(&mut self.scope_mut().alias_lookup, AliasLookup::AfterColumns);
+        let mut value = self.bind_aggregate_call(call, function_kind, None)?;
+        // An aggregate belongs to the innermost query whose columns it references.
+        let named = self.referenced_scopes & (u64::MAX >> (63 - here.min(63)));
+        let owner_scope =
+            if call.over.is_some() { here } else { named.checked_ilog2().map_or(here, |at| at as usize) };
+        // If that query does not allow aggregates here, it belongs to the next inner query that does.
+        let allows_aggregates =
+            |scope: &Scope| scope.targets.is_empty() && !matches!(scope.clause, "where clause" | "on clause");
+        let is_allowed_at = |at: &usize| self.scopes.get(*at).is_none_or(allows_aggregates);
+        // An aggregate that references no columns may also belong to an enclosing query.
+        let outer_scopes = if named == 0 { 0..owner_scope } else { 0..0 };
+        let at = (owner_scope..=here)
+            .find(is_allowed_at)
+            .or_else(|| outer_scopes.rev().find(is_allowed_at))
+            .ok_or_else(SqlError::misused_aggregate)?;
+        if at == here && owner_scope < here {
+            value = self.bind_aggregate_of_outer_columns(call, function_kind)?;
+        }
+        if at < owner_scope {
+            // Reference a column of the enclosing query, so that SQLite assigns the aggregate to that query.
+            let mut columns = self.scopes[at].tables.iter().flat_map(|table| &table.columns);
+            let column = columns.next().map(|column| column.sql.clone());
+            value = match (column, call.star) {
+                (Some(column), false) => self.bind_aggregate_call(call, function_kind, Some(&column))?,
+                (Some(column), true) => value.with_sql(sql!("count(iif({} IS NULL,1,1))", column)),
+                (None, true) => return Err(SqlError::misused_aggregate()),
+                (None, false) => value,
+            };
+        }
+        self.scope_mut().alias_lookup = alias_use;
+        self.in_aggregate = outer;
+        self.referenced_scopes |= referenced_scopes;
+        if outer && at < here {
+            // The enclosing aggregate sees this one as a value from a more deeply nested query.
+            self.referenced_scopes = referenced_scopes | 1 << (at + 1).min(63);
+        }
+        let Some(scope) = self.scopes.get_mut(at) else { return Ok(value) };
+        if call.over.is_some() {
+            return Ok(value);
+        }
+        if at > owner_scope && at != here || outer && at == here {
+            return Err(SqlError::misused_aggregate());
+        }
+        scope.column_uses.truncate(use_counts[at]);
+        scope.has_aggregates |= call.name != "any_value";
+        // Inside a subquery, SQLite accepts an outer query's aggregate even in clauses that allow no
+        // aggregates.
+        Ok(if at < here { wrap_in_subquery(value, "") } else { value })
+    }
+
+    /// Rejects a window function without OVER (error 3579) or in a clause that does not allow one (3593).
+    fn check_window_function_placement(
+        &self,
+        call: &FunctionCall,
+        function_kind: MultiRowFunction,
+    ) -> SqlResult<()> {
+        if function_kind == MultiRowFunction::Window && call.over.is_none() {
+            return Err(SqlError::new(
+                3579,
+                format!("Window function '{}' cannot be used without a window", call.name),
+            ));
+        }
+        let is_allowed_here =
+            !self.in_aggregate && matches!(self.scope().clause, "field list" | "order clause");
+        let misplaced = (call.over.is_some() && !is_allowed_here).then(|| call.name.clone());
+        let misplaced = misplaced.or_else(|| call.args.iter().find_map(find_window_function));
+        match misplaced {
+            Some(name) => Err(SqlError::window_invalid_window_func_use(&name)),
+            None => Ok(()),
+        }
+    }
+
+    /// Binds an aggregate of the current query that references only outer columns. SQLite would otherwise
+    /// assign it to the outer query.
+    fn bind_aggregate_of_outer_columns(
+        &mut self,
+        call: &FunctionCall,
+        function_kind: MultiRowFunction,
+    ) -> SqlResult<TypedExpr> {
+        let anchor_column = self
+            .scope()
+            .tables
+            .iter()
+            .flat_map(|table| &table.columns)
+            .next()
+            .map(|column| column.sql.clone());
+        let none = anchor_column.is_none();
+        let value = self.bind_aggregate_call(
+            call,
+            function_kind,
+            Some(&anchor_column.unwrap_or_else(|| sql!("one.c"))),
+        )?;
+        Ok(if none { wrap_in_subquery(value, " FROM (SELECT 1 AS c) AS one") } else { value })
+    }
+
+    /// Binds the arguments and builds the call. If `anchor_column` is given, an argument is made to reference
+    /// it, which ties the aggregate to that column's query.
+    fn bind_aggregate_call(
+        &mut self,
+        call: &FunctionCall,
+        function_kind: MultiRowFunction,
+        anchor_column: Option<&Sql>,
+    ) -> SqlResult<TypedExpr> {
+        let over = call.over.as_ref().map(|w| self.bind_over(w)).transpose()?;
+        if call.star {
+            if call.name != "count" {
+                return Err(SqlError::syntax(")", 1));
+            }
+            let over = over.unwrap_or_default();
+            return Ok(TypedExpr::new(sql!("count(*){}", over), ColumnType::BIGINT).not_null());
+        }
+        let mut args = call.args.iter().map(|a| self.bind_expr(a)).collect::<SqlResult<Vec<_>>>()?;
+        if let Some(anchor_column) = anchor_column {
+            let is_value = |arg: &TypedExpr| arg.is_literal() || arg.is_parameter();
+            let position = args.iter().position(|arg| !is_value(arg)).unwrap_or(0);
+            if let Some(arg) = args.get_mut(position) {
+                let sql = sql!("iif({} IS NULL,{},{})", anchor_column, arg.sql(), arg.sql());
+                *arg = arg.clone().with_sql(sql);
+            }
+        }
+        if over.is_some() || call.distinct {
+            // MySQL materializes the rows first, which rounds decimals to their display scale and turns
+            // conditional results into plain strings.
+            args = args.into_iter().map(|arg| as_materialized(arg, over.is_some())).collect();
+        }
+        if function_kind == MultiRowFunction::Window {
+            self.check_window_row_count(call, &args)?;
+            return Ok(self.bind_window_function(call, &args, &over.unwrap_or_default()));
+        }
+        if args.is_empty() {
+            return Err(argument_count_error(&call.name));
+        }
+        // DISTINCT does not affect the result of MIN or MAX.
+        let distinct = call.distinct && !(over.is_some() && matches!(call.name.as_str(), "min" | "max"));
+        if over.is_some() && (distinct || matches!(call.name.as_str(), "group_concat" | "any_value")) {
+            return Err(match distinct {
+                true => SqlError::unsupported("<window function>(DISTINCT ..)"),
+                false => SqlError::unsupported(format!("{} as window function", call.name)),
+            });
+        }
+        self.bind_aggregate_function(call, &args, &over.unwrap_or_default())
+    }
+
+    fn bind_aggregate_function(
+        &mut self,
+        call: &FunctionCall,
+        args: &[TypedExpr],
+        over: &Sql,
+    ) -> SqlResult<TypedExpr> {
+        let first = &args[0];
+        let distinct = Sql::text(if call.distinct { "DISTINCT " } else { "" });
+        Ok(match call.name.as_str() {
+            "count" => {
+                let operand = self.count_operand(call, args);
+                TypedExpr::new(sql!("count({}{}){}", distinct, operand, over), ColumnType::BIGINT).not_null()
+            }
+            "sum" | "avg" => self.bind_sum_or_avg(call, first, over),
+            // ANY_VALUE is not a real aggregate: without GROUP BY it returns each row's value.
+            "any_value" => match first.ty {
+                ColumnType::Bit(_) => TypedExpr::new(first.sql(), ColumnType::BIGINT_UNSIGNED),
+                _ => first.clone(),
+            },
+            "min" | "max" => self.bind_min_max(call, first, over)?,
+            "group_concat" => self.bind_group_concat(call, args)?,
+            "bit_and" | "bit_or" | "bit_xor"
+                if type_class(&first.ty) == TypeClass::Blob && !first.is_literal() && over.is_empty() =>
+            {
+                let length = max_char_length(&first.ty);
+                let none = if call.name == "bit_and" { "FF" } else { "00" }.repeat(length.min(511) as usize);
+                let sql = sql!("ifnull(my_binary_{}({}),x'{}')", &call.name[4..], first.sql(), none);
+                TypedExpr::new(sql, ColumnType::VarBinary(length)).not_null()
+            }
+            "bit_and" | "bit_or" | "bit_xor" => {
+                let sql = sql!("my_{}({}){}", call.name.as_str(), first.as_bits(), over);
+                TypedExpr::new(sql, ColumnType::BIGINT_UNSIGNED).not_null()
+            }
+            "json_arrayagg" | "json_objectagg" => {
+                if args.len() != 1 + usize::from(call.name == "json_objectagg") {
+                    return Err(argument_count_error(&call.name));
+                }
+                let sql_function =
+                    if call.name == "json_arrayagg" { "json_group_array" } else { "json_group_object" };
+                let list = self.json_argument_list(args, &call.args);
+                TypedExpr::new(sql!("{}({}){}", sql_function, list, over), ColumnType::Json)
+            }
+            name => {
+                let sql_function = match name {
+                    "std" | "stddev" | "stddev_pop" => "my_stddev_pop",
+                    "stddev_samp" => "my_stddev_samp",
+                    "var_samp" => "my_var_samp",
+                    _ => "my_var_pop",
+                };
+                TypedExpr::new(
+                    sql!("{}({}{}){}", sql_function, distinct, first.as_real(), over),
+                    ColumnType::DOUBLE,
+                )
+            }
+        })
+    }
+
+    /// Binds MIN or MAX.
+    fn bind_min_max(&mut self, call: &FunctionCall, value: &TypedExpr, over: &Sql) -> SqlResult<TypedExpr> {
+        if value.ty == ColumnType::Json {
+            let sql = sql!("json_{}({}){}", call.name.as_str(), value.sql(), over);
+            return Ok(TypedExpr::new(sql, ColumnType::Json));
+        }
+        if type_class(&value.ty) == TypeClass::Text {
+            self.require_common_collation(&[value, value], &call.name, true)?;
+        }
+        let exact = value.unrounded().sql();
+        let sql = sql!("{}({}{}){}", call.name.as_str(), &exact, collate_suffix(value), over);
+        let mut result = TypedExpr::from_node(TypedNode::SelectedOperand(sql), passthrough_type(&value.ty))
+            .with_scale_of(std::slice::from_ref(value));
+        if value.ty == ColumnType::Year {
+            result.ty = ColumnType::INT;
+        } else if !over.is_empty() {
+            result.ty = match result.ty {
+                ColumnType::Bit(_) => ColumnType::BIGINT_UNSIGNED,
+                ty => window_result_type(ty),
+            };
+        }
+        if over.is_empty() && (result.ty != value.ty || matches!(value.ty, ColumnType::Char { .. })) {
+            // A column created from the result gets the type of the argument.
+            (result.length, result.stored_type) = (Some(max_char_length(&value.ty)), Some(value.ty.clone()));
+        }
+        Ok(result.with_combined_coercibility(std::slice::from_ref(value)))
+    }
+
+    fn count_operand(&self, call: &FunctionCall, args: &[TypedExpr]) -> Sql {
+        if let [only] = args {
+            let suffix = if call.distinct { collate_suffix(only) } else { Sql::default() };
+            return sql!("{}{}", only.sql(), suffix);
+        }
+        // Several arguments are combined into one key, which is NULL if any of them is.
+        let part = |arg: &TypedExpr| sql!("{},'{}'", arg.sql(), arg.ty.sqlite_collation());
+        sql!("distinct_key({})", Sql::join(args.iter().map(part), ","))
+    }
+
+    fn bind_sum_or_avg(&self, call: &FunctionCall, arg: &TypedExpr, over: &Sql) -> TypedExpr {
+        let number = arg.as_arithmetic_operand();
+        let distinct = Sql::text(if call.distinct { "DISTINCT " } else { "" });
+        let (precision, scale) = operand_precision_and_scale(&number);
+        let exact =
+            matches!(type_class(&number.ty), TypeClass::Int | TypeClass::Decimal) && !number.is_parameter();
+        let suffix = if call.distinct { collate_suffix(&number) } else { Sql::default() };
+        let operand = sql!("{}{}{}", distinct, number.sql(), suffix);
+        let more = self.div_precision_increment();
+        if !exact {
+            let sql = sql!("my_{}_real({}){}", call.name.as_str(), operand, over);
+            let more = if call.name == "avg" { u32::from(more) } else { 0 };
+            let Some(digits) = fixed_scale(&number.ty).map(|digits| digits + more) else {
+                return TypedExpr::new(sql, ColumnType::DOUBLE);
+            };
+            let ty = ColumnType::Double {
+                unsigned: false,
+                digits: Some((17 + digits as u8, digits as u8)),
+                zerofill: false,
+            };
+            return TypedExpr::new(sql!("num_round({},{})", sql, digits), ty);
+        }
+        if call.name == "sum" {
+            let ty = decimal(u32::from(precision) + 22, u32::from(scale));
+            let sql = sql!("my_sum({}){}", operand, over);
+            return TypedExpr::new(sql, ty).with_scale_of(std::slice::from_ref(arg));
+        }
+        let result = (u32::from(scale) + u32::from(more)).min(30);
+        let ty = decimal(u32::from(precision) + u32::from(more), result);
+        // SQLite allows only one argument with DISTINCT, so the scale is passed to the enclosing function.
+        let digits = quotient_scale(scale, 0, more);
+        TypedExpr::new(sql!("dec_average(my_average({}){},{})", operand, over, digits), ty)
+            .with_extended_scale()
+    }
+
+    fn bind_group_concat(&mut self, call: &FunctionCall, args: &[TypedExpr]) -> SqlResult<TypedExpr> {
+        let separator = quote_text(call.separator.as_deref().unwrap_or(","));
+        // With DISTINCT or ORDER BY, a BIT value is written as a decimal number, but the result is still
+        // binary.
+        let sorted = call.distinct || !call.order_by.is_empty();
+        let in_bytes = |arg: &TypedExpr| match arg.ty {
+            ColumnType::Bit(_) if sorted => {
+                TypedExpr::new(sql!("CAST({} AS TEXT)", arg.sql()), ColumnType::VarBinary(20))
+            }
+            _ => arg.bit_as_bytes(),
+        };
+        let args: Vec<TypedExpr> = args.iter().map(in_bytes).collect();
+        let (value, collation) = match args.as_slice() {
+            // A non-constant value is materialized first, with the scale of its type.
+            [only] if !only.constant && only.branch_scale_sql().is_some() => {
+                (only.sql(), only.ty.sqlite_collation())
+            }
+            [only] => (only.as_string(), only.ty.sqlite_collation()),
+            _ => {
+                let all = sql!("group_concat_row({})", Sql::join(args.iter().map(TypedExpr::sql), ","));
+                (all, self.common_collation(&args).sqlite_name())
+            }
+        };
+        // For DISTINCT, pass the collation that detects duplicates. Without ORDER BY it also sorts the
+        // values.
+        let distinct = match (call.distinct, call.order_by.is_empty()) {
+            (false, _) => String::new(),
+            (true, true) => collation.to_owned(),
+            (true, false) => format!("={collation}"),
+        };
+        let mut terms = call.order_by.clone();
+        // An integer in ORDER BY is the position of an argument.
+        for term in &mut terms {
+            if let ExprKind::Int(position) = term.expr.kind {
+                let arg = usize::try_from(position)
+                    .ok()
+                    .and_then(|position| call.args.get(position.wrapping_sub(1)));
+                let unknown = || SqlError::unknown_column(position.to_string(), "order clause");
+                term.expr = arg.ok_or_else(unknown)?.clone();
+            }
+        }
+        let order = match terms.is_empty() {
+            true => Sql::default(),
+            // Rows with equal sort keys are output in reverse order.
+            false => sql!(" ORDER BY {},next_number() DESC", self.bind_order_terms(&terms)?),
+        };
+        let sql = sql!("my_group_concat({},{},'{}'{})", value, separator, distinct, order);
+        let max_length = self.ctx.session.variables.get_int("group_concat_max_len");
+        let length = u32::try_from(max_length).unwrap_or(u32::MAX);
+        let collation = self.common_collation(&args);
+        let kind = LobKind::for_length(u64::from(length) * u64::from(collation.max_char_bytes()));
+        let is_binary =
+            |arg: &TypedExpr| type_class(&arg.ty) == TypeClass::Blob && !arg.is_derived_from_null();
+        if args.iter().any(is_binary) {
+            let kind = LobKind::for_length(length.into()).max(LobKind::Normal);
+            return Ok(TypedExpr::new(sql!("CAST({} AS BLOB)", sql), ColumnType::Blob(kind)));
+        }
+        let result = self.string_result(sql.clone(), length, &args);
+        if result.collation().is_none() {
+            return Ok(TypedExpr::new(sql, ColumnType::Blob(LobKind::Long)));
+        }
+        let ty = ColumnType::Text { kind: kind.max(LobKind::Normal), collation };
+        Ok(TypedExpr { ty, length: Some(length), ..result })
+    }
+
+    /// Checks that the row count or offset of NTILE, LAG, LEAD or NTH_VALUE is known before execution and is
+    /// in range.
+    fn check_window_row_count(&self, call: &FunctionCall, args: &[TypedExpr]) -> SqlResult<()> {
+        let (counted, least) = match call.name.as_str() {
+            "ntile" => (0, 1),
+            "lag" | "lead" => (1, 0),
+            "nth_value" => (1, 1),
+            _ => return Ok(()),
+        };
+        let (Some(count), Some(written)) = (args.get(counted), call.args.get(counted)) else { return Ok(()) };
+        let is_valid = match &written.kind {
+            ExprKind::Param(_) => true,
+            ExprKind::UserVar(name) => {
+                let value = self.ctx.session.user_variables.get(name);
+                matches!(value, Some(Value::Int(value)) if *value >= least)
+            }
+            ExprKind::Column { qualifier, name } if self.find_local(qualifier, name).is_some() => true,
+            ExprKind::Column { name, .. } if call.name != "nth_value" => {
+                return Err(SqlError::undeclared_variable(name));
+            }
+            _ => count.integer_literal().is_some_and(|value| value >= least),
+        };
+        if is_valid { Ok(()) } else { Err(SqlError::wrong_arguments(&call.name)) }
+    }
+
+    fn bind_window_function(&self, call: &FunctionCall, args: &[TypedExpr], over: &Sql) -> TypedExpr {
+        let list = Sql::join(args.iter().map(TypedExpr::sql), ",");
+        let ty = match call.name.as_str() {
+            "row_number" | "rank" | "dense_rank" | "ntile" => ColumnType::BIGINT_UNSIGNED,
+            "percent_rank" | "cume_dist" => ColumnType::DOUBLE,
+            _ => match args.first().map(|arg| &arg.ty) {
+                Some(ColumnType::Bit(_)) => ColumnType::BIGINT_UNSIGNED,
+                ty => ty.map_or(ColumnType::Null, |ty| window_result_type(passthrough_type(ty))),
+            },
+        };
+        let mut result = TypedExpr::new(sql!("{}({}){}", call.name.as_str(), list, over), ty);
+        let never_null = ["row_number", "rank", "dense_rank", "ntile", "percent_rank", "cume_dist"];
+        result.nullable = !never_null.contains(&call.name.as_str());
+        result.with_combined_coercibility(&args[..args.len().min(1)])
+    }
+}
+
+/// Returns ` COLLATE x`, or nothing if SQLite would already compare the value in the right collation.
+pub(crate) fn collate_suffix(value: &TypedExpr) -> Sql {
+    let collation = value.ty.sqlite_collation();
+    match collation {
+        _ if value.implied_collation() == Some(collation) => Sql::default(),
+        // Without an explicit BINARY, SQLite would use a COLLATE from inside the expression.
+        "BINARY" if !value.sql().has_collate() => Sql::default(),
+        collation => Sql::collation(collation),
+    }
+}

@@ -1,0 +1,349 @@
+//! Implicit conversions of typed expressions.
+//!
+//! A value can be rendered in SQLite SQL in several forms: as displayed, unrounded, as a string, bytes,
+//! number, date or time, or as a given column type. Each consumer requests the form that MySQL would read.
+
+use node_sql_catalog::convert::u64_from_be_bytes;
+use node_sql_catalog::plan::BindSource;
+use node_sql_types::charset::Charset;
+use node_sql_types::numeric_order::leading_double;
+use node_sql_types::types::{ColumnType, INVALID_ENUM_MARKER, Value};
+
+use super::conditional::ConditionalExpr;
+use super::type_rules::{TypeClass, decimal, fsp, is_enum_or_set, precision_and_scale, type_class};
+use super::typed_expr::{DecimalScale, TypedExpr, TypedNode};
+use crate::sql::{Sql, quote_text, sql};
+
+impl TypedExpr {
+    /// Returns the SQL of the value as displayed: a decimal is rounded to the scale of its type.
+    pub(crate) fn sql(&self) -> Sql {
+        let sql = match &self.node {
+            TypedNode::Literal(_) if self.is_null_literal() => Sql::null(),
+            TypedNode::Literal(bind) => Sql::from_shared_bind(bind.clone()),
+            TypedNode::Parameter(number) => Sql::from_bind(BindSource::Parameter(*number)),
+            TypedNode::Conditional(choice) => choice.sql().clone(),
+            TypedNode::TableColumn(sql, _)
+            | TypedNode::DerivedColumn(sql)
+            | TypedNode::Subquery { sql, .. }
+            | TypedNode::SelectedOperand(sql)
+            | TypedNode::StringWithNumber(sql, _)
+            | TypedNode::TemporalString { text: sql, .. }
+            | TypedNode::Computed(sql) => sql.clone(),
+        };
+        match (self.digits, &self.ty) {
+            (DecimalScale::Extended, ColumnType::Decimal { scale, .. }) => {
+                sql!("dec_shown({},{})", sql, *scale)
+            }
+            _ => sql,
+        }
+    }
+
+    /// Returns the value at its full internal scale, without rounding for display.
+    pub(crate) fn unrounded(&self) -> Self {
+        Self { digits: DecimalScale::Declared, ..self.clone() }
+    }
+
+    fn as_conditional(&self) -> Option<&ConditionalExpr> {
+        match &self.node {
+            TypedNode::Conditional(choice) => Some(choice),
+            _ => None,
+        }
+    }
+
+    /// Returns the SQL of the value as displayed, except that a decimal IF or CASE keeps the scale of the
+    /// selected branch.
+    pub(crate) fn with_natural_scale(&self) -> Sql {
+        self.branch_scale_sql().unwrap_or_else(|| self.sql())
+    }
+
+    pub(crate) fn branch_scale_sql(&self) -> Option<Sql> {
+        let typed = type_class(&self.ty) == TypeClass::Decimal && !self.has_extended_scale();
+        self.as_conditional().filter(|_| typed)?.with_branch_scale()
+    }
+
+    /// Returns the SQL of the value as a string argument. FLOAT needs formatting, because SQLite holds it as
+    /// a double with spurious digits.
+    pub(crate) fn as_string(&self) -> Sql {
+        let sql = self.with_natural_scale();
+        if self.ty.is_zerofill() && !matches!(self.ty, ColumnType::Int { .. }) {
+            let plain = match &self.ty {
+                ColumnType::Float { digits: None, .. } => sql!("float_text({})", sql),
+                _ => sql!("my_text({})", sql),
+            };
+            return sql!("number_text({},{},0)", plain, self.ty.protocol_length());
+        }
+        match &self.ty {
+            ColumnType::Float { digits: Some((_, scale)), .. }
+            | ColumnType::Double { digits: Some((_, scale)), .. } => {
+                sql!("number_text({},0,{})", sql, *scale)
+            }
+            ColumnType::Float { .. } => sql!("float_text({})", sql),
+            ColumnType::Year => sql!("number_text({},4,0)", sql),
+            ColumnType::Int { width: Some(width), unsigned: true, .. } => {
+                sql!("number_text({},{},0)", sql, *width)
+            }
+            ty => enum_display_sql(ty, sql),
+        }
+    }
+
+    /// Returns the SQL of the value's bytes, encoded in its character set.
+    pub(crate) fn as_bytes(&self) -> Sql {
+        match self.collation().map(|collation| collation.info().charset) {
+            Some(charset) if Charset::by_name(charset).is_some() => {
+                sql!("bytes_in('{}',{})", charset, self.as_string())
+            }
+            _ => self.as_string(),
+        }
+    }
+
+    /// Converts a BIT value to a binary string for a string function. Other values are unchanged.
+    pub(crate) fn bit_as_bytes(&self) -> Self {
+        let ColumnType::Bit(bits) = self.ty else { return self.clone() };
+        let sql = sql!("bit_bytes({},{})", self.sql(), bits.div_ceil(8));
+        Self { nullable: self.nullable, ..Self::new(sql, ColumnType::VarBinary(bits.into())) }
+    }
+
+    /// Returns whether the expression carries a numeric value separately from its string form.
+    pub(crate) fn has_separate_number(&self) -> bool {
+        match &self.node {
+            TypedNode::Conditional(choice) => choice.has_numeric_value(),
+            TypedNode::StringWithNumber(..) | TypedNode::TemporalString { .. } => true,
+            _ => false,
+        }
+    }
+
+    /// Returns whether the numeric value differs from the parsed string form, as for dates, ENUM members and
+    /// hexadecimal literals.
+    pub(crate) fn has_special_numeric_value(&self) -> bool {
+        type_class(&self.ty).is_temporal()
+            || is_enum_or_set(&self.ty)
+            || self.has_separate_number()
+            || self.is_bytes_literal()
+    }
+
+    /// Converts the value to a number, which in SQLite is an INTEGER, a REAL or the text of a decimal.
+    pub(crate) fn as_number(&self) -> Self {
+        self.as_number_with("my_num")
+    }
+
+    /// Converts the value to a number for comparison with an integer. Long IDs keep digits that a double
+    /// would lose.
+    pub(crate) fn as_exact_number(&self) -> Self {
+        self.as_number_with("whole_num")
+    }
+
+    /// Converts the value to a number, using `sql_function` to parse the numeric prefix of a string.
+    fn as_number_with(&self, sql_function: &'static str) -> Self {
+        match &self.node {
+            TypedNode::Conditional(choice) if choice.has_numeric_value() => {
+                return choice.as_number(&self.ty);
+            }
+            TypedNode::StringWithNumber(_, number) => return (**number).clone(),
+            TypedNode::TemporalString { text, .. } => {
+                return Self::new(sql!("{}(temporal_number({}))", sql_function, text), ColumnType::DOUBLE);
+            }
+            TypedNode::Parameter(_) => {
+                return Self::new(sql!("CAST({} AS NUMERIC)", self.sql()), ColumnType::DOUBLE);
+            }
+            _ => {}
+        }
+        match type_class(&self.ty) {
+            TypeClass::Int | TypeClass::Decimal | TypeClass::Double | TypeClass::Null => self.unrounded(),
+            TypeClass::Text | TypeClass::Blob => self.string_to_number(sql_function),
+            TypeClass::Date | TypeClass::Time | TypeClass::DateTime => {
+                let (number, digits) = (sql!("temporal_number({})", self.sql()), u32::from(fsp(&self.ty)));
+                let length = u32::from(precision_and_scale(&self.ty).0);
+                if digits == 0 {
+                    return Self { length: Some(length), ..Self::new(number, ColumnType::BIGINT) };
+                }
+                Self::new(sql!("dec_cast({},65,{})", number, digits), decimal(length, digits))
+            }
+        }
+    }
+
+    fn string_to_number(&self, sql_function: &'static str) -> Self {
+        match self.literal_value() {
+            Some(Value::Text(text)) if text.trim().is_empty() || text.trim().parse::<f64>().is_ok() => {
+                return Self::literal(Value::Double(leading_double(text)), ColumnType::DOUBLE);
+            }
+            Some(Value::Bytes(bytes)) => return integer_literal(u64_from_be_bytes(bytes)),
+            _ => {}
+        }
+        let sql = self.sql();
+        match &self.ty {
+            ColumnType::Enum { labels, .. } => enum_index(&sql, labels),
+            ColumnType::Set { labels, .. } => {
+                Self::new(sql!("set_number({},{})", sql, quote_text(&labels.join(","))), ColumnType::BIGINT)
+            }
+            ColumnType::Json => Self::new(sql!("{}(json_scalar({}))", sql_function, sql), ColumnType::DOUBLE),
+            ty => {
+                let quiet = matches!(self.node, TypedNode::SelectedOperand(_) | TypedNode::Subquery { .. });
+                let ignored_suffix =
+                    if quiet { ",'all'" } else { trailing_garbage_option(ty, self.is_table_column()) };
+                let number = sql!("{}({}{})", sql_function, sql, ignored_suffix);
+                let number = match self.string_literal() {
+                    // An invalid numeric literal warns when it is evaluated, and is an error in DML under
+                    // strict mode.
+                    Some(text) => number.with_invalid_number(text),
+                    None => number,
+                };
+                Self::new(number, ColumnType::DOUBLE)
+            }
+        }
+    }
+
+    /// Converts the value for arithmetic. MySQL treats an ENUM index as a double, as it does a numeric
+    /// string.
+    pub(crate) fn as_arithmetic_operand(&self) -> Self {
+        match is_enum_or_set(&self.ty) {
+            true => Self::new(sql!("CAST({} AS REAL)", self.as_number().sql()), ColumnType::DOUBLE),
+            false => self.as_number(),
+        }
+    }
+
+    /// Returns the SQL of the value as a SQLite REAL.
+    pub(crate) fn as_real(&self) -> Sql {
+        let number = self.as_number();
+        match type_class(&number.ty) {
+            TypeClass::Double => number.sql(),
+            _ => sql!("CAST({} AS REAL)", number.sql()),
+        }
+    }
+
+    /// Returns the value's 64-bit pattern as a signed SQLite integer, for bit operators.
+    pub(crate) fn as_bits(&self) -> Sql {
+        if self.has_special_numeric_value() {
+            return self.as_number().as_bits();
+        }
+        match (type_class(&self.ty), self.as_conditional()) {
+            // Convert each branch separately, because the selected one may exceed the signed range.
+            (TypeClass::Decimal, Some(choice)) => choice.as_bits(),
+            (TypeClass::Int, _) if !self.ty.can_exceed_i64() && !self.is_parameter() => self.sql(),
+            (TypeClass::Decimal, None) => sql!("cast_int({})", self.sql()),
+            _ => sql!("to_bits({})", self.check_bigint_range(self.sql())),
+        }
+    }
+
+    /// Adds a BIGINT range check to a computed double. Only stored values, literals and parameters are
+    /// clamped to the nearest integer.
+    pub(crate) fn check_bigint_range(&self, sql: Sql) -> Sql {
+        let computed = !self.is_table_column() && !self.is_literal() && !self.is_parameter();
+        if computed && type_class(&self.ty) == TypeClass::Double { sql!("in_bigint({})", sql) } else { sql }
+    }
+
+    /// Returns whether temporal functions read a value other than the expression's string form.
+    pub(crate) fn has_separate_temporal(&self) -> bool {
+        matches!(self.node, TypedNode::TemporalString { .. })
+            || self.as_conditional().is_some_and(ConditionalExpr::has_temporal_value)
+    }
+
+    pub(crate) fn has_temporal_value(&self) -> bool {
+        type_class(&self.ty).is_temporal() || self.has_separate_temporal()
+    }
+
+    /// Returns the SQL of the value as a datetime argument. A TIME gets today's date, but the string
+    /// `10:11:12` is a date in 2010.
+    pub(crate) fn as_datetime(&self) -> Sql {
+        match &self.node {
+            TypedNode::TemporalString { date, .. } => date.clone(),
+            TypedNode::Conditional(choice) if choice.has_temporal_value() => choice.as_date(self),
+            _ if type_class(&self.ty) == TypeClass::Time => sql!("of_today({})", self.sql()),
+            _ => self.sql(),
+        }
+    }
+
+    /// Returns the SQL of the value as a date argument. For a number, the whole integer part is read as a
+    /// date.
+    pub(crate) fn as_date(&self) -> Sql {
+        match type_class(&self.ty) {
+            TypeClass::Decimal | TypeClass::Double => sql!("date_number({})", self.sql()),
+            _ => self.as_datetime(),
+        }
+    }
+
+    /// Returns the SQL of the value as a time argument. The time of a DATE is midnight.
+    pub(crate) fn as_time(&self) -> Sql {
+        match &self.node {
+            TypedNode::TemporalString { time, .. } => time.clone(),
+            TypedNode::Conditional(choice) if choice.has_temporal_value() => choice.as_time(self),
+            // MySQL reads a subquery's result as a string here.
+            TypedNode::Subquery { reads_tables: true, .. } => self.sql(),
+            _ if type_class(&self.ty) == TypeClass::Date => self.coerce_to(&ColumnType::DateTime(0)),
+            _ => self.sql(),
+        }
+    }
+
+    /// Returns the SQL of the value in the SQLite representation of `ty`.
+    pub(crate) fn coerce_to(&self, ty: &ColumnType) -> Sql {
+        let (from, to) = (type_class(&self.ty), type_class(ty));
+        if from == TypeClass::Null || self.is_parameter() {
+            return self.sql();
+        }
+        match (from, to) {
+            (TypeClass::Int, TypeClass::Text | TypeClass::Blob) if matches!(self.ty, ColumnType::Bit(_)) => {
+                let bytes = self.bit_as_bytes().sql();
+                if to == TypeClass::Text { sql!("my_text({})", bytes) } else { bytes }
+            }
+            (_, TypeClass::Decimal) if from.is_number() => {
+                let scale = precision_and_scale(ty).1;
+                match from == TypeClass::Decimal && precision_and_scale(&self.ty).1 == scale {
+                    true => self.sql(),
+                    false => sql!("dec_cast({},65,{})", self.sql(), scale),
+                }
+            }
+            (TypeClass::Decimal | TypeClass::Int, TypeClass::Double) => sql!("CAST({} AS REAL)", self.sql()),
+            (TypeClass::Decimal, TypeClass::Text) => self.with_natural_scale(),
+            (TypeClass::Int, TypeClass::Text) => sql!("CAST({} AS TEXT)", self.sql()),
+            (TypeClass::Double, TypeClass::Text) => sql!("my_text({})", self.as_string()),
+            (TypeClass::Blob, TypeClass::Text) => sql!("my_text({})", self.sql()),
+            (from, TypeClass::Blob) if from != TypeClass::Blob => sql!("my_bytes({})", self.as_bytes()),
+            (TypeClass::Date | TypeClass::Time, TypeClass::DateTime) => {
+                sql!("to_datetime({},{})", self.as_datetime(), fsp(ty))
+            }
+            (TypeClass::DateTime, TypeClass::DateTime) if fsp(&self.ty) != fsp(ty) => {
+                sql!("to_datetime({},{})", self.sql(), fsp(ty))
+            }
+            (TypeClass::Time, TypeClass::Time) if fsp(&self.ty) != fsp(ty) => {
+                sql!("to_time({},{})", self.sql(), fsp(ty))
+            }
+            _ => enum_display_sql(&self.ty, self.sql()),
+        }
+    }
+}
+
+/// Returns the display string of an ENUM or SET value, which differs from its stored form if the type has an
+/// empty member.
+fn enum_display_sql(ty: &ColumnType, sql: Sql) -> Sql {
+    match ty {
+        ColumnType::Enum { .. } if ty.has_empty_member() => {
+            sql!("replace({},'{}','')", sql, INVALID_ENUM_MARKER)
+        }
+        ColumnType::Set { .. } if ty.has_empty_member() => sql!("set_text({})", sql),
+        _ => sql,
+    }
+}
+
+/// Returns the argument that tells `my_num` which trailing characters MySQL ignores without a warning: all in
+/// a TEXT column, and two bytes in a short VARCHAR.
+pub(crate) fn trailing_garbage_option(ty: &ColumnType, is_column: bool) -> &'static str {
+    match ty {
+        _ if !is_column => "",
+        ty if ty.is_lob() => ",'all'",
+        ColumnType::VarChar { .. } | ColumnType::VarBinary(_) if ty.key_bytes() <= 257 => ",'two'",
+        _ => "",
+    }
+}
+
+/// Converts an ENUM value to its 1-based index.
+fn enum_index(sql: &Sql, labels: &[String]) -> TypedExpr {
+    let case = |(n, label): (usize, &String)| format!("WHEN {} THEN {} ", quote_text(label), n + 1);
+    let cases: String = labels.iter().enumerate().map(case).collect();
+    TypedExpr::new(sql!("(CASE {} {}ELSE 0 * length({}) END)", sql, cases, sql), ColumnType::BIGINT)
+}
+
+pub(crate) fn integer_literal(value: u64) -> TypedExpr {
+    match i64::try_from(value) {
+        Ok(value) => TypedExpr::literal(Value::Int(value), ColumnType::BIGINT),
+        Err(_) => TypedExpr::literal(Value::UInt(value), ColumnType::BIGINT_UNSIGNED),
+    }
+}

@@ -1,0 +1,322 @@
+//! Binding of comparisons: chooses the type and collation in which the operands are compared.
+
+mod dates;
+mod membership;
+mod numbers;
+mod patterns;
+mod rows;
+mod years;
+
+use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
+use node_sql_parser::print::operator_symbol;
+use node_sql_types::coercibility::Coercibility;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnType, Value};
+
+use super::collations::illegal_mix_error;
+use super::type_rules::{TypeClass, is_enum_or_set, max_char_length, type_class, varchar};
+use super::typed_expr::TypedExpr;
+use crate::binder::Binder;
+use crate::sql::{Sql, sql};
+
+pub(crate) use dates::{invalid_date_as_zero, is_date};
+use membership::may_be_row_valued;
+use years::treat_year_as_integer;
+
+impl Binder<'_> {
+    /// Returns the SQL of both operands, ready for any SQLite comparison operator. If an explicit collation
+    /// is needed, it is attached to the left operand.
+    pub(crate) fn coerce_for_comparison(
+        &mut self,
+        left: &TypedExpr,
+        right: &TypedExpr,
+    ) -> SqlResult<(Sql, Sql)> {
+        let (l, r) = self.coerce_operands(left, right)?;
+        if l.trailing_collation().is_some() || !(l.has_collate() || r.has_collate()) {
+            return Ok((l, r));
+        }
+        // SQLite applies a COLLATE anywhere inside an operand to the whole operand, so override it.
+        let implied = || left.implied_collation().or_else(|| right.implied_collation());
+        let own = r.trailing_collation().or_else(implied).unwrap_or("BINARY");
+        Ok((l.collate(own), r))
+    }
+
+    fn coerce_operands(&mut self, left: &TypedExpr, right: &TypedExpr) -> SqlResult<(Sql, Sql)> {
+        if left.has_extended_scale() || right.has_extended_scale() {
+            // Compare division results at their full internal scale.
+            return self.coerce_operands(&left.unrounded(), &right.unrounded());
+        }
+        let (l, r) = (type_class(&left.ty), type_class(&right.ty));
+        if [left, right].iter().any(|side| side.ty == ColumnType::Json)
+            && l != TypeClass::Null
+            && r != TypeClass::Null
+        {
+            return Ok((left.json_sort_key(), right.json_sort_key()));
+        }
+        if left.is_parameter() || right.is_parameter() {
+            return Ok(self.compare_with_parameter(left, right));
+        }
+        if let Some(other) = self.reinterpret_operand(right, left) {
+            return self.coerce_operands(left, &other);
+        }
+        if let Some(other) = self.reinterpret_operand(left, right) {
+            return self.coerce_operands(&other, right);
+        }
+        match (l, r) {
+            (TypeClass::Null, _) | (_, TypeClass::Null) => Ok((left.sql(), right.sql())),
+            (TypeClass::Text, TypeClass::Text) => {
+                let required = self.common_collation(&[left, right]).sqlite_name();
+                Ok(apply_collation(left, right, required))
+            }
+            (TypeClass::Blob, _) | (_, TypeClass::Blob) if !l.is_number() && !r.is_number() => {
+                Ok((as_blob(left), as_blob(right)))
+            }
+            (TypeClass::Int, TypeClass::Text) | (TypeClass::Text, TypeClass::Int)
+                if [left, right].iter().any(|b| is_enum_or_set(&b.ty)) =>
+            {
+                Ok((left.as_number().sql(), right.as_number().sql()))
+            }
+            // Numbers are compared at full precision, not at their display scale.
+            _ if l.is_number() && r.is_number() => Ok(self.compare_numbers(left, right)),
+            _ if l.is_temporal() || r.is_temporal() => self.compare_temporal(left, right),
+            _ => {
+                let (left, right) =
+                    (numbers::as_numeric_operand(left, right), numbers::as_numeric_operand(right, left));
+                Ok(self.compare_numbers(&left, &right))
+            }
+        }
+    }
+
+    /// Converts `value` if comparing it with `other` changes how MySQL interprets it. Returns `None`
+    /// otherwise.
+    fn reinterpret_operand(&self, value: &TypedExpr, other: &TypedExpr) -> Option<TypedExpr> {
+        if let Some(text) = hex_literal_as_string(value, other) {
+            return Some(text);
+        }
+        if value.is_derived_from_null() {
+            let text = TypedExpr::new(value.sql(), varchar(1, self.collation));
+            return Some(text.with_coercibility(Coercibility::Numeric));
+        }
+        if let Some(year) = years::year_of_date(value, other) {
+            return Some(year);
+        }
+        let bytes = type_class(&value.ty) == TypeClass::Blob && !value.is_literal();
+        (bytes && is_date(other)).then(|| self.binary_as_string(value))
+    }
+
+    fn binary_as_string(&self, bytes: &TypedExpr) -> TypedExpr {
+        TypedExpr::new(sql!("my_text({})", bytes.sql()), varchar(max_char_length(&bytes.ty), self.collation))
+            .with_coercibility(Coercibility::Numeric)
+    }
+
+    /// Binds `left op right`, where the operands are scalars or rows.
+    pub(crate) fn bind_comparison(
+        &mut self,
+        op: BinaryOp,
+        left: &Expr,
+        right: &Expr,
+    ) -> SqlResult<TypedExpr> {
+        match (&left.kind, &right.kind) {
+            (ExprKind::Row(l), ExprKind::Row(r)) if l.len() == r.len() => {
+                return self.compare_rows(op, l.len(), &mut |binder, op, at| {
+                    binder.bind_comparison(op, &l[at], &r[at]).map(|test| test.sql())
+                });
+            }
+            (ExprKind::Row(_) | ExprKind::Subquery(_), ExprKind::Row(_) | ExprKind::Subquery(_))
+                if may_be_row_valued(left) || may_be_row_valued(right) =>
+            {
+                return self.bind_row_subquery_comparison(op, left, right);
+            }
+            (ExprKind::Row(items), _) => return Err(SqlError::operand_columns(items.len())),
+            _ => {}
+        }
+        let (mut one, mut other) =
+            (self.bind_comparison_operand(left, &[right])?, self.bind_comparison_operand(right, &[left])?);
+        if let Some(document) = bool_as_json(right, &one) {
+            other = document;
+        } else if let Some(document) = bool_as_json(left, &other) {
+            one = document;
+        }
+        let (one, other) = self.fold_date_operands(one, other);
+        let (one, other) = dates::truncate_string_to_date([left, right], one, other);
+        self.compare_values(op, &one, &other)
+    }
+
+    /// Builds `left op right` for two bound scalars, after checking their collations.
+    pub(crate) fn compare_values(
+        &mut self,
+        op: BinaryOp,
+        left: &TypedExpr,
+        right: &TypedExpr,
+    ) -> SqlResult<TypedExpr> {
+        self.check_collations_compatible(&[left, right], operator_symbol(op))?;
+        self.compare_without_collation_check(op, left, right)
+    }
+
+    /// Fails with 1267 if two strings, or a string and NULL, have no common collation.
+    fn check_collations_compatible(&self, sides: &[&TypedExpr; 2], operation: &str) -> SqlResult<()> {
+        let classes = sides.map(|side| type_class(&side.ty));
+        let is_binary = |side: &&TypedExpr| type_class(&side.ty) == TypeClass::Blob && !side.is_literal();
+        if classes.contains(&TypeClass::Text)
+            && sides.iter().any(|side| side.coercibility == Coercibility::None)
+            && sides.iter().any(|side| is_binary(side) && !side.is_derived_from_null())
+        {
+            return Err(illegal_mix_error(sides, operation));
+        }
+        if classes.contains(&TypeClass::Text)
+            && classes.iter().all(|c| matches!(c, TypeClass::Text | TypeClass::Null))
+        {
+            self.require_common_collation(sides, operation, true)?;
+        }
+        Ok(())
+    }
+
+    /// Builds `left op right` for two bound scalars, even if their collations conflict.
+    pub(crate) fn compare_without_collation_check(
+        &mut self,
+        op: BinaryOp,
+        left: &TypedExpr,
+        right: &TypedExpr,
+    ) -> SqlResult<TypedExpr> {
+        if op != BinaryOp::NullSafeEqual && (self.can_fold_to_null(left) || self.can_fold_to_null(right)) {
+            return Ok(TypedExpr::null(ColumnType::BIGINT));
+        }
+        let (l, r) = self.coerce_for_comparison(left, right)?;
+        let sign = if op == BinaryOp::NullSafeEqual { "IS" } else { operator_symbol(op) };
+        let mut test = TypedExpr::new(sql!("({} {} {})", l, sign, r), ColumnType::BIGINT);
+        test.nullable = op != BinaryOp::NullSafeEqual && (left.nullable || right.nullable);
+        Ok(test)
+    }
+
+    /// Returns whether a comparison with `value` can be replaced by NULL. It cannot in a query with
+    /// aggregates, because dropping one would change the number of rows.
+    fn can_fold_to_null(&self, value: &TypedExpr) -> bool {
+        value.is_null_literal() && !self.has_aggregates()
+    }
+
+    /// Chooses one collation for comparing the first operand with all the others (IN, BETWEEN, CASE). The
+    /// lowest coercibility wins, and one binary operand makes all of them binary. YEAR is treated as a plain
+    /// integer, except in BETWEEN.
+    pub(crate) fn unify_operand_collations(&self, all: &mut [TypedExpr], operation: &str) -> SqlResult<()> {
+        if operation != "between" {
+            all.iter_mut().for_each(treat_year_as_integer);
+        }
+        let has_class = |value: &TypedExpr, required: TypeClass| {
+            type_class(&value.ty) == required && value.ty != ColumnType::Json && !value.is_parameter()
+        };
+        let Some((first, others)) = all.split_first() else { return Ok(()) };
+        let texts = others.iter().any(|value| has_class(value, TypeClass::Text));
+        let binary = |value: &TypedExpr| {
+            has_class(value, TypeClass::Blob) && !value.is_literal() && !value.is_derived_from_null()
+        };
+        if has_class(first, TypeClass::Text) && others.iter().any(binary) || binary(first) && texts {
+            let before = all.iter().position(binary).unwrap_or(0);
+            self.require_common_collation(&all[..before], operation, true)?;
+            if all.iter().any(|b| has_class(b, TypeClass::Text) && b.coercibility == Coercibility::None) {
+                return Err(illegal_mix_error(all, operation));
+            }
+            for text in all.iter_mut().filter(|value| has_class(value, TypeClass::Text)) {
+                let ty = ColumnType::VarBinary(max_char_length(&text.ty));
+                *text = TypedExpr { nullable: text.nullable, ..TypedExpr::new(as_blob(text), ty) };
+            }
+            return Ok(());
+        }
+        if !texts
+            || !(has_class(first, TypeClass::Text)
+                || type_class(&first.ty) == TypeClass::Null
+                || first.is_derived_from_null())
+        {
+            return Ok(());
+        }
+        let collation = self.require_common_collation(all, operation, true)?;
+        let lowest = all.iter().filter(|b| has_class(b, TypeClass::Text)).map(|text| text.coercibility).min();
+        let other = first.collation().is_some_and(|own| own != collation);
+        let Some(lowest) = lowest.filter(|coercibility| {
+            has_class(first, TypeClass::Text) && (other || *coercibility == Coercibility::Explicit)
+        }) else {
+            return Ok(());
+        };
+        let ty = varchar(max_char_length(&first.ty), collation);
+        all[0] = TypedExpr { ty, coercibility: lowest, ..all[0].clone().into_computed() };
+        Ok(())
+    }
+}
+
+impl TypedExpr {
+    /// Returns a key that sorts in MySQL's JSON order. A non-JSON value is treated as a JSON scalar.
+    pub(crate) fn json_sort_key(&self) -> Sql {
+        let sql = match type_class(&self.ty) {
+            TypeClass::Decimal => sql!("CAST({} AS REAL)", self.sql()),
+            _ => self.sql(),
+        };
+        match self.ty {
+            ColumnType::Json => sql!("json_weight({})", sql),
+            _ => sql!("scalar_weight({})", sql),
+        }
+    }
+}
+
+/// Returns the SQL of two strings such that SQLite compares them in the `required` collation.
+fn apply_collation(left: &TypedExpr, right: &TypedExpr, required: &'static str) -> (Sql, Sql) {
+    // SQLite prefers the left operand's collation. A derived table's column has one too, but it may be the
+    // wrong one.
+    let plain = left.is_literal() || left.is_parameter();
+    let right_collation = || right.implied_collation().filter(|_| plain);
+    let implied = left.implied_collation().or_else(right_collation).unwrap_or("BINARY");
+    // An index lookup works for every ENUM member except ''.
+    let can_use_index = |side: &TypedExpr, other: &TypedExpr| {
+        let named = other.string_literal().is_some_and(|text| !text.is_empty());
+        named && matches!(side.ty, ColumnType::Enum { .. })
+    };
+    let needs_display_form =
+        |side: &TypedExpr, other: &TypedExpr| side.ty.has_empty_member() && !can_use_index(side, other);
+    let form = |side: &TypedExpr, other: &TypedExpr| {
+        if needs_display_form(side, other) { side.as_string() } else { side.sql() }
+    };
+    let (l, r) = (form(left, right), form(right, left));
+    // An expression over a column does not inherit the column's collation in SQLite.
+    (if implied != required || needs_display_form(left, right) { l.collate(required) } else { l }, r)
+}
+
+fn as_blob(value: &TypedExpr) -> Sql {
+    match (type_class(&value.ty), value.string_literal()) {
+        // This includes a literal that is binary only because the connection's character set is.
+        (_, Some(text)) => {
+            TypedExpr::literal(Value::Bytes(text.as_bytes().to_vec()), ColumnType::VarBinary(0)).sql()
+        }
+        (TypeClass::Blob, _) => value.sql(),
+        _ => sql!("my_bytes({})", value.as_bytes()),
+    }
+}
+
+/// Converts a hexadecimal literal to a string when it is compared with a UTF-8 string column.
+fn hex_literal_as_string(bytes: &TypedExpr, other_operand: &TypedExpr) -> Option<TypedExpr> {
+    let Some(Value::Bytes(bytes)) = bytes.literal_value() else { return None };
+    let collation = other_operand.collation().filter(|own| own.info().charset.starts_with("utf8"))?;
+    if type_class(&other_operand.ty) != TypeClass::Text || other_operand.coercibility > Coercibility::Implicit
+    {
+        return None;
+    }
+    let text = String::from_utf8(bytes.clone()).ok()?;
+    let ty = varchar(u32::try_from(text.chars().count()).unwrap_or(u32::MAX), collation);
+    Some(TypedExpr::literal(Value::Text(text), ty))
+}
+
+/// Joins conditions with AND or OR. Long lists form a balanced tree, because SQLite limits expression depth.
+fn join_balanced(mut conditions: Vec<Sql>, separator: &'static str) -> Sql {
+    if conditions.len() <= 16 {
+        return Sql::join(conditions, separator);
+    }
+    let second = conditions.split_off(conditions.len() / 2);
+    sql!("({}){}({})", join_balanced(conditions, separator), separator, join_balanced(second, separator))
+}
+
+/// Converts TRUE or FALSE to a JSON boolean, instead of 1 or 0, when the other operand is JSON.
+pub(crate) fn bool_as_json(expr: &Expr, other: &TypedExpr) -> Option<TypedExpr> {
+    match expr.kind {
+        ExprKind::Bool(value) if other.ty == ColumnType::Json => {
+            Some(TypedExpr::literal(Value::Text(value.to_string()), ColumnType::Json))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,220 @@
+//! Comparison of temporal values with each other, with strings and with numbers.
+
+use std::borrow::Cow;
+
+use node_sql_parser::ast::Expr;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::temporal;
+use node_sql_types::time_zone::apply_utc_offset;
+use node_sql_types::types::{ColumnType, Value};
+
+use crate::binder::Binder;
+use crate::dml::references_columns;
+use crate::expression::type_rules::{TypeClass, fsp, type_class};
+use crate::expression::typed_expr::TypedExpr;
+use crate::sql::{Sql, sql};
+
+pub(crate) fn is_date(value: &TypedExpr) -> bool {
+    matches!(type_class(&value.ty), TypeClass::Date | TypeClass::DateTime)
+}
+
+fn is_text(value: &TypedExpr) -> bool {
+    type_class(&value.ty) == TypeClass::Text && value.ty != ColumnType::Json
+}
+
+/// Returns whether the value is a string literal that parses as a TIME.
+fn is_time_literal(value: &TypedExpr) -> bool {
+    value.string_literal().is_some_and(|text| temporal::parse_time(text).is_some())
+}
+
+/// Replaces an invalid date literal by `0000-00-00` when it is one of several strings compared with a date.
+/// In a two-operand comparison it would be an error.
+pub(crate) fn invalid_date_as_zero(text: &TypedExpr, date: &TypedExpr) -> TypedExpr {
+    let zero = match date.ty {
+        ColumnType::Date => temporal::DateTime::default().format_date(),
+        ColumnType::DateTime(digits) | ColumnType::Timestamp(digits) => {
+            temporal::DateTime::default().format(digits)
+        }
+        _ => return text.clone(),
+    };
+    match text.string_literal() {
+        Some(written)
+            if type_class(&text.ty) == TypeClass::Text
+                && temporal::parse_datetime_prefix(written).is_none()
+                && temporal::parse_zero_date(written, temporal::AllowedZeroDates::ALL).is_none() =>
+        {
+            TypedExpr::literal(Value::Text(zero), date.ty.clone())
+        }
+        _ => text.clone(),
+    }
+}
+
+/// Drops the time of day from a string that is compared with a DATE, if both operands reference columns.
+pub(super) fn truncate_string_to_date(
+    written: [&Expr; 2],
+    left: TypedExpr,
+    right: TypedExpr,
+) -> (TypedExpr, TypedExpr) {
+    let day = |text: &TypedExpr| {
+        TypedExpr::new(sql!("substr(datetime_or_zero({}),1,10)", text.as_datetime()), ColumnType::Date)
+    };
+    match (&left.ty, &right.ty) {
+        _ if !written.into_iter().all(references_columns) => (left, right),
+        (ColumnType::Date, _) if is_text(&right) => {
+            let right = day(&right);
+            (left, right)
+        }
+        (_, ColumnType::Date) if is_text(&left) => (day(&left), right),
+        _ => (left, right),
+    }
+}
+
+fn string_literal_sql(text: String) -> Sql {
+    TypedExpr::literal(Value::Text(text), ColumnType::varchar(26)).sql()
+}
+
+fn compare_dates(left: &TypedExpr, right: &TypedExpr) -> (Sql, Sql) {
+    if type_class(&left.ty) == type_class(&right.ty) && fsp(&left.ty) == fsp(&right.ty) {
+        return (left.sql(), right.sql());
+    }
+    let digits = fsp(&left.ty).max(fsp(&right.ty));
+    // When a DATETIME literal is compared with a TIME column, only its time part is used.
+    let is_time = |one: &TypedExpr| type_class(&one.ty) == TypeClass::Time && one.is_table_column();
+    let is_datetime = |one: &TypedExpr| type_class(&one.ty) == TypeClass::DateTime && one.is_literal();
+    if is_time(left) && is_datetime(right) || is_time(right) && is_datetime(left) {
+        let time = |side: &TypedExpr| sql!("to_time({},{})", side.sql(), digits);
+        return (time(left).collate("time"), time(right));
+    }
+    let ty = ColumnType::DateTime(digits);
+    (left.coerce_to(&ty), right.coerce_to(&ty))
+}
+
+impl Binder<'_> {
+    pub(super) fn compare_temporal(&mut self, left: &TypedExpr, right: &TypedExpr) -> SqlResult<(Sql, Sql)> {
+        let (l, r) = (type_class(&left.ty), type_class(&right.ty));
+        if !l.is_temporal() {
+            let (r, l) = self.compare_temporal(right, left)?;
+            return Ok((l, r));
+        }
+        if (l, r) == (TypeClass::Time, TypeClass::Text) && !(left.is_column() && is_time_literal(right)) {
+            // A string is compared as a TIME only if it is a literal and the other operand is a column.
+            let left = self.as_connection_string(left);
+            return self.coerce_operands(&left, right);
+        }
+        if l == TypeClass::Time && (r == TypeClass::Time || r == TypeClass::Text) {
+            let digits = fsp(&left.ty).max(fsp(&right.ty));
+            let ty = ColumnType::Time(digits);
+            let other = match r {
+                TypeClass::Time => right.coerce_to(&ty),
+                _ => sql!("time_or_zero({},{})", right.sql(), digits),
+            };
+            let implied = fsp(&left.ty) == digits && left.is_table_column();
+            let time = left.coerce_to(&ty);
+            return Ok((if implied { time } else { time.collate("time") }, other));
+        }
+        match r {
+            TypeClass::Text => self.compare_date_with_string(left, right),
+            TypeClass::Date | TypeClass::DateTime | TypeClass::Time => Ok(compare_dates(left, right)),
+            _ => {
+                match right.integer_literal().and_then(|digits| temporal::parse_datetime(&digits.to_string()))
+                {
+                    Some(parsed) => {
+                        let text = TypedExpr::literal(Value::Text(parsed.format(0)), ColumnType::varchar(19));
+                        self.compare_date_with_string(left, &text)
+                    }
+                    None => Ok(self.compare_numbers(&left.as_number(), &right.as_number())),
+                }
+            }
+        }
+    }
+
+    fn compare_date_with_string(&mut self, left: &TypedExpr, right: &TypedExpr) -> SqlResult<(Sql, Sql)> {
+        let digits = fsp(&left.ty);
+        let date = type_class(&left.ty) == TypeClass::Date;
+        let Some(text) = right.string_literal() else {
+            let right = sql!("datetime_or_zero({})", right.as_datetime());
+            return Ok((left.coerce_to(&ColumnType::DateTime(6)), right));
+        };
+        let zeros = self.zero_dates();
+        let local = self.shift_to_session_time_zone(text);
+        let text = &*local;
+        let parsed = temporal::parse_datetime(text)
+            .or_else(|| temporal::parse_zero_date(text, zeros))
+            .or_else(|| Some(temporal::parse_datetime_prefix(text)?.value));
+        let Some(parsed) = parsed else {
+            let kind = match left.ty {
+                ColumnType::Date => "DATE",
+                ColumnType::Timestamp(_) => "TIMESTAMP",
+                _ => "DATETIME",
+            };
+            return Err(SqlError::new(1525, format!("Incorrect {kind} value: '{text}'")));
+        };
+        let midnight = parsed.hour == 0 && parsed.minute == 0 && parsed.second == 0 && parsed.micros == 0;
+        if date && midnight {
+            return Ok((left.sql(), string_literal_sql(parsed.format_date())));
+        }
+        if !date && parsed.round(digits).micros == parsed.micros {
+            return Ok((left.sql(), string_literal_sql(parsed.format(digits))));
+        }
+        Ok((left.coerce_to(&ColumnType::DateTime(6)), string_literal_sql(parsed.format(6))))
+    }
+
+    /// Converts a datetime literal that ends in a time zone offset to the session's time zone.
+    pub(crate) fn shift_to_session_time_zone<'t>(&mut self, text: &'t str) -> Cow<'t, str> {
+        let local = apply_utc_offset(Cow::Borrowed(text), || self.ctx.session.variables.zone());
+        // A converted literal depends on the session's time zone, so the plan cannot be cached.
+        self.cacheable &= matches!(local, Cow::Borrowed(_));
+        local
+    }
+
+    /// Folds a constant string operand into a literal if the other operand is a date.
+    pub(crate) fn fold_date_operands(&self, left: TypedExpr, right: TypedExpr) -> (TypedExpr, TypedExpr) {
+        match (is_date(&left), is_date(&right)) {
+            (true, _) => {
+                let right = self.fold_string_constant(&right);
+                (left, right)
+            }
+            (_, true) => (self.fold_string_constant(&left), right),
+            _ => (left, right),
+        }
+    }
+
+    /// Converts the first of several compared operands. A string compared with dates becomes a date
+    /// (`0000-00-00` if invalid), and a TIME compared with strings that are not times becomes a string.
+    pub(super) fn unify_temporal_operands(&self, all: &mut [TypedExpr]) {
+        let is_text = |value: &TypedExpr| is_text(value) && !value.is_parameter();
+        let has_dates = all.iter().any(is_date);
+        let Some((value, others)) = all.split_first_mut() else { return };
+        let texts = others.iter().any(|other| is_text(other) && (has_dates || !is_time_literal(other)));
+        if type_class(&value.ty) == TypeClass::Time && texts {
+            let datetime = ColumnType::DateTime(6);
+            *value = match has_dates {
+                true => TypedExpr::new(value.coerce_to(&datetime), datetime),
+                false => self.as_connection_string(value),
+            };
+        }
+        if !is_text(value) || !others.iter().any(is_date) {
+            return;
+        }
+        // Leave a valid date literal as it is if all other operands are dates, so that an index can be used.
+        let is_date_literal =
+            value.string_literal().is_some_and(|text| temporal::parse_datetime_prefix(text).is_some());
+        if !is_date_literal || others.iter().any(is_text) {
+            *value =
+                TypedExpr::new(sql!("datetime_or_zero({})", value.as_datetime()), ColumnType::DateTime(6));
+        }
+    }
+
+    /// Converts binary strings to character strings if another operand is a date.
+    pub(super) fn binary_operands_as_strings(&self, all: &mut [TypedExpr]) {
+        let others = |value: &TypedExpr| type_class(&value.ty).is_number() || value.ty == ColumnType::Json;
+        if !all.iter().any(is_date) || all.iter().any(others) {
+            return;
+        }
+        for bytes in
+            all.iter_mut().filter(|value| type_class(&value.ty) == TypeClass::Blob && !value.is_literal())
+        {
+            *bytes = self.binary_as_string(bytes);
+        }
+    }
+}

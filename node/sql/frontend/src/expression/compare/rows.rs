@@ -1,0 +1,103 @@
+//! Comparison of row constructors with each other and with multi-column subqueries.
+
+use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::ColumnType;
+
+use crate::binder::Binder;
+use crate::expression::type_rules::{TypeClass, max_char_length, type_class, varchar};
+use crate::expression::typed_expr::TypedExpr;
+use crate::sql::{Sql, sql};
+
+/// A callback that compares the columns at one index of two rows.
+type ColumnComparator<'c, 'a> = &'c mut dyn FnMut(&mut Binder<'a>, BinaryOp, usize) -> SqlResult<Sql>;
+
+/// Returns the elements of a row constructor. A scalar is a row of one element.
+pub(super) fn row_elements(value: &Expr) -> &[Expr] {
+    match &value.kind {
+        ExprKind::Row(items) => items,
+        _ => std::slice::from_ref(value),
+    }
+}
+
+impl<'a> Binder<'a> {
+    /// Binds a row comparison in which one or both operands are subqueries.
+    pub(super) fn bind_row_subquery_comparison(
+        &mut self,
+        op: BinaryOp,
+        left: &Expr,
+        right: &Expr,
+    ) -> SqlResult<TypedExpr> {
+        let mut tables = Vec::new();
+        let mut side = |binder: &mut Self, expr: &Expr| -> SqlResult<Vec<TypedExpr>> {
+            let ExprKind::Subquery(query) = &expr.kind else {
+                return row_elements(expr).iter().map(|item| binder.bind_operand(item)).collect();
+            };
+            let selected = binder.bind_subquery(query)?;
+            let alias = binder.new_alias("s");
+            tables.push(sql!("({}) AS {}", selected.sql, &alias));
+            let column = |(n, meta)| TypedExpr::derived_column(&alias, n, meta);
+            Ok(selected.columns.iter().enumerate().map(column).collect())
+        };
+        let (l, r) = (side(self, left)?, side(self, right)?);
+        if l.len() != r.len() {
+            return Err(SqlError::operand_columns(l.len()));
+        }
+        let test = self.compare_rows(op, l.len(), &mut |binder, op, at| {
+            binder.compare_values(op, &l[at], &r[at]).map(|test| test.sql())
+        })?;
+        let sql = sql!("(SELECT only_row({}) FROM {})", test.sql(), Sql::join(tables, ","));
+        Ok(TypedExpr::new(sql, ColumnType::BIGINT))
+    }
+
+    /// Builds the comparison of two rows of `width` columns from the comparisons of their columns.
+    pub(super) fn compare_rows(
+        &mut self,
+        op: BinaryOp,
+        width: usize,
+        compare: ColumnComparator<'_, 'a>,
+    ) -> SqlResult<TypedExpr> {
+        let strict = match op {
+            BinaryOp::LessEqual => BinaryOp::Less,
+            BinaryOp::GreaterEqual => BinaryOp::Greater,
+            other => other,
+        };
+        let mut parts = Vec::new();
+        for at in 0..width {
+            if matches!(op, BinaryOp::Equal | BinaryOp::NullSafeEqual | BinaryOp::NotEqual) {
+                parts.push(compare(self, op, at)?);
+                continue;
+            }
+            // (a, b) < (c, d)  is  a < c OR (a = c AND b < d)
+            let mut terms = Vec::new();
+            for before in 0..at {
+                terms.push(compare(self, BinaryOp::Equal, before)?);
+            }
+            terms.push(compare(self, if at + 1 == width { op } else { strict }, at)?);
+            parts.push(sql!("({})", Sql::join(terms, " AND ")));
+        }
+        let connective =
+            if matches!(op, BinaryOp::Equal | BinaryOp::NullSafeEqual) { " AND " } else { " OR " };
+        Ok(TypedExpr::new(sql!("({})", Sql::join(parts, connective)), ColumnType::BIGINT))
+    }
+
+    /// Coerces a column of a row in an IN list to the type of the left row's column: to an integer or to a
+    /// string.
+    pub(super) fn coerce_to_left_type(&self, left: &TypedExpr, right: TypedExpr) -> TypedExpr {
+        if left.is_parameter() || right.is_parameter() {
+            return right;
+        }
+        match (type_class(&left.ty), type_class(&right.ty)) {
+            (TypeClass::Int, TypeClass::Double) => TypedExpr::new(right.as_bits(), ColumnType::BIGINT),
+            (TypeClass::Int, TypeClass::Text) if right.has_separate_number() => {
+                TypedExpr::new(right.as_bits(), ColumnType::BIGINT)
+            }
+            (TypeClass::Int, TypeClass::Decimal | TypeClass::Text) => right.cast(&ColumnType::BIGINT),
+            (TypeClass::Text | TypeClass::Blob, r) if r.is_number() || r.is_temporal() => {
+                let text = sql!("my_text({})", right.as_string());
+                TypedExpr::new(text, varchar(max_char_length(&right.ty), self.collation))
+            }
+            _ => right,
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Conditional expressions, which return one of several values: IF, CASE, NULLIF and ELT.
+//!
+//! As in MySQL, converting such an expression to a string, number or date converts the selected branch, not
+//! the result's string form.
+
+use node_sql_types::types::ColumnType;
+
+use super::type_rules::{TypeClass, decimal, double_with_scale, fixed_scale, fsp, type_class};
+use super::typed_expr::{TypedExpr, TypedNode};
+use crate::sql::{Sql, sql};
+
+/// An IF, CASE, NULLIF or ELT expression, with the values of its branches.
+#[derive(Clone, Debug)]
+pub(crate) struct ConditionalExpr {
+    selector: BranchSelector,
+    values: Vec<TypedExpr>,
+    /// The expression in the common type of all branches.
+    sql: Sql,
+    /// Whether the numeric value can differ from the result of parsing the string form.
+    has_numeric_value: bool,
+    /// Whether temporal functions read a value other than the string form.
+    has_temporal_value: bool,
+}
+
+/// The rule by which a conditional expression selects its branch.
+#[derive(Clone, Debug)]
+pub(crate) enum BranchSelector {
+    /// Selects the branch of the first true test. `otherwise` means that the last branch is an ELSE.
+    Case { tests: Vec<Sql>, otherwise: bool },
+    /// Selects the only branch, or NULL if the test is true.
+    NullIf(Sql),
+    /// Selects a branch by position.
+    Elt(Sql),
+}
+
+impl BranchSelector {
+    /// Builds the conditional expression from the SQL of its branches.
+    fn build_sql(&self, forms: impl IntoIterator<Item = Sql>) -> Sql {
+        let mut forms = forms.into_iter();
+        match self {
+            Self::Case { tests, otherwise } => {
+                let whens =
+                    tests.iter().zip(&mut forms).map(|(test, form)| sql!(" WHEN {} THEN {}", test, form));
+                let whens = Sql::join(whens.collect::<Vec<_>>(), "");
+                let last = forms.next().filter(|_| *otherwise).map(|form| sql!(" ELSE {}", form));
+                sql!("(CASE{}{} END)", whens, last.unwrap_or_default())
+            }
+            Self::NullIf(test) => sql!("iif({},NULL,{})", test, forms.next().unwrap_or_else(Sql::null)),
+            Self::Elt(position) => sql!("my_elt({},{})", position, Sql::join(forms, ",")),
+        }
+    }
+}
+
+impl ConditionalExpr {
+    /// Creates a conditional expression. `forms` is the SQL of each value, converted to the common type `ty`.
+    pub(crate) fn new(
+        selector: BranchSelector,
+        values: Vec<TypedExpr>,
+        ty: &ColumnType,
+        forms: impl IntoIterator<Item = Sql>,
+    ) -> Self {
+        let has_temporal_value = match selector {
+            BranchSelector::Case { .. } => {
+                type_class(ty) == TypeClass::Text && values.iter().any(TypedExpr::has_temporal_value)
+            }
+            BranchSelector::NullIf(_) => {
+                matches!(type_class(ty), TypeClass::Text | TypeClass::Decimal | TypeClass::Double)
+            }
+            BranchSelector::Elt(_) => false,
+        };
+        let (sql, numeric) = (selector.build_sql(forms), conversion_changes_number(&values, ty));
+        Self { selector, values, sql, has_numeric_value: numeric, has_temporal_value }
+    }
+    pub(crate) fn sql(&self) -> &Sql {
+        &self.sql
+    }
+    pub(crate) fn has_numeric_value(&self) -> bool {
+        self.has_numeric_value
+    }
+    pub(crate) fn has_temporal_value(&self) -> bool {
+        self.has_temporal_value
+    }
+    /// Returns a decimal IF or CASE in which each branch keeps its own scale, as string functions see it.
+    pub(crate) fn with_branch_scale(&self) -> Option<Sql> {
+        let own = |value: &TypedExpr| match type_class(&value.ty) {
+            // As a number, an integer branch would be displayed with the scale of the other branches.
+            TypeClass::Int => sql!("CAST({} AS TEXT)", value.sql()),
+            _ => value.with_natural_scale(),
+        };
+        match self.selector {
+            BranchSelector::Case { .. } => Some(self.selector.build_sql(self.values.iter().map(own))),
+            BranchSelector::NullIf(_) | BranchSelector::Elt(_) => None,
+        }
+    }
+    /// Converts the selected branch to a number. `ty` is the type of the whole expression.
+    pub(crate) fn as_number(&self, ty: &ColumnType) -> TypedExpr {
+        let own = self.values.iter().filter(|value| type_class(&value.ty) != TypeClass::Null);
+        let fixed: Option<Vec<u32>> = own
+            .map(|value| match type_class(&value.ty) {
+                class if class.is_temporal() => Some(fsp(&value.ty).into()),
+                _ => fixed_scale(&value.ty),
+            })
+            .collect();
+        let fixed = fixed.and_then(|digits| digits.into_iter().max()).filter(|digits| *digits > 0);
+        let number = match fsp(ty) {
+            _ if is_string(ty) => double_with_scale(fixed),
+            0 => ColumnType::BIGINT,
+            digits => decimal(14 + u32::from(digits), digits.into()),
+        };
+        let form = |value: &TypedExpr| match type_class(&number) {
+            TypeClass::Double => value.as_real(),
+            _ => value.as_number().coerce_to(&number),
+        };
+        TypedExpr::new(self.selector.build_sql(self.values.iter().map(form)), number)
+    }
+    /// Converts the selected branch to a 64-bit integer for bit operators.
+    pub(crate) fn as_bits(&self) -> Sql {
+        self.selector.build_sql(self.values.iter().map(TypedExpr::as_bits))
+    }
+    /// Converts the selected branch for a date function.
+    pub(crate) fn as_date(&self, choice: &TypedExpr) -> Sql {
+        match self.selector {
+            BranchSelector::Case { .. } => {
+                self.selector.build_sql(self.values.iter().map(TypedExpr::as_date))
+            }
+            _ => as_whole_seconds(choice),
+        }
+    }
+    /// Converts the selected branch for a time function.
+    pub(crate) fn as_time(&self, choice: &TypedExpr) -> Sql {
+        match self.selector {
+            BranchSelector::Case { .. } => {
+                self.selector.build_sql(self.values.iter().map(TypedExpr::as_time))
+            }
+            _ => as_whole_seconds(choice),
+        }
+    }
+}
+
+/// Converts the result of NULLIF to an integer, because temporal functions read it as a number without
+/// fractional seconds.
+fn as_whole_seconds(choice: &TypedExpr) -> Sql {
+    match (type_class(&choice.ty), &choice.node) {
+        (TypeClass::Decimal | TypeClass::Double, _) => choice.cast(&ColumnType::BIGINT).sql(),
+        (_, TypedNode::Conditional(own)) if own.has_numeric_value => {
+            sql!("CAST({} AS INTEGER)", choice.as_number().sql())
+        }
+        _ => sql!("to_bits({})", choice.sql()),
+    }
+}
+
+fn is_string(ty: &ColumnType) -> bool {
+    matches!(type_class(ty), TypeClass::Text | TypeClass::Blob) && *ty != ColumnType::Json
+}
+
+/// Returns whether converting a branch to the common type `ty` could change its numeric value.
+fn conversion_changes_number(values: &[TypedExpr], ty: &ColumnType) -> bool {
+    let is_plain = |value: &TypedExpr| value.ty == *ty && !value.has_separate_number();
+    let is_number =
+        |value: &TypedExpr| value.has_special_numeric_value() || type_class(&value.ty).is_number();
+    (is_string(ty) || type_class(ty).is_temporal())
+        && !values.iter().all(is_plain)
+        && values.iter().any(is_number)
+}

@@ -1,0 +1,461 @@
+//! Binding of function calls.
+//!
+//! Most built-in functions are bound from a signature that is declared next to their implementation
+//! (`functions::signature`). This module also defines the special forms, whose binding depends on more than
+//! the argument types.
+
+mod choices;
+mod numbers;
+mod strings;
+mod temporal;
+
+use std::collections::HashMap;
+use std::sync::OnceLock;
+
+use node_sql_functions::{
+    ArgType, MAX_DIRECT_ARGS, MaxLengthFn, Nullability, OperandInfo, Operands, ResultLength, ResultMetadata,
+    ReturnType, Signature, UNLIMITED_ARGS, is_session_dependent, signatures,
+};
+use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
+use node_sql_parser::functions::{MultiRowFunction, is_boolean_expr, is_function_token};
+use node_sql_types::coercibility::Coercibility;
+use node_sql_types::collation::Collation;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnType, GeometryKind, LobKind};
+
+use super::type_rules::{TypeClass, is_enum_or_set, max_char_length, type_class, varchar};
+use super::typed_expr::TypedExpr;
+use crate::binder::Binder;
+use crate::sql::{Sql, quote_text, sql};
+
+/// A built-in function with custom binding logic.
+struct SpecialForm {
+    /// The function's name and its synonyms, separated by spaces.
+    names: &'static str,
+    /// The minimum and maximum number of arguments.
+    arity: (usize, usize),
+    translate: BindFn,
+    result_properties: ResultMetadata,
+}
+
+type BindFn = fn(&mut Binder<'_>, &FunctionCall) -> SqlResult<TypedExpr>;
+
+const fn special_form(names: &'static str, arguments: (usize, usize), translate: BindFn) -> SpecialForm {
+    SpecialForm { names, arity: arguments, translate, result_properties: ResultMetadata::UNKNOWN }
+}
+
+impl SpecialForm {
+    const fn length(mut self, length: ResultLength) -> Self {
+        self.result_properties.length = length;
+        self
+    }
+    const fn digits(self, digits: u32) -> Self {
+        self.length(ResultLength::Digits(digits))
+    }
+    /// Gives an integer result the display length of the longest operand.
+    const fn length_of_longest_operand(self) -> Self {
+        self.length(ResultLength::IntegerFn(|operands| {
+            operands.iter().map(|operand| operand.characters).max()
+        }))
+    }
+    const fn length_of_first_operand(self) -> Self {
+        self.length(ResultLength::IntegerFn(|operands| Some(operands.first()?.characters)))
+    }
+    const fn null_if_any_operand_null(mut self) -> Self {
+        self.result_properties.nullable = Nullability::IfAnyArgNullable;
+        self
+    }
+    const fn never_null(mut self) -> Self {
+        self.result_properties.nullable = Nullability::Never;
+        self
+    }
+}
+
+/// Returns all special forms, indexed by name.
+fn special_forms() -> &'static HashMap<&'static str, &'static SpecialForm> {
+    static ALL: OnceLock<HashMap<&'static str, &'static SpecialForm>> = OnceLock::new();
+    ALL.get_or_init(|| {
+        let all =
+            [choices::FUNCTIONS, numbers::FUNCTIONS, strings::FUNCTIONS, temporal::FUNCTIONS, MISC_FUNCTIONS];
+        all.into_iter()
+            .flatten()
+            .flat_map(|special_form| special_form.names.split(' ').map(move |name| (name, special_form)))
+            .collect()
+    })
+}
+
+/// Returns whether a lower-case name is one of MySQL's built-in functions.
+pub(crate) fn is_builtin(name: &str) -> bool {
+    special_forms().contains_key(name)
+        || signatures().contains_key(name)
+        || MultiRowFunction::by_name(name).is_some()
+}
+
+/// Returns all built-in functions except aggregates, with their minimum and maximum number of arguments.
+pub fn builtin_functions() -> impl Iterator<Item = (&'static str, (usize, usize))> {
+    let special_form = special_forms().iter().map(|(name, special_form)| (*name, special_form.arity));
+    let others = signatures().iter().filter(|(name, _)| !special_forms().contains_key(*name));
+    special_form.chain(others.map(|(name, signature)| (*name, signature.arg_count)))
+}
+
+const MISC_FUNCTIONS: &[SpecialForm] = &[
+    special_form("grouping", (1, UNLIMITED_ARGS), |binder, call| binder.bind_grouping_function(call)),
+    special_form("name_const", (2, 2), |binder, call| match binder.bind_args(call)?.as_slice() {
+        // The first argument names the result column; see `source_text`.
+        [name, value] if name.is_literal() && value.is_literal() && !type_class(&value.ty).is_temporal() => {
+            Ok(value.clone())
+        }
+        _ => Err(SqlError::wrong_arguments("NAME_CONST")),
+    }),
+    special_form("json_quote", (1, 1), |binder, call| {
+        let args = binder.bind_args(call)?;
+        if is_number_or_temporal(&args[0]) || args[0].ty == ColumnType::Json {
+            return Err(SqlError::incorrect_type());
+        }
+        binder.bind_by_signature(call, args)
+    }),
+    special_form("json_valid", (1, 1), |binder, call| {
+        let args = binder.bind_args(call)?;
+        if is_number_or_temporal(&args[0]) {
+            return Ok(super::coerce::integer_literal(0));
+        }
+        binder.bind_by_signature(call, args)
+    }),
+    // The parser rewrites RETURNING as a single argument: a CAST of the plain call.
+    special_form("json_value", (1, 2), |binder, call| match call.args.as_slice() {
+        [value] => binder.bind_expr(value),
+        _ => {
+            let args = binder.bind_args(call)?;
+            binder.bind_by_signature(call, args)
+        }
+    }),
+    special_form("version", (0, 0), |binder, call| {
+        let length = binder.ctx.session.variables.get("version")?.text().len() as u32;
+        let version = binder.bind_by_signature(call, Vec::new())?;
+        Ok(TypedExpr { ty: varchar(length, Collation::system()), ..version })
+    }),
+];
+
+/// MySQL functions that are not implemented. Missing spatial functions are recognized by the prefixes `st_`
+/// and `mbr`.
+const UNSUPPORTED_FUNCTIONS: &str = "distance gtid_subset gtid_subtract json_schema_valid json_schema_validation_report \
+    json_storage_free master_pos_wait source_pos_wait validate_password_strength wait_for_executed_gtid_set";
+
+/// Returns the rules for the length and nullability of a function's result.
+pub(crate) fn result_properties(name: &str) -> ResultMetadata {
+    let known = signatures().get(name).map(|signature| signature.metadata);
+    known
+        .or_else(|| special_forms().get(name).map(|special_form| special_form.result_properties))
+        .unwrap_or(ResultMetadata::UNKNOWN)
+}
+
+pub(crate) fn argument_count_error(name: &str) -> SqlError {
+    let name = name.to_ascii_uppercase();
+    SqlError::new(1582, format!("Incorrect parameter count in the call to native function '{name}'"))
+}
+
+/// Returns whether a function's result depends on the time or on the session.
+pub(crate) fn is_volatile(name: &str, arguments: usize) -> bool {
+    let is_niladic_form = |special_form: &SpecialForm| {
+        special_form.arity.0 == 0 && special_form.names.split(' ').any(|special_form| special_form == name)
+    };
+    let reads_clock = || temporal::FUNCTIONS.iter().any(is_niladic_form);
+    is_session_dependent(name) || reads_clock() && (name != "unix_timestamp" || arguments == 0)
+}
+
+/// Returns the maximum length of a string result, in characters.
+pub(crate) fn max_result_chars(length: MaxLengthFn, operands: &[OperandInfo]) -> Option<u32> {
+    length(&Operands(operands)).map(|length| u32::try_from(length).unwrap_or(u32::MAX))
+}
+
+fn is_number_or_temporal(value: &TypedExpr) -> bool {
+    type_class(&value.ty).is_number() || type_class(&value.ty).is_temporal()
+}
+
+fn is_binary(value: &TypedExpr) -> bool {
+    type_class(&value.ty) == TypeClass::Blob && !value.is_derived_from_null()
+}
+
+/// Builds a call of an internal SQL function. Arguments beyond SQLite's limit are packed into
+/// `many_arguments` calls.
+pub(crate) fn build_call_sql(name: impl Into<Sql>, args: impl IntoIterator<Item = Sql>) -> Sql {
+    let (name, args): (Sql, Vec<Sql>) = (name.into(), args.into_iter().collect());
+    if args.len() <= MAX_DIRECT_ARGS {
+        return sql!("{}({})", name, Sql::join(args, ","));
+    }
+    let parts = args
+        .chunks(MAX_DIRECT_ARGS)
+        .map(|part| sql!("many_arguments({})", Sql::join(part.iter().cloned(), ",")));
+    sql!("{}({})", name, Sql::join(parts, ","))
+}
+
+/// Moves the leading arguments into a nested call, to stay within SQLite's argument limit. Valid only for
+/// associative functions.
+fn nest_excess_arguments(call: &FunctionCall) -> FunctionCall {
+    let (first, rest) = call.args.split_at(MAX_DIRECT_ARGS);
+    let inner = FunctionCall { args: first.to_vec(), ..call.clone() };
+    let (start, end) = (first[0].start, first[MAX_DIRECT_ARGS - 1].end);
+    let inner = Expr { kind: ExprKind::Function(Box::new(inner)), start, end };
+    FunctionCall { args: std::iter::once(inner).chain(rest.iter().cloned()).collect(), ..call.clone() }
+}
+
+/// Converts an argument to the type that the function expects. `written` is the argument's syntax tree.
+fn coerce_argument(arg_type: ArgType, value: &TypedExpr, written: Option<&Expr>) -> Sql {
+    let is_text = matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob) && !value.is_parameter();
+    match arg_type {
+        ArgType::Text => value.as_string(),
+        ArgType::Bytes => value.as_bytes(),
+        ArgType::Integer if value.has_special_numeric_value() => value.as_number().sql(),
+        ArgType::Integer if is_text && type_class(&value.ty) == TypeClass::Text => {
+            sql!("to_bits({})", value.sql())
+        }
+        ArgType::Integer => value.as_string(),
+        ArgType::Real if is_text || value.has_special_numeric_value() => value.as_number().sql(),
+        ArgType::Real => value.unrounded().sql(),
+        ArgType::Date if matches!(type_class(&value.ty), TypeClass::Decimal | TypeClass::Double) => {
+            value.as_date()
+        }
+        ArgType::Date if value.has_temporal_value() => value.as_datetime(),
+        ArgType::Date => value.as_string(),
+        ArgType::Time => value.as_time(),
+        ArgType::Document if value.ty == ColumnType::Json => sql!("as_json({})", value.sql()),
+        ArgType::Document => value.as_string(),
+        ArgType::JsonValue => as_json_argument(value, written),
+    }
+}
+
+/// Converts a value that is inserted into a JSON document. It must be tagged, because SQLite cannot tell JSON
+/// or decimals from strings, or booleans from integers.
+fn as_json_argument(value: &TypedExpr, written: Option<&Expr>) -> Sql {
+    match type_class(&value.ty) {
+        _ if value.ty == ColumnType::Json => sql!("as_json({})", value.sql()),
+        _ if matches!(value.ty, ColumnType::Geometry { .. }) => {
+            sql!("as_json(my_st_asgeojson({}))", value.sql())
+        }
+        _ if written.is_some_and(is_boolean_expr) => sql!("json_truth({})", value.sql()),
+        TypeClass::Double => sql!("CAST({} AS REAL)", value.sql()),
+        TypeClass::Decimal => {
+            sql!("as_json({})", value.branch_scale_sql().unwrap_or_else(|| value.unrounded().sql()))
+        }
+        TypeClass::Int if value.ty.can_exceed_i64() => sql!("as_json({})", value.sql()),
+        // Times in JSON always have six fractional digits.
+        TypeClass::Time => value.coerce_to(&ColumnType::Time(6)),
+        TypeClass::DateTime => value.coerce_to(&ColumnType::DateTime(6)),
+        TypeClass::Blob => {
+            let number = if let ColumnType::VarBinary(_) = value.ty { 15 } else { value.ty.protocol_type() };
+            sql!("json_bytes({},{})", number, value.sql())
+        }
+        _ => value.sql(),
+    }
+}
+
+impl Binder<'_> {
+    pub(crate) fn bind_call(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        if call.database.is_some() {
+            return self.bind_stored_function(call);
+        }
+        if call.args.len() > MAX_DIRECT_ARGS && matches!(&*call.name, "coalesce" | "greatest" | "least") {
+            return self.bind_call(&nest_excess_arguments(call));
+        }
+        if let Some(grouping) = MultiRowFunction::by_name(&call.name) {
+            return self.bind_aggregate(call, grouping);
+        }
+        if call.over.is_some() || call.distinct || call.star {
+            return Err(SqlError::syntax(&call.name, 1));
+        }
+        let special_form = special_forms().get(&*call.name);
+        let known = special_form.map(|special_form| special_form.arity);
+        let known = known.or_else(|| signatures().get(&*call.name).map(|signature| signature.arg_count));
+        let Some((min_args, max_args)) = known else { return self.bind_stored_function(call) };
+        if call.args.len() < min_args || call.args.len() > max_args {
+            return Err(argument_count_error(&call.name));
+        }
+        if let Some(special_form) = special_form {
+            return (special_form.translate)(self, call);
+        }
+        let args = self.bind_args(call)?;
+        let value = self.bind_by_signature(call, args)?;
+        Ok(match self.view_definer().filter(|_| call.name == "current_user") {
+            Some(definer) => value.with_sql(definer),
+            None => value,
+        })
+    }
+
+    /// Returns the definer as a `user@host` literal, inside a view that runs with its definer's privileges.
+    fn view_definer(&self) -> Option<Sql> {
+        let definer = self.definer.as_ref().filter(|_| self.view_depth > 0)?;
+        Some(Sql::from(quote_text(&definer.to_string())))
+    }
+
+    fn bind_args(&mut self, call: &FunctionCall) -> SqlResult<Vec<TypedExpr>> {
+        call.args.iter().map(|arg| self.bind_expr(arg)).collect()
+    }
+
+    /// Binds a function whose translation depends only on its signature and arguments.
+    fn bind_by_signature(&mut self, call: &FunctionCall, mut args: Vec<TypedExpr>) -> SqlResult<TypedExpr> {
+        let Some(signature) = signatures().get(&*call.name) else {
+            return Err(SqlError::internal("a built-in function has no signature"));
+        };
+        if signature.requires_json_arg && (is_number_or_temporal(&args[0]) || is_enum_or_set(&args[0].ty)) {
+            let reason = "a JSON string or JSON type is required";
+            return Err(SqlError::invalid_type_for_json(&call.name, reason));
+        }
+        let returns_string =
+            matches!(signature.return_type, ReturnType::SameAsInput | ReturnType::DerivedText);
+        for (at, arg) in args.iter_mut().enumerate() {
+            let arg_type = signature.arg_types(at);
+            if arg_type == ArgType::Bytes || returns_string && arg_type == ArgType::Text {
+                *arg = arg.bit_as_bytes();
+            }
+        }
+        if signature.binary_follows_first_arg && !is_binary(&args[0]) {
+            self.convert_binary_arguments(&mut args);
+        }
+        let form =
+            |(at, arg): (usize, &TypedExpr)| coerce_argument(signature.arg_types(at), arg, call.args.get(at));
+        let sql = build_call_sql(format!("my_{}", call.name), args.iter().enumerate().map(form));
+        Ok(self.typed_result(signature, sql, &args))
+    }
+
+    /// Converts binary string arguments to strings in the connection's character set.
+    fn convert_binary_arguments(&self, args: &mut [TypedExpr]) {
+        for arg in args.iter_mut().filter(|arg| is_binary(arg)) {
+            *arg = TypedExpr::new(
+                sql!("my_text({})", arg.sql()),
+                varchar(max_char_length(&arg.ty), self.collation),
+            );
+        }
+    }
+
+    /// Attaches the result type that the signature declares to the SQL of a call.
+    fn typed_result(&self, signature: &Signature, sql: Sql, args: &[TypedExpr]) -> TypedExpr {
+        let binary = if signature.any_binary {
+            args.iter().any(is_binary)
+        } else {
+            args.first().is_some_and(is_binary)
+        };
+        let collation_sources = if signature.binary_follows_first_arg { &args[..1] } else { args };
+        let length = || match signature.metadata.length {
+            _ if signature.max_chars.is_some() => signature.max_chars,
+            ResultLength::TextFn(length) => {
+                max_result_chars(length, &args.iter().map(TypedExpr::operand_properties).collect::<Vec<_>>())
+            }
+            _ => args
+                .first()
+                .filter(|_| matches!(signature.return_type, ReturnType::SameAsInput))
+                .map(TypedExpr::max_chars),
+        };
+        let text = |collation| varchar(length().unwrap_or(u32::MAX / 4), collation);
+        let result = match signature.return_type {
+            ReturnType::Int | ReturnType::Boolean => TypedExpr::new(sql, ColumnType::BIGINT),
+            ReturnType::Unsigned => TypedExpr::new(sql, ColumnType::BIGINT_UNSIGNED),
+            ReturnType::Double => TypedExpr::new(sql, ColumnType::DOUBLE),
+            ReturnType::Text => TypedExpr::new(sql, text(self.collation)),
+            ReturnType::SameAsInput if binary => {
+                TypedExpr::new(sql!("CAST({} AS BLOB)", sql), text(Collation::binary()))
+            }
+            ReturnType::SameAsInput | ReturnType::DerivedText => {
+                self.string_result(sql, length().unwrap_or(u32::MAX / 4), collation_sources)
+            }
+            ReturnType::Blob => TypedExpr::new(sql, ColumnType::Blob(LobKind::Long)),
+            ReturnType::Date => TypedExpr::new(sql, ColumnType::Date),
+            ReturnType::JsonDocument => TypedExpr::new(sql, ColumnType::Json),
+            ReturnType::Geometry(kind) => TypedExpr::new(sql, ColumnType::Geometry { kind, srid: None }),
+            ReturnType::Coordinate | ReturnType::Srid if args.len() > 1 => {
+                TypedExpr::new(sql, ColumnType::Geometry { kind: GeometryKind::Any, srid: None })
+            }
+            ReturnType::Coordinate => TypedExpr::new(sql, ColumnType::DOUBLE),
+            ReturnType::Srid => TypedExpr::new(sql, ColumnType::BIGINT),
+            ReturnType::SystemText => {
+                TypedExpr::new(sql, text(Collation::system())).with_coercibility(Coercibility::Sysconst)
+            }
+        };
+        // Strings extracted from JSON have a case-sensitive collation.
+        match signature.collation.and_then(Collation::by_name) {
+            Some(collation) => TypedExpr {
+                ty: varchar(max_char_length(&result.ty), collation),
+                coercibility: Coercibility::Coercible,
+                ..result
+            },
+            None => result,
+        }
+    }
+
+    /// Returns a comma-separated list of arguments, converted for insertion into a JSON document.
+    pub(crate) fn json_argument_list(&self, args: &[TypedExpr], written: &[Expr]) -> Sql {
+        Sql::join(args.iter().zip(written).map(|(arg, written)| as_json_argument(arg, Some(written))), ",")
+    }
+
+    /// Binds GROUPING(), which has one bit for each argument that ROLLUP has set to NULL.
+    fn bind_grouping_function(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let Some(rolled) = self.rollup.take() else {
+            return Err(SqlError::misused_aggregate());
+        };
+        let args =
+            call.args.iter().map(|arg| self.bind_groupable_expr(arg)).collect::<SqlResult<Vec<_>>>()?;
+        self.rollup = Some(rolled);
+        let bit = |(arg, value)| i64::from(self.is_rolled_up(arg, value));
+        let bits = call.args.iter().zip(&args).map(bit).fold(0, |bits, bit| bits * 2 + bit);
+        Ok(TypedExpr::new(Sql::from(bits), ColumnType::BIGINT).not_null())
+    }
+
+    fn bind_stored_function(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let database = call.database.clone().filter(|named| !named.is_empty());
+        let known = |name: &str| {
+            UNSUPPORTED_FUNCTIONS.split(' ').any(|missing| missing == name)
+                || name.starts_with("st_")
+                || name.starts_with("mbr")
+        };
+        let native = call.database.is_none() && known(&call.name);
+        let unsupported = || SqlError::unsupported(format!("{}()", call.name.to_ascii_uppercase()));
+        let database = self.resolve_database(database.as_deref());
+        let database = database.map_err(|error| if native { unsupported() } else { error })?;
+        let missing = || {
+            let name = format!("{database}.{}", call.name);
+            if call.database.as_ref().is_some_and(String::is_empty) && is_function_token(&call.name) {
+                let reason =
+                    "Check the 'Function Name Parsing and Resolution' section in the Reference Manual";
+                return SqlError::func_inexistent_name_collision(&name, reason);
+            }
+            SqlError::does_not_exist("FUNCTION", &name)
+        };
+        let found = self.ctx.catalog.routine(&database, &call.name, true)?;
+        if found.is_none() && native {
+            return Err(unsupported());
+        }
+        self.check_function_visible(&database, &call.name)?;
+        let found = found.ok_or_else(missing)?;
+        let (expected, got) = (found.routine.parameters.len(), call.args.len());
+        if expected != got {
+            let function = ["FUNCTION", &database, &found.routine.name];
+            return Err(SqlError::wrong_argument_count(function, expected, got));
+        }
+        let mut list = vec![Sql::from(quote_text(&database)), Sql::from(quote_text(&call.name))];
+        // A view's definer is the invoker of the functions that the view calls.
+        list.push(self.view_definer().unwrap_or_else(|| Sql::text("NULL")));
+        for arg in &call.args {
+            list.push(self.bind_expr(arg)?.as_string());
+        }
+        self.calls_functions = true;
+        self.accesses.record_function_call(&database, &call.name);
+        let ty = found.routine.returns.clone().unwrap_or(ColumnType::Null);
+        let mut result = TypedExpr::new(sql!("call_function({})", Sql::join(list, ",")), ty.clone());
+        (result.length, result.stored_type) = (Some(max_char_length(&ty)), Some(ty));
+        Ok(result)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node_sql_parser::functions::is_reserved_function_name;
+    use node_sql_types::keywords::RESERVED;
+
+    use super::is_builtin;
+
+    #[test]
+    fn parser_knows_every_builtin_function_with_a_reserved_name() {
+        let differs =
+            |word: &&&str| is_reserved_function_name(word) != is_builtin(&word.to_ascii_lowercase());
+        assert_eq!(RESERVED.iter().filter(differs).collect::<Vec<_>>(), Vec::<&&str>::new());
+    }
+}

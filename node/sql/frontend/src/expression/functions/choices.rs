@@ -1,0 +1,278 @@
+//! Binding of CASE and of the functions that return one of their arguments, such as IF, COALESCE and
+//! GREATEST.
+
+use std::sync::Arc;
+
+use node_sql_functions::{ResultLength, UNLIMITED_ARGS};
+use node_sql_parser::ast::{BinaryOp, Expr, FunctionCall};
+use node_sql_types::coercibility::Coercibility;
+use node_sql_types::collation::Collation;
+use node_sql_types::error::SqlResult;
+use node_sql_types::temporal::parse_datetime_prefix;
+use node_sql_types::types::{ColumnType, IntKind, LobKind};
+
+use super::temporal::fsp_of_string;
+use super::{SpecialForm, special_form};
+use crate::binder::Binder;
+use crate::expression::compare::{bool_as_json, invalid_date_as_zero, is_date};
+use crate::expression::conditional::{BranchSelector, ConditionalExpr};
+use crate::expression::type_rules::{
+    TypeClass, fsp, max_char_length, passthrough_type, precision_and_scale, type_class, varchar,
+};
+use crate::expression::typed_expr::{TypedExpr, TypedNode};
+use crate::sql::{Sql, quote_text, sql};
+
+pub(super) const FUNCTIONS: &[SpecialForm] = &[
+    special_form("coalesce", (1, UNLIMITED_ARGS), |binder, call| binder.bind_coalesce(call))
+        .length_of_longest_operand(),
+    special_form("elt", (2, UNLIMITED_ARGS), |binder, call| binder.bind_elt(call)),
+    special_form("greatest", (2, UNLIMITED_ARGS), |binder, call| binder.bind_greatest_or_least(call, "max"))
+        .length_of_longest_operand()
+        .null_if_any_operand_null(),
+    special_form("if", (3, 3), |binder, call| match call.args.as_slice() {
+        [test, yes, no] => binder.bind_case(None, [(test, yes)], Some(no)),
+        _ => Err(super::argument_count_error("if")),
+    })
+    .length(ResultLength::IntegerFn(|operands| {
+        operands.get(1..)?.iter().map(|operand| operand.characters).max()
+    })),
+    special_form("ifnull", (2, 2), |binder, call| binder.bind_coalesce(call)),
+    special_form("least", (2, UNLIMITED_ARGS), |binder, call| binder.bind_greatest_or_least(call, "min"))
+        .length_of_longest_operand()
+        .null_if_any_operand_null(),
+    special_form("nullif", (2, 2), |binder, call| binder.bind_null_if(call)).length_of_first_operand(),
+];
+
+const INT_UNSIGNED: ColumnType = ColumnType::Int { kind: IntKind::Int, unsigned: true, width: None };
+
+/// Maps BIT to BIGINT UNSIGNED, the type of a result that is selected among BIT values.
+fn bit_to_unsigned(ty: ColumnType) -> ColumnType {
+    if let ColumnType::Bit(_) = ty { ColumnType::BIGINT_UNSIGNED } else { ty }
+}
+
+impl Binder<'_> {
+    /// Returns the operands' common type, and their SQL converted to it so that SQLite's built-in functions
+    /// compare them correctly.
+    pub(crate) fn coerce_to_common_type(&self, operands: &[TypedExpr]) -> (ColumnType, Vec<Sql>) {
+        let mut ty = self.unify_types(operands);
+        if type_class(&ty) == TypeClass::Text && operands.iter().any(|b| matches!(b.ty, ColumnType::Bit(_))) {
+            // The bytes of a BIT value have no character set.
+            ty = varchar(max_char_length(&ty), Collation::binary());
+        }
+        let real = type_class(&ty) == TypeClass::Double;
+        let form =
+            |value: &TypedExpr| if real { value.unrounded().coerce_to(&ty) } else { value.coerce_to(&ty) };
+        let forms = operands.iter().map(form).collect();
+        (ty, forms)
+    }
+
+    /// Coerces the operands to their common type, but keeps decimals at their full internal scale.
+    fn coerce_to_common_type_unrounded(&self, operands: &[TypedExpr]) -> (ColumnType, Vec<Sql>) {
+        let (ty, mut forms) = self.coerce_to_common_type(operands);
+        if operands.iter().any(TypedExpr::has_extended_scale) && type_class(&ty) == TypeClass::Decimal {
+            forms = operands.iter().map(|value| value.unrounded().sql()).collect();
+        }
+        (ty, forms)
+    }
+
+    /// Binds CASE or IF.
+    pub(crate) fn bind_case<'e>(
+        &mut self,
+        operand: Option<&Expr>,
+        whens: impl IntoIterator<Item = (&'e Expr, &'e Expr)>,
+        otherwise: Option<&Expr>,
+    ) -> SqlResult<TypedExpr> {
+        let mut compared: Vec<TypedExpr> =
+            operand.map(|operand| self.bind_expr(operand)).transpose()?.into_iter().collect();
+        let (mut tests, mut values) = (Vec::new(), Vec::new());
+        for (when, then) in whens {
+            match compared.first().map(|operand| bool_as_json(when, operand)) {
+                Some(Some(document)) => compared.push(document),
+                Some(None) => compared.push(self.bind_expr(when)?),
+                None => tests.push(self.bind_branch_condition(when)?),
+            }
+            values.push(self.bind_expr(then)?);
+        }
+        if !compared.is_empty() {
+            tests = self.simple_case_conditions(compared)?;
+        }
+        if let Some(otherwise) = otherwise {
+            values.push(self.bind_expr(otherwise)?);
+        }
+        let nullable = otherwise.is_none() || values.iter().any(|value| value.nullable);
+        let (ty, forms) = self.coerce_to_common_type_unrounded(&values);
+        if type_class(&ty) == TypeClass::Text {
+            self.require_common_collation(&values, "case", false)?;
+        }
+        let selector = BranchSelector::Case { tests, otherwise: otherwise.is_some() };
+        let choice = ConditionalExpr::new(selector, values.clone(), &ty, forms);
+        let mut result = TypedExpr::from_node(TypedNode::Conditional(Arc::new(choice)), ty)
+            .with_scale_of(&values)
+            .with_combined_coercibility(&values);
+        result.nullable = nullable;
+        if let ColumnType::Bit(_) = result.ty {
+            result.stored_type = Some(INT_UNSIGNED);
+        }
+        Ok(result)
+    }
+
+    /// Builds the conditions of `CASE x WHEN a … WHEN b …` from the list `[x, a, b, …]`.
+    fn simple_case_conditions(&mut self, mut compared: Vec<TypedExpr>) -> SqlResult<Vec<Sql>> {
+        let is_text =
+            |value: &TypedExpr| type_class(&value.ty) == TypeClass::Text && value.ty != ColumnType::Json;
+        // `CASE json WHEN 'text'` compares strings, unlike `json = 'text'`.
+        let long_text = ColumnType::Text { kind: LobKind::Long, collation: self.collation };
+        let document = compared.first().filter(|operand| operand.ty == ColumnType::Json);
+        let document = document.map(|operand| TypedExpr::new(operand.sql(), long_text));
+        self.unify_operand_collations(&mut compared, "case")?;
+        let mut tests = Vec::new();
+        for when in compared.iter().skip(1) {
+            let operand = document.as_ref().filter(|_| is_text(when)).unwrap_or(&compared[0]);
+            // If the operand is a string, a date in WHEN is compared as a string.
+            let when = match is_text(operand) && type_class(&when.ty).is_temporal() {
+                true => self.as_connection_string(when),
+                false => invalid_date_as_zero(when, operand),
+            };
+            tests.push(self.compare_without_collation_check(BinaryOp::Equal, operand, &when)?.sql());
+        }
+        Ok(tests)
+    }
+
+    /// Converts a number or date to a string in the connection's collation.
+    pub(crate) fn as_connection_string(&self, value: &TypedExpr) -> TypedExpr {
+        TypedExpr::new(value.as_string(), varchar(max_char_length(&value.ty), self.collation))
+            .with_coercibility(Coercibility::Numeric)
+    }
+
+    fn bind_null_if(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_args(call)?;
+        if args.iter().all(|arg| matches!(type_class(&arg.ty), TypeClass::Text | TypeClass::Null)) {
+            self.require_common_collation(&args, &call.name, true)?;
+        }
+        let (one, other) = self.fold_date_operands(args[0].clone(), args[1].clone());
+        let test = self.compare_without_collation_check(BinaryOp::Equal, &one, &other)?.sql();
+        let value = &args[0];
+        let is_temporal = type_class(&value.ty).is_temporal();
+        let ty = match &value.ty {
+            // NULLIF returns a temporal value as a string.
+            ty if is_temporal => varchar(
+                max_char_length(ty),
+                Collation::by_name("latin1_swedish_ci").unwrap_or(self.collation),
+            ),
+            ColumnType::Year => INT_UNSIGNED,
+            ty => passthrough_type(ty),
+        };
+        let choice = ConditionalExpr::new(
+            BranchSelector::NullIf(test),
+            vec![value.clone()],
+            &ty,
+            [value.unrounded().sql()],
+        );
+        let result = TypedExpr::from_node(TypedNode::Conditional(Arc::new(choice)), ty);
+        if is_temporal {
+            return Ok(result.with_coercibility(Coercibility::Numeric));
+        }
+        let stored_type = match &result.ty {
+            ColumnType::Text { collation, .. } => {
+                Some(ColumnType::Text { kind: LobKind::Long, collation: *collation })
+            }
+            ColumnType::Blob(_) => Some(ColumnType::Blob(LobKind::Long)),
+            ColumnType::Bit(_) => Some(INT_UNSIGNED),
+            _ => None,
+        };
+        Ok(TypedExpr { stored_type, ..result }
+            .with_scale_of(&args[..1])
+            .with_combined_coercibility(&args[..1]))
+    }
+
+    /// Binds COALESCE or IFNULL.
+    fn bind_coalesce(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_args(call)?;
+        let (ty, mut forms) = self.coerce_to_common_type_unrounded(&args);
+        let ty = bit_to_unsigned(ty);
+        if type_class(&ty) == TypeClass::Text {
+            self.require_common_collation(&args, &call.name, false)?;
+        }
+        let node = match forms.len() {
+            1 => TypedNode::Computed(forms.remove(0)),
+            _ => TypedNode::SelectedOperand(sql!("coalesce({})", Sql::join(forms, ","))),
+        };
+        let mut result =
+            TypedExpr::from_node(node, ty).with_scale_of(&args).with_combined_coercibility(&args);
+        result.nullable = args.iter().all(|arg| arg.nullable);
+        Ok(result)
+    }
+
+    fn bind_elt(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_args(call)?;
+        let elements = args[1..].to_vec();
+        let result = self.bind_by_signature(call, args.clone())?;
+        if !elements.iter().any(TypedExpr::has_special_numeric_value) {
+            return Ok(result);
+        }
+        let position = super::coerce_argument(node_sql_functions::ArgType::Integer, &args[0], None);
+        let forms: Vec<Sql> = elements.iter().map(TypedExpr::as_string).collect();
+        let choice = ConditionalExpr::new(BranchSelector::Elt(position), elements, &result.ty, forms);
+        Ok(TypedExpr { node: TypedNode::Conditional(Arc::new(choice)), ..result })
+    }
+
+    /// Binds GREATEST or LEAST. `sql_function` is SQLite's `max` or `min`.
+    fn bind_greatest_or_least(
+        &mut self,
+        call: &FunctionCall,
+        sql_function: &'static str,
+    ) -> SqlResult<TypedExpr> {
+        let args = self.bind_args(call)?;
+        if let Some(date) = self.greatest_or_least_date(sql_function, &args) {
+            return Ok(date);
+        }
+        let (ty, mut forms) = self.coerce_to_common_type(&args);
+        let ty = bit_to_unsigned(ty);
+        // Among equal values, SQLite's `min` returns the last and its `max` the first, so reverse the
+        // arguments.
+        forms.reverse();
+        let collation = match type_class(&ty) {
+            TypeClass::Text => ty.collation().unwrap_or(self.collation).sqlite_name(),
+            _ => ty.sqlite_collation(),
+        };
+        if collation != "BINARY" || forms.iter().any(Sql::has_collate) {
+            forms[0] = forms[0].collate(collation);
+        }
+        let sql = sql!("{}({})", sql_function, Sql::join(forms, ","));
+        Ok(TypedExpr::from_node(TypedNode::SelectedOperand(sql), ty).with_combined_coercibility(&args))
+    }
+
+    /// Binds GREATEST or LEAST of dates mixed with other types, which are read as dates where possible and as
+    /// strings otherwise.
+    fn greatest_or_least_date(&self, sql_function: &'static str, args: &[TypedExpr]) -> Option<TypedExpr> {
+        let fits = |arg: &TypedExpr| {
+            arg.ty != ColumnType::Json && !arg.is_null_literal() && type_class(&arg.ty) != TypeClass::Time
+        };
+        if !args.iter().any(is_date) || args.iter().all(is_date) || !args.iter().all(fits) {
+            return None;
+        }
+        let args: Vec<TypedExpr> = args.iter().map(|arg| self.fold_string_constant(arg)).collect();
+        let digits = |arg: &TypedExpr| match (type_class(&arg.ty), arg.string_literal()) {
+            (TypeClass::Text, Some(text)) if parse_datetime_prefix(text).is_some() => fsp_of_string(arg),
+            (TypeClass::Int, _) => 0,
+            (TypeClass::Decimal, _) => precision_and_scale(&arg.ty).1.min(6),
+            (class, _) if class.is_temporal() => fsp(&arg.ty),
+            _ => 6,
+        };
+        let has_time = args.iter().any(|arg| type_class(&arg.ty) == TypeClass::DateTime);
+        let digits = args.iter().map(digits).max().filter(|_| has_time);
+        let digits = digits.map_or_else(Sql::null, Sql::from);
+        let binary =
+            |arg: &TypedExpr| type_class(&arg.ty) == TypeClass::Blob || matches!(arg.ty, ColumnType::Bit(_));
+        let binary = args.iter().any(binary);
+        let collation = if binary { "BINARY" } else { self.common_collation(&args).sqlite_name() };
+        let length = args.iter().map(TypedExpr::max_chars).max().unwrap_or(0);
+        let text = varchar(length, self.collation);
+        let list = Sql::join(args.iter().map(|arg| arg.coerce_to(&text)), ",");
+        let operands = sql!("('{}',{},{},{})", sql_function, digits, quote_text(collation), list);
+        let date = sql!("extreme_date{}", &operands);
+        let number = TypedExpr::new(sql!("extreme_date_number{}", operands), ColumnType::DOUBLE);
+        let result = self.string_result(date.clone(), length, &args);
+        Some(TypedExpr { node: TypedNode::StringWithNumber(date, Box::new(number)), ..result })
+    }
+}

@@ -1,0 +1,172 @@
+//! Numeric functions that need custom binding.
+
+use node_sql_parser::ast::{BinaryOp, FunctionCall};
+use node_sql_types::error::SqlResult;
+use node_sql_types::types::{ColumnType, IntKind, Value};
+
+use super::{SpecialForm, special_form};
+use crate::binder::Binder;
+use crate::expression::type_rules::{
+    TypeClass, arithmetic_result_type, decimal, precision_and_scale, type_class,
+};
+use crate::expression::typed_expr::TypedExpr;
+use crate::sql::{Sql, sql};
+
+pub(super) const FUNCTIONS: &[SpecialForm] = &[
+    special_form("abs", (1, 1), |binder, call| {
+        let args = binder.bind_args(call)?;
+        let number = numeric_argument(&args[0], false);
+        let sql = sql!("num_abs({})", number.sql());
+        Ok(TypedExpr::new(sql, arithmetic_result_type(number.ty)).with_scale_of(&args))
+    })
+    .length_of_first_operand()
+    .null_if_any_operand_null(),
+    special_form("bin oct", (1, 1), |binder, call| binder.bind_base_conversion(call)),
+    special_form("bit_count", (1, 1), |binder, call| {
+        let mut args = binder.bind_args(call)?;
+        // For a binary string, BIT_COUNT counts the bits of all its bytes.
+        if type_class(&args[0].ty) != TypeClass::Blob || args[0].is_literal() {
+            args[0] = TypedExpr::new(args[0].as_bits(), ColumnType::BIGINT);
+        }
+        binder.bind_by_signature(call, args)
+    }),
+    special_form("ceil ceiling", (1, 1), |binder, call| binder.bind_floor_or_ceiling(call, "num_ceil"))
+        .null_if_any_operand_null(),
+    special_form("conv", (3, 3), |binder, call| binder.bind_base_conversion(call)),
+    special_form("floor", (1, 1), |binder, call| binder.bind_floor_or_ceiling(call, "num_floor"))
+        .null_if_any_operand_null(),
+    special_form("format", (2, 3), |binder, call| {
+        let mut args = binder.bind_args(call)?;
+        args[0] = format_operand(&args[0]);
+        binder.bind_by_signature(call, args)
+    }),
+    special_form("mod", (2, 2), |binder, call| {
+        let args = binder.bind_args(call)?;
+        binder.bind_arithmetic(BinaryOp::Modulo, &args[0], &args[1])
+    })
+    .length_of_first_operand(),
+    special_form("pi", (0, 0), |binder, call| {
+        // PI() is displayed with six decimals but computed at full precision.
+        let ty = ColumnType::Double { unsigned: false, digits: Some((8, 6)), zerofill: false };
+        Ok(TypedExpr { ty, ..binder.bind_by_signature(call, Vec::new())? })
+    }),
+    special_form("rand", (0, 1), |binder, call| {
+        let mut args = binder.bind_args(call)?;
+        if args.first().is_some_and(|seed| seed.is_literal() || seed.is_parameter()) {
+            // A constant seed starts one sequence for the whole statement, identified by the number of this
+            // call.
+            binder.random_calls += 1;
+            args.push(TypedExpr::literal(Value::Int(binder.random_calls), ColumnType::BIGINT));
+        }
+        let list = Sql::join(args.iter().map(|arg| arg.unrounded().sql()), ",");
+        Ok(TypedExpr::new(sql!("my_rand({})", list), ColumnType::DOUBLE))
+    }),
+    special_form("round", (1, 2), |binder, call| binder.bind_round_or_truncate(call, "num_round"))
+        .null_if_any_operand_null(),
+    special_form("sign", (1, 1), |binder, call| {
+        let args = binder.bind_args(call)?;
+        Ok(TypedExpr::new(sql!("num_sign({})", numeric_argument(&args[0], false).sql()), ColumnType::BIGINT))
+    }),
+    special_form("truncate", (1, 2), |binder, call| binder.bind_round_or_truncate(call, "num_truncate"))
+        .null_if_any_operand_null(),
+];
+
+/// Converts the first argument of FORMAT to the number that is formatted.
+fn format_operand(value: &TypedExpr) -> TypedExpr {
+    match &value.ty {
+        // Converting a FLOAT through its string form would round it differently.
+        ColumnType::Float { .. } => TypedExpr::new(value.as_real(), ColumnType::DOUBLE),
+        ty if type_class(ty) == TypeClass::Text && !value.is_parameter() => value.as_number(),
+        _ => value.clone(),
+    }
+}
+
+/// Converts the argument of a rounding function (`rounds`), or of ABS or SIGN, to a number.
+fn numeric_argument(value: &TypedExpr, rounds: bool) -> TypedExpr {
+    let mut number = value.as_arithmetic_operand();
+    if let ColumnType::Bit(_) | ColumnType::Year = number.ty {
+        number.ty = ColumnType::BIGINT_UNSIGNED;
+    }
+    if type_class(&value.ty).is_temporal() && rounds {
+        number = TypedExpr::new(number.as_real(), ColumnType::DOUBLE);
+    }
+    if let ColumnType::Int { unsigned, .. } = number.ty {
+        number.ty = ColumnType::Int { kind: IntKind::Big, unsigned, width: None };
+    }
+    number
+}
+
+impl Binder<'_> {
+    fn bind_base_conversion(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let mut args = self.bind_args(call)?;
+        if args[0].is_bytes_literal() {
+            args[0] = args[0].as_number();
+        }
+        self.bind_by_signature(call, args)
+    }
+
+    fn bind_floor_or_ceiling(
+        &mut self,
+        call: &FunctionCall,
+        sql_function: &'static str,
+    ) -> SqlResult<TypedExpr> {
+        let number = numeric_argument(&self.bind_args(call)?[0], true);
+        let (precision, scale) = precision_and_scale(&number.ty);
+        let digits = u32::from(precision.saturating_sub(scale)) + 1;
+        let sql = sql!("{}({})", sql_function, number.sql());
+        Ok(match type_class(&number.ty) {
+            TypeClass::Int => number.into_computed(),
+            TypeClass::Double => TypedExpr::new(sql, ColumnType::DOUBLE),
+            // A result that may not fit a BIGINT stays a decimal.
+            TypeClass::Decimal if digits > 18 => {
+                TypedExpr::new(sql!("dec_cast({},65,0)", sql), decimal(digits, 0))
+            }
+            _ => TypedExpr::new(sql, ColumnType::BIGINT),
+        })
+    }
+
+    fn bind_round_or_truncate(
+        &mut self,
+        call: &FunctionCall,
+        sql_function: &'static str,
+    ) -> SqlResult<TypedExpr> {
+        let args = self.bind_args(call)?;
+        let mut number = numeric_argument(&args[0], true);
+        // A hexadecimal literal is rounded as a double, like a string.
+        if args[0].is_bytes_literal() {
+            number = TypedExpr::new(number.as_real(), ColumnType::DOUBLE);
+        }
+        let (precision, scale) = precision_and_scale(&number.ty);
+        let is_decimal = type_class(&number.ty) == TypeClass::Decimal;
+        let digits = match args.get(1) {
+            None => Sql::from(0),
+            // The result cannot have more decimals than the argument's scale.
+            Some(digits) if is_decimal && digits.integer_literal().is_some() => {
+                Sql::from(digits.integer_literal().unwrap_or(0).min(scale.into()))
+            }
+            Some(digits) if digits.has_special_numeric_value() => digits.as_number().sql(),
+            Some(digits) => digits.sql(),
+        };
+        let sql = sql!("{}({},{})", sql_function, number.sql(), digits);
+        let integer_digits = u32::from(precision.saturating_sub(scale));
+        // Rounding can carry into one more integer digit.
+        let carry = u32::from(sql_function == "num_round");
+        Ok(match (type_class(&number.ty), args.get(1)) {
+            (TypeClass::Double, _) => TypedExpr::new(sql, ColumnType::DOUBLE),
+            // If the number of decimals is not a literal, the result keeps the argument's scale.
+            (TypeClass::Decimal, Some(digits)) if !digits.is_literal() => TypedExpr::new(
+                sql!("dec_cast({},65,{})", sql, scale),
+                decimal(u32::from(precision) + 1, scale.into()),
+            ),
+            (TypeClass::Decimal, digits) => {
+                let result_scale = match digits.map(TypedExpr::integer_literal) {
+                    None => 0,
+                    Some(Some(digits)) => digits.clamp(0, scale.into()) as u32,
+                    Some(None) => u32::from(scale),
+                };
+                TypedExpr::new(sql, decimal(integer_digits + result_scale + carry, result_scale))
+            }
+            _ => TypedExpr::new(sql, number.ty),
+        })
+    }
+}

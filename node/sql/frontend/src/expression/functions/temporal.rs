@@ -1,0 +1,373 @@
+//! Date and time functions that need custom binding.
+
+use node_sql_functions::{ResultLength, max_formatted_length};
+use node_sql_parser::ast::{Expr, ExprKind, FunctionCall, Interval};
+use node_sql_parser::literals::fraction_digits;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::temporal::{parse_datetime_prefix, parse_time_prefix};
+use node_sql_types::types::{ColumnType, Value};
+
+use super::{SpecialForm, argument_count_error, special_form};
+use crate::binder::Binder;
+use crate::expression::type_rules::{TypeClass, decimal, fsp, precision_and_scale, type_class, varchar};
+use crate::expression::typed_expr::{TypedExpr, TypedNode};
+use crate::sql::{Sql, quote_text, sql};
+
+pub(super) const FUNCTIONS: &[SpecialForm] = &[
+    special_form("addtime", (2, 2), |binder, call| binder.bind_add_time(call, 1)),
+    special_form("convert_tz", (3, 3), |binder, call| {
+        let args = binder.bind_temporal_args(call)?;
+        let (at, digits) = (args[0].as_date(), fsp_of_argument(&args[0]));
+        let sql = sql!("to_datetime(convert_tz({},{},{}),{})", at, args[1].sql(), args[2].sql(), digits);
+        Ok(TypedExpr::new(sql, ColumnType::DateTime(digits)))
+    }),
+    special_form("curdate current_date", (0, 0), |_, _| Ok(current_date_call("my_curdate()"))),
+    special_form("curtime current_time", (0, 1), |_, call| {
+        current_time_call(call, "my_curtime", ColumnType::Time)
+    }),
+    special_form("dayname", (1, 1), |binder, call| {
+        let args = binder.bind_args(call)?;
+        let number = sql!(
+            "CAST(my_weekday({}) AS REAL)",
+            super::coerce_argument(node_sql_functions::ArgType::Date, &args[0], None)
+        );
+        let name = binder.bind_by_signature(call, args)?;
+        let number = Box::new(TypedExpr::new(number, ColumnType::DOUBLE));
+        Ok(TypedExpr { node: TypedNode::StringWithNumber(name.sql(), number), ..name })
+    }),
+    special_form("extract", (1, 1), |binder, call| binder.bind_extract(call)).length(ResultLength::Explicit),
+    special_form("from_unixtime", (1, 2), |binder, call| binder.bind_from_unixtime(call))
+        .length(ResultLength::TextFn(max_formatted_length)),
+    special_form("get_format", (1, 1), |binder, call| {
+        let kind = quote_text(call.keyword.as_deref().unwrap_or_default());
+        let args = binder.bind_temporal_args(call)?;
+        Ok(TypedExpr::new(sql!("get_format({},{})", kind, args[0].sql()), varchar(17, binder.collation)))
+    }),
+    special_form("maketime", (3, 3), |binder, call| {
+        let args = binder.bind_seconds_args(call)?;
+        let scale = fsp_of_seconds(&args[2]);
+        let list = Sql::join(args.iter().map(TypedExpr::sql), ",");
+        Ok(TypedExpr::new(sql!("maketime({},{})", list, scale), ColumnType::Time(scale)))
+    }),
+    special_form("now current_timestamp localtime localtimestamp", (0, 1), |_, call| {
+        current_time_call(call, "my_now", ColumnType::DateTime)
+    }),
+    special_form("sec_to_time", (1, 1), |binder, call| {
+        let args = binder.bind_seconds_args(call)?;
+        let scale = fsp_of_seconds(&args[0]);
+        Ok(TypedExpr::new(sql!("sec_to_time({},{})", args[0].sql(), scale), ColumnType::Time(scale)))
+    }),
+    special_form("str_to_date", (2, 2), |binder, call| binder.bind_str_to_date(call)),
+    special_form("subtime", (2, 2), |binder, call| binder.bind_add_time(call, -1)),
+    special_form("sysdate", (0, 1), |_, call| current_time_call(call, "my_sysdate", ColumnType::DateTime)),
+    special_form("time", (1, 1), |binder, call| {
+        let args = binder.bind_temporal_args(call)?;
+        let digits = fsp_of_argument(&args[0]);
+        Ok(TypedExpr::new(sql!("to_time({},{})", args[0].as_time(), digits), ColumnType::Time(digits)))
+    }),
+    special_form("timediff", (2, 2), |binder, call| {
+        let args = binder.bind_temporal_args(call)?;
+        let digits = max_fsp(&args);
+        let sql = sql!("time_diff({},{},{})", time_argument(&args[0]), time_argument(&args[1]), digits);
+        Ok(TypedExpr::new(sql, ColumnType::Time(digits)))
+    }),
+    special_form("timestamp", (1, 2), |binder, call| binder.bind_timestamp(call)),
+    special_form("timestampadd", (2, 2), |binder, call| {
+        let [amount, base] = call.args.as_slice() else { return Err(argument_count_error("timestampadd")) };
+        let unit = call.keyword.clone().unwrap_or_default();
+        binder.bind_date_add(base, &Interval { amount: amount.clone(), unit }, false)
+    }),
+    special_form("timestampdiff", (2, 2), |binder, call| {
+        let args = binder.bind_args(call)?;
+        let unit = call.keyword.as_deref().unwrap_or_default();
+        let has_date_unit = is_date_unit(unit);
+        let form = |arg: &TypedExpr| {
+            if has_date_unit && is_fractional(arg) { arg.as_date() } else { datetime_argument(arg) }
+        };
+        let sql = sql!("timestamp_diff('{}',{},{})", unit, form(&args[0]), form(&args[1]));
+        Ok(TypedExpr::new(sql, ColumnType::BIGINT))
+    }),
+    special_form("unix_timestamp", (0, 1), |binder, call| binder.bind_unix_timestamp(call))
+        .null_if_any_operand_null(),
+    special_form("utc_date", (0, 0), |_, _| Ok(current_date_call("my_utc_date()"))),
+    special_form("utc_time", (0, 1), |_, call| current_time_call(call, "my_utc_time", ColumnType::Time)),
+    special_form("utc_timestamp", (0, 1), |_, call| {
+        current_time_call(call, "my_utc_timestamp", ColumnType::DateTime)
+    }),
+];
+
+fn current_date_call(sql: &'static str) -> TypedExpr {
+    TypedExpr::new(Sql::text(sql), ColumnType::Date).not_null()
+}
+
+fn current_time_call(
+    call: &FunctionCall,
+    sql_function: &'static str,
+    ty: fn(u8) -> ColumnType,
+) -> SqlResult<TypedExpr> {
+    let digits = match call.args.as_slice() {
+        [] => 0,
+        [Expr { kind: ExprKind::Int(digits @ 0..=6), .. }] => *digits as u8,
+        _ => return Err(SqlError::new(1426, "Too-big precision specified for 'now'. Maximum is 6.")),
+    };
+    Ok(TypedExpr::new(sql!("{}({})", sql_function, digits), ty(digits)).not_null())
+}
+
+/// Prefixes of the EXTRACT units that are parts of a date. Compound units such as DAY_HOUR are excluded
+/// separately.
+const DATE_UNIT_PREFIXES: [&str; 5] = ["YEAR", "QUARTER", "MONTH", "WEEK", "DAY"];
+
+fn is_date_unit(unit: &str) -> bool {
+    !unit.starts_with("DAY_") && DATE_UNIT_PREFIXES.iter().any(|day| unit.starts_with(day))
+}
+
+fn is_fractional(value: &TypedExpr) -> bool {
+    matches!(type_class(&value.ty), TypeClass::Decimal | TypeClass::Double)
+}
+
+/// Converts a value for a function that takes a datetime. A DATE is read as midnight.
+fn datetime_argument(value: &TypedExpr) -> Sql {
+    if type_class(&value.ty) == TypeClass::Date { value.as_time() } else { value.as_datetime() }
+}
+
+/// Converts a value for a function that takes either a TIME or a datetime. A DATE, even from a subquery,
+/// becomes a datetime.
+fn time_argument(value: &TypedExpr) -> Sql {
+    match type_class(&value.ty) {
+        TypeClass::Date => value.coerce_to(&ColumnType::DateTime(0)),
+        _ => value.as_time(),
+    }
+}
+
+/// Returns the fractional seconds precision of a time that is built from a number of seconds.
+fn fsp_of_seconds(seconds: &TypedExpr) -> u8 {
+    match type_class(&seconds.ty) {
+        TypeClass::Int => 0,
+        TypeClass::Decimal => precision_and_scale(&seconds.ty).1.min(6),
+        _ => 6,
+    }
+}
+
+pub(super) fn fsp_of_string(value: &TypedExpr) -> u8 {
+    match (value.string_literal(), type_class(&value.ty)) {
+        (Some(text), TypeClass::Text) if parse_time_prefix(text).is_none() => 6,
+        (Some(text), TypeClass::Text) => fraction_digits(text),
+        (None, TypeClass::Text) => 6,
+        _ => 0,
+    }
+}
+
+/// Returns the fractional seconds precision of a value when it is read as a time.
+fn fsp_of_argument(value: &TypedExpr) -> u8 {
+    match type_class(&value.ty) {
+        TypeClass::DateTime | TypeClass::Time => fsp(&value.ty),
+        TypeClass::Text => fsp_of_string(value),
+        TypeClass::Decimal | TypeClass::Double => fsp_of_seconds(value),
+        _ => 0,
+    }
+}
+
+/// Returns the highest fractional seconds precision among the arguments.
+fn max_fsp(args: &[TypedExpr]) -> u8 {
+    let of = |arg: &TypedExpr| match type_class(&arg.ty) {
+        TypeClass::Decimal | TypeClass::Double => fsp_of_seconds(arg),
+        _ => fsp(&arg.ty).max(fsp_of_string(arg)),
+    };
+    args.iter().map(of).max().unwrap_or(0)
+}
+
+impl Binder<'_> {
+    /// Binds the arguments of a function that parses strings as dates or times, folding constant strings into
+    /// literals.
+    fn bind_temporal_args(&mut self, call: &FunctionCall) -> SqlResult<Vec<TypedExpr>> {
+        Ok(self.bind_args(call)?.iter().map(|arg| self.fold_string_constant(arg)).collect())
+    }
+
+    /// Binds the arguments of a temporal function that takes numbers.
+    fn bind_seconds_args(&mut self, call: &FunctionCall) -> SqlResult<Vec<TypedExpr>> {
+        let number = |arg: TypedExpr| if arg.has_special_numeric_value() { arg.as_number() } else { arg };
+        Ok(self.bind_temporal_args(call)?.into_iter().map(number).collect())
+    }
+
+    fn bind_extract(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_args(call)?;
+        let unit = call.keyword.as_deref().unwrap_or_default();
+        let value = match is_date_unit(unit) {
+            true if is_fractional(&args[0]) => args[0].as_date(),
+            true => datetime_argument(&args[0]),
+            false => args[0].as_time(),
+        };
+        let length = match unit {
+            "QUARTER" => 2,
+            "MONTH" | "WEEK" | "DAY" | "MINUTE" | "SECOND" => 3,
+            "HOUR" => 4,
+            "YEAR" | "MINUTE_SECOND" => 5,
+            "HOUR_MINUTE" => 6,
+            "YEAR_MONTH" | "MICROSECOND" => 7,
+            "HOUR_SECOND" => 8,
+            "DAY_HOUR" | "SECOND_MICROSECOND" => 9,
+            "DAY_MINUTE" => 11,
+            _ => 21,
+        };
+        let part = TypedExpr::new(sql!("my_extract('{}',{})", unit, value), ColumnType::BIGINT);
+        Ok(TypedExpr { length: Some(length), ..part })
+    }
+
+    fn bind_timestamp(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_temporal_args(call)?;
+        let first = args[0].as_date();
+        let (sql, digits) = match args.get(1) {
+            Some(time) => {
+                let digits = max_fsp(&args);
+                (sql!("add_time(to_datetime({},{}),{},1,{})", first, digits, time.sql(), digits), digits)
+            }
+            None => {
+                let digits = fsp_of_argument(&args[0]);
+                (sql!("to_datetime({},{})", first, digits), digits)
+            }
+        };
+        Ok(TypedExpr::new(sql, ColumnType::DateTime(digits)))
+    }
+
+    /// Binds ADDTIME or SUBTIME.
+    fn bind_add_time(&mut self, call: &FunctionCall, sign: i64) -> SqlResult<TypedExpr> {
+        let args = self.bind_temporal_args(call)?;
+        let precision = max_fsp(&args);
+        let ty = match type_class(&args[0].ty) {
+            TypeClass::Time => ColumnType::Time(precision),
+            TypeClass::DateTime | TypeClass::Date => ColumnType::DateTime(precision),
+            _ => varchar(29, self.collation),
+        };
+        let is_text = type_class(&ty) == TypeClass::Text;
+        // A string result shows fractional seconds only if they are not zero.
+        let digits = if is_text { Sql::null() } else { Sql::from(precision) };
+        // If the second argument includes a date, its time part is used for a literal, CAST or TIMESTAMP().
+        // Otherwise the result is NULL.
+        let is_literal_or_cast = match &call.args[1].kind {
+            ExprKind::Cast(..) => true,
+            ExprKind::Function(call) => call.name == "timestamp",
+            _ => args[1].is_literal(),
+        };
+        let addend = match type_class(&args[1].ty) {
+            TypeClass::Date | TypeClass::DateTime if is_literal_or_cast => {
+                sql!("to_time({},6)", args[1].as_time())
+            }
+            _ => args[1].as_time(),
+        };
+        let time = sql!("add_time({},{},{},{})", time_argument(&args[0]), addend, sign, digits);
+        if !is_text {
+            return Ok(TypedExpr::new(time, ty));
+        }
+        let date = sql!("of_today({})", &time);
+        Ok(TypedExpr::from_node(
+            TypedNode::TemporalString { text: time.clone(), date, time, folded: None },
+            ty,
+        ))
+    }
+
+    fn bind_unix_timestamp(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_temporal_args(call)?;
+        let digits = match args.first() {
+            // For a string that is not a valid date, the result has six decimals.
+            Some(arg) if arg.string_literal().is_some_and(|text| parse_datetime_prefix(text).is_none()) => 6,
+            first => first.map_or(0, fsp_of_argument).into(),
+        };
+        let sql = sql!("unix_timestamp({})", args.first().map(TypedExpr::as_date).unwrap_or_default());
+        Ok(match digits {
+            0 => TypedExpr::new(sql, ColumnType::BIGINT),
+            _ => TypedExpr::new(sql!("dec_cast({},65,{})", sql, digits), decimal(12 + digits, digits)),
+        })
+    }
+
+    fn bind_from_unixtime(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_seconds_args(call)?;
+        let sql = sql!("from_unixtime({})", Sql::join(args.iter().map(TypedExpr::sql), ","));
+        if args.len() == 2 {
+            return Ok(TypedExpr::new(sql, varchar(255, self.collation)));
+        }
+        let scale = fsp_of_seconds(&args[0]);
+        Ok(TypedExpr::new(sql!("to_datetime({},{})", sql, scale), ColumnType::DateTime(scale)))
+    }
+
+    fn bind_str_to_date(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_temporal_args(call)?;
+        let ty = match args[1].literal_value() {
+            Some(Value::Text(format)) => {
+                let time = ["%H", "%h", "%I", "%i", "%s", "%S", "%T", "%r", "%k", "%l", "%f"];
+                let date = ["%Y", "%y", "%m", "%c", "%d", "%e", "%M", "%b", "%j", "%D"];
+                let has = |parts: &[&str]| parts.iter().any(|part| format.contains(part));
+                let digits = if format.contains("%f") { 6 } else { 0 };
+                match (has(&date), has(&time)) {
+                    (true, true) => ColumnType::DateTime(digits),
+                    (false, true) => ColumnType::Time(digits),
+                    _ => ColumnType::Date,
+                }
+            }
+            _ => ColumnType::DateTime(6),
+        };
+        let kind = match ty {
+            ColumnType::Date => "d",
+            ColumnType::Time(_) => "t",
+            _ => "dt",
+        };
+        let sql = sql!("my_str_to_date({},{},'{}',{})", args[0].sql(), args[1].sql(), kind, fsp(&ty));
+        Ok(TypedExpr::new(sql, ty))
+    }
+
+    /// Binds `base + INTERVAL amount unit`.
+    pub(crate) fn bind_date_add(
+        &mut self,
+        base: &Expr,
+        interval: &Interval,
+        minus: bool,
+    ) -> SqlResult<TypedExpr> {
+        let base = self.bind_expr(base)?;
+        let mut amount = self.bind_expr(&interval.amount)?;
+        let unit = interval.unit.as_str();
+        let is_text =
+            matches!(type_class(&amount.ty), TypeClass::Text | TypeClass::Blob) && !amount.is_literal();
+        if amount.has_special_numeric_value() && !unit.contains('_') {
+            amount = amount.as_number();
+        } else if type_class(&amount.ty) == TypeClass::Text
+            && !amount.is_parameter()
+            && !unit.contains('_')
+            && unit != "SECOND"
+        {
+            // Only the integer part of the string is used.
+            amount = TypedExpr::new(sql!("to_bits({})", amount.sql()), ColumnType::BIGINT);
+        }
+        let has_date_unit = matches!(unit, "DAY" | "WEEK" | "MONTH" | "QUARTER" | "YEAR" | "YEAR_MONTH");
+        let micro = unit.contains("MICROSECOND");
+        let seconds = unit == "SECOND" && (is_text || type_class(&amount.ty) != TypeClass::Int);
+        let digits = match type_class(&amount.ty) {
+            TypeClass::Decimal if seconds => precision_and_scale(&amount.ty).1.min(6).max(fsp(&base.ty)),
+            _ if micro || seconds => 6,
+            _ => fsp(&base.ty),
+        };
+        let (kind, ty) = match type_class(&base.ty) {
+            TypeClass::Date if has_date_unit => ("d".to_owned(), ColumnType::Date),
+            TypeClass::Date | TypeClass::DateTime => (digits.to_string(), ColumnType::DateTime(digits)),
+            TypeClass::Time if !has_date_unit => (format!("t{digits}"), ColumnType::Time(digits)),
+            TypeClass::Time => (digits.to_string(), ColumnType::DateTime(digits)),
+            // A string argument gives a string result, which includes a time if the argument or the unit
+            // does.
+            _ => (if has_date_unit { "s" } else { "S" }.to_owned(), varchar(29, self.collation)),
+        };
+        let at = match type_class(&base.ty) {
+            TypeClass::Time if !has_date_unit => base.sql(),
+            _ => base.as_date(),
+        };
+        let sign = if minus { -1 } else { 1 };
+        let sql = sql!("my_date_add({},{},'{}',{},'{}')", at, amount.sql(), unit, sign, kind);
+        Ok(match type_class(&ty) {
+            TypeClass::Text => {
+                let time = sql!("at_midnight({})", &sql);
+                TypedExpr::from_node(
+                    TypedNode::TemporalString { text: sql.clone(), date: sql, time, folded: None },
+                    ty,
+                )
+            }
+            _ => TypedExpr::new(sql, ty),
+        })
+    }
+}

@@ -1,0 +1,245 @@
+//! Typed expressions, which are the output of binding an expression.
+
+use std::sync::Arc;
+
+use node_sql_catalog::plan::BindSource;
+use node_sql_types::coercibility::Coercibility;
+use node_sql_types::collation::Collation;
+use node_sql_types::types::{ColumnMeta, ColumnType, Value, flags};
+
+use super::conditional::ConditionalExpr;
+use super::type_rules::{TypeClass, max_char_length, type_class};
+use crate::sql::{Sql, sql};
+
+/// A bound expression with its MySQL type, collation and nullability. [`super::coerce`] converts it to
+/// numbers, strings and dates.
+#[derive(Clone, Debug)]
+pub(crate) struct TypedExpr {
+    pub(crate) node: TypedNode,
+    pub(crate) ty: ColumnType,
+    pub(crate) digits: DecimalScale,
+    pub(crate) coercibility: Coercibility,
+    pub(crate) nullable: bool,
+    /// Whether the expression is built only from literals.
+    pub(crate) constant: bool,
+    /// The maximum length in characters, where it is known more precisely than from the type.
+    pub(crate) length: Option<u32>,
+    /// See [`ColumnMeta::stored_type`].
+    pub(crate) stored_type: Option<ColumnType>,
+}
+
+/// The kinds of expression that affect how a value is converted or compared.
+#[derive(Clone, Debug)]
+pub(crate) enum TypedNode {
+    /// A literal, which is always a [`Bind::Constant`].
+    Literal(Arc<BindSource>),
+    /// A `?` parameter, whose type is not known at translation time.
+    Parameter(usize),
+    /// A direct reference to a stored table's column.
+    TableColumn(Sql, Box<ColumnMeta>),
+    /// A direct reference to a derived table's column.
+    DerivedColumn(Sql),
+    /// A scalar subquery.
+    Subquery { sql: Sql, reads_tables: bool },
+    /// IF, CASE, NULLIF and ELT.
+    Conditional(Arc<ConditionalExpr>),
+    /// A function that returns one of its operands unchanged, such as COALESCE, MIN or GREATEST.
+    SelectedOperand(Sql),
+    /// A string whose numeric value is not obtained by parsing it, such as the result of DAYNAME.
+    StringWithNumber(Sql, Box<TypedExpr>),
+    /// A string that a temporal function returns for a string argument, with the forms that date and time
+    /// functions read. `folded` is its value if it was computed at translation time.
+    TemporalString { text: Sql, date: Sql, time: Sql, folded: Option<Value> },
+    /// Any other expression.
+    Computed(Sql),
+}
+
+/// The scale of a decimal value at run time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DecimalScale {
+    /// The scale of its type.
+    Declared,
+    /// A higher scale than its type displays. MySQL keeps the extra digits of a quotient in further
+    /// calculations.
+    Extended,
+    /// Whatever scale the current value has, as for a user variable.
+    Dynamic,
+}
+
+impl TypedExpr {
+    pub(crate) fn new(sql: impl Into<Sql>, ty: ColumnType) -> Self {
+        Self::from_node(TypedNode::Computed(sql.into()), ty)
+    }
+    pub(crate) fn from_node(node: TypedNode, ty: ColumnType) -> Self {
+        let coercibility = match ty.collation() {
+            Some(_) => Coercibility::Coercible,
+            None => Coercibility::Numeric,
+        };
+        Self {
+            node,
+            ty,
+            digits: DecimalScale::Declared,
+            coercibility,
+            nullable: true,
+            constant: false,
+            length: None,
+            stored_type: None,
+        }
+    }
+    pub(crate) fn literal(value: Value, ty: ColumnType) -> Self {
+        let nullable = value.is_null();
+        Self { nullable, ..Self::from_node(TypedNode::Literal(Arc::new(BindSource::Constant(value))), ty) }
+    }
+    pub(crate) fn null(ty: ColumnType) -> Self {
+        Self::new(Sql::null(), ty)
+    }
+    /// Creates a reference to a result column of the subquery with alias `query`.
+    pub(crate) fn derived_column(query: &str, ordinal: usize, meta: &ColumnMeta) -> Self {
+        Self::from_node(TypedNode::DerivedColumn(sql!("{}.c{}", query, ordinal)), meta.ty.clone())
+            .with_coercibility(column_coercibility(meta))
+    }
+    /// Marks a decimal as having a higher scale than its type displays.
+    pub(crate) fn with_extended_scale(mut self) -> Self {
+        if let ColumnType::Decimal { .. } = self.ty {
+            self.digits = DecimalScale::Extended;
+        }
+        self
+    }
+    /// Marks a decimal as having an extended scale if any of its operands does.
+    pub(crate) fn with_scale_of(self, operands: &[Self]) -> Self {
+        if operands.iter().any(Self::has_extended_scale) { self.with_extended_scale() } else { self }
+    }
+    pub(crate) fn not_null(mut self) -> Self {
+        self.nullable = false;
+        self
+    }
+    /// Sets the coercibility if the value is a string, or if the new coercibility is that of NULL.
+    pub(crate) fn with_coercibility(mut self, coercibility: Coercibility) -> Self {
+        if self.collation().is_some() || coercibility == Coercibility::Ignorable {
+            self.coercibility = coercibility;
+        }
+        self
+    }
+    /// Replaces the expression's SQL, keeping its type, length and other properties.
+    pub(crate) fn with_sql(self, sql: Sql) -> Self {
+        Self { node: TypedNode::Computed(sql), digits: DecimalScale::Declared, ..self }
+    }
+
+    pub(crate) fn literal_value(&self) -> Option<&Value> {
+        match &self.node {
+            TypedNode::Literal(bind) => match &**bind {
+                BindSource::Constant(value) => Some(value),
+                _ => None,
+            },
+            TypedNode::TemporalString { folded, .. } => folded.as_ref(),
+            _ => None,
+        }
+    }
+    pub(crate) fn is_literal(&self) -> bool {
+        self.literal_value().is_some()
+    }
+    /// Returns the text of a string or decimal literal.
+    pub(crate) fn string_literal(&self) -> Option<&str> {
+        match self.literal_value() {
+            Some(Value::Text(text)) => Some(text),
+            _ => None,
+        }
+    }
+    pub(crate) fn integer_literal(&self) -> Option<i64> {
+        match self.literal_value() {
+            Some(Value::Int(number)) => Some(*number),
+            _ => None,
+        }
+    }
+    pub(crate) fn is_null_literal(&self) -> bool {
+        matches!(self.literal_value(), Some(Value::Null))
+    }
+    /// Returns whether the expression is a hexadecimal or bit literal.
+    pub(crate) fn is_bytes_literal(&self) -> bool {
+        matches!(self.literal_value(), Some(Value::Bytes(_)))
+    }
+    pub(crate) fn is_parameter(&self) -> bool {
+        matches!(self.node, TypedNode::Parameter(_))
+    }
+    pub(crate) fn table_column(&self) -> Option<&ColumnMeta> {
+        match &self.node {
+            TypedNode::TableColumn(_, meta) => Some(meta),
+            _ => None,
+        }
+    }
+    /// Returns whether the expression is a direct reference to a stored table's column.
+    pub(crate) fn is_table_column(&self) -> bool {
+        matches!(self.node, TypedNode::TableColumn(..))
+    }
+    /// Returns whether the expression is a direct reference to a column of a stored or derived table.
+    pub(crate) fn is_column(&self) -> bool {
+        matches!(self.node, TypedNode::TableColumn(..) | TypedNode::DerivedColumn(_))
+    }
+    /// Turns a table column reference into a computed expression, which drops its origin and implied
+    /// collation.
+    pub(crate) fn into_computed(self) -> Self {
+        match self.node {
+            TypedNode::TableColumn(sql, _) => Self { node: TypedNode::Computed(sql), ..self },
+            _ => self,
+        }
+    }
+    pub(crate) fn has_extended_scale(&self) -> bool {
+        self.digits != DecimalScale::Declared
+    }
+    /// Returns whether the value is a string function's result over only NULLs. Clients see it as binary, but
+    /// it does not affect collations.
+    pub(crate) fn is_derived_from_null(&self) -> bool {
+        self.coercibility == Coercibility::Ignorable
+    }
+    pub(crate) fn collation(&self) -> Option<Collation> {
+        self.ty.collation()
+    }
+    /// Returns the collation that SQLite uses for this operand without an explicit COLLATE.
+    pub(crate) fn implied_collation(&self) -> Option<&'static str> {
+        self.is_table_column().then(|| self.ty.sqlite_collation())
+    }
+
+    /// Returns the maximum length of the value in characters.
+    pub(crate) fn max_chars(&self) -> u32 {
+        let count = |text: &str| u32::try_from(text.chars().count()).unwrap_or(u32::MAX);
+        match self.literal_value() {
+            Some(Value::Null) => 0,
+            Some(Value::Bytes(bytes)) => u32::try_from(bytes.len()).unwrap_or(u32::MAX),
+            // MySQL always reserves one character for the sign.
+            Some(Value::Int(number)) => number.unsigned_abs().to_string().len() as u32 + 1,
+            Some(Value::UInt(number)) => number.to_string().len() as u32,
+            Some(Value::Text(text)) if type_class(&self.ty) == TypeClass::Text => count(text),
+            _ => self.length.unwrap_or_else(|| max_char_length(&self.ty)),
+        }
+    }
+
+    /// Returns the metadata that clients receive for this expression as a result column.
+    pub(crate) fn result_metadata(&self, name: String) -> ColumnMeta {
+        if let Some(column) = self.table_column() {
+            let mut meta = ColumnMeta { name, ..column.clone() };
+            if self.nullable {
+                meta.flags &= !flags::NOT_NULL;
+            }
+            return meta;
+        }
+        let mut meta = ColumnMeta::expression(name, self.ty.clone());
+        if !self.nullable {
+            meta.flags |= flags::NOT_NULL;
+        }
+        meta.stored_type = self.stored_type.clone();
+        meta.coercibility = Some(self.coercibility);
+        meta.length = matches!(self.ty, ColumnType::Int { .. }).then(|| self.max_chars());
+        // Clients treat TINYINT(1) as a boolean, so a value computed from one must lose its display width.
+        if let ColumnType::Int { width: width @ Some(_), unsigned: false, .. } = &mut meta.ty {
+            (*width, meta.length) = (None, None);
+            meta.stored_type.get_or_insert_with(|| self.ty.clone());
+        }
+        meta
+    }
+}
+
+/// Returns the coercibility of a query's result column.
+pub(crate) fn column_coercibility(column: &ColumnMeta) -> Coercibility {
+    let fallback = if column.org_name.is_empty() { Coercibility::Sysconst } else { Coercibility::Implicit };
+    column.coercibility.unwrap_or(fallback)
+}

@@ -1,0 +1,160 @@
+//! Evaluation order for statements that assign user variables (`@n := @n + 1`).
+//!
+//! SQLite assumes that expressions have no side effects: it merges derived tables into the outer query, drops
+//! their unread columns and their ORDER BY, and evaluates a condition or subquery only once if it references
+//! no column. MySQL does none of this in a statement that assigns variables, and applications rely on that to
+//! number rows.
+
+use node_sql_parser::ast::{Expr, ExprKind, JoinCondition, JoinKind, QueryBody, Select, TableRef};
+use node_sql_types::error::SqlResult;
+
+use crate::binder::Binder;
+use crate::sql::{Sql, sql};
+
+/// The binder's state for the user variables that the statement assigns.
+#[derive(Default)]
+pub(crate) struct VariableAssignments {
+    /// The variables that are assigned anywhere in the statement, in lower case.
+    pub(crate) names: Vec<String>,
+    /// The number of reads and assignments of these variables bound so far.
+    pub(crate) uses: usize,
+    /// If the current SELECT is a scalar subquery, the index of the outermost scope that it is evaluated for.
+    outer_scopes_from: Option<usize>,
+    /// The initializers of the FROM clause being bound, if it has any.
+    initializers: Option<VariableInitializers>,
+}
+
+/// Derived tables such as `(SELECT @n := 0)`. MySQL evaluates them before it reads other tables, so they move to the front of
+/// the join.
+struct VariableInitializers {
+    aliases: Vec<String>,
+    /// The SQL of the initializers bound so far.
+    tables: Vec<Sql>,
+}
+
+/// Returns the aliases of the initializers that can be hoisted: the first table, and those that are joined to
+/// all preceding tables without a condition.
+fn movable_initializers(from: &TableRef) -> Vec<String> {
+    match from {
+        TableRef::Join { left, right, kind: kind @ (JoinKind::Inner | JoinKind::Left), condition } => {
+            let mut aliases = movable_initializers(left);
+            if let (JoinKind::Inner, JoinCondition::None, TableRef::Derived { .. }) =
+                (kind, condition, &**right)
+            {
+                aliases.extend(movable_initializers(right));
+            }
+            aliases
+        }
+        TableRef::Derived { query, alias, lateral: false, .. } if matches!(&query.body, QueryBody::Select(select) if select.assigns_variables && select.from.is_none()) =>
+        {
+            vec![alias.clone()]
+        }
+        _ => Vec::new(),
+    }
+}
+
+impl VariableAssignments {
+    fn is_used_by(&self, expr: &Expr) -> bool {
+        expr.contains(|part| match &part.kind {
+            ExprKind::UserVar(name) | ExprKind::Assign(name, _) => self.names.contains(name),
+            _ => false,
+        })
+    }
+}
+
+impl Binder<'_> {
+    /// Counts a read or an assignment of a variable. Returns extra arguments for its function that make SQLite evaluate it
+    /// for each joined row, and so after the tables that initialize variables, such as `(SELECT @n := 0)`.
+    pub(crate) fn record_variable_use(&mut self, name: &str) -> Sql {
+        if !self.assignments.names.iter().any(|assigned| assigned == name) {
+            return Sql::default();
+        }
+        self.assignments.uses += 1;
+        match self.scope().clause {
+            "where clause" => {
+                self.row_dependency_arguments(self.scopes.len().saturating_sub(1)..self.scopes.len())
+            }
+            _ => Sql::default(),
+        }
+    }
+
+    /// Translates a scalar subquery (`scalar`) or any other query within the statement.
+    pub(crate) fn bind_nested_query<T>(
+        &mut self,
+        scalar: bool,
+        translate: impl FnOnce(&mut Self) -> SqlResult<T>,
+    ) -> SqlResult<T> {
+        let before = self.assignments.outer_scopes_from;
+        let innermost = self.scopes.len().saturating_sub(1);
+        self.assignments.outer_scopes_from = scalar.then(|| before.unwrap_or(innermost));
+        let initializers = self.assignments.initializers.take();
+        let translated = translate(self);
+        (self.assignments.outer_scopes_from, self.assignments.initializers) = (before, initializers);
+        translated
+    }
+
+    /// Translates a join, with its initializers in front.
+    pub(crate) fn bind_join_after_initializers(
+        &mut self,
+        join: &TableRef,
+        translate: impl FnOnce(&mut Self) -> SqlResult<Sql>,
+    ) -> SqlResult<Sql> {
+        let outermost = !self.assignments.names.is_empty() && self.assignments.initializers.is_none();
+        let aliases = if outermost { movable_initializers(join) } else { Vec::new() };
+        if aliases.is_empty() {
+            return translate(self);
+        }
+        self.assignments.initializers = Some(VariableInitializers { aliases, tables: Vec::new() });
+        let rest = translate(self)?;
+        let tables = self.assignments.initializers.take().into_iter().flat_map(|it| it.tables);
+        Ok(Sql::join(tables.chain([rest]), " CROSS JOIN "))
+    }
+
+    /// Returns the SQL for a derived table's position in the join. An initializer is hoisted to the front and
+    /// leaves at most a placeholder.
+    pub(crate) fn hoist_if_initializer(&mut self, alias: &str, table: Sql) -> Sql {
+        let moves =
+            |initializers: &&mut VariableInitializers| initializers.aliases.iter().any(|it| it == alias);
+        let Some(initializers) = self.assignments.initializers.as_mut().filter(moves) else { return table };
+        initializers.tables.push(table);
+        // The first table of a join cannot be omitted, so leave a one-row placeholder.
+        if self.scope().tables.len() == 1 {
+            sql!("(SELECT 1) AS {}", self.new_alias("t"))
+        } else {
+            Sql::default()
+        }
+    }
+
+    /// Returns the operator for an inner join. If the right side has used variables since `uses`, CROSS JOIN
+    /// stops SQLite from reading it before the initializers.
+    pub(crate) fn inner_join_operator(&self, uses: usize) -> &'static str {
+        if self.assignments.initializers.is_some() && self.assignments.uses > uses {
+            "CROSS JOIN"
+        } else {
+            "JOIN"
+        }
+    }
+
+    /// Returns an always-true condition that makes a scalar subquery correlated, if the subquery uses an
+    /// assigned variable.
+    pub(crate) fn correlation_condition(&self, select: &Select) -> Option<Sql> {
+        let from = self.assignments.outer_scopes_from.filter(|_| !self.assignments.names.is_empty())?;
+        let uses = select.exprs().any(|expr| self.assignments.is_used_by(expr));
+        uses.then(|| {
+            sql!("last_of(1{},1)", self.row_dependency_arguments(from..self.scopes.len().saturating_sub(1)))
+        })
+    }
+
+    /// Returns one dummy argument for each table in these scopes, each preceded by a comma.
+    fn row_dependency_arguments(&self, scopes: std::ops::Range<usize>) -> Sql {
+        let tables = self.scopes.get(scopes).into_iter().flatten().flat_map(|scope| &scope.tables);
+        let columns = tables.filter_map(|table| table.columns.first());
+        Sql::join(columns.map(|column| sql!(",{} IS NULL", &column.sql)), "")
+    }
+
+    /// Wraps a query so that it is evaluated once, with all its columns and in its own order.
+    pub(crate) fn materialize(&mut self, query: &Sql) -> Sql {
+        let name = self.new_alias("w");
+        sql!("WITH {} AS MATERIALIZED ({}) SELECT * FROM {}", &name, query, &name)
+    }
+}

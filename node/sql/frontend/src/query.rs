@@ -1,0 +1,9 @@
+//! Binding of queries, and the rewrites that help SQLite plan them.
+
+pub(crate) mod cte;
+pub(crate) mod from;
+pub(crate) mod grouping;
+pub(crate) mod join_order;
+pub(crate) mod or_factoring;
+pub(crate) mod select;
+pub(crate) mod transitive_equalities;

@@ -1,0 +1,262 @@
+//! Binding of WITH clauses, including recursive common table expressions.
+
+use node_sql_parser::ast::{
+    Cte, JoinKind, Query, QueryBody, Select, SelectListItem, SetOp, TableRef, WithClause,
+};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, flags};
+
+use super::select::{
+    BoundQuery, ColumnDependencies, RecursiveMember, SelectContext, SelectOptions, as_simple_select,
+};
+use crate::binder::{Binder, BoundCte};
+use crate::ddl::columns::apply_column_names;
+use crate::expression::aggregates::has_aggregate_or_window;
+use crate::expression::type_rules::max_char_length;
+use crate::expression::typed_expr::TypedExpr;
+use crate::sql::{Sql, quote_text, sql};
+
+impl Binder<'_> {
+    /// Binds a WITH clause, brings its CTEs into scope, and returns `WITH name(c0, …) AS (…) `.
+    pub(crate) fn bind_with_clause(&mut self, with: &WithClause) -> SqlResult<Sql> {
+        if with.queries.is_empty() {
+            return Ok(Sql::default());
+        }
+        let mut parts = Vec::new();
+        for cte in &with.queries {
+            let alias = self.new_alias("w");
+            let scopes = std::mem::take(&mut self.scopes);
+            let recursive = with.recursive && reads_table(&cte.query.body, &cte.name);
+            let uses = self.assignments.uses;
+            let selected = match recursive {
+                true => self.bind_nested_query(false, |binder| binder.bind_recursive_cte(cte, &alias))?,
+                false if with.recursive && subquery_reads_table(&cte.query.body, &cte.name) => {
+                    return Err(multiple_references_error(&cte.name));
+                }
+                false => self.bind_derived_query(&cte.query, SelectOptions::default())?,
+            };
+            self.scopes = scopes;
+            let columns = apply_column_names(selected.columns, &cte.columns)?;
+            let names = Sql::join((0..columns.len()).map(|n| sql!("c{}", n)), ",");
+            let level = if recursive { ",level" } else { "" };
+            // Materialize a CTE that assigns variables, so that all references share one evaluation.
+            let materialized = if self.assignments.uses > uses { "MATERIALIZED " } else { "" };
+            parts.push(sql!("{}({}{}) AS {}({})", &alias, names, level, materialized, selected.sql));
+            self.ctes.retain(|n| n.sql != alias);
+            let (name, depends) = (cte.name.clone(), selected.column_dependencies);
+            self.ctes.push(BoundCte { name, sql: alias, columns, dependencies: depends, reference_count: 0 });
+        }
+        let word = if with.recursive { "WITH RECURSIVE" } else { "WITH" };
+        Ok(sql!("{} {} ", word, Sql::join(parts, ", ")))
+    }
+
+    /// Binds a recursive CTE. An extra last column, `level`, counts iterations so that runaway recursion can
+    /// be stopped; see `next_level`. Its collation makes all levels compare equal, because UNION could not
+    /// remove duplicates otherwise.
+    fn bind_recursive_cte(&mut self, cte: &Cte, alias: &str) -> SqlResult<BoundQuery> {
+        let name = &cte.name;
+        // Separate the anchor, which does not reference the CTE, from the recursive members.
+        let (mut first, mut steps) = (&cte.query.body, Vec::new());
+        while let QueryBody::Set { op: SetOp::Union, all, left, right } = first
+            && (reads_table(left, name) || reads_table(right, name))
+        {
+            steps.push((*all, &**right));
+            first = left;
+        }
+        if !matches!(cte.query.body, QueryBody::Set { .. }) {
+            return Err(recursive_cte_error(3573, name, "should contain a UNION"));
+        }
+        if steps.is_empty() || reads_table(first, name) {
+            let reason =
+                "should have one or more non-recursive query blocks followed by one or more recursive ones";
+            return Err(recursive_cte_error(3574, name, reason));
+        }
+        if !cte.query.order_by.is_empty() {
+            return Err(SqlError::unsupported("ORDER BY over UNION in recursive Common Table Expression"));
+        }
+        let own = self.bind_with_clause(&cte.query.with)?;
+        let first = self.bind_query_body(first, false, SelectOptions::default())?;
+        let mut columns = apply_column_names(first.columns, &cte.columns)?;
+        for column in &mut columns {
+            column.flags &= !flags::NOT_NULL;
+        }
+        let (sql, depends) = (alias.to_owned(), ColumnDependencies::new());
+        self.ctes.push(BoundCte {
+            name: name.clone(),
+            sql,
+            columns: columns.clone(),
+            dependencies: depends,
+            reference_count: 0,
+        });
+        let mut parts = vec![self.with_initial_level(first.sql, &columns)];
+        for (all, step) in steps.into_iter().rev() {
+            let step = self.bind_recursive_member(step, name, alias, &columns)?;
+            parts.push(sql!(" UNION {}{}", if all { "ALL " } else { "" }, step));
+        }
+        let limit = self.bind_limit(cte.query.limit.as_ref())?.clause();
+        Ok(BoundQuery::new(sql!("{}{}{}", own, Sql::join(parts, ""), limit), columns))
+    }
+
+    /// Binds a recursive member, which computes rows from those of the previous iteration.
+    fn bind_recursive_member(
+        &mut self,
+        body: &QueryBody,
+        name: &str,
+        alias: &str,
+        columns: &[ColumnMeta],
+    ) -> SqlResult<Sql> {
+        check_recursive_member(body, name)?;
+        let reference_count =
+            |binder: &Self| binder.ctes.iter().find(|n| n.sql == alias).map_or(0, |n| n.reference_count);
+        let before = reference_count(self);
+        let recursion = Some(RecursiveMember { cte_name: alias, columns });
+        let selected = match as_simple_select(body) {
+            Some(select) => {
+                self.bind_select(select, SelectContext { recursion, ..SelectContext::default() })?
+            }
+            // SQLite allows the recursive reference only in a simple SELECT.
+            None => {
+                let selected = self.bind_query_body(body, false, SelectOptions::default())?;
+                let rows = self.coerce_query_columns(selected.sql.clone(), &selected.columns, columns);
+                BoundQuery {
+                    sql: self.with_initial_level(rows, columns),
+                    reads_recursive_cte: false,
+                    ..selected
+                }
+            }
+        };
+        if selected.columns.len() != columns.len() {
+            return Err(SqlError::wrong_number_of_columns_in_select());
+        }
+        if reference_count(self) - before > usize::from(selected.reads_recursive_cte) {
+            return Err(multiple_references_error(name));
+        }
+        Ok(selected.sql)
+    }
+
+    /// Adds the `level` column, with value 1, to the anchor rows.
+    fn with_initial_level(&mut self, rows: Sql, columns: &[ColumnMeta]) -> Sql {
+        let alias = self.new_alias("u");
+        let column = |(n, column): (usize, &ColumnMeta)| {
+            sql!("{}.c{}{} AS c{},", &alias, n, Sql::collation(column.ty.sqlite_collation()), n)
+        };
+        let columns = Sql::join(columns.iter().enumerate().map(column), "");
+        sql!("SELECT {}'1'{} AS level FROM ({}) AS {}", columns, Sql::collation("same"), rows, alias)
+    }
+
+    /// Returns the `level` column of a recursive member, or `None` if the current query does not read the
+    /// CTE.
+    pub(crate) fn next_level(&self, cte_name: &str) -> Option<Sql> {
+        let mut from = self.scope().tables.iter().filter(|table| table.cte_name.as_deref() == Some(cte_name));
+        from.next().map(|table| sql!("next_level({}.level) AS level", &table.sql))
+    }
+}
+
+impl TypedExpr {
+    /// Coerces a recursive member's value to the column type set by the anchor, checking its length or range.
+    pub(crate) fn coerce_to_anchor_column(&self, column: &ColumnMeta) -> Sql {
+        let sql = self.coerce_to(&column.ty);
+        match column.ty {
+            ColumnType::Char { length, .. } | ColumnType::VarChar { length, .. }
+                if max_char_length(&self.ty) > length =>
+            {
+                sql!("in_length({},{},{})", sql, length, quote_text(&column.name))
+            }
+            ColumnType::Int { kind, unsigned, .. } if kind != IntKind::Big && self.ty != column.ty => {
+                let (low, high) = kind.range(unsigned);
+                sql!("in_range({},{},{},{})", sql, low, high, quote_text(&column.name))
+            }
+            _ => sql,
+        }
+    }
+}
+
+/// Builds error 3577, for a recursive table that is referenced more than once or in a subquery.
+fn multiple_references_error(name: &str) -> SqlError {
+    recursive_member_error(3577, name, "must be referenced only once, and not in any subquery")
+}
+
+fn recursive_member_error(code: u16, name: &str, reason: &str) -> SqlError {
+    let of = format!("In recursive query block of Recursive Common Table Expression '{name}'");
+    SqlError::new(code, format!("{of}, the recursive table {reason}"))
+}
+
+/// Rejects the constructs that MySQL does not allow in a recursive member.
+fn check_recursive_member(body: &QueryBody, name: &str) -> SqlResult<()> {
+    let select = match body {
+        QueryBody::Select(select) if !select.distinct => select,
+        QueryBody::Nested(query) if query.has_no_order_or_limit() => {
+            return check_recursive_member(&query.body, name);
+        }
+        QueryBody::Set { left, right, .. } => {
+            return check_recursive_member(left, name).and_then(|()| check_recursive_member(right, name));
+        }
+        QueryBody::Values(_) => return Ok(()),
+        QueryBody::Select(_) | QueryBody::Nested(_) => {
+            let feature =
+                "ORDER BY / LIMIT / SELECT DISTINCT in recursive query block of Common Table Expression";
+            return Err(SqlError::unsupported(feature));
+        }
+    };
+    let items = select.items.iter().filter_map(SelectListItem::expr);
+    if !select.group_by.is_empty() || items.chain(&select.having).any(has_aggregate_or_window) {
+        let reason = "can contain neither aggregation nor window functions in recursive query block";
+        return Err(recursive_cte_error(3575, name, reason));
+    }
+    if select.from.as_ref().is_some_and(|from| is_on_nullable_side(from, name)) {
+        let reason = "must neither be in the right argument of a LEFT JOIN, nor be forced to be non-first with join order hints";
+        return Err(recursive_member_error(3576, name, reason));
+    }
+    Ok(())
+}
+
+/// Returns whether the named table is on the nullable side of an outer join.
+fn is_on_nullable_side(from: &TableRef, name: &str) -> bool {
+    let TableRef::Join { left, right, kind, .. } = from else { return false };
+    let optional = match kind {
+        JoinKind::Left => from_contains_table(right, name),
+        JoinKind::Right => from_contains_table(left, name),
+        JoinKind::Inner => false,
+    };
+    optional || is_on_nullable_side(left, name) || is_on_nullable_side(right, name)
+}
+
+fn recursive_cte_error(code: u16, name: &str, reason: &str) -> SqlError {
+    SqlError::new(code, format!("Recursive Common Table Expression '{name}' {reason}"))
+}
+
+/// Returns whether any SELECT in a query body satisfies the predicate.
+fn any_select(body: &QueryBody, predicate: &dyn Fn(&Select) -> bool) -> bool {
+    match body {
+        QueryBody::Select(select) => predicate(select),
+        QueryBody::Nested(query) => any_select(&query.body, predicate),
+        QueryBody::Set { left, right, .. } => any_select(left, predicate) || any_select(right, predicate),
+        QueryBody::Values(_) => false,
+    }
+}
+
+/// Returns whether the named table is in a FROM clause of the query.
+fn reads_table(body: &QueryBody, name: &str) -> bool {
+    any_select(body, &|select| select.from.as_ref().is_some_and(|from| from_contains_table(from, name)))
+}
+
+/// Returns whether a subquery in one of the query's expressions reads the named table.
+fn subquery_reads_table(body: &QueryBody, name: &str) -> bool {
+    let found = |query: &Query| reads_table(&query.body, name) || subquery_reads_table(&query.body, name);
+    any_select(body, &|select| {
+        select.exprs().any(|expr| expr.contains(|part| part.subquery().is_some_and(found)))
+    })
+}
+
+fn from_contains_table(from: &TableRef, name: &str) -> bool {
+    match from {
+        TableRef::Table { name: table, .. } => {
+            table.database.is_none() && table.name.eq_ignore_ascii_case(name)
+        }
+        TableRef::Derived { query, .. } => reads_table(&query.body, name),
+        TableRef::Join { left, right, .. } => {
+            from_contains_table(left, name) || from_contains_table(right, name)
+        }
+        TableRef::JsonTable { .. } => false,
+    }
+}

@@ -1,0 +1,598 @@
+//! Binding of the FROM clause: tables, views, joins and derived tables.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use node_sql_catalog::accounts::AccountName;
+use node_sql_catalog::catalog::{IndexDef, TableDef, View};
+use node_sql_catalog::plan::{ExplainTable, TableAccess};
+use node_sql_functions::JsonTableSpec;
+use node_sql_parser::ast::{
+    BinaryOp, Expr, ExprKind, IndexHint, JoinCondition, JoinKind, LockWaitPolicy, LockingClause,
+    QualifiedName, Query, QueryBody, SelectListItem, Statement, TableRef,
+};
+use node_sql_parser::{parse, parse_expression_text};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::sql_mode::SqlMode;
+use node_sql_types::types::{ColumnMeta, ColumnType, Value};
+
+use super::select::{BoundQuery, SelectOptions};
+use crate::binder::{Binder, TargetTable};
+use crate::ddl::columns::apply_column_names;
+use crate::ddl::views::invalid_view_error;
+use crate::expression::aggregates::has_aggregate;
+use crate::expression::type_rules::{TypeClass, type_class};
+use crate::expression::typed_expr::TypedExpr;
+use crate::privileges::{AccessSet, TableUsage};
+use crate::scope::{AliasLookup, BaseTable, ColumnOrigin, Scope, ScopeTable};
+use crate::sql::{Sql, sql};
+
+const MAX_VIEW_DEPTH: usize = 63;
+
+impl Binder<'_> {
+    /// Binds a FROM clause, and checks that FOR UPDATE OF lists only its tables.
+    pub(crate) fn bind_from_with_locking(
+        &mut self,
+        from: &TableRef,
+        locking: Option<&LockingClause>,
+    ) -> SqlResult<Sql> {
+        let sql = self.bind_from(from, locking)?;
+        let unknown = |name: &&String| !self.scope().tables.iter().any(|table| table.alias == **name);
+        match locking.and_then(|locking| locking.tables.iter().find(unknown)) {
+            None => Ok(sql),
+            Some(name) => Err(SqlError::unresolved_table_lock(name)),
+        }
+    }
+
+    /// Returns the SQL of a FROM clause, and adds its tables to the innermost scope.
+    pub(crate) fn bind_from(&mut self, from: &TableRef, locking: Option<&LockingClause>) -> SqlResult<Sql> {
+        match from {
+            TableRef::Table { name, alias, partitions, hints } => {
+                let sql = self.bind_table_reference(name, alias.as_deref(), partitions, locking)?;
+                self.check_index_hints(hints)?;
+                Ok(sql)
+            }
+            TableRef::Derived { query, alias, columns, lateral: true } => {
+                self.bind_lateral(query, alias, columns)
+            }
+            TableRef::Derived { query, alias, columns, lateral: false } => {
+                // A derived table cannot see the other tables of its FROM clause.
+                let scopes = std::mem::take(&mut self.scopes);
+                self.scopes = scopes[..scopes.len().saturating_sub(1)].to_vec();
+                let selected = self.bind_derived_query(query, SelectOptions::default())?;
+                self.scopes = scopes;
+                let metas = apply_column_names(selected.columns, columns)?;
+                let name = self.new_alias("t");
+                let table = ScopeTable::derived(alias, &name, &metas);
+                let (depends, defined_names) = (selected.column_dependencies, selected.merged);
+                self.add_table(ScopeTable {
+                    dependencies: depends,
+                    uses_declared_names: defined_names,
+                    ..table
+                })?;
+                Ok(self.hoist_if_initializer(alias, sql!("({}) AS {}", selected.sql, name)))
+            }
+            TableRef::JsonTable { document, rows, alias } => self.bind_json_table(document, rows, alias),
+            TableRef::Join { left, right, kind, condition } => self
+                .bind_join_after_initializers(from, |binder| {
+                    binder.bind_join(left, right, *kind, condition, locking)
+                }),
+        }
+    }
+
+    /// Checks that the indexes named in hints exist, although the planner ignores hints.
+    fn check_index_hints(&self, hints: &[IndexHint]) -> SqlResult<()> {
+        let Some(scope_table) = self.scope().tables.last() else { return Ok(()) };
+        let indexes = scope_table.table.as_ref().map(|table| table.indexes.as_slice()).unwrap_or_default();
+        // A prefix of the index name is accepted.
+        let is = |index: &IndexDef, name: &str| {
+            index.name.get(..name.len()).is_some_and(|begin| begin.eq_ignore_ascii_case(name))
+        };
+        let mut named = hints.iter().flat_map(|hint| &hint.indexes);
+        match named.find(|name| !indexes.iter().any(|index| is(index, name))) {
+            Some(name) => Err(SqlError::no_such_index(name, &scope_table.alias)),
+            None => Ok(()),
+        }
+    }
+
+    /// Binds a LATERAL derived table, which depends on a row of the preceding tables. SQLite allows this only
+    /// for table-valued functions, so the rows are passed through a JSON array.
+    fn bind_lateral(&mut self, query: &Query, alias: &str, columns: &[String]) -> SqlResult<Sql> {
+        self.enter_clause("from clause", AliasLookup::No);
+        let selected = self.bind_derived_query(query, SelectOptions::default())?;
+        let metas = apply_column_names(selected.columns, columns)?;
+        let (rows, name) = (self.new_alias("t"), self.new_alias("t"));
+        let mut table = ScopeTable::derived(alias, &name, &metas);
+        let mut cells = Vec::new();
+        for (n, column) in table.columns.iter_mut().enumerate() {
+            let (cell, value) = (sql!("{}.c{}", &rows, n), json_row_element(&name, n));
+            let (shown, cell) = match type_class(&column.ty) {
+                TypeClass::Blob => {
+                    (sql!("unhex({})", value), sql!("iif({} IS NULL,NULL,hex({}))", &cell, &cell))
+                }
+                // Drop the JSON subtype, so that the value is embedded as a string.
+                TypeClass::Text => (value, sql!("({}||'')", cell)),
+                TypeClass::Double => (sql!("CAST({} AS REAL)", value), cell),
+                _ => (value, cell),
+            };
+            (column.sql, column.source) = (shown, ColumnOrigin::Computed);
+            cells.push(cell);
+        }
+        self.add_table(table)?;
+        let row = sql!("json_group_array(json_row({}))", Sql::join(cells, ","));
+        Ok(sql!("json_each((SELECT {} FROM ({}) AS {})) AS {}", row, selected.sql, rows, name))
+    }
+
+    /// Binds JSON_TABLE, whose document may reference the preceding tables.
+    fn bind_json_table(&mut self, document: &Expr, rows: &JsonTableSpec, alias: &str) -> SqlResult<Sql> {
+        self.enter_clause("a table function argument", AliasLookup::No);
+        let first = self.scope().tables.len() <= self.scope().hidden_prefix.0;
+        let unknown = |error: SqlError| match &document.kind {
+            ExprKind::Column { qualifier, .. } if first && error.code == 1054 && !qualifier.is_empty() => {
+                let table = qualifier.join(".");
+                SqlError::new(1109, format!("Unknown table '{table}' in a table function argument"))
+            }
+            _ => error,
+        };
+        let document = self.bind_expr(document).map_err(unknown)?;
+        let document = match document.ty {
+            ColumnType::Json => sql!("as_json({})", document.sql()),
+            _ => document.sql(),
+        };
+        let name = self.new_alias("t");
+        let metas: Vec<ColumnMeta> = rows
+            .columns()
+            .into_iter()
+            .map(|(name, ty)| ColumnMeta::expression(name.to_owned(), ty.clone()))
+            .collect();
+        let metas = apply_column_names(metas, &[])?;
+        let mut table = ScopeTable::derived(alias, &name, &metas);
+        for (n, column) in table.columns.iter_mut().enumerate() {
+            (column.sql, column.source) = (json_row_element(&name, n), ColumnOrigin::Computed);
+        }
+        self.add_table(table)?;
+        let rows = serde_json::to_string(rows).map_err(SqlError::internal)?;
+        let rows = TypedExpr::literal(Value::Text(rows), ColumnType::Json).sql();
+        Ok(sql!("json_each(json_rows({},{})) AS {}", document, rows, name))
+    }
+
+    fn add_table(&mut self, table: ScopeTable) -> SqlResult<()> {
+        let scope = self.scope();
+        let database = |t: &ScopeTable| t.table.as_ref().map(|d| d.database.clone());
+        let is_duplicate = scope.tables.iter().any(|t| {
+            t.alias == table.alias
+                && (t.database.is_none() || table.database.is_none() || database(t) == database(&table))
+        });
+        if is_duplicate && !table.alias.is_empty() {
+            return Err(SqlError::non_unique_table_alias(&table.alias));
+        }
+        if let Some(shown) = &mut self.explain_tables {
+            let (sql, alias) = (table.sql.clone(), table.alias.clone());
+            shown.push(ExplainTable { sql, alias, definition: table.table.clone() });
+        }
+        self.scope_mut().push(table);
+        Ok(())
+    }
+
+    fn bind_table_reference(
+        &mut self,
+        name: &QualifiedName,
+        alias: Option<&str>,
+        partitions: &[String],
+        locking: Option<&LockingClause>,
+    ) -> SqlResult<Sql> {
+        let visible_name = alias.unwrap_or(&name.name);
+        let sql_name = self.new_alias("t");
+        if name.database.is_none()
+            && let Some(named) = self.ctes.iter_mut().rev().find(|n| n.name.eq_ignore_ascii_case(&name.name))
+        {
+            named.reference_count += 1;
+            let sql = named.sql.clone();
+            let (table, depends) =
+                (ScopeTable::derived(visible_name, &sql_name, &named.columns), named.dependencies.clone());
+            self.add_table(ScopeTable { cte_name: Some(sql.clone()), dependencies: depends, ..table })?;
+            return Ok(sql!("{} AS {}", sql, sql_name));
+        }
+        let scope = self.scope();
+        let changed = scope.all_are_targets || scope.targets.contains(&scope.tables.len());
+        let command = if changed && !scope.statement.is_empty() { scope.statement } else { "SELECT" };
+        let locking = locking
+            .filter(|locking| locking.tables.is_empty() || locking.tables.iter().any(|o| o == visible_name));
+        let usage = match locking {
+            _ if changed => TableUsage::Change,
+            Some(locking) if !locking.share => TableUsage::Lock,
+            _ => TableUsage::Read,
+        };
+        let access = match locking {
+            _ if changed => TableAccess::Update,
+            Some(locking) => match locking.wait_policy {
+                LockWaitPolicy::Wait if locking.share => TableAccess::Share,
+                LockWaitPolicy::Wait => TableAccess::Update,
+                LockWaitPolicy::NoWait => TableAccess::NoWait,
+                LockWaitPolicy::SkipLocked => TableAccess::SkipLocked,
+            },
+            None => self.access,
+        };
+        self.check_table_lock(name, visible_name, access.is_exclusive())?;
+        let table = self.resolve_visible_table(command, name)?;
+        self.accesses.record_table(&table, usage, self.ctx.session);
+        if !partitions.is_empty() && table.partitioning.is_none() {
+            return Err(SqlError::partition_clause_on_nonpartitioned());
+        }
+        if let Some(view) = &table.view {
+            return self.bind_view_reference(&table, view, visible_name, &sql_name, changed);
+        }
+        self.reject_read_of_target(&table, visible_name)?;
+        let sql = self.use_table(&table, access, &sql_name);
+        let scope_table = ScopeTable::stored(&table, visible_name, &sql_name, alias.is_none());
+        let sql = match partitions {
+            [] => sql,
+            _ => self.filter_by_partitions(&scope_table, &sql, partitions)?,
+        };
+        self.add_table(ScopeTable { partitions: partitions.to_vec(), ..scope_table })?;
+        for column in &table.columns {
+            if let Some(expression) = column.functional_index_expression() {
+                let expression = parse_expression_text(expression)?;
+                self.indexed_expressions.push((expression, visible_name.to_owned(), column.name.clone()));
+            }
+        }
+        Ok(sql)
+    }
+
+    /// Fails if a subquery reads a table that the statement modifies. INSERT allows this under a different
+    /// alias.
+    fn reject_read_of_target(&self, table: &TableDef, visible_name: &str) -> SqlResult<()> {
+        let is_changed = |changed: &&TargetTable| {
+            changed.id == table.id
+                && (changed.statement != "INSERT"
+                    || changed.view.is_some()
+                    || changed.alias.eq_ignore_ascii_case(visible_name))
+        };
+        let Some(changed) = self.target_tables.iter().find(is_changed) else { return Ok(()) };
+        let TargetTable { alias, view, statement, .. } = changed;
+        let by = match (view, &self.outermost_view) {
+            (Some(one), Some((_, other))) if one.id == other.id => None,
+            (_, Some((read, _))) => Some(read),
+            (Some(_), None) => Some(alias),
+            (None, None) => None,
+        };
+        Err(match by {
+            Some(by) => SqlError::view_prevent_update(by, statement, alias),
+            None => SqlError::update_table_used(alias),
+        })
+    }
+
+    /// Restricts a table to the rows of the listed partitions.
+    fn filter_by_partitions(
+        &mut self,
+        scope_table: &ScopeTable,
+        sql: &Sql,
+        partitions: &[String],
+    ) -> SqlResult<Sql> {
+        let Some((table, all)) =
+            scope_table.table.as_ref().and_then(|table| Some((table, table.partitioning.as_ref()?)))
+        else {
+            return Ok(sql.clone());
+        };
+        let condition = all.predicate_for_names(table, partitions)?;
+        // Bind the partition condition with only the table's own columns in scope.
+        let (scopes, locals) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.locals));
+        let mut own = Scope::new();
+        own.push(scope_table.clone());
+        self.scopes.push(own);
+        let muted = self.accesses.set_muted(true);
+        let filter = self.bind_condition(&parse_expression_text(&condition)?);
+        self.accesses.set_muted(muted);
+        (self.scopes, self.locals) = (scopes, locals);
+        let name = &scope_table.sql;
+        Ok(sql!("(SELECT {}.*,{}._k FROM {} WHERE {}) AS {}", name, name, sql, filter?, name))
+    }
+
+    /// Binds a view's query in the context in which the view was created. Also returns the accesses of that
+    /// query.
+    pub(crate) fn bind_view_query(
+        &mut self,
+        table: &Arc<TableDef>,
+        view: &View,
+        visible_name: &str,
+        changed: bool,
+    ) -> SqlResult<(BoundQuery, AccessSet)> {
+        // Check for KILL, because nested views that each read the next one twice take exponential time.
+        self.ctx.session.kill.check()?;
+        // Replacing a view can create a cycle.
+        if self.view_depth == MAX_VIEW_DEPTH {
+            return Err(SqlError::too_high_level_of_nesting());
+        }
+        let (statement, _) = parse(&view.query, SqlMode::from_stored(&view.sql_mode))?;
+        let Statement::Query(query) = statement else { return Err(invalid_view_error(table)) };
+        let (scopes, named) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.ctes));
+        let text = std::mem::replace(&mut self.text, Cow::Owned(view.query.clone()));
+        let database = self.database.replace(view.database.clone());
+        let merged = !view.temptable && is_mergeable(&query);
+        let list = match &query.body {
+            // ORDER BY reads an item whether or not the statement does.
+            QueryBody::Select(select) if merged && query.order_by.is_empty() => Some(&**select),
+            _ => None,
+        };
+        let accesses = std::mem::replace(&mut self.accesses, AccessSet::for_view(list));
+        let locals = std::mem::take(&mut self.locals);
+        let definer = match view.invoker {
+            true => self.definer.clone(),
+            false => self.definer.replace(AccountName::from_definer(&view.definer)),
+        };
+        // A LOCAL CHECK OPTION ignores the conditions of underlying views that have no CHECK OPTION.
+        let options = SelectOptions {
+            unfiltered: self.local_check && self.view_depth > 0 && view.check.is_none(),
+            expose_bases: changed
+                && !view.temptable
+                && may_be_updatable(&query)
+                && !filter_rereads_own_table(&query.body),
+            ..SelectOptions::default()
+        };
+        self.view_depth += 1;
+        let outermost = self.outermost_view.is_none();
+        self.outermost_view.get_or_insert_with(|| (visible_name.to_owned(), table.clone()));
+        let selected = match merged {
+            true => self.bind_merged_query(&query, options),
+            false => self.bind_derived_query(&query, options),
+        };
+        if outermost {
+            self.outermost_view = None;
+        }
+        self.view_depth -= 1;
+        (self.scopes, self.ctes, self.text, self.database) = (scopes, named, text, database);
+        (self.locals, self.definer) = (locals, definer);
+        let accesses = std::mem::replace(&mut self.accesses, accesses);
+        Ok((selected?, accesses))
+    }
+
+    /// Binds a view in FROM as a derived table.
+    fn bind_view_reference(
+        &mut self,
+        table: &Arc<TableDef>,
+        view: &View,
+        visible_name: &str,
+        sql_name: &str,
+        changed: bool,
+    ) -> SqlResult<Sql> {
+        let (selected, accesses) =
+            self.bind_view_query(table, view, visible_name, changed).map_err(|error| match error.code {
+                1054 | 1146 | 1305 => invalid_view_error(table),
+                _ => error,
+            })?;
+        let metas = apply_column_names(selected.columns, &view.columns)?;
+        self.accesses.record_view(table, metas.iter().map(|meta| meta.name.as_str()), accesses);
+        // Record the view as a dependency, so that replacing it invalidates the plan.
+        self.use_table(table, TableAccess::Snapshot, sql_name);
+        let database = Some(table.database.clone());
+        let source = Some((table.database.clone(), table.name.clone()));
+        let mut scope_table = ScopeTable {
+            database,
+            source,
+            dependencies: selected.column_dependencies,
+            uses_declared_names: selected.merged,
+            ..ScopeTable::derived(visible_name, sql_name, &metas)
+        };
+        // Views in `sys` report their declared column types, even where the query returns NULL for a value
+        // that is not measured.
+        for (column, defined) in scope_table.columns.iter_mut().zip(&table.columns).filter(|_| table.id == 0)
+        {
+            if column.ty == ColumnType::Null || column.ty.storage_class() == defined.ty.storage_class() {
+                (column.ty, column.nullable, column.stored_type) =
+                    (defined.ty.clone(), defined.nullable, None);
+            }
+        }
+        for (column, meta) in scope_table.columns.iter_mut().zip(&metas).filter(|_| table.id != 0) {
+            column.origin_flags = (!meta.org_table.is_empty() && selected.merged).then_some(meta.flags);
+        }
+        if changed {
+            scope_table.view = Some(table.clone());
+        }
+        if let Some(exposed) = selected.base_mapping {
+            let base = |(n, table)| BaseTable { table, key: sql!("{}.b{}", sql_name, n) };
+            scope_table.bases = exposed.bases.into_iter().enumerate().map(base).collect();
+            scope_table.columns.iter_mut().zip(exposed.columns).for_each(|(column, base)| column.base = base);
+            scope_table.check_option_views = exposed.check_option_views;
+            scope_table.check_option_views.extend(view.check.map(|_| table.clone()));
+        }
+        self.add_table(scope_table)?;
+        Ok(sql!("({}) AS {}", selected.sql, sql_name))
+    }
+
+    fn bind_join(
+        &mut self,
+        left: &TableRef,
+        right: &TableRef,
+        kind: JoinKind,
+        condition: &JoinCondition,
+        locking: Option<&LockingClause>,
+    ) -> SqlResult<Sql> {
+        // The current number of tables and of visible columns in the scope.
+        let count = |binder: &Self| (binder.scope().tables.len(), binder.scope().visible_columns.len());
+        let begin = count(self);
+        let left_sql = self.bind_from(left, locking)?;
+        let middle = count(self);
+        // The right side of a RIGHT JOIN cannot reference the preceding tables.
+        let outside = self.scope().hidden_prefix;
+        if kind == JoinKind::Right {
+            self.scope_mut().hidden_prefix = middle;
+        }
+        let uses = self.assignments.uses;
+        let right_sql = self.bind_from(right, locking)?;
+        let join = self.inner_join_operator(uses);
+        self.scope_mut().hidden_prefix = outside;
+        let end = count(self);
+        let outer = match kind {
+            JoinKind::Inner => 0..0,
+            JoinKind::Left => middle.0..end.0,
+            JoinKind::Right => begin.0..middle.0,
+        };
+        for table in &mut self.scope_mut().tables[outer] {
+            table.columns.iter_mut().for_each(|c| c.nullable = true);
+        }
+        self.scope_mut().clause = "on clause";
+        let names = match condition {
+            JoinCondition::Using(names) => names.clone(),
+            JoinCondition::Natural => self.natural_join_columns(begin.1, middle.1),
+            JoinCondition::On(_) | JoinCondition::None => Vec::new(),
+        };
+        let on = match (condition, kind) {
+            (JoinCondition::On(expr), _) => {
+                self.scope_mut().hidden_prefix = begin;
+                let changed = self.target_tables.clone();
+                self.record_target_tables();
+                let condition = self.bind_filter(expr)?;
+                self.target_tables = changed;
+                self.scope_mut().hidden_prefix = outside;
+                sql!(" ON {}", condition)
+            }
+            _ if !names.is_empty() => {
+                sql!(" ON {}", self.merge_using_columns(&names, begin.1, middle.1, kind == JoinKind::Right)?)
+            }
+            (_, JoinKind::Inner) => Sql::default(),
+            (_, JoinKind::Left) => Sql::text(" ON 1"),
+            // The columns of the row-preserving side come first.
+            (_, JoinKind::Right) => {
+                self.merge_using_columns(&[], begin.1, middle.1, true)?;
+                Sql::text(" ON 1")
+            }
+        };
+        let group = |table: &TableRef, sql: Sql| {
+            if matches!(table, TableRef::Join { .. }) { sql!("({})", sql) } else { sql }
+        };
+        Ok(match kind {
+            JoinKind::Inner if right_sql.is_empty() => left_sql,
+            JoinKind::Inner if on.is_empty() && has_only_inner_joins(right) => {
+                sql!("{} {} {}", left_sql, join, right_sql)
+            }
+            // SQLite hides row keys inside a parenthesized join, and DML needs them. Flatten the join and
+            // attach the condition to a dummy one-row table.
+            JoinKind::Inner if matches!(right, TableRef::Join { .. }) && has_only_inner_joins(right) => {
+                sql!("{} {} {} JOIN (SELECT 1) AS {}{}", left_sql, join, right_sql, self.new_alias("t"), on)
+            }
+            JoinKind::Inner => sql!("{} {} {}{}", left_sql, join, group(right, right_sql), on),
+            JoinKind::Left => sql!("{} LEFT JOIN {}{}", left_sql, group(right, right_sql), on),
+            // SQLite does not support RIGHT JOIN on virtual tables, so swap the sides.
+            JoinKind::Right => sql!("{} LEFT JOIN {}{}", group(right, right_sql), group(left, left_sql), on),
+        })
+    }
+
+    /// Returns the column names common to both sides of a join, whose visible columns start at `begin` and
+    /// `middle`.
+    fn natural_join_columns(&self, begin: usize, middle: usize) -> Vec<String> {
+        let scope = self.scope();
+        let names = |column_refs: &[(usize, usize)]| -> Vec<String> {
+            let visible =
+                column_refs.iter().filter(|(table, column)| !scope.tables[*table].columns[*column].invisible);
+            visible.map(|column_ref| scope.column_name(*column_ref).to_owned()).collect()
+        };
+        let rights = names(&scope.visible_columns[middle..]);
+        let mut common: Vec<String> = Vec::new();
+        for name in names(&scope.visible_columns[begin..middle]) {
+            let is = |other: &String| other.eq_ignore_ascii_case(&name);
+            if rights.iter().any(is) && !common.iter().any(is) {
+                common.push(name);
+            }
+        }
+        common
+    }
+
+    /// Returns `a.x = b.x AND …` for USING or NATURAL, where the visible columns of the two sides start at
+    /// `begin` and `middle`. Only one column of each pair stays visible. The common columns come first,
+    /// followed by the other columns of the row-preserving side.
+    fn merge_using_columns(
+        &mut self,
+        names: &[String],
+        begin: usize,
+        middle: usize,
+        from_right: bool,
+    ) -> SqlResult<Sql> {
+        let mut tests = Vec::new();
+        let mut hidden = Vec::new();
+        for name in names {
+            let missing = || SqlError::unknown_column(name, "from clause");
+            let scope = self.scope();
+            let l = scope.find_unqualified_column(begin..middle, name)?.ok_or_else(missing)?;
+            let r = scope
+                .find_unqualified_column(middle..scope.visible_columns.len(), name)?
+                .ok_or_else(missing)?;
+            let column = |(table, column): (usize, usize)| scope.tables[table].column(column);
+            let (left, right) = (column(l), column(r));
+            tests.push(self.compare_values(BinaryOp::Equal, &left, &right)?.sql());
+            hidden.push(if from_right { l } else { r });
+        }
+        let scope = self.scope_mut();
+        let mut second = scope.visible_columns.split_off(middle);
+        let mut first = scope.visible_columns.split_off(begin);
+        if from_right {
+            std::mem::swap(&mut first, &mut second);
+        }
+        second.retain(|column_ref| !hidden.contains(column_ref));
+        let is_common = |column_ref: &(usize, usize)| {
+            names.iter().any(|name| name.eq_ignore_ascii_case(scope.column_name(*column_ref)))
+        };
+        let (common, others): (Vec<_>, Vec<_>) = first.into_iter().partition(is_common);
+        scope.visible_columns.extend(common.into_iter().chain(others).chain(second));
+        Ok(Sql::join(tests, " AND "))
+    }
+}
+
+/// Extracts one column from a row that `json_each` returns as a JSON array.
+fn json_row_element(rows: &str, index: usize) -> Sql {
+    sql!("json_extract({}.value,'$[{}]')", rows, index)
+}
+
+/// Returns whether a view's query can be merged into the outer query.
+fn is_mergeable(query: &Query) -> bool {
+    let groups = |item: &SelectListItem| item.expr().is_some_and(has_aggregate);
+    may_be_updatable(query)
+        && matches!(&query.body, QueryBody::Select(select)
+            if !select.distinct && select.group_by.is_empty() && select.having.is_none() && !select.items.iter().any(groups))
+}
+
+/// Returns whether the query's FROM clause has a LEFT or RIGHT JOIN.
+pub(crate) fn has_outer_join(body: &QueryBody) -> bool {
+    matches!(body, QueryBody::Select(select) if !select.from.as_ref().is_none_or(has_only_inner_joins))
+}
+
+/// Returns whether a subquery in WHERE reads a table of the query's own FROM clause. Such a view is not
+/// updatable.
+pub(crate) fn filter_rereads_own_table(body: &QueryBody) -> bool {
+    fn collect_table_names<'a>(table: &'a TableRef, all: &mut Vec<&'a str>) {
+        match table {
+            TableRef::Table { name, .. } => all.push(&name.name),
+            TableRef::Join { left, right, .. } => {
+                [left, right].into_iter().for_each(|one| collect_table_names(one, all))
+            }
+            _ => {}
+        }
+    }
+    fn tables(body: &QueryBody) -> Vec<&str> {
+        let mut all = Vec::new();
+        if let QueryBody::Select(select) = body {
+            select.from.iter().for_each(|from| collect_table_names(from, &mut all));
+        }
+        all
+    }
+    let QueryBody::Select(select) = body else { return false };
+    let own = tables(body);
+    let reads = |query: &Query| tables(&query.body).iter().any(|name| own.contains(name));
+    select.filter.as_ref().is_some_and(|filter| filter.contains(|expr| expr.subquery().is_some_and(reads)))
+}
+
+/// Returns whether a view's query could be updatable: a single SELECT with FROM, and without WITH, LIMIT or
+/// ROLLUP.
+pub(crate) fn may_be_updatable(query: &Query) -> bool {
+    let is_plain = query.with.queries.is_empty() && query.limit.is_none();
+    is_plain && matches!(&query.body, QueryBody::Select(select) if select.from.is_some() && !select.rollup)
+}
+
+/// Returns whether a FROM element has no outer join, so that its tables can be joined in any order.
+fn has_only_inner_joins(table: &TableRef) -> bool {
+    match table {
+        TableRef::Join { left, right, kind, .. } => {
+            *kind == JoinKind::Inner && has_only_inner_joins(left) && has_only_inner_joins(right)
+        }
+        _ => true,
+    }
+}

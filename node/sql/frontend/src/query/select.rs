@@ -1,0 +1,652 @@
+//! Binding of queries and of the clauses of SELECT.
+
+mod items;
+mod order;
+mod rollup;
+mod union;
+
+use node_sql_parser::ast::{Expr, ExprKind, Limit, Query, QueryBody, Select, TableRef};
+use node_sql_parser::functions::MultiRowFunction;
+use node_sql_parser::stack_guard::with_stack_for_statement;
+use node_sql_types::coercibility::Coercibility;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, Value};
+
+use super::or_factoring::factor_disjunctions;
+use crate::binder::{Binder, ViewBaseMapping};
+use crate::expression::aggregates::{collate_suffix, has_aggregate};
+use crate::expression::typed_expr::TypedExpr;
+use crate::scope::{AliasLookup, ColumnOrigin, Scope, ScopeColumn, ScopeTable};
+use crate::sql::{Sql, sql};
+
+pub(crate) use items::BoundSelectItem;
+
+/// A query after binding: its SQLite SQL and result metadata.
+#[derive(Debug, Default)]
+pub(crate) struct BoundQuery {
+    /// The generated SQL, whose columns are named `c0`, `c1`, …
+    pub(crate) sql: Sql,
+    pub(crate) columns: Vec<ColumnMeta>,
+    /// Whether decimal results may have a higher scale than their column types declare.
+    pub(crate) unrounded: bool,
+    /// Whether the query returns at most one row, regardless of the table contents.
+    pub(crate) single_row: bool,
+    /// Whether MySQL would merge the query into the outer query instead of materializing it.
+    pub(crate) merged: bool,
+    pub(crate) column_dependencies: ColumnDependencies,
+    pub(crate) base_mapping: Option<ViewBaseMapping>,
+    /// For a recursive member: whether it reads the rows of the previous iteration.
+    pub(crate) reads_recursive_cte: bool,
+}
+
+/// Options for binding a query.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SelectOptions {
+    /// Return decimals at their full internal scale.
+    pub(crate) unrounded: bool,
+    /// Also select the row keys of the base tables, for DML through a view.
+    pub(crate) expose_bases: bool,
+    /// Ignore the WHERE clause.
+    pub(crate) unfiltered: bool,
+    /// The query is a derived table, so compute the functional dependencies among its columns.
+    pub(crate) dependencies: bool,
+    /// The query is a scalar subquery.
+    pub(crate) scalar: bool,
+}
+
+/// The functional dependencies of a derived table, as pairs of determinant and dependent column indexes.
+pub(crate) type ColumnDependencies = Vec<(Vec<usize>, Vec<usize>)>;
+
+/// The context in which a SELECT is bound.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct SelectContext<'a> {
+    pub(crate) options: SelectOptions,
+    /// The enclosing query, if this SELECT is its entire body.
+    pub(crate) query: Option<&'a Query>,
+    /// Whether a set operation compares the result rows, so that columns need explicit collations.
+    pub(crate) compared: bool,
+    pub(crate) recursion: Option<RecursiveMember<'a>>,
+    /// With ROLLUP: the number of GROUP BY terms used at this level.
+    pub(crate) rollup_level: Option<usize>,
+}
+
+/// Describes the CTE of which a SELECT is a recursive member.
+#[derive(Clone, Copy)]
+pub(crate) struct RecursiveMember<'a> {
+    /// The CTE's name in the generated SQL.
+    pub(crate) cte_name: &'a str,
+    /// The CTE's columns, as determined by its anchor.
+    pub(crate) columns: &'a [ColumnMeta],
+}
+
+#[derive(Default)]
+pub(crate) struct LimitClause {
+    count: Option<Sql>,
+    offset: Option<Sql>,
+}
+
+impl LimitClause {
+    /// Returns ` LIMIT count OFFSET offset`, or nothing if there is no limit.
+    pub(crate) fn clause(&self) -> Sql {
+        match (&self.count, &self.offset) {
+            (None, _) => Sql::default(),
+            (Some(count), None) => sql!(" LIMIT {}", count),
+            (Some(count), Some(offset)) => sql!(" LIMIT {} OFFSET {}", count, offset),
+        }
+    }
+}
+
+/// The bound clauses of a SELECT, except for the select list.
+struct BoundClauses {
+    from: Sql,
+    filter: Option<Sql>,
+    group: Sql,
+    having: Option<Sql>,
+    order: Sql,
+    limit: LimitClause,
+    /// Whether rows must be sorted before the select list assigns user variables.
+    sort_before_assigning: bool,
+    /// Whether the query has no grouping, aggregates, HAVING, WINDOW clause or DISTINCT.
+    is_plain_scan: bool,
+    aggregates_only_in_having: bool,
+}
+
+impl BoundQuery {
+    pub(crate) fn new(sql: Sql, columns: Vec<ColumnMeta>) -> Self {
+        Self { sql, columns, ..Self::default() }
+    }
+}
+
+impl Binder<'_> {
+    /// Binds a subquery of an expression.
+    pub(crate) fn bind_subquery(&mut self, query: &Query) -> SqlResult<BoundQuery> {
+        self.bind_subquery_with_options(query, SelectOptions::default())
+    }
+
+    pub(crate) fn bind_subquery_with_options(
+        &mut self,
+        query: &Query,
+        options: SelectOptions,
+    ) -> SqlResult<BoundQuery> {
+        reject_into(query)?;
+        let (aggregate, duplicate) = (std::mem::take(&mut self.in_aggregate), self.duplicate.take());
+        let selected = self.bind_nested_query(options.scalar, |binder| binder.bind_query(query, options))?;
+        (self.in_aggregate, self.duplicate) = (aggregate, duplicate);
+        Ok(selected)
+    }
+
+    /// Binds the query of a derived table, view or common table expression.
+    pub(crate) fn bind_derived_query(
+        &mut self,
+        query: &Query,
+        options: SelectOptions,
+    ) -> SqlResult<BoundQuery> {
+        // A derived table is materialized before any row changes, so it may read the target tables.
+        let changed = std::mem::take(&mut self.target_tables);
+        let selected = self.bind_merged_query(query, options)?;
+        self.target_tables = changed;
+        Ok(selected)
+    }
+
+    /// Binds the query of a view that is merged into the outer query.
+    pub(crate) fn bind_merged_query(
+        &mut self,
+        query: &Query,
+        options: SelectOptions,
+    ) -> SqlResult<BoundQuery> {
+        let dependencies = as_simple_select(&query.body).is_some_and(|select| !select.rollup);
+        let uses = self.assignments.uses;
+        let selected = self.bind_subquery_with_options(query, SelectOptions { dependencies, ..options })?;
+        // The rows reach the outer query's assignments in this query's order.
+        let ordered = !self.assignments.names.is_empty() && has_order_by(query) && !options.expose_bases;
+        if self.assignments.uses == uses && !ordered {
+            return Ok(selected);
+        }
+        // Count this as a use, so that enclosing queries preserve the order too.
+        self.assignments.uses += 1;
+        Ok(BoundQuery { sql: self.materialize(&selected.sql), ..selected })
+    }
+
+    pub(crate) fn bind_query(&mut self, query: &Query, options: SelectOptions) -> SqlResult<BoundQuery> {
+        with_stack_for_statement(self.text.len(), || self.bind_query_with_ctes(query, options))
+    }
+
+    fn bind_query_with_ctes(&mut self, query: &Query, options: SelectOptions) -> SqlResult<BoundQuery> {
+        let named = self.ctes.len();
+        let with = self.bind_with_clause(&query.with)?;
+        let selected = self.bind_query_after_ctes(query, options)?;
+        self.ctes.truncate(named);
+        Ok(BoundQuery { sql: sql!("{}{}", with, selected.sql), ..selected })
+    }
+
+    fn bind_query_after_ctes(&mut self, query: &Query, options: SelectOptions) -> SqlResult<BoundQuery> {
+        if query.locking.is_some() {
+            self.locking = true;
+        }
+        if let QueryBody::Select(select) = &query.body {
+            return self.bind_select(
+                select,
+                SelectContext { options, query: Some(query), ..SelectContext::default() },
+            );
+        }
+        // A parenthesized query's ORDER BY applies to a LIMIT that follows the parentheses.
+        if let QueryBody::Nested(inner) = &query.body
+            && query.order_by.is_empty()
+            && inner.limit.is_none()
+            && !inner.order_by.is_empty()
+            && query.limit.is_some()
+        {
+            return self.bind_query(&Query { limit: query.limit.clone(), ..(**inner).clone() }, options);
+        }
+        if query.order_by.is_empty() && query.limit.is_none() {
+            return self.bind_query_body(&query.body, false, options);
+        }
+        // Parentheses around a single SELECT can be dropped.
+        if let QueryBody::Nested(inner) = &query.body
+            && let QueryBody::Select(_) = &inner.body
+            && inner.order_by.is_empty()
+            && inner.limit.is_none()
+        {
+            let (order_by, limit) = (query.order_by.clone(), query.limit.clone());
+            let locking = query.locking.clone().or_else(|| inner.locking.clone());
+            return self.bind_query(&Query { order_by, limit, locking, ..(**inner).clone() }, options);
+        }
+        let selected = self.bind_query_body(&query.body, false, SelectOptions::default())?;
+        self.bind_outer_order_and_limit(selected, query)
+    }
+
+    pub(crate) fn bind_limit(&mut self, limit: Option<&Limit>) -> SqlResult<LimitClause> {
+        let Some(limit) = limit else { return Ok(LimitClause::default()) };
+        let mut number = |expr: &Expr| -> SqlResult<Sql> {
+            let value = match &expr.kind {
+                ExprKind::Int(n) => {
+                    let n = i64::try_from(*n).unwrap_or(i64::MAX);
+                    TypedExpr::literal(Value::Int(n), ColumnType::BIGINT)
+                }
+                ExprKind::Column { qualifier, name } if self.find_local(qualifier, name).is_none() => {
+                    return Err(SqlError::undeclared_variable(name));
+                }
+                _ => self.bind_expr(expr)?,
+            };
+            let sql = value.sql();
+            // LIMIT takes a number, a parameter or a local variable. The last two may be NULL.
+            if !sql.is_single_bind() {
+                return Err(SqlError::syntax(&self.source_text(expr), 1));
+            }
+            Ok(if value.is_literal() { sql } else { sql!("ifnull({},0)", sql) })
+        };
+        let count = Some(number(&limit.count)?);
+        Ok(LimitClause { count, offset: limit.offset.as_ref().map(number).transpose()? })
+    }
+
+    pub(crate) fn bind_select(
+        &mut self,
+        select: &Select,
+        context: SelectContext<'_>,
+    ) -> SqlResult<BoundQuery> {
+        if select.rollup && context.rollup_level.is_none() {
+            return self.bind_rollup(select, context.query);
+        }
+        self.scopes.push(Scope::new());
+        let selected = self.bind_select_in_scope(select, context)?;
+        let aggregates = self.scopes.pop().is_some_and(|scope| scope.has_aggregates);
+        let one_row = select.from.is_none() || (select.group_by.is_empty() && aggregates);
+        Ok(BoundQuery { single_row: one_row, ..selected })
+    }
+
+    /// Returns whether exactly one table of the current SELECT has a column with this name.
+    pub(crate) fn is_unambiguous_column(&self, name: &str) -> bool {
+        let scope = self.scope();
+        let matching = scope
+            .visible_columns
+            .iter()
+            .filter(|position| scope.column_name(**position).eq_ignore_ascii_case(name));
+        matching.count() == 1
+    }
+
+    /// Sets the clause that the innermost scope is binding.
+    pub(crate) fn enter_clause(&mut self, clause: &'static str, alias_use: AliasLookup) {
+        let scope = self.scope_mut();
+        (scope.clause, scope.alias_lookup) = (clause, alias_use);
+    }
+
+    fn bind_select_in_scope(&mut self, select: &Select, context: SelectContext<'_>) -> SqlResult<BoundQuery> {
+        let options = context.options;
+        self.scope_mut().all_are_targets = options.expose_bases;
+        let locking = context.query.and_then(|q| q.locking.as_ref());
+        let from = select.from.as_ref().map(|from| self.bind_from_with_locking(from, locking)).transpose()?;
+        let from = Sql::clause("FROM", from.as_ref());
+        self.enter_clause("where clause", AliasLookup::No);
+        let filter = select.filter.as_ref().filter(|_| !options.unfiltered).map(factor_disjunctions);
+        let filter = self.bind_where_clause(select.from.as_ref(), filter.as_deref())?;
+        let filter = match (filter, self.correlation_condition(select)) {
+            (Some(filter), Some(correlated)) => Some(sql!("({}) AND {}", filter, correlated)),
+            (filter, correlated) => filter.or(correlated),
+        };
+        self.record_group_expressions(select)?;
+        self.enter_clause("field list", AliasLookup::No);
+        let outer = self.rollup.clone();
+        let keys = match context.rollup_level {
+            Some(rollup_level) => self.begin_rollup_level(select, rollup_level)?,
+            None => Vec::new(),
+        };
+        self.bind_named_windows(select)?;
+        let items = self.bind_grouped_select_list(select)?;
+        let clauses = self.bind_trailing_clauses(select, context, &items, from, filter)?;
+        let merged = clauses.is_mergeable() && select.from.is_some();
+        let column_dependencies = if options.dependencies {
+            self.derived_table_dependencies(context.query, select, &items)
+        } else {
+            Vec::new()
+        };
+        let mut columns = self.result_metadata(select, context, &items, &clauses)?;
+        if clauses.sort_before_assigning && context.recursion.is_none() {
+            let sql = self.select_with_ordered_assignments(select, &clauses)?;
+            return Ok(BoundQuery { column_dependencies, merged, ..BoundQuery::new(sql, columns) });
+        }
+        let (mut list, unrounded) = self.select_list_sql(select, context, &items, &clauses);
+        for (n, (key, is_rolled_up)) in keys.iter().enumerate() {
+            list.push(sql!("{} AS k{},{} AS g{}", key.sql(), n, u8::from(*is_rolled_up), n));
+            columns.push(key.result_metadata(String::new()));
+        }
+        self.rollup = outer;
+        let base_mapping = (options.expose_bases && clauses.is_plain_scan)
+            .then(|| self.expose_base_tables(&items, &mut list));
+        let level = context.recursion.map(|recursion| self.next_level(recursion.cte_name));
+        let reads_recursive_cte = matches!(level, Some(Some(_)));
+        // A member that does not read the CTE is not recursive, so it needs no iteration count.
+        list.extend(level.map(|level| level.unwrap_or_else(|| sql!("'1' AS level"))));
+        let word = if select.distinct { "SELECT DISTINCT" } else { "SELECT" };
+        let sql = sql!("{} {}{}", word, Sql::join(list, ","), clauses.sql());
+        Ok(BoundQuery {
+            unrounded,
+            merged,
+            column_dependencies,
+            base_mapping,
+            reads_recursive_cte,
+            ..BoundQuery::new(sql, columns)
+        })
+    }
+
+    /// Binds the WHERE clause, and adds the transitive equalities that it implies.
+    fn bind_where_clause(
+        &mut self,
+        from: Option<&TableRef>,
+        filter: Option<&Expr>,
+    ) -> SqlResult<Option<Sql>> {
+        let written = filter.map(|filter| self.bind_filter(filter)).transpose()?;
+        let Some(from @ TableRef::Join { .. }) = from else { return Ok(written) };
+        let inferred = self.infer_equalities(from, filter)?;
+        Ok(match (written, inferred.is_empty()) {
+            (written, true) => written,
+            (None, false) => Some(Sql::join(inferred, " AND ")),
+            (Some(written), false) => Some(sql!("({}) AND {}", written, Sql::join(inferred, " AND "))),
+        })
+    }
+
+    /// Binds GROUP BY, HAVING, ORDER BY and LIMIT. FROM and WHERE are bound before the select list and passed
+    /// in.
+    fn bind_trailing_clauses(
+        &mut self,
+        select: &Select,
+        context: SelectContext<'_>,
+        items: &[BoundSelectItem],
+        from: Sql,
+        mut filter: Option<Sql>,
+    ) -> SqlResult<BoundClauses> {
+        self.enter_clause("group statement", AliasLookup::AfterColumns);
+        let rollup_level = context.rollup_level.unwrap_or(select.group_by.len());
+        let group = self.bind_group_by(
+            &select.group_by[..rollup_level],
+            select.group_by.len() > rollup_level,
+            items,
+        )?;
+        let aggregates = self.has_aggregates();
+        self.enter_clause("having clause", AliasLookup::BeforeColumns);
+        let mut having = select.having.as_ref().map(|h| self.bind_having(select, h)).transpose()?;
+        self.check_having(select, items)?;
+        // SQLite treats a query without GROUP BY as aggregated only if its select list has an aggregate.
+        let aggregates_only_in_having =
+            group.is_empty() && having.is_some() && !aggregates && self.has_aggregates();
+        self.enter_clause("order clause", AliasLookup::AfterColumns);
+        let is_plain_scan = group.is_empty()
+            && having.is_none()
+            && select.windows.is_empty()
+            && !select.distinct
+            && !self.has_aggregates();
+        let (order, sort_before_assigning) =
+            self.bind_select_order(select, context, items, !group.is_empty(), is_plain_scan)?;
+        if context.rollup_level.is_none_or(|rollup_level| rollup_level == select.group_by.len()) {
+            self.check_only_full_group_by(select, items)?;
+        }
+        if group.is_empty()
+            && !self.has_aggregates()
+            && let Some(having) = having.take()
+        {
+            // Without grouping, HAVING is a WHERE clause that can use aliases.
+            filter = Some(match filter {
+                Some(filter) => sql!("({}) AND ({})", filter, having),
+                None => having,
+            });
+        }
+        let rows = self.bind_limit(context.query.and_then(|q| q.limit.as_ref()))?;
+        Ok(BoundClauses {
+            from,
+            filter,
+            group,
+            having,
+            order,
+            limit: rows,
+            sort_before_assigning,
+            is_plain_scan,
+            aggregates_only_in_having,
+        })
+    }
+
+    /// Returns the metadata of the result columns.
+    fn result_metadata(
+        &mut self,
+        select: &Select,
+        context: SelectContext<'_>,
+        items: &[BoundSelectItem],
+        clauses: &BoundClauses,
+    ) -> SqlResult<Vec<ColumnMeta>> {
+        let is_derived = context.options.dependencies;
+        let mut columns: Vec<ColumnMeta> = items.iter().map(|item| item.meta.clone()).collect();
+        // An aggregate's result is materialized, so it has the coercibility of a column.
+        let is_aggregate = |expr: &Expr| matches!(&expr.kind, ExprKind::Function(call) if call.over.is_none() && MultiRowFunction::by_name(&call.name).is_some());
+        for (meta, item) in columns.iter_mut().zip(items).filter(|_| is_derived) {
+            if item.expr.as_ref().is_some_and(is_aggregate) {
+                meta.coercibility = meta.coercibility.map(|own| own.min(Coercibility::Implicit));
+            }
+        }
+        let order_by = context.query.map(|q| q.order_by.as_slice()).unwrap_or_default();
+        // In MySQL, `information_schema` tables are joins, so sorting them uses a temporary table.
+        let reads_information_schema = || self.scope().tables.iter().any(is_information_schema_table);
+        let is_sorted = !order_by.is_empty() || !select.group_by.is_empty();
+        let is_table = is_derived && !(clauses.is_mergeable() && select.from.is_some());
+        if context.rollup_level.is_none()
+            && (is_table
+                || is_sorted && reads_information_schema()
+                || self.uses_temporary_table(select, items)?)
+        {
+            columns
+                .iter_mut()
+                .zip(items)
+                .for_each(|(meta, item)| apply_materialized_type(meta, item, is_table));
+        }
+        let stored = clauses.materializes_rows(select, context, items);
+        for (meta, item) in columns.iter_mut().zip(items).filter(|_| stored) {
+            // A conditional expression over BIT values is materialized as an integer.
+            if let (ColumnType::Bit(_), Some(stored_type)) = (&meta.ty, &item.value.stored_type)
+                && item.column_ref.is_none()
+            {
+                meta.ty = stored_type.clone();
+            }
+        }
+        let one_table = self.scope().tables.len() == 1;
+        for item in order_by.iter().filter(|_| select.distinct && one_table && !is_derived) {
+            let position = self.find_select_item_position(&item.expr, items, "order clause")?;
+            // With DISTINCT, a BIT column in ORDER BY is materialized as an integer.
+            if let Some(meta) = position.and_then(|position| columns.get_mut(position - 1))
+                && let ColumnType::Bit(_) = meta.ty
+            {
+                meta.ty = ColumnType::BIGINT_UNSIGNED;
+            }
+        }
+        Ok(columns)
+    }
+
+    /// Returns the SQL of the select list, and whether its decimals may exceed their declared scale.
+    fn select_list_sql(
+        &mut self,
+        select: &Select,
+        context: SelectContext<'_>,
+        items: &[BoundSelectItem],
+        clauses: &BoundClauses,
+    ) -> (Vec<Sql>, bool) {
+        let is_derived = context.options.dependencies;
+        let compared = context.compared || select.distinct;
+        let is_client_result = context.query.is_some() && self.scopes.len() == 1 && !is_derived;
+        // Materialized decimals are rounded to their display scale.
+        let exact = context.options.unrounded
+            && !select.distinct
+            && !items.iter().any(BoundSelectItem::has_window_function);
+        let stored = clauses.materializes_rows(select, context, items);
+        let mut list = Vec::with_capacity(items.len());
+        for (n, BoundSelectItem { value, .. }) in items.iter().enumerate() {
+            let sql = match context.recursion.and_then(|recursion| recursion.columns.get(n)) {
+                Some(column) => value.coerce_to_anchor_column(column),
+                None if exact => value.unrounded().sql(),
+                // ENUM and SET values are sent in their display form, and IF and CASE with the scale of the
+                // selected branch.
+                None if is_client_result && value.ty.has_empty_member() => value.as_string(),
+                None if (is_client_result || is_derived) && !stored => value.with_natural_scale(),
+                None => value.sql(),
+            };
+            let sql = if clauses.aggregates_only_in_having && n == 0 {
+                sql!("iif(count(*) < 0,NULL,{})", sql)
+            } else {
+                sql
+            };
+            let suffix = if compared { collate_suffix(value) } else { Sql::default() };
+            list.push(sql!("{}{} AS c{}", sql, suffix, n));
+        }
+        (list, exact && items.iter().any(|item| item.value.has_extended_scale()))
+    }
+
+    /// Builds a SELECT whose select list assigns user variables in ORDER BY order.
+    fn select_with_ordered_assignments(&mut self, select: &Select, clauses: &BoundClauses) -> SqlResult<Sql> {
+        let filter = Sql::clause("WHERE", clauses.filter.as_ref());
+        let from = self
+            .wrap_in_ordered_subquery(&sql!("{}{}{}", &clauses.from, filter, &clauses.order), &clauses.limit);
+        self.enter_clause("field list", AliasLookup::No);
+        let items = self.bind_select_list(select)?;
+        let each = |(n, item): (usize, &BoundSelectItem)| sql!("{} AS c{}", item.value.sql(), n);
+        Ok(sql!("SELECT {}{}", Sql::join(items.iter().enumerate().map(each), ","), from))
+    }
+
+    /// Moves the sorted rows into a subquery, so that the select list, including its variable assignments, is
+    /// evaluated in that order.
+    pub(crate) fn wrap_in_ordered_subquery(&mut self, read: &Sql, rows: &LimitClause) -> Sql {
+        let alias = self.new_alias("o");
+        let mut list = Vec::new();
+        for table in &mut self.scope_mut().tables {
+            for column in &mut table.columns {
+                let name = format!("k{}", list.len());
+                list.push(sql!("{} AS {}", &column.sql, &name));
+                // Mark the column as computed, so that every comparison states its collation explicitly.
+                (column.sql, column.source) = (sql!("{}.{}", &alias, name), ColumnOrigin::Computed);
+            }
+        }
+        // An OFFSET prevents SQLite from flattening the subquery.
+        let limit = match rows {
+            LimitClause { count: None, .. } => Sql::text(" LIMIT -1 OFFSET 0"),
+            LimitClause { offset: None, .. } => sql!("{} OFFSET 0", rows.clause()),
+            _ => rows.clause(),
+        };
+        sql!(" FROM (SELECT {}{}{}) AS {}", Sql::join(list, ","), read, limit, alias)
+    }
+
+    /// Maps a view's columns to its base tables, and appends their row keys to the select list.
+    fn expose_base_tables(&self, items: &[BoundSelectItem], list: &mut Vec<Sql>) -> ViewBaseMapping {
+        let (mut base_mapping, mut base_columns) = (ViewBaseMapping::default(), Vec::new());
+        for table in &self.scope().tables {
+            let first = base_mapping.bases.len();
+            for base in &table.bases {
+                list.push(sql!("{} AS b{}", &base.key, base_mapping.bases.len()));
+                base_mapping.bases.push(base.table.clone());
+            }
+            let position = |column: &ScopeColumn| {
+                column.base.map(|(base, ordinal)| (column.sql.clone(), (first + base, ordinal)))
+            };
+            base_columns.extend(table.columns.iter().filter_map(position));
+            base_mapping.check_option_views.extend(table.check_option_views.iter().cloned());
+        }
+        let find_base = |item: &BoundSelectItem| {
+            let sql = item.value.sql();
+            base_columns.iter().find(|(column, _)| *column == sql)
+        };
+        base_mapping.columns =
+            items.iter().map(|item| find_base(item).map(|(_, position)| *position)).collect();
+        base_mapping
+    }
+
+    /// Binds HAVING, where a GROUP BY column takes precedence over an alias with the same name.
+    fn bind_having(&mut self, select: &Select, condition: &Expr) -> SqlResult<Sql> {
+        let columns: Vec<&String> = select
+            .group_by
+            .iter()
+            .filter_map(|term| match &term.expr.kind {
+                ExprKind::Column { name, .. } if self.find_column_ref(&term.expr).is_some() => Some(name),
+                _ => None,
+            })
+            .collect();
+        let scope = self.scope_mut();
+        let aliases = scope.aliases.clone();
+        scope.aliases.retain(|(alias, _)| !columns.iter().any(|name| name.eq_ignore_ascii_case(alias)));
+        let condition = self.bind_condition(condition)?;
+        self.scope_mut().aliases = aliases;
+        Ok(condition)
+    }
+
+    pub(crate) fn has_aggregates(&self) -> bool {
+        self.scope().has_aggregates
+    }
+}
+
+impl BoundClauses {
+    fn sql(&self) -> Sql {
+        sql!(
+            "{}{}{}{}{}{}",
+            &self.from,
+            Sql::clause("WHERE", self.filter.as_ref()),
+            Sql::clause("GROUP BY", Some(&self.group)),
+            Sql::clause("HAVING", self.having.as_ref()),
+            &self.order,
+            self.limit.clause(),
+        )
+    }
+
+    /// Returns whether MySQL could merge this query into an outer query.
+    fn is_mergeable(&self) -> bool {
+        self.is_plain_scan && self.limit.count.is_none()
+    }
+
+    /// Returns whether MySQL would write the results to a temporary table. A derived table is materialized
+    /// only if it cannot be merged.
+    fn materializes_rows(
+        &self,
+        select: &Select,
+        context: SelectContext<'_>,
+        items: &[BoundSelectItem],
+    ) -> bool {
+        context.compared
+            || select.distinct
+            || context.options.dependencies && !self.is_mergeable()
+            || !self.group.is_empty()
+            || items.iter().any(BoundSelectItem::has_window_function)
+    }
+}
+
+fn is_information_schema_table(table: &ScopeTable) -> bool {
+    table.table.as_ref().is_some_and(|table| table.id == 0 && table.database == "information_schema")
+}
+
+/// Adjusts a result column to its type in a temporary table. A short computed integer becomes INT, as does a
+/// literal in a derived table (`is_table`). A system table's column gets its declared type.
+fn apply_materialized_type(meta: &mut ColumnMeta, item: &BoundSelectItem, is_table: bool) {
+    if let (true, Some(stored_type)) = (item.value.is_table_column(), &meta.stored_type) {
+        meta.ty = stored_type.clone();
+    }
+    let computed = !item.value.is_table_column() && (is_table || !item.value.is_literal());
+    if let (ColumnType::Int { kind: kind @ IntKind::Big, .. }, Some(..10)) = (&mut meta.ty, meta.length)
+        && computed
+        && !item.expr.as_ref().is_some_and(has_aggregate)
+    {
+        *kind = IntKind::Int;
+    }
+}
+
+/// Returns whether a query has ORDER BY, possibly inside parentheses.
+fn has_order_by(query: &Query) -> bool {
+    !query.order_by.is_empty() || matches!(&query.body, QueryBody::Nested(inner) if has_order_by(inner))
+}
+
+/// Returns the SELECT if the body is a single one, possibly in parentheses.
+pub(crate) fn as_simple_select(body: &QueryBody) -> Option<&Select> {
+    match body {
+        QueryBody::Select(select) => Some(select),
+        QueryBody::Nested(query)
+            if query.with.queries.is_empty() && query.order_by.is_empty() && query.limit.is_none() =>
+        {
+            as_simple_select(&query.body)
+        }
+        QueryBody::Nested(_) | QueryBody::Values(_) | QueryBody::Set { .. } => None,
+    }
+}
+
+/// Rejects INTO in a subquery; only a top-level query may have it.
+pub(crate) fn reject_into(query: &Query) -> SqlResult<()> {
+    if query.into.is_empty() { Ok(()) } else { Err(SqlError::misplaced_into()) }
+}

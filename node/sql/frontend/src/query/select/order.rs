@@ -1,0 +1,170 @@
+//! Binding of GROUP BY and ORDER BY.
+
+use node_sql_parser::ast::{ExprKind, OrderItem, Select};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::ColumnType;
+
+use super::{BoundSelectItem, SelectContext};
+use crate::binder::Binder;
+use crate::expression::aggregates::{collate_suffix, has_aggregate};
+use crate::expression::type_rules::is_enum_or_set;
+use crate::expression::typed_expr::TypedExpr;
+use crate::sql::{Sql, sql};
+
+/// Builds error 3028 or 3029 for an aggregate in ORDER BY. `term` is 0-based.
+pub(super) fn order_by_aggregate_error(code: u16, term: usize, applies_to: &str) -> SqlError {
+    let term = term + 1;
+    SqlError::new(
+        code,
+        format!("Expression #{term} of ORDER BY contains aggregate function and applies to {applies_to}"),
+    )
+}
+
+pub(super) fn direction(item: &OrderItem) -> &'static str {
+    if item.descending { " DESC" } else { "" }
+}
+
+pub(super) fn order_clause(terms: Vec<Sql>) -> Sql {
+    if terms.is_empty() { Sql::default() } else { sql!(" ORDER BY {}", Sql::join(terms, ",")) }
+}
+
+/// Returns a value with its collation, for use as a grouping or sort key.
+fn collated_term(value: &TypedExpr) -> Sql {
+    sql!("{}{}", value.sql(), collate_suffix(value))
+}
+
+pub(super) fn order_term(value: &TypedExpr, item: &OrderItem) -> Sql {
+    let term = match &value.ty {
+        ColumnType::Json => value.json_sort_key(),
+        ty if is_enum_or_set(ty) => value.as_number().sql(),
+        _ => collated_term(value),
+    };
+    sql!("{}{}", term, direction(item))
+}
+
+impl Binder<'_> {
+    /// Binds ORDER BY, and returns whether rows must be sorted before the select list assigns user variables.
+    pub(super) fn bind_select_order(
+        &mut self,
+        select: &Select,
+        context: SelectContext<'_>,
+        items: &[BoundSelectItem],
+        grouped: bool,
+        is_plain_scan: bool,
+    ) -> SqlResult<(Sql, bool)> {
+        let order_by = context.query.map(|q| q.order_by.as_slice()).unwrap_or_default();
+        let sort_before_assigning =
+            select.assigns_variables && is_plain_scan && select.from.is_some() && !order_by.is_empty();
+        let grouped = grouped || self.has_aggregates();
+        let order = self.bind_order_by(order_by, items, !sort_before_assigning)?;
+        if !grouped && self.has_aggregates() {
+            let position = order_by.iter().position(|item| has_aggregate(&item.expr)).unwrap_or(0);
+            return Err(order_by_aggregate_error(3029, position, "the result of a non-aggregated query"));
+        }
+        let assigns = |item: &OrderItem| item.expr.contains(|part| matches!(part.kind, ExprKind::Assign(..)));
+        if sort_before_assigning && order_by.iter().any(assigns) {
+            return Ok((self.bind_order_by(order_by, items, true)?, false));
+        }
+        if order.is_empty() && is_plain_scan && context.query.is_some() && self.scopes.len() == 1 {
+            return Ok((self.order_by_relevance(select)?, sort_before_assigning));
+        }
+        Ok((order, sort_before_assigning))
+    }
+
+    /// Binds GROUP BY. With `single_group`, an empty list puts all rows in one group, and yields no group if
+    /// there are no rows.
+    pub(super) fn bind_group_by(
+        &mut self,
+        group_by: &[OrderItem],
+        single_group: bool,
+        items: &[BoundSelectItem],
+    ) -> SqlResult<Sql> {
+        // In GROUP BY, a column means each row's value, not the first value in the group.
+        let nondeterministic = std::mem::take(&mut self.scope_mut().nondeterministic_columns);
+        let group = self.bind_group_terms(group_by, single_group, items, !nondeterministic.is_empty());
+        self.scope_mut().nondeterministic_columns = nondeterministic;
+        group
+    }
+
+    /// Binds the GROUP BY terms. `nondeterministic` means that some selected columns can have several values
+    /// in a group.
+    fn bind_group_terms(
+        &mut self,
+        group_by: &[OrderItem],
+        single_group: bool,
+        items: &[BoundSelectItem],
+        nondeterministic: bool,
+    ) -> SqlResult<Sql> {
+        let mut terms = Vec::new();
+        for term in group_by {
+            // In GROUP BY, a column takes precedence over an alias with the same name.
+            let alias_only = match &term.expr.kind {
+                ExprKind::Column { qualifier, name } if qualifier.is_empty() => {
+                    !self.is_unambiguous_column(name)
+                }
+                _ => true,
+            };
+            let position = if alias_only {
+                self.find_select_item_position(&term.expr, items, "group statement")?
+            } else {
+                None
+            };
+            if let Some(position) = position {
+                let BoundSelectItem { value, expr, .. } = &items[position - 1];
+                match expr {
+                    _ if value.is_literal() || value.is_parameter() => {}
+                    // The select item evaluates to a per-group value, so bind the expression again for each
+                    // row.
+                    Some(expr) if nondeterministic => terms.push(collated_term(&self.bind_expr(expr)?)),
+                    _ => terms.push(sql!("{}{}", position, collate_suffix(value))),
+                }
+                continue;
+            }
+            terms.push(collated_term(&self.bind_expr(&term.expr)?));
+        }
+        if terms.is_empty() && (single_group || !group_by.is_empty()) {
+            terms.push(Sql::null());
+        }
+        Ok(Sql::join(terms, ","))
+    }
+
+    /// Binds ORDER BY terms that cannot refer to select items.
+    pub(crate) fn bind_order_terms(&mut self, items: &[OrderItem]) -> SqlResult<Sql> {
+        let mut terms = Vec::new();
+        for item in items {
+            terms.push(order_term(&self.bind_groupable_expr(&item.expr)?, item));
+        }
+        Ok(Sql::join(terms, ","))
+    }
+
+    /// Binds the ORDER BY of a SELECT. With `by_position`, the generated SQL refers to select items by their
+    /// position.
+    fn bind_order_by(
+        &mut self,
+        order_by: &[OrderItem],
+        items: &[BoundSelectItem],
+        by_position: bool,
+    ) -> SqlResult<Sql> {
+        let mut terms = Vec::new();
+        for (n, item) in order_by.iter().enumerate() {
+            self.scope_mut().item_number = n + 1;
+            let position = self.find_select_item_position(&item.expr, items, "order clause")?;
+            let value = match position {
+                Some(position) => items[position - 1].value.clone(),
+                None => self.bind_groupable_expr(&item.expr)?,
+            };
+            if value.is_literal() {
+                continue;
+            }
+            terms.push(match position {
+                Some(position)
+                    if by_position && value.ty != ColumnType::Json && !is_enum_or_set(&value.ty) =>
+                {
+                    sql!("{}{}{}", position, collate_suffix(&value), direction(item))
+                }
+                Some(_) | None => order_term(&value, item),
+            });
+        }
+        Ok(order_clause(terms))
+    }
+}

@@ -1,0 +1,339 @@
+//! Binding of UNION, INTERSECT, EXCEPT and VALUES.
+
+use node_sql_parser::ast::{Expr, ExprKind, OrderItem, Query, QueryBody, SetOp};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnMeta, ColumnType, LobKind, flags};
+
+use super::order::{direction, order_by_aggregate_error, order_clause, order_term};
+use super::{BoundQuery, SelectContext, SelectOptions};
+use crate::binder::Binder;
+use crate::expression::aggregates::has_aggregate_or_window;
+use crate::expression::type_rules::{TypeClass, collate_clause, type_class};
+use crate::expression::typed_expr::{TypedExpr, column_coercibility};
+use crate::scope::{Scope, ScopeTable};
+use crate::sql::{Sql, sql};
+
+/// The maximum number of terms in one compound SELECT. SQLite's limit is 500; the rest is left for enclosing
+/// queries.
+const MAX_COMPOUND_TERMS: usize = 400;
+
+/// One operand of a set operation.
+struct SetOperand {
+    sql: Sql,
+    columns: Vec<ColumnMeta>,
+    /// The column types that the SQL actually produces. Division results are unrounded, which is visible only
+    /// after conversion to a string.
+    actual_columns: Vec<ColumnMeta>,
+}
+
+/// Lists a query's columns, each with its comparison collation and, if `named`, its alias.
+fn collated_column_list(alias: &str, columns: &[ColumnMeta], named: bool) -> Sql {
+    let column = |(n, column): (usize, &ColumnMeta)| {
+        let own = sql!("{}.c{}{}", alias, n, collate_clause(&column.ty));
+        if named { sql!("{} AS c{}", own, n) } else { own }
+    };
+    Sql::join(columns.iter().enumerate().map(column), ",")
+}
+
+fn placeholder_for_column(column: &ColumnMeta) -> TypedExpr {
+    TypedExpr::new(Sql::default(), column.ty.clone()).with_coercibility(column_coercibility(column))
+}
+
+impl Binder<'_> {
+    pub(crate) fn bind_query_body(
+        &mut self,
+        body: &QueryBody,
+        compared: bool,
+        options: SelectOptions,
+    ) -> SqlResult<BoundQuery> {
+        match body {
+            QueryBody::Select(select) => {
+                self.bind_select(select, SelectContext { compared, options, ..SelectContext::default() })
+            }
+            QueryBody::Nested(query) => {
+                let selected = self.bind_query(query, options)?;
+                let sql = sql!("SELECT * FROM ({}) AS {}", selected.sql, self.new_alias("u"));
+                Ok(BoundQuery { sql, ..selected })
+            }
+            QueryBody::Values(rows) => self.bind_values(rows),
+            QueryBody::Set { op: SetOp::Union, all: false, .. } => {
+                // SQLite's UNION sorts its result, whereas MySQL keeps the input order.
+                let BoundQuery { sql, columns, .. } = self.bind_union(body, true)?;
+                let alias = self.new_alias("u");
+                let own = collated_column_list(&alias, &columns, true);
+                Ok(BoundQuery::new(sql!("SELECT DISTINCT {} FROM ({}) AS {}", own, sql, alias), columns))
+            }
+            QueryBody::Set { op: SetOp::Union, all: true, .. } => self.bind_union(body, compared),
+            QueryBody::Set { op, all, left, right } => {
+                let parts = vec![
+                    self.bind_set_operand(left, true, false)?,
+                    self.bind_set_operand(right, true, true)?,
+                ];
+                let (sides, columns) = self.unify_operand_types(parts)?;
+                let word = if *op == SetOp::Intersect { " INTERSECT " } else { " EXCEPT " };
+                if !*all {
+                    return Ok(BoundQuery::new(Sql::join(sides, word), columns));
+                }
+                let sides =
+                    sides.iter().map(|side| self.number_duplicate_rows(side, &columns)).collect::<Vec<_>>();
+                let names = Sql::join((0..columns.len()).map(|n| sql!("c{}", n)), ",");
+                let alias = self.new_alias("u");
+                let sql = sql!("SELECT {} FROM ({}) AS {}", names, Sql::join(sides, word), alias);
+                Ok(BoundQuery::new(sql, columns))
+            }
+        }
+    }
+
+    /// Binds a chain of UNIONs as UNION ALL. `distinct` means that the caller removes duplicates, so inner
+    /// UNIONs need not.
+    fn bind_union(&mut self, body: &QueryBody, distinct: bool) -> SqlResult<BoundQuery> {
+        let (mut first, mut others) = (body, Vec::new());
+        while let QueryBody::Set { op: SetOp::Union, all, left, right } = first
+            && (others.is_empty() || distinct || *all)
+        {
+            others.push(&**right);
+            first = left;
+        }
+        let mut parts = vec![self.bind_set_operand(first, distinct, false)?];
+        for other in others.into_iter().rev() {
+            parts.push(self.bind_set_operand(other, distinct, true)?);
+        }
+        let (typed, columns) = self.unify_operand_types(parts)?;
+        Ok(BoundQuery::new(self.build_union_all(typed), columns))
+    }
+
+    fn bind_set_operand(&mut self, body: &QueryBody, compared: bool, nested: bool) -> SqlResult<SetOperand> {
+        let options =
+            SelectOptions { unrounded: matches!(body, QueryBody::Select(_)), ..SelectOptions::default() };
+        let uses = self.assignments.uses;
+        let mut selected = match nested {
+            true => self.bind_right_operand(body, compared, options)?,
+            false => self.bind_query_body(body, compared, options)?,
+        };
+        if self.assignments.uses > uses {
+            selected.sql = self.materialize(&selected.sql);
+        }
+        let mut own = selected.columns.clone();
+        for column in own.iter_mut().filter(|_| selected.unrounded) {
+            if let ColumnType::Decimal { scale, .. } = &mut column.ty {
+                *scale = u8::MAX;
+            }
+        }
+        Ok(SetOperand { sql: selected.sql, columns: selected.columns, actual_columns: own })
+    }
+
+    /// Fails with 1271 if corresponding string columns have incompatible collations.
+    fn check_union_collations(&self, columns: &[ColumnMeta], others: &[ColumnMeta]) -> SqlResult<()> {
+        for (one, other) in columns.iter().zip(others) {
+            self.require_common_collation(
+                &[placeholder_for_column(one), placeholder_for_column(other)],
+                "UNION",
+                true,
+            )
+            .map_err(|_| SqlError::cant_aggregate_ncollations())?;
+        }
+        Ok(())
+    }
+
+    /// Combines queries with UNION ALL, nesting them to stay within SQLite's limit.
+    fn build_union_all(&mut self, mut queries: Vec<Sql>) -> Sql {
+        while queries.len() > MAX_COMPOUND_TERMS {
+            let part = |part: &[Sql]| {
+                let all = Sql::join(part.iter().cloned(), " UNION ALL ");
+                sql!("SELECT * FROM ({}) AS {}", all, self.new_alias("u"))
+            };
+            queries = queries.chunks(MAX_COMPOUND_TERMS).map(part).collect();
+        }
+        Sql::join(queries, " UNION ALL ")
+    }
+
+    /// Binds the right operand of a set operator, wrapping it in a subquery if it is a set operation itself.
+    fn bind_right_operand(
+        &mut self,
+        body: &QueryBody,
+        compared: bool,
+        options: SelectOptions,
+    ) -> SqlResult<BoundQuery> {
+        let selected = self.bind_query_body(body, compared, options)?;
+        if !matches!(body, QueryBody::Set { .. }) {
+            return Ok(selected);
+        }
+        let sql = sql!("SELECT * FROM ({}) AS {}", selected.sql, self.new_alias("u"));
+        Ok(BoundQuery { sql, ..selected })
+    }
+
+    /// Coerces all operands to common column types. Returns their SQL and the resulting columns.
+    fn unify_operand_types(&mut self, parts: Vec<SetOperand>) -> SqlResult<(Vec<Sql>, Vec<ColumnMeta>)> {
+        let mut columns = parts[0].columns.clone();
+        for SetOperand { columns: others, .. } in &parts[1..] {
+            if others.len() != columns.len() {
+                return Err(SqlError::wrong_number_of_columns_in_select());
+            }
+            self.check_union_collations(&columns, others)?;
+            columns = self.union_columns(&columns, others);
+        }
+        let typed = parts
+            .into_iter()
+            .map(|part| self.coerce_query_columns(part.sql, &part.actual_columns, &columns))
+            .collect();
+        Ok((typed, columns))
+    }
+
+    /// Numbers each row among its duplicates, which makes all rows distinct, for INTERSECT ALL and EXCEPT
+    /// ALL.
+    fn number_duplicate_rows(&mut self, rows: &Sql, columns: &[ColumnMeta]) -> Sql {
+        let alias = self.new_alias("u");
+        let (shown, own) =
+            (collated_column_list(&alias, columns, true), collated_column_list(&alias, columns, false));
+        let number = sql!("row_number() OVER (PARTITION BY {}) AS number", own);
+        sql!("SELECT {},{} FROM ({}) AS {}", shown, number, rows, alias)
+    }
+
+    fn union_columns(&self, left: &[ColumnMeta], right: &[ColumnMeta]) -> Vec<ColumnMeta> {
+        let column = |(l, r): (&ColumnMeta, &ColumnMeta)| {
+            let [a, b] = [l, r].map(placeholder_for_column);
+            let mut meta = ColumnMeta::expression(l.name.clone(), self.unify_types(&[&a, &b]));
+            match &mut meta.ty {
+                ColumnType::Int { width: width @ Some(_), unsigned: false, .. } => *width = None,
+                // A column created from the result must fit the longest value at the maximum bytes per
+                // character.
+                ColumnType::Text { collation, .. } if l.ty != r.ty => {
+                    let length = u64::from(a.max_chars().max(b.max_chars()));
+                    let kind = LobKind::for_length(length * u64::from(collation.max_char_bytes()));
+                    meta.stored_type = Some(ColumnType::Text { kind, collation: *collation });
+                }
+                ColumnType::Blob(_) if l.ty != r.ty => {
+                    let length = a.max_chars().max(b.max_chars());
+                    meta.stored_type = Some(ColumnType::Blob(LobKind::for_length(length.into())));
+                }
+                _ => {}
+            }
+            let combined =
+                TypedExpr::new(Sql::default(), meta.ty.clone()).with_combined_coercibility(&[a, b]);
+            meta.coercibility = Some(combined.coercibility);
+            meta.flags |= l.flags & r.flags & flags::NOT_NULL;
+            meta
+        };
+        left.iter().zip(right).map(column).collect()
+    }
+
+    /// Converts the columns of a query to the types of `targets`.
+    pub(crate) fn coerce_query_columns(
+        &mut self,
+        rows: Sql,
+        columns: &[ColumnMeta],
+        targets: &[ColumnMeta],
+    ) -> Sql {
+        let alias = self.new_alias("u");
+        let mut same = true;
+        let mut forms = Vec::new();
+        for (n, (column, ty)) in columns.iter().zip(targets.iter().map(|w| &w.ty)).enumerate() {
+            let mut value = TypedExpr::derived_column(&alias, n, column);
+            if let ColumnType::Bit(_) = column.ty {
+                // In a set operation, a BIT value is converted to a string as a number.
+                value.ty = ColumnType::BIGINT_UNSIGNED;
+            }
+            let mut form = value.coerce_to(ty);
+            let from = type_class(&column.ty);
+            same &= form == value.sql() && (from == type_class(ty) || from == TypeClass::Null);
+            if let (ColumnType::Decimal { scale: u8::MAX, .. }, TypeClass::Text) =
+                (&column.ty, type_class(ty))
+            {
+                // Truncate to the display length of the column type.
+                (form, same) = (sql!("substr({},1,{})", form, column.ty.protocol_length()), false);
+            }
+            forms.push(sql!("{}{} AS c{}", form, collate_clause(ty), n));
+        }
+        match same {
+            true => rows,
+            false => sql!("SELECT {} FROM ({}) AS {}", Sql::join(forms, ","), rows, alias),
+        }
+    }
+
+    fn bind_values(&mut self, rows: &[Vec<Expr>]) -> SqlResult<BoundQuery> {
+        let mut typed_rows = Vec::new();
+        for (n, row) in rows.iter().enumerate() {
+            if row.len() != rows[0].len() {
+                return Err(SqlError::column_count(n + 1));
+            }
+            typed_rows.push(row.iter().map(|e| self.bind_expr(e)).collect::<SqlResult<Vec<_>>>()?);
+        }
+        let mut columns = Vec::new();
+        for at in 0..rows[0].len() {
+            let cells: Vec<&TypedExpr> = typed_rows.iter().map(|r| &r[at]).collect();
+            columns.push(ColumnMeta::expression(format!("column_{at}"), self.unify_types(&cells)));
+        }
+        let mut selects = Vec::new();
+        for row in &typed_rows {
+            let cell = |(n, (cell, column)): (usize, (&TypedExpr, &ColumnMeta))| {
+                sql!("{} AS c{}", cell.coerce_to(&column.ty), n)
+            };
+            selects.push(sql!("SELECT {}", Sql::join(row.iter().zip(&columns).enumerate().map(cell), ",")));
+        }
+        Ok(BoundQuery::new(self.build_union_all(selects), columns))
+    }
+
+    /// Binds the ORDER BY and LIMIT that follow a set operation or a parenthesized query.
+    pub(super) fn bind_outer_order_and_limit(
+        &mut self,
+        union: BoundQuery,
+        query: &Query,
+    ) -> SqlResult<BoundQuery> {
+        let BoundQuery { sql: rows, columns, .. } = union;
+        let position_of = |item: &OrderItem| match &item.expr.kind {
+            ExprKind::Int(n) => usize::try_from(*n).ok().filter(|n| (1..=columns.len()).contains(n)),
+            ExprKind::Column { qualifier, name } if qualifier.is_empty() => {
+                columns.iter().position(|c| c.name.eq_ignore_ascii_case(name)).map(|n| n + 1)
+            }
+            _ => None,
+        };
+        for item in &query.order_by {
+            match &item.expr.kind {
+                ExprKind::Int(n) if position_of(item).is_none() => {
+                    return Err(SqlError::unknown_column(n.to_string(), "order clause"));
+                }
+                ExprKind::Column { qualifier, .. }
+                    if !qualifier.is_empty() && !matches!(query.body, QueryBody::Select(_)) =>
+                {
+                    let table = qualifier.join(".");
+                    let reason = "from one of the SELECTs cannot be used in global ORDER clause";
+                    return Err(SqlError::tablename_not_allowed_here(&table, reason));
+                }
+                _ => {}
+            }
+        }
+        let nested = matches!(query.body, QueryBody::Nested(_) | QueryBody::Values(_));
+        let positions: Option<Vec<usize>> = query.order_by.iter().map(position_of).collect();
+        if let Some(positions) = positions.filter(|_| !nested) {
+            let term = |(position, item): (&usize, &OrderItem)| {
+                sql!("{}{}{}", *position, collate_clause(&columns[position - 1].ty), direction(item))
+            };
+            let order = order_clause(positions.iter().zip(&query.order_by).map(term).collect());
+            let limit = self.bind_limit(query.limit.as_ref())?.clause();
+            return Ok(BoundQuery::new(sql!("{}{}{}", rows, order, limit), columns));
+        }
+        let alias = self.new_alias("u");
+        let mut scope = Scope::new();
+        scope.clause = "order clause";
+        scope.push(ScopeTable::derived("", &alias, &columns));
+        self.scopes.push(scope);
+        let mut terms = Vec::new();
+        for item in &query.order_by {
+            let value = match &item.expr.kind {
+                ExprKind::Int(n) if (1..=columns.len() as u64).contains(n) => {
+                    let at = *n as usize - 1;
+                    TypedExpr::derived_column(&alias, at, &columns[at])
+                }
+                _ => self.bind_expr(&item.expr)?,
+            };
+            if self.has_aggregates() || has_aggregate_or_window(&item.expr) {
+                return Err(order_by_aggregate_error(3028, terms.len(), "a UNION, EXCEPT or INTERSECT"));
+            }
+            terms.push(order_term(&value, item));
+        }
+        self.scopes.pop();
+        let limit = self.bind_limit(query.limit.as_ref())?.clause();
+        let sql = sql!("SELECT * FROM ({}) AS {}{}{}", rows, alias, order_clause(terms), limit);
+        Ok(BoundQuery::new(sql, columns))
+    }
+}

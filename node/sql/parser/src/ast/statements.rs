@@ -1,0 +1,339 @@
+//! The syntax tree of statements other than queries.
+
+use node_sql_catalog::accounts::{AccountName, Privileges};
+use node_sql_catalog::catalog::{
+    CheckConstraint, CheckOption, ColumnDef, ForeignKey, Routine, Trigger, ViewAlgorithm,
+};
+use node_sql_catalog::load_data::FileFormat;
+use node_sql_catalog::plan::{
+    self, AlterAction, ColumnPosition, Ddl, DiagnosticItem, EventSpec, ExplainFormat, Show, VariableScope,
+};
+use node_sql_catalog::schema::partitions::Partitioning;
+
+use super::{Expr, IntoTarget, Limit, OrderItem, QualifiedName, Query, TableRef, WithClause};
+
+/// INSERT and REPLACE.
+#[derive(Clone, Debug, PartialEq)]
+pub struct InsertStatement {
+    pub kind: plan::InsertKind,
+    /// Whether IGNORE was specified; also set for REPLACE IGNORE.
+    pub ignore: bool,
+    pub table: QualifiedName,
+    pub columns: Option<Vec<String>>,
+    pub source: InsertValues,
+    /// PARTITION (…).
+    pub partitions: Vec<String>,
+    /// The alias of the new row: `AS alias(columns)`.
+    pub row_alias: Option<(String, Vec<String>)>,
+    pub on_duplicate: Vec<Assignment>,
+}
+
+/// Where the rows of an INSERT come from.
+#[derive(Clone, Debug, PartialEq)]
+pub enum InsertValues {
+    Rows(Vec<Vec<Expr>>),
+    Query(Box<Query>),
+    /// LOAD DATA.
+    File(Box<LoadDataSource>),
+}
+
+/// The input file of LOAD DATA and the mapping of its fields to columns.
+#[derive(Clone, Debug, PartialEq)]
+pub struct LoadDataSource {
+    pub format: FileFormat,
+    /// LOCAL: the file is read from the client.
+    pub local: bool,
+    /// The column or variable that receives each field. `None` means all columns of the table.
+    pub fields: Option<Vec<IntoTarget>>,
+    pub set: Vec<Assignment>,
+}
+
+/// The clauses that select the rows of an UPDATE or DELETE.
+#[derive(Clone, Debug, PartialEq)]
+pub struct DmlClauses {
+    pub ignore: bool,
+    pub with: WithClause,
+    pub tables: TableRef,
+    pub filter: Option<Expr>,
+    pub order_by: Vec<OrderItem>,
+    pub limit: Option<Limit>,
+    /// Whether the SET clause assigns user variables.
+    pub assigns_variables: bool,
+}
+
+/// `[[db.]table.]column = value`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Assignment {
+    pub qualifier: Vec<String>,
+    pub column: String,
+    pub value: Expr,
+}
+
+/// The CHARACTER SET and COLLATE attributes of a definition, not yet resolved.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CollationSpec {
+    pub charset: Option<String>,
+    pub collation: Option<String>,
+    /// The BINARY attribute, which selects the character set's binary collation.
+    pub binary: bool,
+}
+
+/// A column of CREATE TABLE / ALTER TABLE.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ColumnSpec {
+    /// The column as written. Its collation is resolved from `collation` once the table's default is known,
+    /// and it has a default value only if one was specified.
+    pub column: ColumnDef,
+    pub collation: CollationSpec,
+    pub primary: bool,
+    pub unique: bool,
+    /// Whether the column was explicitly declared NULL.
+    pub explicit_null: bool,
+    pub checks: Vec<CheckConstraint>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct ForeignKeySpec {
+    pub name: Option<String>,
+    /// The name of the supporting index, used if the constraint is unnamed.
+    pub index_name: Option<String>,
+    /// The key without its name. The parent's database is empty unless it was specified.
+    pub key: ForeignKey,
+}
+
+/// A column, index or constraint definition in CREATE TABLE.
+#[derive(Clone, Debug, PartialEq)]
+pub enum TableElement {
+    Column(Box<ColumnSpec>),
+    Index(plan::IndexSpec),
+    Foreign(ForeignKeySpec),
+    Check(CheckConstraint),
+}
+
+/// The table options that follow the column list of CREATE TABLE.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TableOptions {
+    pub collation: CollationSpec,
+    pub comment: Option<String>,
+    pub auto_increment: Option<u64>,
+    pub engine: Option<String>,
+    /// Options that have no effect and are stored only for SHOW CREATE TABLE, in the order of `OPTIONS`.
+    pub display_only: Vec<(&'static str, String)>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct CreateTable {
+    pub name: QualifiedName,
+    pub if_not_exists: bool,
+    pub temporary: bool,
+    pub items: Vec<TableElement>,
+    pub options: TableOptions,
+    pub partitioning: Option<Box<Partitioning>>,
+    /// The query of CREATE TABLE … SELECT, and how duplicate keys are handled.
+    pub select: Option<(plan::InsertKind, Query)>,
+}
+
+/// One clause of ALTER TABLE.
+#[derive(Clone, Debug)]
+pub enum AlterItem {
+    AddColumn(Box<ColumnSpec>, ColumnPosition),
+    /// MODIFY or CHANGE, with the column's current name.
+    Modify(String, Box<ColumnSpec>, ColumnPosition),
+    AddForeignKey(ForeignKeySpec),
+    Rename(QualifiedName),
+    Options(TableOptions),
+    /// CONVERT TO CHARACTER SET.
+    Convert(CollationSpec),
+    /// ORDER BY, which is accepted but does not reorder rows.
+    OrderBy(Vec<String>),
+    /// An action that needs no binding against the table's definition.
+    Action(AlterAction),
+}
+
+#[derive(Clone, Debug)]
+pub struct ShowStatement {
+    pub kind: ShowKind,
+    pub like: Option<String>,
+    /// The text of WHERE's expression.
+    pub filter: Option<String>,
+}
+
+/// The variant of a SHOW statement.
+#[derive(Clone, Debug)]
+pub enum ShowKind {
+    /// SHOW TABLES: the database, and whether FULL was specified.
+    Tables(Option<String>, bool),
+    /// SHOW COLUMNS: the table, and whether FULL was specified.
+    Columns(QualifiedName, bool),
+    Index(QualifiedName),
+    /// SHOW CREATE TABLE, or SHOW CREATE VIEW if the flag is true.
+    CreateTable(QualifiedName, bool),
+    BinaryLogs,
+    /// A query about one database: the database, the SQL with `?` in its place, the column that LIKE filters,
+    /// and the privileges required on the database.
+    DatabaseQuery(Option<String>, &'static str, &'static str, Privileges),
+    /// A result that the executor computes without a query; see [`Statement::Preplanned`].
+    Computed(Show),
+    /// A query in MySQL syntax, and the column that LIKE filters.
+    Query(String, &'static str),
+}
+
+/// One assignment in a SET statement.
+#[derive(Clone, Debug, PartialEq)]
+pub enum SetAssignment {
+    /// A system variable's scope, name and value. `None` means DEFAULT.
+    System(VariableScope, String, Option<Expr>),
+    User(String, Expr),
+    /// SET NAMES if the flag is true. Otherwise SET CHARACTER SET, which gives literals the database's
+    /// character set.
+    Names(CollationSpec, bool),
+}
+
+/// The ALGORITHM, DEFINER and SQL SECURITY clauses of a view or stored program.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProgramOptions {
+    /// The DEFINER; `None` means the current user.
+    pub definer: Option<AccountName>,
+    /// True for SQL SECURITY INVOKER, false for DEFINER, `None` if unspecified.
+    pub invoker: Option<bool>,
+    pub algorithm: Option<ViewAlgorithm>,
+    /// True for ALTER VIEW, where unspecified options keep their values.
+    pub is_alter: bool,
+}
+
+/// CREATE VIEW and ALTER VIEW.
+#[derive(Clone, Debug)]
+pub struct CreateView {
+    pub name: QualifiedName,
+    pub replace: bool,
+    pub columns: Vec<String>,
+    pub query: Query,
+    /// The source text of the query.
+    pub text: String,
+    pub options: ProgramOptions,
+    pub check: Option<CheckOption>,
+}
+
+#[derive(Clone, Debug)]
+pub enum Statement {
+    Grant {
+        /// Each privilege with the columns that it applies to. `None` means ALL.
+        privileges: Vec<(Option<Privileges>, Vec<String>)>,
+        /// Set for a grant on a routine: true for a function, false for a procedure.
+        routine: Option<bool>,
+        /// The object of the grant. An empty name means `*`.
+        on: QualifiedName,
+        accounts: Vec<AccountName>,
+        grant_option: bool,
+        /// True for REVOKE.
+        revoke: bool,
+    },
+    AlterDatabase(Option<String>, CollationSpec),
+    Query(Box<Query>),
+    Insert(Box<InsertStatement>),
+    Update(Box<DmlClauses>, Vec<Assignment>),
+    /// DELETE, with the names or aliases of its target tables. The list is empty for a single-table DELETE.
+    Delete(Box<DmlClauses>, Vec<QualifiedName>),
+    Explain(ExplainFormat, Box<Statement>),
+    CreateDatabase {
+        name: String,
+        if_not_exists: bool,
+        collation: CollationSpec,
+    },
+    CreateTable(Box<CreateTable>),
+    CreateTableLike {
+        name: QualifiedName,
+        like: QualifiedName,
+        if_not_exists: bool,
+        temporary: bool,
+    },
+    CreateView(Box<CreateView>),
+    Call(QualifiedName, Vec<Expr>),
+    /// CREATE PROCEDURE or FUNCTION. The binder adds session settings such as `sql_mode`.
+    CreateRoutine {
+        routine: Box<Routine>,
+        if_not_exists: bool,
+        definer: Option<AccountName>,
+    },
+    /// GET DIAGNOSTICS.
+    Diagnostics {
+        stacked: bool,
+        /// The number of the condition to report.
+        condition: Option<Expr>,
+        items: Vec<(IntoTarget, DiagnosticItem)>,
+    },
+    CreateTrigger {
+        name: QualifiedName,
+        table: QualifiedName,
+        trigger: Box<Trigger>,
+        /// FOLLOWS (true) or PRECEDES (false), and the name of the other trigger.
+        ordering: Option<(bool, String)>,
+        if_not_exists: bool,
+        definer: Option<AccountName>,
+    },
+    /// CHECKSUM TABLE. With QUICK no checksum is computed.
+    Checksum {
+        tables: Vec<QualifiedName>,
+        quick: bool,
+    },
+    /// ANALYZE TABLE … UPDATE HISTOGRAM, or DROP HISTOGRAM if `buckets` is `None`.
+    Histograms {
+        table: QualifiedName,
+        columns: Vec<String>,
+        buckets: Option<u32>,
+    },
+    Kill {
+        connection: bool,
+        id: Expr,
+    },
+    AlterTable(QualifiedName, Vec<AlterItem>),
+    /// CREATE INDEX and DROP INDEX.
+    ChangeIndex(QualifiedName, AlterItem),
+    /// A statement that also requires global privileges: at least one from each set.
+    Restricted {
+        required: Vec<Privileges>,
+        statement: Box<Statement>,
+    },
+    Set(Vec<SetAssignment>),
+    Show(ShowStatement),
+    /// PREPARE: the statement name, and the expression that yields its text.
+    Prepare(String, Expr),
+    Do(Vec<Expr>),
+    /// CREATE EVENT and ALTER EVENT.
+    Event {
+        event: Box<EventSpec>,
+        /// `Some(if_not_exists)` for CREATE EVENT, `None` for ALTER EVENT.
+        create: Option<bool>,
+        schedule: Option<EventSchedule>,
+        definer: Option<AccountName>,
+    },
+    /// ANALYZE, CHECK, OPTIMIZE or REPAIR TABLE, which return a status row for each table.
+    TableMaintenance {
+        operation: String,
+        tables: Vec<QualifiedName>,
+        /// The partitions to process; an empty list means all.
+        partitions: Option<Vec<String>>,
+    },
+    /// A plan built directly by the parser. The binder only fills in the session's default database and
+    /// account.
+    Preplanned(Box<plan::Statement>),
+}
+
+impl From<plan::Statement> for Statement {
+    fn from(ready: plan::Statement) -> Self {
+        Self::Preplanned(Box::new(ready))
+    }
+}
+
+impl From<Ddl> for Statement {
+    fn from(ddl: Ddl) -> Self {
+        plan::Statement::Ddl(ddl).into()
+    }
+}
+
+/// The ON SCHEDULE clause of an event.
+#[derive(Clone, Debug)]
+pub enum EventSchedule {
+    At(Expr),
+    Every { amount: Expr, unit: String, starts: Option<Expr>, ends: Option<Expr> },
+}

@@ -1,0 +1,236 @@
+//! Parsing of ALTER TABLE and the other ALTER statements.
+
+use node_sql_catalog::plan::{self, AlterAction, ColumnPosition, Ddl};
+use node_sql_types::error::{SqlError, SqlResult};
+
+use super::Parser;
+use super::ddl::VISIBILITY;
+use crate::ast::{AlterItem, CollationSpec, ProgramOptions, Statement, TableElement};
+
+/// The keywords that start an ALTER TABLE clause other than a table option.
+const ALTER_ACTION_KEYWORDS: &[&str] =
+    &["ADD", "DROP", "MODIFY", "CHANGE", "ALTER", "RENAME", "CONVERT", "ALGORITHM", "LOCK", "FORCE"];
+
+/// Converts a column, index or constraint definition to the ALTER TABLE clause that adds it.
+fn to_add_clause(item: TableElement) -> AlterItem {
+    match item {
+        TableElement::Column(spec) => AlterItem::AddColumn(spec, ColumnPosition::Default),
+        TableElement::Index(spec) => AlterItem::Action(AlterAction::AddIndex(spec)),
+        TableElement::Foreign(spec) => AlterItem::AddForeignKey(spec),
+        TableElement::Check(check) => AlterItem::Action(AlterAction::AddCheck(check)),
+    }
+}
+
+impl Parser<'_> {
+    pub(crate) fn parse_alter(&mut self) -> SqlResult<Statement> {
+        if self.skip_word("SYSTEM") {
+            return Ok(plan::Statement::InjectFault(self.parse_fault_injection()?).into());
+        }
+        if self.skip_word("USER") {
+            return self.parse_alter_accounts();
+        }
+        if self.skip_any(&["DATABASE", "SCHEMA"]).is_some() {
+            let named = !self.is_any(&["CHARACTER", "CHARSET", "COLLATE", "DEFAULT", "ENCRYPTION", "READ"]);
+            let name = if named { Some(self.parse_identifier()?) } else { None };
+            let collation = self.parse_table_options()?.unwrap_or_default().collation;
+            if self.skip_word("READ ONLY") {
+                return Err(SqlError::unsupported("ALTER DATABASE … READ ONLY"));
+            }
+            return Ok(Statement::AlterDatabase(name, collation));
+        }
+        if self.is_word("INSTANCE") {
+            return Err(SqlError::unsupported("ALTER INSTANCE"));
+        }
+        if let Some(kind) = self.skip_any(&["PROCEDURE", "FUNCTION"]) {
+            let (database, name) = self.parse_qualified_name()?.into_parts();
+            let (function, characteristics) = (kind == "FUNCTION", self.parse_characteristics()?);
+            return Ok(Ddl::AlterRoutine { database, name, function, characteristics }.into());
+        }
+        let options = self.parse_program_options()?;
+        if self.skip_word("VIEW") {
+            return self.parse_create_view(true, ProgramOptions { is_alter: true, ..options });
+        }
+        if self.skip_word("EVENT") {
+            return self.parse_event(false, options.definer);
+        }
+        let table = self.parse_after_keyword("TABLE", Self::parse_qualified_name)?;
+        if self.is_word_at(1, "PARTITION")
+            && let Some(word) = self.skip_any(&["ANALYZE", "CHECK", "OPTIMIZE", "REPAIR"])
+        {
+            self.skip_token().skip_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
+            let partitions = Some(self.parse_partition_names()?);
+            self.skip_rest();
+            let (operation, tables) = (word.to_ascii_lowercase(), vec![table]);
+            return Ok(Statement::TableMaintenance { operation, tables, partitions });
+        }
+        let mut items =
+            if self.at_end() { Vec::new() } else { self.parse_list(Self::parse_alter_items)?.concat() };
+        // A partitioning clause may follow without a comma.
+        items.extend(self.parse_partition_change()?.map(AlterAction::Partitions).map(AlterItem::Action));
+        Ok(Statement::AlterTable(table, items))
+    }
+
+    /// Parses one ALTER TABLE clause. `ADD (column, column)` yields several items.
+    fn parse_alter_items(&mut self) -> SqlResult<Vec<AlterItem>> {
+        let several = self.is_word("ADD")
+            && (self.is_op_at(1, "(") || self.is_word_at(1, "COLUMN") && self.is_op_at(2, "("));
+        if !several {
+            return Ok(vec![self.parse_alter_item()?]);
+        }
+        self.skip_token().skip_word("COLUMN");
+        Ok(self.parse_paren_list(Self::parse_table_element)?.into_iter().map(to_add_clause).collect())
+    }
+
+    fn parse_alter_item(&mut self) -> SqlResult<AlterItem> {
+        if let Some(change) = self.parse_partition_change()? {
+            return Ok(AlterItem::Action(AlterAction::Partitions(change)));
+        }
+        if self.skip_word("ADD") {
+            return self.parse_alter_add();
+        }
+        if let Some(word) = self.skip_any(&["DISCARD", "IMPORT"]) {
+            return Err(SqlError::unsupported(format!("{word} TABLESPACE")));
+        }
+        if let Some(word) = self.skip_any(&["MODIFY", "CHANGE"]) {
+            self.skip_word("COLUMN");
+            let old_name = if word == "CHANGE" { Some(self.parse_identifier()?) } else { None };
+            let spec = Box::new(self.parse_column_spec()?);
+            let old_name = old_name.unwrap_or_else(|| spec.column.name.clone());
+            return Ok(AlterItem::Modify(old_name, spec, self.parse_column_position()?));
+        }
+        if self.skip_word("RENAME") {
+            let Some(object_kind) = self.skip_any(&["COLUMN", "INDEX", "KEY"]) else {
+                self.skip_any(&["TO", "AS"]);
+                return Ok(AlterItem::Rename(self.parse_qualified_name()?));
+            };
+            let (old_name, new_name) =
+                (self.parse_identifier()?, self.parse_after_keyword("TO", Self::parse_identifier)?);
+            return Ok(AlterItem::Action(match object_kind {
+                "COLUMN" => AlterAction::RenameColumn { old_name, new_name },
+                _ => AlterAction::RenameIndex { old_name, new_name },
+            }));
+        }
+        if let Some(action) = self.parse_alter_action()? {
+            return Ok(AlterItem::Action(action));
+        }
+        if self.skip_word("CONVERT TO") {
+            let mut spec = CollationSpec::default();
+            self.parse_charset_or_collate(&mut spec)?;
+            self.reject_if(spec.charset.is_none())?;
+            self.parse_charset_or_collate(&mut spec)?;
+            return Ok(AlterItem::Convert(spec));
+        }
+        if self.skip_word("ORDER BY") {
+            let mut columns = Vec::new();
+            loop {
+                columns.push(self.parse_column_name()?.1);
+                self.skip_any(&["ASC", "DESC"]);
+                if !self.is_op(",") || self.is_any_at(1, ALTER_ACTION_KEYWORDS) || self.is_table_option_at(1)
+                {
+                    return Ok(AlterItem::OrderBy(columns));
+                }
+                self.advance();
+            }
+        }
+        self.parse_table_options()?.map(AlterItem::Options).ok_or_else(|| self.unexpected())
+    }
+
+    fn parse_alter_add(&mut self) -> SqlResult<AlterItem> {
+        let words =
+            ["CONSTRAINT", "PRIMARY", "UNIQUE", "KEY", "INDEX", "FOREIGN", "CHECK", "FULLTEXT", "SPATIAL"];
+        if self.is_any(&words) {
+            let item = self.parse_table_element()?;
+            self.reject_if(matches!(item, TableElement::Column(_)))?;
+            return Ok(to_add_clause(item));
+        }
+        self.skip_word("COLUMN");
+        Ok(AlterItem::AddColumn(Box::new(self.parse_new_column()?), self.parse_column_position()?))
+    }
+
+    /// Parses an ALTER TABLE clause that needs no binding against the table's definition, if one is next.
+    fn parse_alter_action(&mut self) -> SqlResult<Option<AlterAction>> {
+        let action = if self.skip_word("DROP") {
+            self.parse_alter_drop()?
+        } else if self.skip_word("ALTER INDEX") {
+            AlterAction::SetIndexVisibility {
+                name: self.parse_identifier()?,
+                invisible: self.expect_one_of(VISIBILITY)?,
+            }
+        } else if self.skip_word("ALTER CHECK") || self.skip_word("ALTER CONSTRAINT") {
+            let name = self.parse_identifier()?;
+            let enforced = !self.skip_word("NOT");
+            self.expect_word("ENFORCED")?;
+            AlterAction::EnforceCheck { name, enforced }
+        } else if self.skip_word("ALTER") {
+            self.skip_word("COLUMN");
+            let column = self.parse_identifier()?;
+            let default = self.parse_if_keyword("SET DEFAULT", Self::parse_default_value)?;
+            if default.is_none() {
+                self.expect_word("DROP DEFAULT")?;
+            }
+            AlterAction::SetDefault { column, default }
+        } else if self.skip_option_name("ALGORITHM") {
+            let allowed = ["DEFAULT", "INSTANT", "INPLACE", "COPY"];
+            AlterAction::Algorithm(self.parse_keyword_option(&allowed, 1800, "ALGORITHM")?)
+        } else if self.skip_option_name("LOCK") {
+            AlterAction::LockOption(self.parse_keyword_option(
+                &["DEFAULT", "NONE", "SHARED", "EXCLUSIVE"],
+                1801,
+                "LOCK type",
+            )?)
+        } else if self.skip_word("ENABLE KEYS") || self.skip_word("DISABLE KEYS") {
+            AlterAction::NoOp
+        } else if self.skip_word("FORCE") {
+            AlterAction::Force
+        } else {
+            return Ok(None);
+        };
+        Ok(Some(action))
+    }
+
+    /// Parses one of the allowed keywords. Any other identifier fails with error `code`.
+    fn parse_keyword_option(
+        &mut self,
+        allowed: &[&'static str],
+        code: u16,
+        object_kind: &str,
+    ) -> SqlResult<&'static str> {
+        if let Some(chosen) = self.skip_any(allowed) {
+            return Ok(chosen);
+        }
+        Err(SqlError::new(code, format!("Unknown {object_kind} '{}'", self.parse_identifier()?)))
+    }
+
+    fn parse_alter_drop(&mut self) -> SqlResult<AlterAction> {
+        let index = |name| AlterAction::DropIndex { name, if_exists: false };
+        if self.skip_word("PRIMARY KEY") {
+            return Ok(index("PRIMARY".to_owned()));
+        }
+        if self.skip_word("FOREIGN KEY") {
+            return Ok(AlterAction::DropForeignKey(self.parse_identifier()?));
+        }
+        if self.skip_any(&["INDEX", "KEY"]).is_some() {
+            return Ok(index(self.parse_identifier()?));
+        }
+        if let Some(word) = self.skip_any(&["CONSTRAINT", "CHECK"]) {
+            return Ok(AlterAction::DropConstraint {
+                name: self.parse_identifier()?,
+                check: word == "CHECK",
+            });
+        }
+        self.skip_word("COLUMN");
+        let name = self.parse_identifier()?;
+        // RESTRICT and CASCADE are accepted and ignored, as in MySQL.
+        self.skip_any(&["RESTRICT", "CASCADE"]);
+        Ok(AlterAction::DropColumn { name })
+    }
+
+    fn parse_column_position(&mut self) -> SqlResult<ColumnPosition> {
+        if self.skip_word("FIRST") {
+            return Ok(ColumnPosition::First);
+        }
+        Ok(self
+            .parse_if_keyword("AFTER", Self::parse_identifier)?
+            .map_or(ColumnPosition::Default, ColumnPosition::After))
+    }
+}

@@ -1,0 +1,110 @@
+//! Parsing of LOCK, UNLOCK, FLUSH, RESET and PURGE.
+
+use node_sql_catalog::accounts::Privileges;
+use node_sql_catalog::plan::{self, LockStatement, LockedTable, TableName};
+use node_sql_types::error::{SqlError, SqlResult};
+
+use super::Parser;
+use crate::ast::Statement;
+
+impl Parser<'_> {
+    /// Parses the rest of LOCK TABLES or LOCK INSTANCE.
+    pub(super) fn parse_lock(&mut self) -> SqlResult<Statement> {
+        if self.skip_word("INSTANCE FOR BACKUP") {
+            return Ok(plan::Statement::Locking(LockStatement::InstanceForBackup).into());
+        }
+        self.expect_any(&["TABLE", "TABLES"])?;
+        let tables = self.parse_list(|p| {
+            let table = p.parse_table_name()?;
+            let alias = p.parse_table_alias()?.unwrap_or_else(|| table.table.clone());
+            let write = !p.skip_word("READ");
+            p.skip_word(if write { "LOW_PRIORITY" } else { "LOCAL" });
+            if write {
+                p.expect_word("WRITE")?;
+            }
+            Ok(LockedTable { table, alias, write })
+        })?;
+        Ok(plan::Statement::Locking(LockStatement::Tables(tables)).into())
+    }
+
+    /// Parses the rest of UNLOCK TABLES or UNLOCK INSTANCE.
+    pub(super) fn parse_unlock(&mut self) -> SqlResult<Statement> {
+        let instance = self.expect_one_of(&[("TABLE", false), ("TABLES", false), ("INSTANCE", true)])?;
+        Ok(plan::Statement::Locking(if instance {
+            LockStatement::UnlockInstance
+        } else {
+            LockStatement::UnlockTables
+        })
+        .into())
+    }
+
+    /// Parses the rest of FLUSH. Most options have no effect, because sessions always see current definitions
+    /// and grants, and there are no log files to reopen.
+    pub(super) fn parse_flush(&mut self) -> SqlResult<Statement> {
+        const RELOAD: Privileges = Privileges::RELOAD;
+        self.skip_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
+        if self.skip_any(&["TABLE", "TABLES"]).is_some() {
+            return self.parse_flush_tables();
+        }
+        let (mut required, mut logins) = (Vec::new(), false);
+        self.parse_list(|p| {
+            let is_log_type =
+                p.skip_any(&["BINARY", "ENGINE", "ERROR", "GENERAL", "RELAY", "SLOW"]).is_some();
+            let all = ["PRIVILEGES", "LOGS", "HOSTS", "STATUS", "USER_RESOURCES", "OPTIMIZER_COSTS"];
+            let flush_option = p.expect_any(if is_log_type { &["LOGS"] } else { &all })?;
+            logins |= matches!(flush_option, "PRIVILEGES" | "USER_RESOURCES");
+            required.push(match flush_option {
+                // FLUSH STATUS would reset only per-session counters, and there are none.
+                "STATUS" => RELOAD.union(Privileges::FLUSH_STATUS),
+                "USER_RESOURCES" => RELOAD.union(Privileges::FLUSH_USER_RESOURCES),
+                "OPTIMIZER_COSTS" => RELOAD.union(Privileges::FLUSH_OPTIMIZER_COSTS),
+                _ => RELOAD,
+            });
+            Ok(())
+        })?;
+        Ok(plan::Statement::Flush { required_privileges: required, clears_login_cache: logins }.into())
+    }
+
+    fn parse_flush_tables(&mut self) -> SqlResult<Statement> {
+        let required = vec![Privileges::RELOAD.union(Privileges::FLUSH_TABLES)];
+        let all = self.at_end() || self.is_word("WITH");
+        let tables = if all { Vec::new() } else { self.parse_list(Self::parse_table_name)? };
+        if self.skip_word("FOR EXPORT") {
+            return Err(SqlError::unsupported("FLUSH TABLES … FOR EXPORT"));
+        }
+        if !self.skip_word("WITH READ LOCK") {
+            return Ok(
+                plan::Statement::Flush { required_privileges: required, clears_login_cache: false }.into()
+            );
+        }
+        let locked = |table: TableName| LockedTable { alias: table.table.clone(), table, write: false };
+        let lock = match tables.is_empty() {
+            true => LockStatement::GlobalRead,
+            false => LockStatement::Tables(tables.into_iter().map(locked).collect()),
+        };
+        Ok(Statement::Restricted { required, statement: Box::new(plan::Statement::Locking(lock).into()) })
+    }
+
+    /// Parses the rest of RESET or PURGE. Both have no effect, because there is no binary log, replication or
+    /// persisted variable.
+    pub(super) fn parse_reset_or_purge(&mut self, word: &str) -> SqlResult<Statement> {
+        let required = if word == "PURGE" {
+            self.expect_any(&["BINARY", "MASTER"])?;
+            match self.parse_after_keyword("LOGS", |p| p.expect_any(&["TO", "BEFORE"]))? {
+                "TO" => _ = self.parse_string()?,
+                _ => _ = self.parse_expr()?,
+            }
+            vec![Privileges::SUPER.union(Privileges::BINLOG_ADMIN)]
+        } else if self.skip_word("PERSIST") {
+            let if_exists = self.skip_word("IF EXISTS");
+            if let Some(name) = self.try_identifier().filter(|_| !if_exists) {
+                return Err(SqlError::var_does_not_exist(&name));
+            }
+            Vec::new()
+        } else {
+            self.expect_any(&["MASTER", "REPLICA ALL", "REPLICA", "SLAVE ALL", "SLAVE"])?;
+            vec![Privileges::RELOAD]
+        };
+        Ok(plan::Statement::Flush { required_privileges: required, clears_login_cache: false }.into())
+    }
+}

@@ -1,0 +1,172 @@
+//! Executes schema changes and account changes.
+
+use std::cell::RefCell;
+
+use node_sql_catalog::accounts::{Grant, GrantLevel, Privileges};
+use node_sql_catalog::catalog::{Catalog, Routine};
+use node_sql_catalog::context::WarningLevel;
+use node_sql_catalog::plan::{AccountChange, AlterAction, Ddl, TableName};
+use node_sql_catalog::storage::row_store::TxnOptions;
+use node_sql_types::error::{SqlError, SqlResult};
+
+use super::{ResultSink, Session};
+use crate::connection::BindValues;
+use crate::ddl::DdlExecutor;
+use crate::dml::DmlResult;
+
+impl Session {
+    pub(super) fn execute_ddl(
+        &mut self,
+        ddl: &Ddl,
+        values: BindValues<'_>,
+        sink: &mut dyn ResultSink,
+    ) -> SqlResult<()> {
+        if self.is_read_only() && !matches!(ddl, Ddl::Truncate(_)) {
+            return Err(SqlError::read_only_transaction());
+        }
+        let stored = self.resolve_temporary_names(ddl)?;
+        let original = ddl;
+        let mut ddl = stored.as_ref().unwrap_or(ddl);
+        let rest;
+        let temporary = match ddl {
+            Ddl::CreateTable { temporary, .. } | Ddl::CreateTableLike { temporary, .. } => *temporary,
+            Ddl::DropTable { tables, if_exists, temporary } => {
+                let tables = self.drop_temporary(tables, *if_exists, *temporary)?;
+                if tables.is_empty() {
+                    return self.complete_dml(DmlResult::default(), sink);
+                }
+                rest = Ddl::DropTable { tables, if_exists: *if_exists, temporary: false };
+                ddl = &rest;
+                false
+            }
+            _ => false,
+        };
+        if !temporary {
+            if self.is_read_only() {
+                return Err(SqlError::read_only_transaction());
+            }
+            if stored.is_none() {
+                self.check_ddl_under_lock_tables(ddl)?;
+            }
+            self.commit()?;
+        }
+        if !self.store.is_writable() {
+            return Err(SqlError::read_only_server());
+        }
+        let _holds = if temporary { None } else { Some(self.lock_ddl_targets(ddl)?) };
+        let _filling = match ddl {
+            Ddl::CreateTable { table, select: Some(_), .. } if !temporary => {
+                Some(self.register_unfilled_table(table))
+            }
+            _ => None,
+        };
+        let (affected, created) = match ddl {
+            Ddl::CreateTable { table, if_not_exists, .. } if temporary => {
+                let name = TableName { database: table.database.clone(), table: table.name.clone() };
+                (0, self.create_temporary(ddl, &name, *if_not_exists)?)
+            }
+            Ddl::CreateTableLike { name, if_not_exists, .. } if temporary => {
+                (0, self.create_temporary(ddl, name, *if_not_exists)?)
+            }
+            _ => self.with_ddl_executor(|executor| {
+                let affected = executor.run(ddl)?;
+                Ok((affected, executor.notes.is_empty()))
+            })?,
+        };
+        if let Ddl::CreateTable { table, select: Some(select), .. } = ddl
+            && created
+        {
+            let changed = self.populate_table(table, select, temporary, values)?;
+            return self.complete_dml(changed, sink);
+        }
+        if let Ddl::CreateRoutine { routine, .. } = ddl {
+            self.grant_creator_privileges(routine)?;
+        }
+        self.track_temporary_rename(original);
+        self.update_locks_after_ddl(ddl)?;
+        if let Ddl::DropDatabase { name, .. } = ddl {
+            let mut session = self.context.session.lock();
+            if session.database.as_ref() == Some(name) {
+                session.database = None;
+            }
+        }
+        let info = match ddl {
+            Ddl::Alter { actions, .. } if !is_rename_only(actions) => {
+                let warnings = self.context.session.lock().warning_count;
+                format!("Records: {affected}  Duplicates: 0  Warnings: {warnings}")
+            }
+            _ => String::new(),
+        };
+        self.complete_dml(DmlResult { affected, info, ..DmlResult::default() }, sink)
+    }
+
+    /// Grants a routine's creator the privileges to execute, alter and drop it.
+    fn grant_creator_privileges(&mut self, routine: &Routine) -> SqlResult<()> {
+        let (function, privileges) =
+            (routine.returns.is_some(), Privileges::EXECUTE.union(Privileges::ALTER_ROUTINE));
+        if self.privileges()?.on_routine(&routine.database, &routine.name, function).contains(privileges) {
+            return Ok(());
+        }
+        let on = GrantLevel::Routine(routine.database.clone(), routine.name.clone(), function);
+        let to = vec![self.context.session.lock().account.clone()];
+        let change = AccountChange::Grant { grants: vec![Grant { on, privileges }], to };
+        self.with_ddl_executor(|executor| executor.run(&Ddl::Accounts(change)))?;
+        Ok(())
+    }
+
+    pub(super) fn with_ddl_executor<T>(
+        &mut self,
+        body: impl FnOnce(&mut DdlExecutor<'_>) -> SqlResult<T>,
+    ) -> SqlResult<T> {
+        let view = self.view();
+        let (strict, foreign_keys, now_micros, zone) = {
+            let session = self.context.session.lock();
+            let variables = &session.variables;
+            let foreign_keys = variables.get_int("foreign_key_checks") != 0;
+            (variables.is_strict(), foreign_keys, session.statement_micros, variables.zone())
+        };
+        let administrator = self.context.instance.administrator.current();
+        let mut executor = DdlExecutor {
+            store: &self.store,
+            options: TxnOptions { read_only: false, ..self.txn_options() },
+            wait: self.lock_wait(),
+            host: &*self.context.instance.host,
+            administrator: &administrator,
+            notes: Vec::new(),
+            warnings: RefCell::default(),
+            strict,
+            foreign_key_checks: foreign_keys,
+            now_micros,
+            zone,
+            engine: &self.engine,
+            catalog: &view,
+            temporary: None,
+            has_garbage: false,
+            changing_tables: Vec::new(),
+        };
+        let result = body(&mut executor);
+        if !executor.changing_tables.is_empty() {
+            let mut changing = self.context.instance.tables_in_ddl.lock();
+            executor.changing_tables.iter().for_each(|table| _ = changing.remove(table));
+        }
+        let (notes, warnings) = (executor.notes, executor.warnings.into_inner());
+        if executor.has_garbage {
+            self.schedule_garbage_collection();
+        }
+        let result = result?;
+        let mut session = self.context.session.lock();
+        for (level, conditions) in [(WarningLevel::Note, notes), (WarningLevel::Warning, warnings)] {
+            conditions.into_iter().for_each(|it| session.warn(level, it.code, it.message));
+        }
+        Ok(result)
+    }
+}
+
+/// Returns whether an ALTER TABLE only renames the table, in which case it reports no row counts.
+fn is_rename_only(actions: &[AlterAction]) -> bool {
+    let renames = |action: &AlterAction| matches!(action, AlterAction::RenameTable(_));
+    let is_algorithm_or_lock =
+        |action: &AlterAction| matches!(action, AlterAction::Algorithm(_) | AlterAction::LockOption(_));
+    actions.iter().any(renames)
+        && actions.iter().all(|action| renames(action) || is_algorithm_or_lock(action))
+}

@@ -1,0 +1,9 @@
+//! Tests of compatibility with MySQL and its tools.
+
+mod applications;
+mod edge_cases;
+mod introspection;
+mod regressions;
+mod rejected_statements;
+mod sqllogictest;
+mod tools;

@@ -1,0 +1,7 @@
+//! Tests of transactions, locks and interruption.
+
+mod kill;
+mod locks;
+mod retries;
+mod transactions;
+mod xa;

@@ -1,0 +1,9 @@
+//! Tests of schema changes and stored definitions.
+
+mod check_table;
+mod crashes;
+mod definitions;
+mod format_versions;
+mod partitions;
+mod tables;
+mod views;

@@ -1,0 +1,122 @@
+//! Storage format versions: newer ones are refused, and are written only once all instances can read them.
+
+use std::thread;
+
+use bytes::Bytes;
+use node_sql_catalog::accounts::AccountName;
+use node_sql_catalog::storage::catalog_rows::{
+    account_key, event_key, pending_ddl_range, routine_key, table_key,
+};
+use node_sql_catalog::storage::format_versions::{INITIAL, MAX_SUPPORTED};
+use node_sql_catalog::storage::row_store::{Key, ReadMode, RowStore, TxnOptions};
+
+use crate::tests::{TestClient, TestServer};
+
+fn row_of(server: &TestServer, key: &Key) -> Bytes {
+    let mut txn = server.store.begin(TxnOptions::default());
+    txn.get(key, ReadMode::Latest).expect("readable").expect("it is there")
+}
+
+fn store(server: &TestServer, key: &Key, row: Bytes) {
+    let mut txn = server.store.begin(TxnOptions::default());
+    txn.put(key.clone(), row).expect("free");
+    txn.commit().expect("there is no concurrent writer");
+}
+
+/// Opens a session without a default database on an instance with an empty cache.
+fn client_on_fresh_instance(server: &TestServer) -> TestClient {
+    TestClient(
+        TestServer::with_store(&server.store)
+            .sessions()
+            .open(1, "root", "localhost", None)
+            .expect("a session"),
+    )
+}
+
+#[test]
+fn newer_format_is_refused_with_its_version() {
+    let server = TestServer::new();
+    let mut client = server.client();
+    client.run("CREATE TABLE t (id INT PRIMARY KEY); CREATE PROCEDURE p() SELECT 1");
+    client.run("CREATE EVENT e ON SCHEDULE EVERY 1 DAY DO DELETE FROM t; CREATE USER u@localhost");
+    let rows = [
+        (routine_key("test", "p", false), ["CALL test.p()", "ALTER PROCEDURE test.p COMMENT 'x'"]),
+        (event_key("test", "e"), ["SHOW EVENTS FROM test", "ALTER EVENT test.e DISABLE"]),
+        (table_key("test", "t"), ["SELECT * FROM test.t", "DROP TABLE test.t"]),
+        (
+            account_key(&AccountName::new("u", "localhost")),
+            ["SHOW GRANTS FOR u@localhost", "GRANT SELECT ON *.* TO u@localhost"],
+        ),
+    ];
+    for (key, [read, change]) in rows {
+        let first = row_of(&server, &key);
+        assert_eq!(first[8], b'{', "the first form is not named: every release reads it");
+        let in_form = |form: u8| Bytes::from([&first[..8], &[0x80 | form], &first[8..]].concat());
+        store(&server, &key, in_form(MAX_SUPPORTED));
+        client_on_fresh_instance(&server).run(read);
+        store(&server, &key, in_form(MAX_SUPPORTED + 1));
+        for statement in [read, change] {
+            let (code, text) = client_on_fresh_instance(&server).error(statement);
+            assert_eq!(code, 1105, "{statement}: {text}");
+            assert!(text.contains(&format!("form {}", MAX_SUPPORTED + 1)), "{statement}: {text}");
+            assert!(text.contains(&format!("up to {MAX_SUPPORTED}")), "{statement}: {text}");
+        }
+        assert_eq!(row_of(&server, &key), in_form(MAX_SUPPORTED + 1), "nothing was changed");
+        store(&server, &key, first);
+    }
+}
+
+#[test]
+fn create_table_as_is_invisible_until_its_rows_commit() {
+    let server = TestServer::new();
+    let mut holder = server.client();
+    holder.run("SELECT GET_LOCK('rows', 1)");
+    let mut filler = server.client();
+    let fills = thread::spawn(move || filler.run("CREATE TABLE s SELECT 7 AS a, GET_LOCK('rows', 50) AS b"));
+    while server.store.count(&pending_ddl_range()) == 0 {
+        thread::yield_now();
+    }
+    let other = TestServer::with_store(&server.store);
+    assert_eq!(other.client().error("SELECT a FROM s").0, 1146);
+    assert_eq!(other.client().rows("SHOW TABLES"), "");
+    assert_eq!(
+        server.client().rows("SELECT table_name FROM information_schema.tables WHERE table_schema = 'test'"),
+        ""
+    );
+    let mut reader = server.client();
+    let reads = thread::spawn(move || reader.rows("SELECT a FROM s"));
+    while server.sessions().metadata_lock_waiters() == 0 {
+        thread::yield_now();
+    }
+    holder.run("SELECT RELEASE_LOCK('rows')");
+    fills.join().expect("the table is made");
+    assert_eq!(reads.join().expect("it has waited"), "7");
+    assert_eq!(other.client().rows("SELECT a FROM s"), "7");
+    assert_eq!(other.client().rows("SHOW TABLES"), "s");
+}
+
+/// Runs a CREATE TABLE ... SELECT whose writer crashes before the rows are committed.
+fn crash_during_create_table_as(server: &TestServer) -> TestClient {
+    let mut client = server.client();
+    server.store.crash_after(Some(1));
+    assert!(client.try_run("CREATE TABLE s SELECT 7 AS a").is_err());
+    server.store.crash_after(None);
+    TestServer::with_store(&server.store).client()
+}
+
+#[test]
+fn name_of_an_unfilled_table_can_be_reused() {
+    let mut next = crash_during_create_table_as(&TestServer::new());
+    assert_eq!(next.error("DROP TABLE s").0, 1051);
+    next.run("CREATE TABLE s (id INT PRIMARY KEY); INSERT INTO s VALUES (1)");
+    assert_eq!(next.rows("SELECT * FROM s"), "1");
+}
+
+#[test]
+fn new_formats_are_not_written_while_an_older_instance_runs() {
+    let server = TestServer::with_peer_format(INITIAL);
+    crash_during_create_table_as(&server);
+    let row = row_of(&server, &table_key("test", "s"));
+    assert_eq!(row[8], b'{');
+    assert!(!String::from_utf8_lossy(&row).contains("Unfilled"));
+}

@@ -1,0 +1,86 @@
+//! Implicit type conversions.
+
+use node_sql_types::types::{ColumnType, Value};
+
+use crate::tests::{TestClient, TestServer};
+
+/// Opens a session with a table `t` that has columns of several types, including NULLs.
+fn client(server: &TestServer) -> TestClient {
+    let mut client = server.client();
+    client.run("SET sql_mode = 'STRICT_TRANS_TABLES,ERROR_FOR_DIVISION_BY_ZERO'");
+    client.run("CREATE TABLE t (id INT PRIMARY KEY, n DECIMAL(8,2), c VARCHAR(9), d DATE, h TIME, e ENUM('z', 'a'), y YEAR)");
+    client.run("INSERT INTO t VALUES (1, 1.5, 'a', '2024-02-29', '10:20:30', 'z', 2000), (2, 3, 'x', NULL, NULL, 'a', NULL), (3, NULL, '', NULL, NULL, NULL, NULL)");
+    client
+}
+
+#[test]
+fn numbers_are_rounded_and_shifted_according_to_their_type() {
+    let server = TestServer::new();
+    let mut client = client(&server);
+    for (sql, value) in [
+        ("ROUND(2.5), ROUND(2.5e0), CAST(2.5e0 AS SIGNED)", "3,2,2"),
+        ("HEX(1.5), BIN(99.99), BIT_COUNT(2.5), CONV('', 10, 16)", "2,1100011,2,NULL"),
+        ("HEX(REVERSE(x'ff00')), HEX(LPAD(x'ff', 3, x'00')), HEX(REPEAT(x'fe', 2))", "00FF,0000FF,FEFE"),
+        ("LTRIM(x'2061') = x'61', SOUNDEX('February'), CEILING(~0)", "1,F600,18446744073709551615"),
+        ("CONCAT(PI()), PI() * 2", "3.141593,6.283185307179586"),
+        ("1 << -1, 1 >> -1, DATE'2024-02-29' & -1", "0,0,20240229"),
+        ("-7 % CAST(3 AS UNSIGNED), MOD(7, -3)", "-1,1"),
+        ("STR_TO_DATE('24', '%Y-%m-%d'), ADDTIME('1', 1)", "2024-00-00,00:00:02"),
+    ] {
+        assert_eq!(client.rows(&format!("SELECT {sql}")), value, "{sql}");
+    }
+    assert_eq!(client.error("SELECT -1 * y FROM t").0, 1690);
+    client.run("CREATE TABLE f (f FLOAT)");
+    client.run("INSERT INTO f VALUES (16777216)");
+    assert_eq!(client.rows("SELECT CONCAT(f) FROM f"), "16777200");
+}
+
+#[test]
+fn quotient_keeps_more_precision_than_it_displays() {
+    let server = TestServer::new();
+    let mut client = client(&server);
+    for (sql, value) in [
+        ("1 / 3 * 100, 2 / 3 * 3, -(1 / 3) * 3, 5 / 9 * 1.80", "33.3333,2.0000,-1.0000,1.000000"),
+        ("IFNULL(1 / 3, 0) * 100, CASE WHEN 1 THEN 1 / 3 ELSE 0 END * 100", "33.3333,33.3333"),
+        ("ROUND(1 / 3, 6), ROUND(1.5, 3), FLOOR(2 / 3 * 3), CONCAT(1 / 3)", "0.3333,1.5,1,0.3333"),
+        ("AVG(id / 7) * 7, SUM(id / 3), MAX(id / 3) * 3 FROM t", "2.00000000,2.0000,3.0000"),
+    ] {
+        assert_eq!(client.rows(&format!("SELECT {sql}")), value, "{sql}");
+    }
+    let prepared = client.execute("SELECT 1 / ? * 100", &[Value::Int(3)]).expect("a row");
+    assert_eq!(prepared.rows[0][0].text(), "33.3333");
+    client.run("CREATE TABLE u (n DECIMAL(20,10))");
+    client.run("INSERT INTO u VALUES (1 / 3)");
+    assert_eq!(client.rows("SELECT n FROM u"), "0.3333333330");
+    assert_eq!(
+        client.rows("SELECT COUNT(*) FROM u WHERE n / 1000000"),
+        "1",
+        "it is not zero, whatever it shows"
+    );
+}
+
+#[test]
+fn parameter_takes_the_type_of_its_value_without_context() {
+    let server = TestServer::new();
+    let mut client = server.client();
+    let given = [Value::Double(9.0), Value::Int(10)];
+    let mut gives = |sql: &str, parameters: &[Value]| {
+        let answer = client.execute(sql, parameters).expect("a row");
+        (answer.columns[0].ty.clone(), crate::tests::text_of(&answer.rows))
+    };
+    assert_eq!(gives("SELECT ? > ?", &given).1, "0", "they are numbers");
+    assert_eq!(gives("SELECT ? IN (?, 10)", &given).1, "0");
+    assert_eq!(gives("SELECT ?", &given), (ColumnType::DOUBLE, "9".to_owned()));
+    assert_eq!(gives("SELECT ?", &["9".into()]).1, "9");
+    assert_eq!(gives("SELECT ?", &given[1..]), (ColumnType::BIGINT, "10".to_owned()));
+    assert_eq!(gives("SELECT COALESCE(?, 2)", &[Value::Null]), gives("SELECT COALESCE(NULL, 2)", &[]));
+}
+
+#[test]
+fn negative_auto_increment_is_reported_as_unsigned() {
+    let server = TestServer::new();
+    let mut client = server.client();
+    client.run("CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT)");
+    let told = client.run("INSERT INTO t VALUES (-999)").done[0].last_insert_id;
+    assert_eq!(told.cast_signed(), -999);
+}

@@ -1,0 +1,7 @@
+//! Tests of resource limits and randomly generated statements.
+
+mod differential;
+mod fuzz;
+mod limits;
+mod packet;
+mod random;

@@ -1,0 +1,4 @@
+//! Tests of routines, triggers and events.
+
+mod events;
+mod programs;
