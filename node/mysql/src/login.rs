@@ -22,7 +22,7 @@ use crate::error::MysqlError;
 use crate::handler::Backend;
 use crate::handshake::{HandshakeResponse, is_tls_request, write_auth_switch, write_greeting};
 use crate::packet::PacketWriter;
-use crate::rsa::Key;
+use crate::rsa::RsaKeyPair;
 use crate::shared::{ServerContext, ServerOptions};
 
 /// What the connection must do after a login payload.
@@ -200,22 +200,22 @@ impl Login {
         let password = if encrypted {
             Some(payload.to_vec())
         } else {
-            let Some(key) = shared.key.get_or_init(Key::new) else {
+            let Ok(key) = shared.rsa_key.get_or_init(RsaKeyPair::generate) else {
                 return LoginStep::Refused(MysqlError::new(
                     1105,
                     "HY000",
-                    "Cannot generate random bytes for the RSA key",
+                    "Cannot generate an RSA key to encrypt the password; connect with TLS instead",
                 ));
             };
             if payload == REQUEST_PUBLIC_KEY {
                 out.packet(|payload| {
                     payload.push(1);
-                    payload.extend_from_slice(key.pem().as_bytes());
+                    payload.extend_from_slice(key.public_key_pem().as_bytes());
                 });
                 self.pending = Some((identity, AuthChallenge::Password));
                 return LoginStep::Continue;
             }
-            key.password(payload, &self.salt)
+            key.decrypt_password(payload, &self.salt)
         };
         let proven = password.is_some_and(|password| {
             let password = password.strip_suffix(&[0]).unwrap_or(&password);

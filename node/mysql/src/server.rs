@@ -46,7 +46,7 @@ impl Server {
         rustix::net::listen(&listener, LISTEN_BACKLOG)?;
         let address = listener.local_addr()?;
         let shared = Arc::new(ServerContext {
-            key: OnceLock::new(),
+            rsa_key: OnceLock::new(),
             config,
             backend,
             registry: Arc::default(),

@@ -5,6 +5,7 @@ use std::os::fd::OwnedFd;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use aws_lc_rs::error::Unspecified;
 use node_locks::Mutex;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::io::Errno;
@@ -12,7 +13,7 @@ use rustix::io::Errno;
 use crate::connection::Connection;
 use crate::handler::Backend;
 use crate::registry::ConnectionRegistry;
-use crate::rsa::Key;
+use crate::rsa::RsaKeyPair;
 use crate::workers::WorkerPool;
 
 /// How long a worker waits for an idle client before parking it: normally, and with many connections.
@@ -54,7 +55,7 @@ pub(crate) struct ServerContext {
     pub(crate) parked: Mutex<HashMap<u32, Box<Connection>>>,
     pub(crate) workers: WorkerPool,
     /// RSA key for passwords sent without TLS, generated on first use.
-    pub(crate) key: OnceLock<Option<Key>>,
+    pub(crate) rsa_key: OnceLock<Result<RsaKeyPair, Unspecified>>,
 }
 
 impl ServerContext {
