@@ -269,8 +269,11 @@ fn reset_connection_drops_prepared_statements() {
     let (server, _) = serve();
     let mut client = connect(&server);
     let id: Option<u32> = client.query_first("id").expect("a row");
-    client.query_drop("begin").expect("begun");
+    let statement = client.prep("echo ?").expect("prepared");
+    assert_eq!(client.exec_first::<i64, _, _>(&statement, (7,)).expect("a row"), Some(7));
     client.reset().expect("reset");
     assert_eq!(client.query_first("id").expect("a row"), id, "still the same connection");
-    assert_eq!(client.exec_first::<i64, _, _>("echo ?", (7,)).expect("a row"), Some(7));
+    let stale = client.exec_drop(&statement, (7,));
+    assert!(matches!(&stale, Err(mysql::Error::MySqlError(error)) if error.code == 1243), "{stale:?}");
+    assert_eq!(client.exec_first::<i64, _, _>("echo ?", (8,)).expect("prepared again"), Some(8));
 }
