@@ -1,40 +1,49 @@
-//! HTTP client for the object store. It uses the workspace's rustls and opens one connection per request.
+//! HTTP client for the object store: hyper's connection pool, with the workspace's rustls.
 
+#[cfg(test)]
+mod tests;
+
+use std::error::Error;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bytes::Bytes;
-use http::header::HOST;
-use http::uri::{PathAndQuery, Scheme};
-use http::{HeaderValue, Uri};
-use hyper::body::{Body, Frame, Incoming, SizeHint};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use futures::future::BoxFuture;
+use http::Uri;
+use http_body_util::BodyExt;
+use hyper_rustls::HttpsConnector;
+use hyper_util::client::legacy::connect::HttpConnector as TcpConnector;
+use hyper_util::client::legacy::{self, Client};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use node_locks::Mutex;
 use object_store::ClientOptions;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody,
-    HttpService,
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse,
+    HttpResponseBody, HttpService,
 };
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio::task::AbortHandle;
-use tokio::time;
-use tokio_rustls::TlsConnector;
+use tokio::{runtime, time};
+use tower::{BoxError, Service};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const TCP_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum time for name resolution, the TCP connection and the TLS handshake together.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum time until the response headers arrive. The largest request uploads a few megabytes.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Amazon S3 closes a connection that is idle for about 20 seconds, so the pool closes it first.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
+
+type PooledClient = Client<TimeoutConnector, HttpRequestBody>;
 
 #[derive(Clone, Debug)]
 pub(crate) struct S3HttpClient {
-    tls: Arc<ClientConfig>,
+    connector: TimeoutConnector,
+    /// The connection pool, and the runtime whose tasks drive its connections.
+    pool: Arc<Mutex<Option<(runtime::Id, PooledClient)>>>,
 }
 
 impl S3HttpClient {
@@ -46,70 +55,44 @@ impl S3HttpClient {
         let extra_cas = extra_cas.into_iter().flat_map(CertificateDer::pem_slice_iter);
         roots.add_parsable_certificates(extra_cas.filter_map(Result::ok));
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-        let config = config
+        let tls = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
             .expect("the crypto provider supports the default TLS versions")
-            .with_root_certificates(roots);
-        S3HttpClient { tls: Arc::new(config.with_no_client_auth()) }
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+        let mut tcp = TcpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(TCP_CONNECT_TIMEOUT));
+        S3HttpClient { connector: TimeoutConnector(HttpsConnector::from((tcp, tls))), pool: Arc::default() }
     }
 
-    async fn send_request(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let uri = request.uri().clone();
-        let invalid_uri = || {
-            http_error(HttpErrorKind::Unknown)(io::Error::other(format!("invalid object store URL {uri}")))
-        };
-        let (host, secure) = (uri.host().ok_or_else(invalid_uri)?, uri.scheme() != Some(&Scheme::HTTP));
-        let port = uri.port_u16().unwrap_or(if secure { 443 } else { 80 });
-        let connected =
-            time::timeout(CONNECT_TIMEOUT, TcpStream::connect((host.trim_matches(['[', ']']), port))).await;
-        let stream = connected.map_err(timed_out)?.map_err(http_error(HttpErrorKind::Connect))?;
-        // Disable Nagle's algorithm: the connection carries only this one request.
-        let _ = stream.set_nodelay(true);
-        if !secure {
-            return send(stream, request).await;
-        }
-        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
-        let name = name.map_err(|error| http_error(HttpErrorKind::Unknown)(io::Error::other(error)))?;
-        let encrypted =
-            time::timeout(CONNECT_TIMEOUT, TlsConnector::from(self.tls.clone()).connect(name, stream)).await;
-        send(encrypted.map_err(timed_out)?.map_err(http_error(HttpErrorKind::Connect))?, request).await
+    /// Returns the pool of the calling runtime. A connection makes progress only while the runtime that
+    /// opened it is running, so a call from another runtime starts a new pool.
+    fn pool(&self) -> PooledClient {
+        let current = runtime::Handle::current().id();
+        let mut pool = self.pool.lock();
+        pool.take_if(|(owner, _)| *owner != current);
+        let (_, client) = pool.get_or_insert_with(|| {
+            let client = Client::builder(TokioExecutor::new())
+                .pool_timer(TokioTimer::new())
+                .pool_idle_timeout(IDLE_TIMEOUT)
+                .build(self.connector.clone());
+            (current, client)
+        });
+        client.clone()
     }
-}
-
-fn http_error(kind: HttpErrorKind) -> impl Fn(io::Error) -> HttpError {
-    move |error| HttpError::new(kind, error)
-}
-
-fn timed_out(error: time::error::Elapsed) -> HttpError {
-    HttpError::new(HttpErrorKind::Timeout, error)
-}
-
-async fn send(
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    mut request: HttpRequest,
-) -> Result<HttpResponse, HttpError> {
-    let broken = |error| HttpError::new(HttpErrorKind::Request, error);
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
-    // The connection task is aborted when the response body is dropped.
-    let connection = ConnectionTask(tokio::spawn(async move { drop(connection.await) }).abort_handle());
-    let authority =
-        request.uri().authority().map(|authority| authority.as_str().to_owned()).unwrap_or_default();
-    let host =
-        HeaderValue::from_str(&authority).expect("the authority of a valid URL is a valid header value");
-    request.headers_mut().insert(HOST, host);
-    let path = request.uri().path_and_query().cloned().unwrap_or_else(|| PathAndQuery::from_static("/"));
-    *request.uri_mut() = Uri::from(path);
-    let response = time::timeout(RESPONSE_TIMEOUT, sender.send_request(request))
-        .await
-        .map_err(timed_out)?
-        .map_err(broken)?;
-    Ok(response.map(|body| HttpResponseBody::new(ResponseBody { body, _connection: connection })))
 }
 
 #[async_trait]
 impl HttpService for S3HttpClient {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        self.send_request(request).await
+        let response = time::timeout(RESPONSE_TIMEOUT, self.pool().request(request))
+            .await
+            .map_err(|elapsed| HttpError::new(HttpErrorKind::Timeout, elapsed))?
+            .map_err(|error| HttpError::new(error_kind(&error), error))?;
+        let interrupted = |error| HttpError::new(HttpErrorKind::Interrupted, error);
+        Ok(response.map(|body| HttpResponseBody::new(body.map_err(interrupted))))
     }
 }
 
@@ -119,36 +102,35 @@ impl HttpConnector for S3HttpClient {
     }
 }
 
-/// Aborts the task that drives an HTTP connection when dropped.
-struct ConnectionTask(AbortHandle);
-
-impl Drop for ConnectionTask {
-    fn drop(&mut self) {
-        self.0.abort();
+/// Classifies a failed request. The `object_store` crate always retries `Connect` and `Request` errors, which
+/// covers a pooled connection that the server closes just as it is reused.
+fn error_kind(error: &legacy::Error) -> HttpErrorKind {
+    if !error.is_connect() {
+        return HttpErrorKind::Request;
     }
+    let timed_out = std::iter::successors(error.source(), |cause| (*cause).source())
+        .filter_map(|cause| cause.downcast_ref::<io::Error>())
+        .any(|cause| cause.kind() == io::ErrorKind::TimedOut);
+    if timed_out { HttpErrorKind::Timeout } else { HttpErrorKind::Connect }
 }
 
-struct ResponseBody {
-    body: Incoming,
-    _connection: ConnectionTask,
-}
+/// Applies [`CONNECT_TIMEOUT`] to a connector, which has no time limit of its own for the TLS handshake.
+#[derive(Clone, Debug)]
+struct TimeoutConnector(HttpsConnector<TcpConnector>);
 
-impl Body for ResponseBody {
-    type Data = Bytes;
-    type Error = HttpError;
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, HttpError>>> {
-        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
-        Poll::Ready(
-            frame.map(|frame| frame.map_err(|error| HttpError::new(HttpErrorKind::Interrupted, error))),
-        )
+impl Service<Uri> for TimeoutConnector {
+    type Response = <HttpsConnector<TcpConnector> as Service<Uri>>::Response;
+    type Error = BoxError;
+    type Future = BoxFuture<'static, Result<Self::Response, BoxError>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
+        self.0.poll_ready(context)
     }
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        let connecting = time::timeout(CONNECT_TIMEOUT, self.0.call(uri));
+        Box::pin(async {
+            connecting.await.map_err(|elapsed| io::Error::new(io::ErrorKind::TimedOut, elapsed))?
+        })
     }
 }
