@@ -33,6 +33,7 @@ mod tests;
 mod virtual_table;
 
 pub use node_sql_catalog::accounts::administrator::Administrator;
+pub use node_sql_catalog::plan::IsolationLevel;
 pub use node_sql_catalog::storage::live_rows::LiveRowFilter;
 pub use node_sql_catalog::storage::{encoding, format_versions, row_store};
 pub use node_sql_catalog::{accounts, context, convert, faults, variables};

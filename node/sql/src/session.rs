@@ -599,16 +599,17 @@ impl Session {
         self.txn_options_at(self.isolation())
     }
 
-    fn txn_options_at(&self, isolation: IsolationLevel) -> TxnOptions {
+    fn txn_options_at(&self, requested_isolation: IsolationLevel) -> TxnOptions {
         let (read_only, alone) = (self.is_read_only(), !self.keeps_transaction_open());
         let session = self.context.session.lock();
         let variables = &session.variables;
-        let isolation = match isolation {
+        let isolation = match requested_isolation {
             IsolationLevel::ReadUncommitted | IsolationLevel::ReadCommitted => Isolation::ReadCommitted,
             IsolationLevel::RepeatableRead | IsolationLevel::Serializable => Isolation::RepeatableRead,
         };
         TxnOptions {
             isolation,
+            requested_isolation,
             freshness: variables.consistency(self.has_forwarded_write),
             snapshot_isolation: variables.snapshot_isolation(),
             // A READ ONLY transaction may still write temporary tables.

@@ -57,7 +57,6 @@ const SESSION_CASES: &[(&str, &str, &str, &str)] = &[
     ("group_concat_max_len", "4", "SELECT GROUP_CONCAT('abcdef')", "abcd"),
     ("last_insert_id", "7", "SELECT LAST_INSERT_ID()", "7"),
     ("lc_time_names", "'de_DE'", "SELECT MONTHNAME('2021-01-01')", "Januar"),
-    ("max_allowed_packet", "1024", "SELECT LENGTH(SPACE(1025))", "NULL"),
     ("max_error_count", "0", "DO 1 / 0; SHOW WARNINGS", "no row"),
     ("max_execution_time", "1", "SELECT SLEEP(0.2) FROM t", "3024"),
     ("max_join_size", "1", "SELECT COUNT(*) FROM t a, t b", "1104"),
@@ -94,6 +93,7 @@ type Scenario = fn(&PlaygroundFixture);
 const SCENARIOS: &[(&[&str], Scenario)] = &[
     (&["innodb_lock_wait_timeout", "lock_wait_timeout"], lock_waits_time_out),
     (&["transaction_isolation", "innodb_snapshot_isolation"], isolation_changes),
+    (&["transaction_isolation"], isolation_level_is_reported),
     (
         &["wait_timeout", "connect_timeout", "net_read_timeout", "net_write_timeout"],
         silent_clients_are_dropped,
@@ -138,6 +138,11 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
         &["aurora_mm_session_consistency_level"],
         include_str!("../../sql/catalog/src/variables/tests.rs"),
         "instance_raw_consistency_reads_locally",
+    ),
+    (
+        &["max_allowed_packet"],
+        include_str!("../../sql/src/tests/robustness/limits.rs"),
+        "function_result_limit_follows_max_allowed_packet",
     ),
     (&["performance_schema"], include_str!("variables.rs"), "parameters_without_effect_are_reported"),
 ];
@@ -225,6 +230,19 @@ fn lock_waits_time_out(cluster: &PlaygroundFixture) {
     );
     assert_eq!(result(&mut waiter, "SET lock_wait_timeout = 1; LOCK TABLES t WRITE"), "1205");
     run(&mut holder, "ROLLBACK");
+}
+
+/// `INNODB_TRX` shows the level at which each transaction runs.
+fn isolation_level_is_reported(cluster: &PlaygroundFixture) {
+    let mut session = cluster.connect("cluster");
+    for level in ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] {
+        let statements = format!(
+            "SET TRANSACTION ISOLATION LEVEL {level}; BEGIN; SELECT n FROM t WHERE id = 1 FOR UPDATE; \
+             SELECT trx_isolation_level FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = CONNECTION_ID()"
+        );
+        assert_eq!(result(&mut session, &statements), level);
+        run(&mut session, "ROLLBACK");
+    }
 }
 
 fn isolation_changes(cluster: &PlaygroundFixture) {

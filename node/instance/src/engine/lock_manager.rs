@@ -13,7 +13,8 @@ use node_core::ids::{Height, Key};
 use node_core::locks::{AcquireResult, KeySpan, LockMode, LockOwner, LockTable};
 use node_core::txn::{KeyRange, Txn};
 use node_locks::{Condvar, Mutex};
-use node_sql::row_store::{OpenTransaction, RowLock};
+use node_sql::IsolationLevel;
+use node_sql::row_store::{OpenTransaction, RowLock, TxnOptions};
 
 use super::KILL_POLL;
 
@@ -52,8 +53,10 @@ pub(super) struct TxnNotifications {
 /// Delivers lock grants and notifications from other threads to one transaction.
 #[derive(Debug, Default)]
 pub(super) struct TxnInbox {
-    /// The session's connection id. `begun` is when the transaction first requested a lock.
+    /// The session's connection id.
     connection: u64,
+    isolation: IsolationLevel,
+    /// When the transaction first requested a lock.
     begun: Option<Instant>,
     flags: AtomicU8,
     state: Mutex<InboxState>,
@@ -124,9 +127,14 @@ pub(super) struct LockManager {
 
 impl LockManager {
     /// Registers a new lock owner and its inbox. The owner must be passed to [`LockManager::release`].
-    pub(super) fn register(&self, connection: u64) -> (LockOwner, Arc<TxnInbox>) {
+    pub(super) fn register(&self, options: &TxnOptions) -> (LockOwner, Arc<TxnInbox>) {
         let owner = LockOwner(self.next.fetch_add(1, Ordering::Relaxed));
-        let inbox = Arc::new(TxnInbox { connection, begun: Some(Instant::now()), ..TxnInbox::default() });
+        let inbox = Arc::new(TxnInbox {
+            connection: options.connection,
+            isolation: options.requested_isolation,
+            begun: Some(Instant::now()),
+            ..TxnInbox::default()
+        });
         self.inner.lock().inboxes.insert(owner, inbox.clone());
         (owner, inbox)
     }
@@ -331,6 +339,7 @@ impl LockManager {
             // MySQL has no transaction 0.
             id: owner.0 + 1,
             connection: inbox.connection,
+            isolation: inbox.isolation,
             age: inbox.begun.map_or(Duration::ZERO, |begun| begun.elapsed()),
             locks: locks.remove(owner).unwrap_or_default(),
         };

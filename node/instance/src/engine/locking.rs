@@ -268,7 +268,7 @@ impl EngineTxn {
     /// Runs a lock request until it is granted or fails. Returns whether it had to wait.
     fn wait_for_lock(&mut self, wait: Duration, request: LockRequestFn<'_>) -> Result<bool, StoreError> {
         let (owner, inbox) =
-            self.owner.get_or_insert_with(|| self.engine.lock_manager.register(self.options.connection));
+            self.owner.get_or_insert_with(|| self.engine.lock_manager.register(&self.options));
         let (owner, inbox) = (*owner, inbox.clone());
         let mut left = wait;
         loop {

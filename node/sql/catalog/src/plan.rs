@@ -30,7 +30,7 @@ pub use ddl::{
     ScheduleSpec,
 };
 pub use handlers::{HandlerPosition, HandlerRead, HandlerStatement};
-pub use maintenance::{ChecksumTable, HistogramUpdate, InstrumentationChange};
+pub use maintenance::{ChecksumTable, HistogramError, HistogramUpdate, InstrumentationChange};
 pub use show::{ExplainFormat, ExplainStatement, ExplainTable, Show};
 
 /// The source of a SQLite parameter's value.

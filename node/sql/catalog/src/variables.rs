@@ -358,7 +358,8 @@ impl SessionVariables {
     ///
     /// # Errors
     ///
-    /// Error 1193 for an unknown variable, 1231 for an invalid value, 1238 for a read-only variable.
+    /// Error 1193 for an unknown variable, 1231 for an invalid value, 1238 for a read-only variable, 1621 for a
+    /// read-only session value.
     pub fn set(
         &mut self,
         scope: VariableScope,
@@ -380,6 +381,9 @@ impl SessionVariables {
         };
         if let Some((code, reason)) = refused {
             return Err(SqlError::new(code, format!("Variable '{}' is {reason}", variable.name)));
+        }
+        if scope == VariableScope::Session && variable.name == "max_allowed_packet" {
+            return Err(SqlError::session_variable_is_read_only(variable.name));
         }
         let mut warning = None;
         let mut value = match (to, scope) {

@@ -3,7 +3,9 @@
 
 use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::catalog::IndexDef;
-use node_sql_catalog::plan::{ChecksumTable, HistogramUpdate, InstrumentationChange, Statement, TableName};
+use node_sql_catalog::plan::{
+    ChecksumTable, HistogramError, HistogramUpdate, InstrumentationChange, Statement, TableName,
+};
 use node_sql_parser::ast::{
     Assignment, DmlClauses, Expr, QualifiedName, Query, QueryBody, Select, SelectListItem, TableRef,
 };
@@ -91,13 +93,13 @@ impl Binder<'_> {
         let mut all = Vec::new();
         for written in columns {
             let Some(ordinal) = table.column(&written) else {
-                all.push((written, Err("does not exist.")));
+                all.push((written.clone(), Err(HistogramError::UnknownColumn(written))));
                 continue;
             };
             let column = table.columns[ordinal].name.clone();
             let is_single_column_key = |index: &IndexDef| index.unique && index.columns == [ordinal];
             if table.indexes.iter().any(is_single_column_key) {
-                all.push((column, Err("is covered by a single-part unique index.")));
+                all.push((column.clone(), Err(HistogramError::UniqueColumn(column))));
                 continue;
             }
             let quoted_column = quote_identifier(&column);

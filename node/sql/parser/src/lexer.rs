@@ -448,8 +448,8 @@ struct BlockTracker {
     at_statement_start: bool,
     /// Whether the previous word was END, so that the next one belongs to it, as in END IF.
     after_end: bool,
-    /// Whether the statement defines an event, whose DO does not start a loop.
-    is_event: bool,
+    /// The construct whose body starts at the next DO. Any other DO is the DO statement.
+    awaiting_do: Option<DoOwner>,
     /// Whether the previous word was a top-level REPEAT, which starts a loop unless it is the function
     /// REPEAT().
     after_repeat: bool,
@@ -464,6 +464,13 @@ enum OpenConstruct {
     Block,
     /// A CASE expression, or the UNTIL condition of a REPEAT loop. Its END follows an operand.
     Value,
+}
+
+/// A construct whose body is introduced by DO.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DoOwner {
+    Event,
+    WhileLoop,
 }
 
 /// Keywords that are followed by an operand.
@@ -500,9 +507,10 @@ impl BlockTracker {
             word.clear();
         }
         self.in_handler |= word == "HANDLER";
+        let do_owner = self.awaiting_do.take_if(|_| word == "DO");
         let at_statement_start = std::mem::replace(
             &mut self.at_statement_start,
-            matches!(&*word, "BEGIN" | "THEN" | "ELSE" | "DO" | "LOOP" | "REPEAT" | "ROW"),
+            do_owner.is_some() || matches!(&*word, "BEGIN" | "THEN" | "ELSE" | "LOOP" | "REPEAT" | "ROW"),
         );
         let after_end = std::mem::replace(&mut self.after_end, word == "END");
         self.word_count += 1;
@@ -522,7 +530,11 @@ impl BlockTracker {
             self.may_define_program = false;
             return;
         }
-        self.is_event |= outside && word == "EVENT";
+        match &*word {
+            "WHILE" if !after_end => self.awaiting_do = Some(DoOwner::WhileLoop),
+            "EVENT" if outside => _ = self.awaiting_do.get_or_insert(DoOwner::Event),
+            _ => {}
+        }
         match &*word {
             "END" => _ = self.open.pop(),
             _ if after_end => {}
@@ -535,7 +547,7 @@ impl BlockTracker {
             // of IF NOT EXISTS.
             "THEN" | "LOOP" if outside => self.open.push(OpenConstruct::Block),
             "REPEAT" if outside => self.after_repeat = true,
-            "DO" if outside && !self.is_event => self.open.push(OpenConstruct::Block),
+            "DO" if outside && do_owner == Some(DoOwner::WhileLoop) => self.open.push(OpenConstruct::Block),
             "IF" | "LOOP" | "WHILE" | "REPEAT" if at_statement_start => self.open.push(OpenConstruct::Block),
             _ => {}
         }
@@ -611,7 +623,7 @@ mod tests {
             ("select ';' ", " select 2")
         );
         assert_eq!(split_first_statement("select 1; -- done", SqlMode::default), ("select 1", ""));
-        for integer_end in [
+        for definition in [
             "create procedure p(x int) while x do set x = x - 1; end while",
             "create function f(x int) returns int if x then return 1; else return 2; end if",
             "create procedure p(begin int, end int) begin while begin <= end do set begin = begin + 1; end while; end",
@@ -622,10 +634,18 @@ mod tests {
             "create function f(x int) returns int case x when 1 then return 2; else return 3; end case",
             "create procedure p() a: begin b: loop leave a; end loop b; end a",
             "create procedure p(x int) repeat select repeat(1, 2); set x = x - 1; until x = 0 end repeat",
+            "create procedure p() do 1",
+            "create procedure p() do if(1, 2, 3)",
+            "create procedure p() begin do repeat('a', 2); do case when 1 then 2 end; end",
+            "create procedure p(event int) while event do do if(1, 2, 3); end while",
+            "create trigger t before insert on b for each row do 1",
+            "create event e on schedule every 1 day do do 1",
+            "create event e on schedule every 1 day do while 0 do do 1; end while",
+            "create event e on schedule every 1 day do begin do 1; end",
         ] {
             assert_eq!(
-                split_first_statement(&format!("{integer_end}; select 2"), SqlMode::default),
-                (integer_end, " select 2")
+                split_first_statement(&format!("{definition}; select 2"), SqlMode::default),
+                (definition, " select 2")
             );
         }
     }

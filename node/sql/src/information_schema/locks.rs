@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use node_sql_catalog::catalog::{Catalog, TableDef};
 use node_sql_catalog::context::SessionContext;
+use node_sql_catalog::plan::IsolationLevel;
 use node_sql_catalog::storage::encoding::index_prefix;
 use node_sql_catalog::storage::row_store::{Key, OpenTransaction, RowLock};
 use node_sql_types::error::SqlResult;
@@ -190,7 +191,7 @@ pub(super) fn transactions(
             ("trx_requested_lock_id", requested.map(|lock| lock_id(it.id, lock)).into()),
             ("trx_wait_started", requested.and(since).map_or(Value::Null, ago)),
             ("trx_query", current.map(|event| event.text).into()),
-            ("trx_isolation_level", text("REPEATABLE READ")),
+            ("trx_isolation_level", text(isolation_level_name(it.isolation))),
         ];
         let numbers = numbers.into_iter().map(|(name, number)| (name, count(number)));
         let nothing = nothing.into_iter().map(|name| (name, Value::Int(0)));
@@ -198,4 +199,13 @@ pub(super) fn transactions(
     };
     // Hide the instance's internal transactions.
     Ok(catalog.open_transactions().into_iter().filter(|it| it.connection != 0).map(row).collect())
+}
+
+fn isolation_level_name(level: IsolationLevel) -> &'static str {
+    match level {
+        IsolationLevel::ReadUncommitted => "READ UNCOMMITTED",
+        IsolationLevel::ReadCommitted => "READ COMMITTED",
+        IsolationLevel::RepeatableRead => "REPEATABLE READ",
+        IsolationLevel::Serializable => "SERIALIZABLE",
+    }
 }

@@ -57,7 +57,7 @@ impl Session {
         for (column, counted) in &change.columns {
             let known = table.histograms.iter().any(|(other, _)| other == column);
             let (kind, message) = match (counted, change.buckets) {
-                (Err(reason), Some(_)) => ("Error", format!("The column '{column}' {reason}")),
+                (Err(error), Some(_)) => ("Error", error.to_string()),
                 (Ok(query), Some(buckets)) => {
                     updated.push((
                         column.clone(),

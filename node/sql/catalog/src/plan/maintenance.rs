@@ -13,12 +13,21 @@ pub struct ChecksumTable {
     pub quick: bool,
 }
 
+/// The reason why a column cannot have a histogram.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum HistogramError {
+    #[error("The column '{0}' does not exist.")]
+    UnknownColumn(String),
+    #[error("The column '{0}' is covered by a single-part unique index.")]
+    UniqueColumn(String),
+}
+
 /// ANALYZE TABLE … UPDATE HISTOGRAM or DROP HISTOGRAM.
 #[derive(Clone, Debug)]
 pub struct HistogramUpdate {
     pub table: Arc<TableDef>,
     /// Column names. Each column that supports a histogram has a query for its sorted value frequencies.
-    pub columns: Vec<(String, Result<Query, &'static str>)>,
+    pub columns: Vec<(String, Result<Query, HistogramError>)>,
     /// The number of buckets; `None` drops the histograms.
     pub buckets: Option<u32>,
 }

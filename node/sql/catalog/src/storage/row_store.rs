@@ -11,6 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use node_sql_types::error::{ErrorEffect, RetryReason, SqlError};
 
+use crate::plan::IsolationLevel;
+
 /// An encoded key; see `encoding`.
 pub type Key = Bytes;
 
@@ -153,6 +155,8 @@ pub enum Freshness {
 #[derive(Clone, Debug, Default)]
 pub struct TxnOptions {
     pub isolation: Isolation,
+    /// The level that the session requested, reported in lock diagnostics. `isolation` implements it.
+    pub requested_isolation: IsolationLevel,
     /// Applies to both snapshots and reads of the latest version.
     pub freshness: Freshness,
     /// `innodb_snapshot_isolation`: locking or writing a row that changed after the snapshot is a conflict.
@@ -178,6 +182,8 @@ pub struct OpenTransaction {
     pub id: u64,
     /// See [`TxnOptions::connection`].
     pub connection: u64,
+    /// See [`TxnOptions::requested_isolation`].
+    pub isolation: IsolationLevel,
     /// Time since the transaction took its first lock.
     pub age: Duration,
     /// The transaction's locks, truncated for display.

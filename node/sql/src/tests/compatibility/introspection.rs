@@ -62,7 +62,7 @@ fn every_variable_accepts_its_current_value() {
         match client.try_run(&of("SESSION")).map_err(|error| error.code) {
             Ok(_) => {}
             Err(1238) => fixed += 1,
-            Err(1229) => drop(client.run(&of("GLOBAL"))),
+            Err(1229 | 1621) => drop(client.run(&of("GLOBAL"))),
             Err(code) => panic!("{name}: {code}"),
         }
     }

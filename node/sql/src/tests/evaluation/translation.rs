@@ -17,21 +17,21 @@ fn check(client: &mut TestClient, cases: &[(&str, &str)]) {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Fails if SQLite itself rejects the expression, which means that a function name or arity is not
-/// registered.
-fn is_known(client: &mut TestClient, expression: &str) -> Result<(), String> {
+/// Describes the failure if SQLite itself rejects the expression, which means that a function name or arity
+/// is not registered.
+fn registration_failure(client: &mut TestClient, expression: &str) -> Option<String> {
     let sql = format!("SELECT {expression}");
     match client.try_run(&sql) {
-        Ok(_) => Ok(()),
+        Ok(_) => None,
         Err(error)
             if error.message.contains("function")
                 && ![" to function ", " for function ", " in function "]
                     .iter()
                     .any(|part| error.message.contains(part)) =>
         {
-            Err(format!("{expression}: {error}"))
+            Some(format!("{expression}: {error}"))
         }
-        Err(_) => Ok(()),
+        Err(_) => None,
     }
 }
 
@@ -50,7 +50,7 @@ fn every_function_of_the_table_is_registered_with_each_number_of_arguments() {
                 continue;
             }
             let args: Vec<String> = (0..count).map(|n| format!("'{}'", n + 1)).collect();
-            wrong.extend(is_known(&mut client, &format!("{name}({})", args.join(", "))).err());
+            wrong.extend(registration_failure(&mut client, &format!("{name}({})", args.join(", "))));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

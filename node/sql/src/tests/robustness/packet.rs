@@ -2,7 +2,7 @@
 
 use node_sql_functions::{ArgType, ReturnType, signatures};
 
-use crate::tests::TestServer;
+use crate::tests::{TestClient, TestServer};
 
 const PACKET: usize = 2048;
 
@@ -10,12 +10,30 @@ const PACKET: usize = 2048;
 /// size.
 const UNLIMITED_IN_MYSQL: &[&str] = &["date_format", "hex", "make_set", "time_format", "updatexml"];
 
+fn client_with_small_packet(server: &TestServer) -> TestClient {
+    server.client().run(&format!("SET GLOBAL max_allowed_packet = {PACKET}"));
+    server.client()
+}
+
+#[test]
+fn session_value_is_read_only() {
+    let server = TestServer::new();
+    let mut client = server.client();
+    let message = "SESSION variable 'max_allowed_packet' is read-only. Use SET GLOBAL to assign the value";
+    for assignment in
+        ["max_allowed_packet = 2048", "SESSION max_allowed_packet = 2048", "@@max_allowed_packet = DEFAULT"]
+    {
+        assert_eq!(client.error(&format!("SET {assignment}")), (1621, message.to_owned()));
+    }
+    client.run("SET GLOBAL max_allowed_packet = 2048");
+    assert_eq!(client.rows("SELECT @@max_allowed_packet, @@GLOBAL.max_allowed_packet"), "67108864,2048");
+}
+
 #[test]
 fn no_function_of_the_table_grows_a_string_beyond_the_packet() {
     let server = TestServer::new();
-    let mut client = server.client();
+    let mut client = client_with_small_packet(&server);
     client.run("SET @text = REPEAT(CONCAT('a', CHAR(39 USING utf8mb4)), 900), @format = REPEAT('%M%f', 450), @json = JSON_ARRAY(@text)");
-    client.run(&format!("SET max_allowed_packet = {PACKET}"));
     let mut too_long = Vec::new();
     for (name, signature) in signatures() {
         if !matches!(
@@ -62,9 +80,8 @@ fn no_function_of_the_table_grows_a_string_beyond_the_packet() {
 #[test]
 fn a_result_beyond_a_small_packet_is_null_with_a_warning_and_fails_a_strict_change() {
     let server = TestServer::new();
-    let mut client = server.client();
+    let mut client = client_with_small_packet(&server);
     client.run("CREATE TABLE t (v LONGTEXT); SET @a = REPEAT('a', 1024), sql_mode = 'STRICT_ALL_TABLES,PIPES_AS_CONCAT'");
-    client.run(&format!("SET max_allowed_packet = {PACKET}"));
     assert_eq!(client.rows("SELECT LENGTH(CONCAT(@a, @a)), LENGTH(RPAD('é', 1024, 'é'))"), "2048,2048");
     for (function, call) in [
         ("concat", "CONCAT(@a, @a, 'a')"),
@@ -91,7 +108,8 @@ fn a_small_packet_does_not_limit_stored_values_or_the_functions_behind_other_syn
     let mut client = server.client();
     client
         .run("CREATE TABLE t (v TEXT, j JSON); INSERT INTO t VALUES (SPACE(5000), JSON_ARRAY(SPACE(5000)))");
-    client.run(&format!("SET max_allowed_packet = {PACKET}, group_concat_max_len = 100000"));
+    let mut client = client_with_small_packet(&server);
+    client.run("SET group_concat_max_len = 100000");
     for query in [
         "SELECT LENGTH(REPLACE(LOWER(v), 'x', 'yy')) FROM t",
         "SELECT LENGTH(GROUP_CONCAT(v, '')) FROM t",

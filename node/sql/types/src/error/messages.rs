@@ -201,6 +201,7 @@ messages! {
     1564 partition_function_is_not_allowed() "This partition function is not allowed"
     1576 event_recursion_forbidden() "Recursion of EVENT DDL statements is forbidden when body is present"
     1583 wrong_parameters_to_native_fct(name) "Incorrect parameters in the call to native function '{name}'"
+    1621 session_variable_is_read_only(name) "SESSION variable '{name}' is read-only. Use SET GLOBAL to assign the value"
     1628 too_long_table_comment(name, table_comment_max) "Comment for table '{name}' is too long (max = {table_comment_max})"
     1629 too_long_field_comment(name, column_comment_max) "Comment for field '{name}' is too long (max = {column_comment_max})"
     1630 func_inexistent_name_collision(name, why) "FUNCTION {name} does not exist. {why}"
