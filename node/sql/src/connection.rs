@@ -528,7 +528,7 @@ fn read_cell(from: ValueRef<'_>, ty: Option<&ColumnType>, cell: &mut Value) {
     };
 }
 
-/// See [`node_sql_frontend::TranslateContext::constant`].
+/// See [`node_sql_frontend::TranslateContext::eval_constant`].
 pub(crate) fn constant_value(sql: &str, binds: &[Value], context: &SessionContext) -> Option<Value> {
     if !uses_only_pure_functions(sql) {
         return None;

@@ -48,7 +48,7 @@ pub(crate) struct TableScan {
     /// The session's time zone.
     zone: SqlTimeZone,
     mode: ReadMode,
-    /// See [`crate::table::TxnSlot::peeks`].
+    /// See [`crate::virtual_table::TxnSlot::peeks`].
     peeks: bool,
     /// Buffer for a TIMESTAMP converted to the session's time zone.
     in_zone: String,

@@ -157,7 +157,7 @@ impl Sql {
         self.0.bytes
     }
     /// Renders the text and collects the bind values. Values beyond `parameters_max` are fetched by a
-    /// function call; see [`node_sql_catalog::plan::PARAMETERS_MAX`].
+    /// function call; see [`node_sql_catalog::plan::MAX_SQLITE_PARAMETERS`].
     pub(crate) fn render(&self, parameters_max: usize) -> RenderedSql {
         let mut writer = SqlRenderer { parameters_max, ..SqlRenderer::default() };
         writer.output.text.reserve(self.estimated_len());

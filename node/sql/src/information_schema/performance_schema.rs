@@ -1,5 +1,5 @@
 //! The `performance_schema` tables and the query logs in `mysql`, built from the data in
-//! [`node_sql_catalog::performance`].
+//! [`node_sql_catalog::performance_schema`].
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;

@@ -47,7 +47,7 @@ pub(super) struct PlanValidity {
     sql_mode: SqlMode,
     /// See [`SessionVariables::plan_generation`].
     ///
-    /// [`SessionVariables::plan_generation`]: node_sql_catalog::variables::Variables::planned_with
+    /// [`SessionVariables::plan_generation`]: node_sql_catalog::variables::SessionVariables::plan_generation
     variables: u64,
 }
 

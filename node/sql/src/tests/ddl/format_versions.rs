@@ -58,7 +58,7 @@ fn newer_format_is_refused_with_its_version() {
         for statement in [read, change] {
             let (code, text) = client_on_fresh_instance(&server).error(statement);
             assert_eq!(code, 1105, "{statement}: {text}");
-            assert!(text.contains(&format!("form {}", MAX_SUPPORTED + 1)), "{statement}: {text}");
+            assert!(text.contains(&format!("format version {}", MAX_SUPPORTED + 1)), "{statement}: {text}");
             assert!(text.contains(&format!("up to {MAX_SUPPORTED}")), "{statement}: {text}");
         }
         assert_eq!(row_of(&server, &key), in_form(MAX_SUPPORTED + 1), "nothing was changed");

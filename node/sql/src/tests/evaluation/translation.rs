@@ -302,8 +302,8 @@ fn alter_system_injects_the_requested_fault() {
     for (command, fault) in [
         ("CRASH", "Crash"),
         ("CRASH DISPATCHER", "Crash"),
-        (one_node, "Disks(DiskFault { share: 0.125, node: Some(2), delay: None, time: 180s })"),
-        (late, "Disks(DiskFault { share: 1.0, node: None, delay: Some((5ms, 10ms)), time: 1s })"),
+        (one_node, "Disks(DiskFault { fraction: 0.125, node: Some(2), delay: None, duration: 180s })"),
+        (late, "Disks(DiskFault { fraction: 1.0, node: None, delay: Some((5ms, 10ms)), duration: 1s })"),
     ] {
         assert_eq!(client.error(&format!("ALTER SYSTEM {command}")), (1105, fault.to_owned()));
     }
