@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crds::cluster::Mode;
-use crds::node_api::{Conflict, NodeStatus};
 use futures::future::join_all;
+use node_api::client::NodeClient;
+use node_api::{Conflict, NodeStatus};
 use serde::Serialize;
 
-use crate::metrics::get_json;
 use crate::view::{ClusterView, NodeState};
 
 /// Maximum number of conflicts that the console shows.
@@ -51,9 +51,9 @@ impl RecentConflicts {
                 _ => String::new(),
             };
             let instance_key = (one.name.clone(), run);
-            let path = format!("/v1/conflicts?after={}", self.last_numbers.get(&instance_key).unwrap_or(&0));
+            let after = self.last_numbers.get(&instance_key).copied().unwrap_or(0);
             async move {
-                let conflicts: Option<Vec<Conflict>> = get_json(one.http, &path, Some(login)).await;
+                let conflicts = NodeClient::new(one.http).conflicts(after, login).await;
                 (instance_key, conflicts.unwrap_or_default())
             }
         });

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use crds::node_api::{InstanceStatus, NodeStatus, TakeoverReason};
+use node_api::{InstanceStatus, NodeStatus, TakeoverReason};
 use serde::Serialize;
 
 use crate::view::{ClusterView, NodeState};
@@ -218,7 +218,7 @@ fn failure_cause(cluster: &ClusterView, writer: &str) -> Option<FailoverCause> {
 #[cfg(test)]
 mod tests {
     use crds::cluster::Mode;
-    use crds::node_api::Takeover;
+    use node_api::Takeover;
 
     use super::*;
     use crate::view::{EndpointView, NodeView};

@@ -29,9 +29,9 @@ use tokio::time::{self, Instant};
 
 use axum::Router;
 use conflicts::RecentConflicts;
-use crds::node_api::basic_authorization;
 use failover_timeline::{FailoverTimeline, FailoverTracker};
 use metrics::MetricsSample;
+use node_api::basic_authorization;
 use restore_points::RestorePoints;
 pub use sessions::ConsoleLogin;
 use view::{ClusterView, ConsoleAction, NodeState};

@@ -6,18 +6,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::future::join_all;
+use node_api::client::NodeClient;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::time;
 
 use crate::view::{ClusterView, NodeState};
 
 /// Timeout for scraping one node.
 const SCRAPE_TIMEOUT: Duration = Duration::from_millis(400);
-/// Maximum size of a response, in bytes.
-const PAGE_BYTES_MAX: u64 = 1 << 20;
 const METRIC_PREFIX: &str = "borealis_node_";
 
 /// Payload of the `figures` event: metric values by node name. Metric names lack the `borealis_node_` prefix
@@ -41,30 +36,8 @@ pub(crate) async fn scrape_cluster(at: f64, cluster: &ClusterView) -> MetricsSam
 
 /// Returns a node's metrics, or `None` if the node does not respond.
 pub(crate) async fn scrape_node(address: SocketAddr) -> Option<BTreeMap<String, f64>> {
-    let page = time::timeout(SCRAPE_TIMEOUT, http_get(address, "/metrics", None)).await.ok()?.ok()?;
+    let page = NodeClient::new(address).with_timeout(SCRAPE_TIMEOUT).metrics().await.ok()?;
     Some(parse_metrics(&page))
-}
-
-/// Sends a GET request and parses the response as JSON. `login` is the value of the `Authorization` header.
-pub(crate) async fn get_json<T: DeserializeOwned>(
-    address: SocketAddr,
-    path: &str,
-    login: Option<&str>,
-) -> Option<T> {
-    let response = http_get(address, path, login).await.ok()?;
-    let (_, body) = response.split_once("\r\n\r\n")?;
-    serde_json::from_str(body).ok()
-}
-
-/// Sends a GET request. It uses HTTP/1.0, so the response ends when the connection closes.
-async fn http_get(address: SocketAddr, path: &str, login: Option<&str>) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(address).await?;
-    let login = login.map(|login| format!("Authorization: {login}\r\n")).unwrap_or_default();
-    let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n{login}\r\n");
-    stream.write_all(request.as_bytes()).await?;
-    let mut page = String::new();
-    stream.take(PAGE_BYTES_MAX).read_to_string(&mut page).await?;
-    Ok(page)
 }
 
 fn parse_metrics(page: &str) -> BTreeMap<String, f64> {
@@ -81,7 +54,7 @@ mod tests {
 
     #[test]
     fn metrics_page_is_parsed_into_values_by_name() {
-        let page = "HTTP/1.0 200 OK\r\n\r\n# HELP borealis_node_commits Transactions.\nborealis_node_commits_total 12\n\
+        let page = "# HELP borealis_node_commits Transactions.\nborealis_node_commits_total 12\n\
                     borealis_node_replica_lag_seconds 0.5\nother 1\n";
         let expected = [("commits".to_owned(), 12.0), ("replica_lag_seconds".to_owned(), 0.5)];
         assert_eq!(parse_metrics(page), BTreeMap::from(expected));

@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 
 use crds::cluster::Mode;
-use crds::node_api::NodeStatus;
+use node_api::NodeStatus;
 use serde::{Deserialize, Serialize};
 
 /// The current state of a cluster.

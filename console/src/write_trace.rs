@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crds::node_api::{NodeStatus, Role, WriteFollowed};
 use futures::future::{join_all, select_ok};
+use node_api::client::NodeClient;
+use node_api::{NodeStatus, Role, WriteTrace};
 use serde::Serialize;
 use tokio::time::{self, Instant};
 
-use crate::metrics::get_json;
 use crate::view::{ClusterView, NodeState, NodeView};
 
 /// How long to wait for a write to reach another instance.
@@ -21,7 +21,7 @@ pub(crate) struct TracedWrite {
     /// The instance that executed the write.
     instance: String,
     #[serde(flatten)]
-    write: WriteFollowed,
+    write: WriteTrace,
     /// Milliseconds from the start of the write until it reached each other instance's cache, by instance
     /// name. Each value is measured with that instance's clock.
     arrived: BTreeMap<String, f64>,
@@ -34,7 +34,7 @@ pub(crate) async fn trace_next_write(cluster: &ClusterView) -> Option<TracedWrit
     let writes = |member: &&&NodeView| matches!(&member.status, Some(NodeStatus::Instance(status)) if status.role == Role::Writer);
     let requests = instances.iter().filter(writes).map(|member| {
         Box::pin(async move {
-            let write: Option<WriteFollowed> = get_json(member.http, "/v1/writes/next", None).await;
+            let write = NodeClient::new(member.http).trace_next_write().await.ok().flatten();
             write.map(|write| (member.name.clone(), write)).ok_or(())
         })
     });
@@ -54,12 +54,11 @@ pub(crate) async fn trace_next_write(cluster: &ClusterView) -> Option<TracedWrit
     Some(TracedWrite { instance, write, arrived })
 }
 
-async fn wait_for_arrival(member: &NodeView, write: &WriteFollowed) -> Option<f64> {
-    let at = &write.position;
-    let path = format!("/v1/writes/arrival?seat={}&epoch={}&seq={}", at.seat, at.epoch, at.seq);
+async fn wait_for_arrival(member: &NodeView, write: &WriteTrace) -> Option<f64> {
+    let client = NodeClient::new(member.http);
     let deadline = Instant::now() + ARRIVAL_TIMEOUT;
     while Instant::now() < deadline {
-        if let Some(at) = get_json(member.http, &path, None).await {
+        if let Ok(Some(at)) = client.arrival_time(&write.position).await {
             return Some(at);
         }
         time::sleep(ARRIVAL_POLL_INTERVAL).await;

@@ -17,6 +17,8 @@ use crate::realism::RealismSpec;
 use crate::scheduling::{Affinity, LocalReference, TopologySpreadConstraint};
 use crate::tls::TlsSpec;
 
+pub use node_api::ClusterMode as Mode;
+
 /// API group of the resource.
 pub const GROUP: &str = "borealis.dev";
 /// API version of the resource, without the group.
@@ -168,27 +170,6 @@ impl AuroraClusterSpec {
     /// Returns whether the cluster archives its change log, which backtrack and backups require.
     pub fn goes_back(&self) -> bool {
         self.backup.is_some() || self.backtrack_window.as_ref().is_some_and(|window| window != "0")
-    }
-}
-
-/// Write topology of a cluster: one writer (SingleMaster) or several (MultiMaster).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "k8s", derive(JsonSchema))]
-pub enum Mode {
-    /// One instance is the writer; the others are read replicas.
-    #[default]
-    SingleMaster,
-    /// Every instance accepts reads and writes.
-    MultiMaster,
-}
-
-impl Mode {
-    /// Returns the value of the node's `--mode` option.
-    pub fn argument(self) -> &'static str {
-        match self {
-            Mode::SingleMaster => "single-master",
-            Mode::MultiMaster => "multi-master",
-        }
     }
 }
 

@@ -4,6 +4,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use node_api::NodeTlsMode as BetweenNodes;
+
 /// TLS settings for client connections and for connections between the cluster's pods.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
@@ -25,31 +27,4 @@ pub enum TlsMode {
     /// boolean false.)
     #[default]
     Disabled,
-}
-
-/// Mutual TLS between the cluster's pods, with certificates that the operator issues and renews. Required
-/// rejects unencrypted connections, Preferred accepts both kinds, and Disabled turns TLS off. A change is
-/// rolled out in steps while the cluster runs. If unset, the operator fills it in: Required for a new cluster
-/// that runs the operator's image, and the current mode for an existing cluster.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "k8s", derive(JsonSchema))]
-pub enum BetweenNodes {
-    /// Connections between nodes are neither encrypted nor authenticated.
-    #[default]
-    Disabled,
-    /// Nodes accept both kinds of connection, and use TLS if the peer supports it.
-    Preferred,
-    /// Nodes reject connections without mutual TLS.
-    Required,
-}
-
-impl BetweenNodes {
-    /// Returns the value of the node's `--peer-tls` option.
-    pub fn argument(self) -> &'static str {
-        match self {
-            BetweenNodes::Disabled => "disabled",
-            BetweenNodes::Preferred => "preferred",
-            BetweenNodes::Required => "required",
-        }
-    }
 }

@@ -13,7 +13,6 @@ mod election;
 mod http_server;
 mod kubectl;
 mod metrics;
-mod node_client;
 mod node_status;
 mod publisher;
 mod requests;

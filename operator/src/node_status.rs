@@ -6,7 +6,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crds::node_api::{NodeStatus, SeatPosition, StorageStatus};
+use node_api::client::NodeClient;
+use node_api::{NodeStatus, StorageStatus, WriterSlotPosition};
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 use tokio_util::task::TaskTracker;
@@ -14,7 +15,6 @@ use tracing::{debug, info};
 
 use crate::children::{ChangeNotifier, ClusterRef};
 use crate::metrics::OperatorMetrics;
-use crate::node_client::StatusStream;
 
 /// Initial delay between attempts to reach a node.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(100);
@@ -30,7 +30,7 @@ pub(crate) struct ObservedNode {
     /// The last status that the node reported.
     pub(crate) status: Option<NodeStatus>,
     /// For a storage node, its peers' newest positions when its current incarnation first reported.
-    catch_up_target: Vec<SeatPosition>,
+    catch_up_target: Vec<WriterSlotPosition>,
     cluster: Option<ClusterRef>,
 }
 
@@ -41,7 +41,7 @@ impl ObservedNode {
         let Some(NodeStatus::Storage(StorageStatus { ordered: Some(positions), .. })) = &self.status else {
             return true;
         };
-        let position_key = |at: &SeatPosition| (at.epoch, at.seq);
+        let position_key = |at: &WriterSlotPosition| (at.epoch, at.seq);
         self.catch_up_target.iter().all(|target| {
             positions.iter().any(|at| at.seat == target.seat && position_key(at) >= position_key(target))
         })
@@ -54,8 +54,11 @@ impl ObservedNode {
 }
 
 /// Returns the newest position of each writer slot that any storage node of the cluster has reported.
-fn newest_positions(observed: &HashMap<String, ObservedNode>, cluster: &ClusterRef) -> Vec<SeatPosition> {
-    let mut newest: Vec<SeatPosition> = Vec::new();
+fn newest_positions(
+    observed: &HashMap<String, ObservedNode>,
+    cluster: &ClusterRef,
+) -> Vec<WriterSlotPosition> {
+    let mut newest: Vec<WriterSlotPosition> = Vec::new();
     for node in observed.values().filter(|node| node.cluster.as_ref() == Some(cluster)) {
         let Some(NodeStatus::Storage(storage)) = &node.status else { continue };
         for at in storage.ordered.iter().flatten() {
@@ -160,7 +163,7 @@ async fn watch_node(
 ) {
     let mut retry = RETRY_DELAY_MIN;
     loop {
-        match StatusStream::open(target.address).await {
+        match NodeClient::for_pod(target.address).watch_status().await {
             Err(error) => {
                 debug!(node = target.name, %error, "failed to open a node's status stream");
                 mark_unreachable(&target, &observed, &notifier);
@@ -259,7 +262,7 @@ pub(crate) fn round_up_lag(milliseconds: f64) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crds::node_api::InstanceStatus;
+    use node_api::InstanceStatus;
 
     #[test]
     fn lag_is_rounded_up_to_power_of_ten() {
@@ -276,7 +279,7 @@ mod tests {
             let name = format!("shop-storage-{id}");
             let address = IpAddr::from([10, 0, 0, id]);
             let target = WatchTarget { uid: name.clone(), name, address, cluster: cluster.clone() };
-            let ordered = seq.map(|seq| vec![SeatPosition { seat: 0, epoch: 1, seq }]);
+            let ordered = seq.map(|seq| vec![WriterSlotPosition { seat: 0, epoch: 1, seq }]);
             let status = StorageStatus {
                 id,
                 run: storage_incarnation.to_owned(),
@@ -301,7 +304,7 @@ mod tests {
             let status = InstanceStatus { lag_ms: Some(lag), role, ..Default::default() };
             ObservedNode::with_status(Some(NodeStatus::Instance(status)), true)
         };
-        use crds::node_api::Role::{Reader, Writer};
+        use node_api::Role::{Reader, Writer};
         assert_eq!(
             without_volatile_fields(&observed(1.0, Reader)),
             without_volatile_fields(&observed(8.0, Reader))

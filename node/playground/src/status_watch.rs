@@ -1,20 +1,15 @@
 //! Watches one node's status through a long-lived `GET /v1/status?watch` request.
-//!
-//! The request uses HTTP/1.0, so the response body is simply everything until the connection closes.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crds::node_api::{NodeStatus, WATCH_SILENCE_SECONDS};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use node_api::client::{ClientError, NodeClient};
+use node_api::{NodeStatus, WATCH_TIMEOUT_SECONDS};
 use tokio::time;
 
 /// Initial delay before reconnecting. It doubles up to the maximum.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(20);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(320);
-/// Maximum length of a status line.
-const LINE_BYTES_MAX: u64 = 1 << 20;
 
 /// Passes each status to `report` until the task is aborted. Reports `None` when the connection is lost.
 pub(crate) async fn watch_node_status(address: SocketAddr, mut report: impl FnMut(Option<NodeStatus>)) {
@@ -37,22 +32,16 @@ pub(crate) async fn watch_node_status(address: SocketAddr, mut report: impl FnMu
     }
 }
 
-async fn read_status_stream(address: SocketAddr, mut report: impl FnMut(NodeStatus)) -> std::io::Result<()> {
-    let silence = Duration::from_secs(WATCH_SILENCE_SECONDS);
-    let mut stream = time::timeout(silence, TcpStream::connect(address)).await??;
-    let request =
-        format!("GET /v1/status?watch HTTP/1.0\r\nHost: {address}\r\nAccept: application/x-ndjson\r\n\r\n");
-    stream.write_all(request.as_bytes()).await?;
-    let mut lines = BufReader::new(stream);
-    let mut line = Vec::new();
+async fn read_status_stream(
+    address: SocketAddr,
+    mut report: impl FnMut(NodeStatus),
+) -> Result<(), ClientError> {
+    let client = NodeClient::new(address).with_timeout(Duration::from_secs(WATCH_TIMEOUT_SECONDS));
     // There is no read timeout. A hung node keeps its last status, as on Kubernetes. The supervisor knows
     // which processes it paused, and a newer writer supersedes a silent one.
-    while (&mut lines).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).await? > 0 {
-        // Lines that do not parse as a status are HTTP headers.
-        if let Ok(status) = serde_json::from_slice(&line) {
-            report(status);
-        }
-        line.clear();
+    let mut statuses = client.watch_status().await?.with_read_timeout(None);
+    while let Some(status) = statuses.next().await? {
+        report(status);
     }
     Ok(())
 }

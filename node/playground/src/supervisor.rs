@@ -6,7 +6,6 @@
 
 mod archive;
 mod data_dir_identity;
-mod http;
 mod publish;
 mod realism;
 mod reconfigure;
@@ -20,7 +19,7 @@ use std::time::Duration;
 use console::ConsoleLogin;
 use console::view::ClusterView;
 use crds::names::Component;
-use crds::node_api::NodeStatus;
+use node_api::NodeStatus;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -44,8 +43,6 @@ use crate::web_console;
 const KILL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait at shutdown for the last responses to be written.
 const RESPONSE_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for an instance to respond to a switchover or settings request.
-const INSTANCE_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of log lines to quote when a process crashes.
 const CRASH_LOG_LINES: usize = 3;
 /// `up` fails once every instance has crashed this many times in a row before the cluster was ready.

@@ -10,7 +10,6 @@ use crds::moments::shown;
 use crds::names::{
     ANNOTATION_BACKTRACK_TO, ANNOTATION_FAILOVER_TO, ANNOTATION_PAUSED, ClusterName, LABEL_INSTANCE,
 };
-use crds::node_api::{MYSQL_PORT, NodeStatus};
 use crds::validate::{ValidatedCluster, validate_spec};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
@@ -18,6 +17,8 @@ use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::core::NamespaceResourceScope;
 use kube::runtime::wait::await_condition;
 use kube::{Api, Client, Resource, ResourceExt};
+use node_api::client::NodeClient;
+use node_api::{MYSQL_PORT, NodeStatus};
 use node_aws::platform::{
     ClusterParameters, CustomEndpoint, DbCluster, NewCluster, ParameterRejection, Platform, PlatformResult,
     ResourceState, RestoreSource, SnapshotListing,
@@ -36,7 +37,6 @@ use crate::controller::build::{
     self, GeneratedCredentials, OwnerCluster, credentials_secret_name, read_secret_value,
 };
 use crate::controller::join_spec_errors;
-use crate::node_client::StatusStream;
 use crate::requests::unused_request_value;
 
 /// Maximum number of attempts for a patch. Conflicts are common, because the operator updates the status
@@ -294,7 +294,7 @@ impl KubernetesPlatform {
                 desired.name.ordinal_of(&pod.name).is_some() && pod.ready && !pod.deleting
             };
             let address = pods.filter(instance).find_map(|pod| pod.address)?;
-            let mut statuses = StatusStream::open(address).await.ok()?;
+            let mut statuses = NodeClient::for_pod(address).watch_status().await.ok()?;
             while let Ok(Some(status)) = statuses.next().await {
                 let NodeStatus::Instance(status) = status else { return None };
                 if let Some(current) =

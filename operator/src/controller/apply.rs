@@ -6,7 +6,6 @@ use std::time::Duration;
 use crds::cluster::AuroraCluster;
 use crds::conditions::EventReason;
 use crds::names::{ANNOTATION_FAILOVER_TO, LABEL_ROLE};
-use crds::node_api::{MomentRequest, ResignRequest, Settings, SnapshotRequest};
 use crds::status::{BacktrackStage, RequestedBacktrack, RequestedFailover};
 use crds::validate::ValidatedCluster;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -18,6 +17,8 @@ use kube::api::{
     ApiResource, DeleteParams, DynamicObject, EvictParams, Patch, PatchParams, PostParams, Preconditions,
 };
 use kube::runtime::events::EventType;
+use node_api::client::{ClientError, NodeClient, Progress, TlsTrust};
+use node_api::{InstanceSettings, SnapshotRequest, StepDownRequest};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use tracing::warn;
@@ -32,7 +33,6 @@ use super::status::ClusterEvent;
 use super::volume_snapshots;
 use crate::children::{ChildKind, ChildRef, ClusterRef, ObjectVersion};
 use crate::context::{AppliedObjects, Context, FIELD_MANAGER};
-use crate::node_client::{self, NodeClientError, TlsTrust};
 use crate::zones::LABEL_ZONE;
 
 /// Pod annotation with the time at which the operator last made the kubelet resync the pod.
@@ -216,7 +216,7 @@ async fn apply_step(
             }
         }
         PlanStep::StepDown { writer, epoch, others, to } => {
-            let request = ResignRequest { to, epoch: Some(epoch) };
+            let request = StepDownRequest { to, epoch: Some(epoch) };
             if let Err(error) = request_step_down(context, at, (writer, &others), &request, desired).await {
                 outcome.record_refused_step_down(&error);
             }
@@ -459,7 +459,7 @@ enum NodeRequestError {
     #[error("{}", super::format_error_chain(.0))]
     Certificates(ObserveError),
     #[error("{0}")]
-    Node(node_client::NodeClientError),
+    Node(ClientError),
     #[error("{name}: {message}")]
     Snapshot { name: String, message: String },
     #[error("{}", super::format_error_chain(.0))]
@@ -470,19 +470,18 @@ async fn request_step_down(
     context: &Context,
     at: &ClusterRef,
     (writer, others): (IpAddr, &[IpAddr]),
-    request: &ResignRequest,
+    request: &StepDownRequest,
     desired: &ValidatedCluster,
 ) -> Result<(), NodeRequestError> {
     let (authorization, trust) =
         (admin_authorization(context, at, desired).await?, load_trust(context, at, desired).await?);
+    let step_down = |address| {
+        let (client, authorization) = (NodeClient::for_pod(address).with_tls(trust.clone()), &authorization);
+        async move { client.step_down(request, authorization).await }
+    };
     // Errors are ignored. A replica that misses the request may promote itself, as in an unplanned failover.
-    let requests = others
-        .iter()
-        .map(|other| node_client::request_step_down(*other, request, &authorization, trust.as_ref()));
-    let _ = futures::future::join_all(requests).await;
-    node_client::request_step_down(writer, request, &authorization, trust.as_ref())
-        .await
-        .map_err(NodeRequestError::Node)
+    let _ = futures::future::join_all(others.iter().map(|other| step_down(*other))).await;
+    step_down(writer).await.map_err(NodeRequestError::Node)
 }
 
 /// Asks the archive to build a restore point. Advances the backtrack to `Stopping` once it is ready, and
@@ -494,12 +493,12 @@ async fn prepare_restore_point(
     outcome: &mut ReconcileOutcome,
 ) {
     let Some(request) = &mut outcome.requested_backtrack else { return };
-    match node_client::prepare_restore_point(archive, &MomentRequest { moment: target_time }).await {
-        Ok(true) => {
+    match NodeClient::for_pod(archive).prepare_restore_point(target_time).await {
+        Ok(Progress::Complete) => {
             (request.stage, request.since) = (BacktrackStage::Stopping, observed.now.to_string());
         }
-        Ok(false) => {}
-        Err(NodeClientError::Refused { body, .. }) => {
+        Ok(Progress::Pending) => {}
+        Err(ClientError::Rejected { body, .. }) => {
             if let PlanStep::EmitEvent(event) = rejection_event(body) {
                 outcome.events.push(event);
             }
@@ -539,9 +538,9 @@ async fn send_snapshot_request(
 ) -> Result<bool, NodeRequestError> {
     let (authorization, trust) =
         (admin_authorization(context, at, desired).await?, load_trust(context, at, desired).await?);
-    let result = node_client::send_snapshot_request(archive, request, &authorization, trust.as_ref()).await;
-    result.map_err(|error| match error {
-        NodeClientError::Refused { body, .. } => {
+    let result = NodeClient::for_pod(archive).with_tls(trust).manage_snapshot(request, &authorization).await;
+    result.map(|progress| progress == Progress::Complete).map_err(|error| match error {
+        ClientError::Rejected { body, .. } => {
             NodeRequestError::Snapshot { name: request.name.clone(), message: body }
         }
         error => NodeRequestError::Node(error),
@@ -552,13 +551,16 @@ async fn send_settings(
     context: &Context,
     at: &ClusterRef,
     instance: IpAddr,
-    settings: &Settings,
+    settings: &InstanceSettings,
     desired: &ValidatedCluster,
 ) -> Result<(), NodeRequestError> {
     let (authorization, trust) =
         (admin_authorization(context, at, desired).await?, load_trust(context, at, desired).await?);
-    node_client::send_settings(instance, settings, &authorization, trust.as_ref())
+    NodeClient::for_pod(instance)
+        .with_tls(trust)
+        .apply_settings(settings, &authorization)
         .await
+        .map(drop)
         .map_err(NodeRequestError::Node)
 }
 
@@ -583,5 +585,5 @@ async fn admin_authorization(
         secret.map_err(|source| NodeRequestError::Secret { name: name.clone(), source: Box::new(source) })?;
     let value = |key: &str| secret.data.as_ref().and_then(|data| data.get(key)).map(|value| value.0.clone());
     let (user, password) = (value("username").unwrap_or_default(), value("password").unwrap_or_default());
-    Ok(crds::node_api::basic_authorization(&user, &password))
+    Ok(node_api::basic_authorization(&user, &password))
 }

@@ -10,6 +10,7 @@ use crds::validate::ValidatedCluster;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt};
+use node_api::client::TlsTrust;
 
 use super::build::node_tls::{
     ANNOTATION_RENEW, AUTHORITIES_KEY, PeerCertificates, TRUST_BUNDLE_KEY, ca_secret_name,
@@ -18,7 +19,6 @@ use super::build::node_tls::{
 use super::observe::{ExistingTlsSecrets, ObserveError, ObservedCluster};
 use crate::children::{ClusterRef, owner_uid};
 use crate::context::Context;
-use crate::node_client::TlsTrust;
 
 /// How long to wait before checking valid certificates again.
 const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -97,7 +97,7 @@ pub(super) async fn load_tls_trust(
     let trust_bundle = secret.data.unwrap_or_default().remove(TRUST_BUNDLE_KEY).unwrap_or_default();
     let required = mode == BetweenNodes::Required;
     Ok(Some(TlsTrust {
-        authorities: trust_bundle.0,
+        trust_bundle: trust_bundle.0,
         server_name: peer_name(&at.name, Component::Instance),
         required,
     }))

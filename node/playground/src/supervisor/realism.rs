@@ -1,6 +1,5 @@
 //! The `realism` command: changes the Aurora simulation settings of running and future instances.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use crds::manifest::{self, AuroraClusterManifest};
@@ -9,7 +8,7 @@ use crds::validate::validate;
 use tokio::time::{self, Instant};
 
 use super::Supervisor;
-use super::http::request_status;
+use super::reconfigure::SettingsRequest;
 use crate::control::{ControlResponse, ReplyTo};
 use crate::data_dir::LayoutError;
 
@@ -45,9 +44,9 @@ impl Supervisor {
             self.build_settings_requests(|member| member.running().is_some_and(|running| !running.paused));
         self.response_tasks.spawn(async move {
             let mut unreachable = Vec::new();
-            for (name, address, request) in requests {
-                if !send_settings_with_retry(address, &request).await {
-                    unreachable.push(name);
+            for request in requests {
+                if !send_settings_with_retry(&request).await {
+                    unreachable.push(request.instance);
                 }
             }
             let response = match unreachable.is_empty() {
@@ -89,13 +88,13 @@ impl Supervisor {
 
 /// Sends settings to an instance and returns whether it accepted them. Retries, because an instance rejects
 /// settings until it has started.
-async fn send_settings_with_retry(address: SocketAddr, request: &str) -> bool {
+async fn send_settings_with_retry(request: &SettingsRequest) -> bool {
     let deadline = Instant::now() + STARTUP_TIMEOUT;
     loop {
-        match request_status(address, request).await {
-            Ok(status) if status.starts_with('2') => return true,
-            Ok(_) | Err(_) if Instant::now() >= deadline => return false,
-            Ok(_) | Err(_) => time::sleep(RETRY_INTERVAL).await,
+        match request.send().await {
+            Ok(_) => return true,
+            Err(_) if Instant::now() >= deadline => return false,
+            Err(_) => time::sleep(RETRY_INTERVAL).await,
         }
     }
 }

@@ -2,15 +2,14 @@
 //! instances, parameters and the password are persisted immediately for the next run.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::net::SocketAddr;
 
 use crds::names::Component;
-use crds::node_api::{Settings, SettingsStatus, basic_authorization};
 use crds::realism::RealismSpec;
+use node_api::client::{ClientError, NodeClient};
+use node_api::{InstanceSettings, SettingsStatus, basic_authorization};
 
-use super::http::request_status_and_body;
-use super::{INSTANCE_REQUEST_TIMEOUT, Supervisor};
+use super::Supervisor;
 use crate::control::{ControlResponse, ReplyTo};
 use crate::custom_endpoints::{CustomEndpointSpec, MAX_CUSTOM_ENDPOINTS};
 use crate::data_dir::{LayoutError, PlaygroundRecord};
@@ -182,8 +181,9 @@ impl Supervisor {
         let written = self.persist_configuration(String::new());
         self.publish_state();
         self.response_tasks.spawn(async move {
-            for (name, address, request) in requests {
-                match send_settings(address, &request).await {
+            for request in requests {
+                let name = &request.instance;
+                match request.send().await {
                     Ok(status) => waiting.extend(status.at_restart),
                     Err(error) => {
                         let text = format!(
@@ -207,7 +207,7 @@ impl Supervisor {
     pub(super) fn build_settings_requests(
         &mut self,
         include: impl Fn(&NodeProcess) -> bool,
-    ) -> Vec<(String, SocketAddr, String)> {
+    ) -> Vec<SettingsRequest> {
         let Credentials { user, password, .. } = &self.setup.credentials;
         let login = basic_authorization(user.as_bytes(), password.as_bytes());
         let parameters_by_instance = self.instances().filter(|member| include(member)).map(|member| {
@@ -228,9 +228,13 @@ impl Supervisor {
             if let Some(running) = member.running_mut() {
                 running.applied_parameters.clone_from(parameters);
             }
-            let settings = Settings { parameters: parameters.clone(), tier: member.tier };
-            let address = member.http_address();
-            requests.push((member.name.clone(), address, settings.http(&address.to_string(), &login)));
+            let settings = InstanceSettings { parameters: parameters.clone(), tier: member.tier };
+            requests.push(SettingsRequest {
+                instance: member.name.clone(),
+                address: member.http_address(),
+                authorization: login.clone(),
+                settings,
+            });
         }
         requests
     }
@@ -281,7 +285,16 @@ impl Supervisor {
 }
 
 /// Sends settings to an instance and returns their resulting status.
-async fn send_settings(address: SocketAddr, request: &str) -> io::Result<SettingsStatus> {
-    let (status, body) = request_status_and_body(address, request, INSTANCE_REQUEST_TIMEOUT).await?;
-    serde_json::from_str(&body).map_err(|_| io::Error::other(status))
+/// Settings that are to be sent to one instance.
+pub(super) struct SettingsRequest {
+    pub(super) instance: String,
+    address: SocketAddr,
+    authorization: String,
+    settings: InstanceSettings,
+}
+
+impl SettingsRequest {
+    pub(super) async fn send(&self) -> Result<SettingsStatus, ClientError> {
+        NodeClient::new(self.address).apply_settings(&self.settings, &self.authorization).await
+    }
 }

@@ -4,12 +4,12 @@ use std::io::ErrorKind;
 
 use crds::cluster::Mode;
 use crds::names::Component;
-use crds::node_api::{ResignRequest, basic_authorization};
+use node_api::client::{ClientError, NodeClient};
+use node_api::{StepDownRequest, basic_authorization};
 use rustix::process::Signal;
 use tracing::info;
 
 use super::Supervisor;
-use super::http::request_status;
 use crate::control::{ControlRequest, ControlResponse, ProcessAction, ReplyTo};
 use crate::fault_proxy::{PartitionError, ProxyNetwork};
 use crate::managed_process::{LifecycleState, RunningProcess, StopReason};
@@ -208,7 +208,7 @@ impl Supervisor {
         };
         let Credentials { user, password, .. } = &self.setup.credentials;
         let login = basic_authorization(user.as_bytes(), password.as_bytes());
-        let request = ResignRequest { to, epoch: None };
+        let request = StepDownRequest { to, epoch: None };
         self.response_tasks.spawn(async move {
             let mut response = ControlResponse::Rejected(format!(
                 "cannot fail over: the writer {writer} is no longer ready"
@@ -218,12 +218,12 @@ impl Supervisor {
                 ready_instances.into_iter().partition(|(name, _)| *name == writer);
             let notified_replicas = replicas.into_iter().filter(|_| request.to.is_some());
             for (name, address) in notified_replicas.chain(last) {
-                response = match request_status(address, &request.http(&address.to_string(), &login)).await {
-                    Ok(status) if status.starts_with('2') => {
+                response = match NodeClient::new(address).step_down(&request, &login).await {
+                    Ok(()) => {
                         ControlResponse::Success(format!("switchover started: {name} is stepping down"))
                     }
-                    Ok(status) => ControlResponse::Rejected(format!(
-                        "{name} rejected the switchover request with HTTP status {status}"
+                    Err(ClientError::Rejected { status, body }) => ControlResponse::Rejected(format!(
+                        "{name} rejected the switchover request with HTTP status {status}: {body}"
                     )),
                     Err(error) => ControlResponse::Rejected(format!(
                         "cannot send the switchover request to {name}: {error}"

@@ -4,18 +4,17 @@
 //! all their disks atomically. Ports, endpoints and the console are kept. Stopped and paused processes run
 //! again afterwards, and network partitions are healed.
 
-use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crds::names::Component;
-use crds::node_api::{NodeStatus, SeedRequest};
+use node_api::client::{ClientError, NodeClient};
+use node_api::{BaseBackupRequest, NodeStatus};
 use node_base_backup::BaseBackup;
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
-use super::http::request_status_and_body;
 use super::{Supervisor, SupervisorEvent};
 use crate::control::{ControlRequest, ControlResponse, ProcessAction, ReplyTo};
 use crate::data_dir::DataDir;
@@ -126,9 +125,10 @@ async fn create_in_staging(
     let mut reasons = Vec::new();
     for (node, address) in &source.nodes {
         snapshot_dir.clear_staging(hidden).map_err(|error| error_chain(&error))?;
-        let result = match request_base_backup(*address, &SeedRequest { into: hidden.to_owned() }).await {
-            Ok(None) => verify_and_attach_manifest(dir.clone(), source.manifest.clone()).await,
-            Ok(Some(reason)) => Err(reason),
+        let client = NodeClient::new(*address).with_timeout(SNAPSHOT_REQUEST_TIMEOUT);
+        let result = match client.create_base_backup(&BaseBackupRequest { into: hidden.to_owned() }).await {
+            Ok(()) => verify_and_attach_manifest(dir.clone(), source.manifest.clone()).await,
+            Err(ClientError::Rejected { body, .. }) => Err(body),
             Err(error) => Err(format!("the request failed: {error}")),
         };
         let Err(reason) = result else { return Ok(()) };
@@ -157,14 +157,6 @@ async fn verify_and_attach_manifest(dir: PathBuf, manifest: String) -> Result<()
         backup.set_cluster_manifest(manifest)
     });
     verified.await.map_err(|error| error.to_string())?.map_err(|error| error_chain(&error))
-}
-
-/// Asks a storage node for a base backup. Returns the reason if it fails to create one.
-async fn request_base_backup(address: SocketAddr, request: &SeedRequest) -> io::Result<Option<String>> {
-    let (status, reason) =
-        request_status_and_body(address, &request.http(&address.to_string()), SNAPSHOT_REQUEST_TIMEOUT)
-            .await?;
-    Ok((!status.starts_with("201")).then_some(reason))
 }
 
 /// Formats an error with all its causes.

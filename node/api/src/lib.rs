@@ -1,0 +1,72 @@
+//! The contract between a node and the programs that manage it: the operator, the playground and the console.
+//! The `client` feature adds a client for the HTTP API.
+//!
+//! - `GET /v1/status` returns a [`NodeStatus`].
+//! - `GET /v1/status?watch` streams `application/x-ndjson`: the current [`NodeStatus`], then a new line
+//!   whenever anything other than a lag or a position changes, and at least every
+//!   [`WATCH_HEARTBEAT_SECONDS`]. A client that receives nothing for [`WATCH_TIMEOUT_SECONDS`] considers the
+//!   node unreachable.
+//! - `POST /v1/resign` with a [`StepDownRequest`] makes the writer of a single-master cluster finish its
+//!   in-flight transactions and step down. It returns `202` once the switchover has started, or `409` if the
+//!   instance is not the writer or has another epoch. A request that names a successor is sent to the
+//!   replicas first: the successor takes the writer slot, and the others wait two seconds for it. Requires
+//!   HTTP basic authentication as the administrator.
+//! - `POST /v1/settings` with [`InstanceSettings`] makes an instance apply every setting that needs no restart. It
+//!   returns a [`SettingsStatus`], which also appears in later statuses, or `503` until the instance is
+//!   ready. Requires the same authentication.
+//! - `GET /v1/writes/next` traces an instance's next write and returns a [`WriteTrace`], or `204` if there
+//!   is no write within [`NEXT_WRITE_SECONDS`].
+//! - `GET /v1/writes/arrival?seat=…&epoch=…&seq=…` returns when that write reached the instance, in
+//!   milliseconds since the Unix epoch, or `404` if that is unknown.
+//! - `GET /v1/conflicts?after=…` returns an instance's recent [`Conflict`]s. Requires the administrator's
+//!   credentials.
+//! - `POST /v1/seed` with a [`BaseBackupRequest`] makes a playground storage node take a base backup that includes
+//!   every acknowledged write. It returns `201` on success, or `503` with an error message.
+//! - `POST /v1/moment` with a [`RestorePointRequest`] makes an archive prepare a restore point for storage nodes to
+//!   bootstrap from. It returns `201` when the restore point is ready, `202` while it is in progress, or
+//!   `503` with an error message.
+//! - `POST /v1/snapshot` with a [`SnapshotRequest`] makes an archive create or delete a snapshot. It responds
+//!   like the previous route, and requires the administrator's credentials.
+//!
+//! Unknown fields are ignored and missing fields get their defaults, so that either side can be upgraded
+//! first. Field names are part of a release, both in JSON and in Rust (`crds` re-exports these types), so
+//! they never change.
+
+#[cfg(feature = "client")]
+pub mod client;
+mod modes;
+mod raw_request;
+mod requests;
+mod status;
+mod writes;
+
+pub use modes::{ClusterMode, NodeTlsMode};
+pub use requests::{
+    BaseBackupRequest, InstanceSettings, RestorePointRequest, SnapshotRequest, StepDownRequest,
+    basic_authorization,
+};
+pub use status::{
+    ArchiveStatus, InstanceState, InstanceStatus, NodeStatus, ObjectStoreStatus, Role, ScrubStatus,
+    SettingsStatus, SnapshotStatus, StorageStatus, Takeover, TakeoverReason, WriterSlotPosition,
+    WriterSlotStatus,
+};
+pub use writes::{Conflict, WriteTrace, WriteVote};
+
+/// Port of the HTTP API inside a pod.
+pub const HTTP_PORT: u16 = 8080;
+/// Port of the MySQL protocol inside a pod.
+pub const MYSQL_PORT: u16 = 3306;
+/// Port on which storage nodes serve instances and each other, inside a pod.
+pub const STORAGE_PORT: u16 = 7400;
+/// Port on which an archive serves restore points to bootstrapping storage nodes, inside a pod.
+pub const ARCHIVE_PORT: u16 = 7500;
+/// Maximum interval between two lines of a status watch.
+pub const WATCH_HEARTBEAT_SECONDS: u64 = 2;
+/// How long `GET /v1/writes/next` waits for a write.
+pub const NEXT_WRITE_SECONDS: u64 = 5;
+/// Read timeout after which a client closes a status watch.
+pub const WATCH_TIMEOUT_SECONDS: u64 = 7;
+const _: () = assert!(
+    WATCH_TIMEOUT_SECONDS > 3 * WATCH_HEARTBEAT_SECONDS,
+    "a watch must survive two missed heartbeats"
+);

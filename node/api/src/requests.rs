@@ -1,0 +1,59 @@
+//! The bodies of `POST` requests, and their authentication.
+
+use std::collections::BTreeMap;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use serde::{Deserialize, Serialize};
+
+/// Body of `POST /v1/resign`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StepDownRequest {
+    /// The instance to promote; `None` selects the one with the best promotion tier.
+    pub to: Option<String>,
+    /// The epoch to end; `None` means any. A writer with another epoch rejects the request, so a late or
+    /// duplicate request has no effect.
+    pub epoch: Option<u64>,
+}
+
+/// Body of `POST /v1/seed`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BaseBackupRequest {
+    /// Name of an empty subdirectory of the base backup directory that the storage node was started with.
+    pub into: String,
+}
+
+/// Body of `POST /v1/moment`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RestorePointRequest {
+    /// The target time, in milliseconds since the Unix epoch.
+    pub moment: u64,
+}
+
+/// Body of `POST /v1/snapshot`, which makes an archive create or delete a snapshot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SnapshotRequest {
+    /// Name of the snapshot to create or delete.
+    pub name: String,
+    /// True to delete the snapshot, false to create it.
+    pub remove: bool,
+}
+
+/// The settings that can be sent to a running instance.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct InstanceSettings {
+    /// The cluster's server variables.
+    pub parameters: BTreeMap<String, String>,
+    /// Promotion tier, 0 (first) to 15 (single-master mode).
+    pub tier: u8,
+}
+
+/// Returns the value of the `Authorization` header for HTTP basic authentication (RFC 7617).
+pub fn basic_authorization(user: &[u8], password: &[u8]) -> String {
+    let credentials = [user, b":", password].concat();
+    format!("Basic {}", BASE64_STANDARD.encode(credentials))
+}

@@ -1,0 +1,307 @@
+//! The response of `GET /v1/status`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{ClusterMode, InstanceSettings, NodeTlsMode};
+
+/// The status that a node reports.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum NodeStatus {
+    /// The status of a database instance.
+    Instance(InstanceStatus),
+    /// The status of a storage node.
+    Storage(StorageStatus),
+    /// The status of an archive.
+    Archive(ArchiveStatus),
+}
+
+/// The status that an instance reports.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct InstanceStatus {
+    /// The instance's name (`@@aurora_server_id`), such as `shop-0`.
+    pub name: String,
+    /// The number at the end of the name.
+    pub ordinal: u16,
+    /// The process's incarnation ID: random, hexadecimal and never reused.
+    pub run: String,
+    /// Whether the instance is a writer or a reader.
+    pub role: Role,
+    /// The cluster's mode.
+    pub mode: ClusterMode,
+    /// Epoch of the writer slot that the instance holds, or else of the newest writer that it knows; 0 if it
+    /// knows none.
+    pub epoch: u64,
+    /// The instance's lifecycle state.
+    pub state: InstanceState,
+    /// Whether the instance accepts statements, as reported by `/readyz`.
+    pub ready: bool,
+    /// The position up to which the instance has applied each writer slot's transactions.
+    pub applied: Vec<WriterSlotPosition>,
+    /// Replica lag in milliseconds; `None` on a writer or if unknown.
+    pub lag_ms: Option<f64>,
+    /// The instance's availability zone, if configured.
+    pub zone: Option<String>,
+    /// Name of the writer, as far as this instance knows (single-master mode).
+    pub writer: Option<String>,
+    /// How this instance was promoted, if it is the writer (single-master mode).
+    pub takeover: Option<Takeover>,
+    /// Promotion tier, 0 (first) to 15 (single-master mode).
+    pub tier: u8,
+    /// Number of open client connections.
+    pub connections: u64,
+    /// Number of voting storage nodes that the instance is connected to. Older releases do not report it.
+    pub storage_nodes: Option<u8>,
+    /// Number of tables in an earlier release's format that still have to be rebuilt. They can be read, but
+    /// writes to them wait.
+    pub outdated_tables: u64,
+    /// Whether the cluster endpoint must keep its current target for now, even if this instance is the
+    /// writer. This simulates stale DNS after a failover (`spec.realism`).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub endpoint_waits: bool,
+    /// The state of the instance's settings. Older releases, which read settings only at startup, do not
+    /// report it.
+    pub settings: Option<SettingsStatus>,
+    /// The TLS mode for connections between nodes; `None` means disabled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub between_nodes: Option<NodeTlsMode>,
+}
+
+/// The status that a storage node reports.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StorageStatus {
+    /// The storage node's name, such as `shop-storage-0`.
+    pub name: String,
+    /// The storage node's index in the volume, starting at 0.
+    pub id: u8,
+    /// The process's incarnation ID: random, hexadecimal and never reused.
+    pub run: String,
+    /// The storage node's availability zone, if configured.
+    pub zone: Option<String>,
+    /// The membership generation, which increases each time the node is readmitted after losing its disk.
+    pub membership: u64,
+    /// Whether the node may vote; false until it has been admitted or readmitted.
+    pub voting: bool,
+    /// Whether the node knows the volume's membership and has the members' decisions.
+    pub settled: bool,
+    /// Whether the node is ready, as reported by `/readyz`.
+    pub ready: bool,
+    /// The holder of each writer slot, as far as this node knows.
+    pub seats: Vec<WriterSlotStatus>,
+    /// Number of other storage nodes that this node is connected to.
+    pub peers: u8,
+    /// A message that explains why the node currently rejects writes, such as a full disk.
+    pub refusing: Option<String>,
+    /// One message for each committed change that was quarantined because it could not be applied to the
+    /// rows. All other changes are applied.
+    pub set_aside: Vec<String>,
+    /// The progress of scrubbing.
+    pub scrub: ScrubStatus,
+    /// The positions up to which the node knows every decided transaction. Older releases do not report them.
+    pub ordered: Option<Vec<WriterSlotPosition>>,
+    /// The TLS mode for connections between nodes; `None` means disabled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub between_nodes: Option<NodeTlsMode>,
+}
+
+/// The status that an archive reports. All times are in milliseconds since the Unix epoch.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ArchiveStatus {
+    /// The archive's name, such as `shop-archive`.
+    pub name: String,
+    /// Whether the archive is recording, as reported by `/readyz`.
+    pub ready: bool,
+    /// The earliest time to which the cluster can be restored, if any.
+    pub earliest_restorable_time: Option<u64>,
+    /// The latest time to which the cluster can be restored, normally about one second ago.
+    pub latest_restorable_time: Option<u64>,
+    /// The restorable time ranges. There is more than one if the change log has gaps.
+    pub restorable: Vec<(u64, u64)>,
+    /// The hexadecimal ID of the volume for which the archive needs a base backup.
+    pub wants_seed: Option<String>,
+    /// The archive's current error message, if any.
+    pub trouble: Option<String>,
+    /// The restore point fetched from object storage, until the cluster has bootstrapped from it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovered: Option<u64>,
+    /// The state of the backup to object storage, if one is configured.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub store: Option<ObjectStoreStatus>,
+    /// The named snapshots, oldest first; `None` if this archive does not manage snapshots.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshots: Option<Vec<SnapshotStatus>>,
+}
+
+/// A named snapshot in an archive.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SnapshotStatus {
+    /// The name that the user or the schedule gave the snapshot.
+    pub name: String,
+    /// The time that the snapshot represents, in milliseconds since the Unix epoch.
+    pub time: u64,
+    /// Total size of the snapshot's files, which may be shared with other snapshots and with the archive's
+    /// base backups.
+    pub bytes: u64,
+}
+
+/// The state of the backup to object storage. Times are in milliseconds since the Unix epoch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ObjectStoreStatus {
+    /// The earliest time that can be restored from object storage, if any.
+    pub earliest_restorable_time: Option<u64>,
+    /// The latest time that can be restored from object storage, normally less than a minute ago.
+    pub latest_restorable_time: Option<u64>,
+    /// A message that explains why uploads currently fail.
+    pub trouble: Option<String>,
+}
+
+/// The progress of scrubbing (the search for disk corruption) since the storage node started.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ScrubStatus {
+    /// The current stage: `waiting`, `log`, `tables` or `rows`.
+    pub stage: String,
+    /// Number of completed scrub passes.
+    pub passes: u64,
+    /// Number of bytes read and verified.
+    pub bytes: u64,
+    /// Number of corrupt files and row ranges found on this node.
+    pub damaged: u64,
+    /// Number of rows repaired from the majority of storage nodes.
+    pub rows_repaired: u64,
+    /// A description of the most recent corruption found.
+    pub last_finding: Option<String>,
+}
+
+/// The state of one writer slot of the volume.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WriterSlotStatus {
+    /// The slot number: the instance's ordinal in multi-master mode, 0 in single-master mode.
+    pub seat: u16,
+    /// The slot's newest epoch.
+    pub epoch: u64,
+    /// The hexadecimal ID of the incarnation that acquired the slot.
+    pub run: String,
+    /// Whether that incarnation is connected to this storage node.
+    pub active: bool,
+}
+
+/// A position in the transaction stream of a writer slot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WriterSlotPosition {
+    /// The writer slot's number.
+    pub seat: u16,
+    /// The stream's epoch.
+    pub epoch: u64,
+    /// Sequence number of the last transaction applied.
+    pub seq: u64,
+}
+
+/// How an instance became the writer.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Takeover {
+    /// The previous writer, if known.
+    pub from: Option<String>,
+    /// What triggered the promotion.
+    pub reason: TakeoverReason,
+    /// Milliseconds from detecting the loss of the writer to accepting writes.
+    pub milliseconds: f64,
+}
+
+/// Why an instance became the writer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TakeoverReason {
+    /// There was no writer: the cluster has just started.
+    #[default]
+    FirstStart,
+    /// The previous writer stepped down.
+    Resigned,
+    /// The previous writer's connections closed.
+    Disconnected,
+    /// The previous writer stopped sending heartbeats.
+    Silent,
+}
+
+/// Whether an instance may write.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Role {
+    /// The instance accepts writes. In multi-master mode every instance does.
+    Writer,
+    /// The instance is a read replica.
+    #[default]
+    Reader,
+}
+
+/// The lifecycle state of an instance.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum InstanceState {
+    /// The instance is waiting for a read quorum of storage nodes, or for the newest snapshot.
+    #[default]
+    Starting,
+    /// The instance is acquiring a writer slot: it opens the volume and resolves undecided transactions.
+    Recovering,
+    /// The instance is serving statements.
+    Available,
+    /// The instance cannot reach a quorum of storage nodes.
+    Isolated,
+    /// The instance is finishing in-flight work before it exits.
+    Stopping,
+}
+
+/// The result of applying settings to an instance.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SettingsStatus {
+    /// The most recently requested settings, including those given at startup.
+    pub told: InstanceSettings,
+    /// Parameters that take effect only after a restart.
+    pub at_restart: BTreeSet<String>,
+    /// Parameters that were rejected and would also prevent startup, each with the reason.
+    pub refused: BTreeMap<String, String>,
+    /// Parameters that were accepted but have no effect, or only a part of it, each with a warning for the user.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub ineffective: BTreeMap<String, String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn instance_status_is_flat_json_tagged_with_kind() {
+        let status = NodeStatus::Instance(InstanceStatus {
+            name: "shop-0".into(),
+            role: Role::Writer,
+            mode: ClusterMode::SingleMaster,
+            epoch: 3,
+            ..Default::default()
+        });
+        let json = serde_json::to_value(&status).expect("plain data serialises");
+        assert_eq!(json["kind"], "instance");
+        assert_eq!(json["role"], "writer");
+        assert_eq!(json["mode"], "SingleMaster");
+        assert_eq!(json["state"], "starting");
+        assert_eq!(serde_json::from_value::<NodeStatus>(json).expect("it reads its own output"), status);
+    }
+
+    #[test]
+    fn unknown_fields_are_ignored_and_missing_fields_default() {
+        let status: NodeStatus = serde_json::from_str(r#"{"kind":"storage","id":4,"from_the_future":[1]}"#)
+            .expect("it is tolerant");
+        let NodeStatus::Storage(status) = status else { panic!("the kind says storage") };
+        assert_eq!((status.id, status.voting), (4, false));
+    }
+}

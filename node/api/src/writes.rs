@@ -1,0 +1,56 @@
+//! The responses that describe individual writes: traces and conflicts.
+
+use serde::{Deserialize, Serialize};
+
+use crate::WriterSlotPosition;
+
+/// The trace of one write's commit.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WriteTrace {
+    /// The write's position in its transaction stream.
+    pub position: WriterSlotPosition,
+    /// When the write was proposed, in milliseconds since the Unix epoch.
+    pub begun: f64,
+    /// Number of rows and index entries that the write changes.
+    pub rows: usize,
+    /// Size of the changed rows and index entries.
+    pub bytes: usize,
+    /// The votes received before the decision, in order of arrival.
+    pub votes: Vec<WriteVote>,
+    /// Milliseconds from the proposal to the decision.
+    pub decided: f64,
+    /// True if the write committed, false if it lost a conflict.
+    pub committed: bool,
+}
+
+/// A storage node's vote on a traced write.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WriteVote {
+    /// The storage node's index.
+    pub storage: u8,
+    /// Milliseconds from the proposal to the vote.
+    pub after: f64,
+    /// Whether the storage node accepted the write and made it durable.
+    pub accepted: bool,
+}
+
+/// A transaction that was aborted because another instance changed one of its rows first.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Conflict {
+    /// The conflict's sequence number on its instance, starting at 1.
+    pub number: u64,
+    /// When the conflict occurred, in milliseconds since the Unix epoch.
+    pub at: f64,
+    /// The table, as `database.table`.
+    pub table: String,
+    /// The row's primary key, as far as it can be displayed.
+    pub row: String,
+    /// The writer slot of the winning instance, once it is known.
+    pub winner: Option<u16>,
+    /// Whether the transaction was a single statement that is retried automatically. The application sees an
+    /// error only if the retry fails too.
+    pub again: bool,
+}
