@@ -7,6 +7,8 @@
 pub(crate) mod archive;
 pub(crate) mod base_templates;
 pub(crate) mod bootstrap;
+#[cfg(test)]
+mod command_tests;
 pub(crate) mod disruption_budget;
 mod endpoint_slice;
 pub(crate) mod node_tls;
