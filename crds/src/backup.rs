@@ -1,9 +1,11 @@
 //! `spec.backup`: backups that outlast `backtrackWindow`. These are snapshots, and a continuous backup in
 //! object storage from which a cluster can be restored after it has lost all its disks.
 
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+use node_api::command::BucketOptions;
 #[cfg(feature = "k8s")]
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -178,15 +180,13 @@ impl S3Spec {
 
     /// Returns the node's command-line options for this bucket, without the credentials.
     pub fn arguments(&self) -> Vec<String> {
-        let S3Spec { bucket, prefix, endpoint, region, secret_name: _ } = self;
-        let options = [
-            ("--store-bucket", Some(bucket)),
-            ("--store-prefix", prefix.as_ref()),
-            ("--store-endpoint", endpoint.as_ref()),
-            ("--store-region", region.as_ref()),
-        ];
-        let options = options.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?.clone()]));
-        options.flatten().collect()
+        self.bucket_options(None).build().into_strings()
+    }
+
+    /// Returns this bucket's part of a node's command line. `credentials` is the path of the access key.
+    pub fn bucket_options(&self, credentials: Option<PathBuf>) -> BucketOptions {
+        let S3Spec { bucket, prefix, endpoint, region, secret_name: _ } = self.clone();
+        BucketOptions { bucket, prefix, endpoint, region, credentials }
     }
 }
 

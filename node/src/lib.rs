@@ -6,6 +6,8 @@
 
 mod archive;
 mod args;
+#[cfg(test)]
+mod command_tests;
 mod credentials;
 mod export;
 mod http;

@@ -1,5 +1,6 @@
 //! The contract between a node and the programs that manage it: the operator, the playground and the console.
-//! The `client` feature adds a client for the HTTP API.
+//! [`command`] builds a node's command line. The other items are the types of its HTTP API, and the `client`
+//! feature adds a client for that API.
 //!
 //! - `GET /v1/status` returns a [`NodeStatus`].
 //! - `GET /v1/status?watch` streams `application/x-ndjson`: the current [`NodeStatus`], then a new line
@@ -34,6 +35,7 @@
 
 #[cfg(feature = "client")]
 pub mod client;
+pub mod command;
 mod modes;
 mod raw_request;
 mod requests;

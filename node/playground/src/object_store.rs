@@ -1,7 +1,6 @@
 //! Backups in an object store: the arguments passed to child processes, and bootstrapping a cluster from a
 //! backup.
 
-use std::ffi::OsString;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,6 +10,7 @@ use clap::Args;
 use crds::backup::Backup;
 use crds::moments::When;
 use crds::validate::ValidatedCluster;
+use node_api::command::{BackupOwnership, RecoverCommand, RecoverSource};
 use node_archive::RestorePoint;
 
 use crate::PlaygroundError;
@@ -52,21 +52,16 @@ pub(crate) struct RestoreFromStoreArgs {
     pub(crate) store_keys: Option<PathBuf>,
 }
 
-/// Returns the command-line arguments that describe the object store to a child process.
-pub(crate) fn object_store_arguments(backup: &Backup, keys: Option<&Path>) -> Vec<OsString> {
-    let keys = keys.into_iter().flat_map(|keys| ["--store-keys".into(), keys.into()]);
-    backup.s3.arguments().into_iter().map(OsString::from).chain(keys).collect()
-}
-
-/// Returns the flag that tells the archive process whether it may write to the object store.
-pub(crate) fn access_flag(args: &RestoreFromStoreArgs, layout: &DataDir) -> Option<&'static str> {
+/// Returns when the archive process may write to the object store.
+pub(crate) fn backup_ownership(args: &RestoreFromStoreArgs, layout: &DataDir) -> BackupOwnership {
     if args.take_over_store {
         // If the marker cannot be removed, the cluster is a drill again at its next start, and its status
         // says so.
         let _ = mark_drill(layout, false);
-        return Some("--store-take-over");
+        return BackupOwnership::TakeOver;
     }
-    layout.archive_dir().join(DRILL_MARKER_FILE).exists().then_some("--store-drill")
+    let is_drill = layout.archive_dir().join(DRILL_MARKER_FILE).exists();
+    if is_drill { BackupOwnership::Drill } else { BackupOwnership::WhenFree }
 }
 
 fn mark_drill(layout: &DataDir, drill: bool) -> io::Result<()> {
@@ -123,11 +118,18 @@ fn recover(
     std::fs::create_dir(into).map_err(system_error("create a directory for the downloaded backup"))?;
     let mut command =
         Command::new(process::current_binary().map_err(system_error("locate the borealis-node binary"))?);
-    command.args(["--log", "warn", "recover", "--cluster", cluster]).arg("--into").arg(into);
-    command.args(object_store_arguments(backup, args.store_keys.as_deref()));
-    command.args(args.at.iter().flat_map(|at| ["--moment".to_owned(), at.milliseconds().to_string()]));
-    command.args(args.snapshot.iter().flat_map(|name| ["--snapshot", name]));
-    command.args(args.volume.iter().flat_map(|volume| ["--volume", volume]));
+    let recover = RecoverCommand {
+        cluster: cluster.to_owned(),
+        into: into.to_owned(),
+        restore_id: None,
+        source: RecoverSource::Bucket {
+            bucket: backup.s3.bucket_options(args.store_keys.clone()),
+            target_time: args.at.map(|at| at.milliseconds()),
+            volume: args.volume.clone(),
+        },
+        snapshot: args.snapshot.clone(),
+    };
+    command.args(["--log", "warn"]).args(recover.build());
     let output = command.stdin(Stdio::null()).output().map_err(system_error("read from the object store"))?;
     let to_text = |text: &[u8]| String::from_utf8_lossy(text).trim().to_owned();
     match to_text(&output.stdout).parse() {

@@ -4,6 +4,7 @@
 use std::process::{Command, Stdio};
 
 use crds::moments::When;
+use node_api::command::RebuildCommand;
 use node_archive::{Archive, ArchiveError, RestorePoint};
 use node_base_backup::BaseBackup;
 
@@ -57,8 +58,12 @@ pub(crate) fn rebuild_snapshot(
     let (name, hidden) = snapshot_dir.reserve_name(None, &restore_point.to_string().replace(':', "."))?;
     let mut command =
         Command::new(process::current_binary().map_err(system_error("locate the borealis-node binary"))?);
-    command.args(["--log", "warn", "rebuild", "--moment", &restore_point.0.to_string()]);
-    command.arg("--archive").arg(&archive).arg("--into").arg(snapshot_dir.dir().join(&hidden));
+    let rebuild = RebuildCommand {
+        archive_dir: archive,
+        target_time: restore_point.0,
+        into: snapshot_dir.dir().join(&hidden),
+    };
+    command.args(["--log", "warn"]).args(rebuild.build());
     let output = command.stdin(Stdio::null()).output().map_err(system_error("read the archive"))?;
     if !output.status.success() {
         snapshot_dir.remove(&hidden)?;

@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use crds::cluster::Mode;
 use crds::names::Component;
-use crds::tls::BetweenNodes;
 use crds::validate::ValidatedCluster;
+use node_api::command::{
+    AdminUser, InstanceCommand, InstanceIdentity, NodeOptions, NodeTlsOptions, StorageCommand,
+};
 use node_mysql::{HandoffReceiver, HandoffSender};
 use tokio::sync::watch;
 
@@ -138,63 +140,68 @@ impl ClusterSetup {
 
     fn command(&self, node_process: &NodeProcess) -> Command {
         let ClusterSetup { args, layout, cluster, credentials, .. } = self;
-        let storage = self.storage_addresses_for(node_process);
+        let node = NodeOptions {
+            cluster: cluster.name.to_string(),
+            mode: cluster.mode,
+            storage_addresses: self.storage_addresses_for(node_process),
+            http: node_process.http_listen_address(),
+            zone: Some(node_process.zone()),
+            tls: self.node_tls_options(node_process.component),
+        };
+        let NodeProcess { name, number, tier, address, client_address, .. } = node_process;
         let mut command = Command::new(&self.binary);
-        command
-            .arg(node_process.component.label())
-            .args(["--cluster", cluster.name.as_str(), "--mode", cluster.mode.argument()])
-            .args(["--zone", &node_process.zone()])
-            .args(["--listen", &node_process.address.to_string()])
-            .args(["--http", &node_process.http_listen_address().to_string()]);
-        if let Some(mode) = cluster.between_nodes.filter(|mode| *mode != BetweenNodes::Disabled) {
-            command.arg("--peer-certificates").arg(layout.peer_dir(node_process.component));
-            command.args(["--peer-tls", mode.argument()]);
-        }
         match node_process.component {
             Component::Storage => {
-                command
-                    .args(["--id", &node_process.number.to_string()])
-                    .args(["--nodes", &cluster.storage_nodes.to_string(), "--peers", &storage])
-                    .arg("--data-dir")
-                    .arg(layout.storage_dir(&node_process.name))
-                    .arg("--snapshots")
-                    .arg(layout.snapshots_dir());
+                let storage = StorageCommand {
+                    node,
+                    id: Some(*number),
+                    data_dir: layout.storage_dir(name),
+                    listen: *address,
+                    snapshots_dir: Some(layout.snapshots_dir()),
+                };
+                command.args(storage.build());
             }
             Component::Instance => {
-                command
-                    .args(["--name", &node_process.name, "--ordinal", &node_process.number.to_string()])
-                    .args(["--storage", &storage, "--tier", &node_process.tier.to_string()])
-                    .args(["--user", &credentials.user, "--database", &credentials.database])
-                    .arg("--password-file")
-                    .arg(layout.password_file())
-                    .arg("--tls-dir")
-                    .arg(layout.tls_dir());
-                if let Some(bytes) = args.cache_bytes {
-                    command.args(["--cache-bytes", &bytes.to_string()]);
-                }
+                let instance = InstanceCommand {
+                    node,
+                    identity: InstanceIdentity::Explicit {
+                        name: name.clone(),
+                        ordinal: *number,
+                        tier: *tier,
+                    },
+                    listen: *address,
+                    advertised_port: (client_address != address).then(|| client_address.port()),
+                    cache_bytes: args.cache_bytes,
+                    user: AdminUser::Name(credentials.user.clone()),
+                    password_file: layout.password_file(),
+                    tls_dir: layout.tls_dir(),
+                    database: credentials.database.clone(),
+                    linger: None,
+                    parameters: cluster.parameters.clone(),
+                };
+                command.args(instance.build());
                 if args.iam && std::env::var_os(IAM_KEYS_VARIABLE).is_none() {
                     command.env(IAM_KEYS_VARIABLE, "test:test");
-                }
-                if node_process.client_address != node_process.address {
-                    command.args(["--advertised-port", &node_process.client_address.port().to_string()]);
-                }
-                for (name, value) in &cluster.parameters {
-                    command.args(["--parameter", &format!("{name}={value}")]);
                 }
             }
         }
         command
     }
 
+    /// Returns a component's options for mutual TLS between nodes, if the cluster uses it.
+    pub(crate) fn node_tls_options(&self, component: Component) -> Option<NodeTlsOptions> {
+        NodeTlsOptions::new(self.cluster.between_nodes?, self.layout.peer_dir(component))
+    }
+
     /// Returns the storage node addresses for a node's command line. With `--partitionable` these are the
     /// addresses of its fault proxies.
-    fn storage_addresses_for(&self, node_process: &NodeProcess) -> String {
+    fn storage_addresses_for(&self, node_process: &NodeProcess) -> Vec<String> {
         let address = |node: &NodeProcess| {
             let link =
                 self.network.as_ref().and_then(|network| network.address(&node_process.name, &node.name));
             link.unwrap_or(node.address).to_string()
         };
         let storage = self.processes.iter().filter(|node| node.component == Component::Storage);
-        storage.map(address).collect::<Vec<_>>().join(",")
+        storage.map(address).collect()
     }
 }

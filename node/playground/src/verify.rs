@@ -10,7 +10,7 @@ use crds::backup::BackupPart;
 use crate::commands::system_error;
 use crate::data_dir::DataDir;
 use crate::snapshots::{SnapshotDir, SnapshotError};
-use crate::{PlaygroundError, manifest, object_store, process};
+use crate::{PlaygroundError, manifest, process};
 
 #[derive(Args, Debug)]
 pub(crate) struct VerifyArgs {
@@ -45,10 +45,7 @@ pub(crate) fn verify(layout: &DataDir, args: &VerifyArgs) -> Result<(), Playgrou
     command.args(args.only.iter().flat_map(|only| ["--only", only.word()]));
     command.args(args.volume.iter().flat_map(|volume| ["--volume", volume]));
     command.args(
-        cluster
-            .backup
-            .iter()
-            .flat_map(|backup| object_store::object_store_arguments(backup, args.store_keys.as_deref())),
+        cluster.backup.iter().flat_map(|backup| backup.s3.bucket_options(args.store_keys.clone()).build()),
     );
     let output = command
         .stdin(Stdio::null())

@@ -10,8 +10,8 @@ use std::time::Duration;
 use crds::manifest;
 use crds::names::Component;
 use crds::node_api::{ArchiveStatus, NodeStatus};
-use crds::tls::BetweenNodes;
 use crds::validate::validate;
+use node_api::command::{ArchiveCommand, BackupOptions, NodeOptions};
 use node_archive::Archive;
 use node_base_backup::BaseBackup;
 use rustix::process::Signal;
@@ -115,25 +115,27 @@ impl ArchiverProcess {
 fn command(setup: &ClusterSetup, archiver: &ArchiverProcess) -> Command {
     let (layout, cluster) = (&setup.layout, &setup.cluster);
     let storage = setup.processes.iter().filter(|member| member.component == Component::Storage);
-    let storage = storage.map(|member| member.address.to_string()).collect::<Vec<_>>().join(",");
-    let window = cluster.window().unwrap_or_default();
+    let archive = ArchiveCommand {
+        node: NodeOptions {
+            cluster: cluster.name.to_string(),
+            mode: cluster.mode,
+            storage_addresses: storage.map(|member| member.address.to_string()).collect(),
+            http: archiver.http,
+            zone: None,
+            tls: setup.node_tls_options(Component::Instance),
+        },
+        dir: layout.archive_dir(),
+        window: cluster.window().unwrap_or_default(),
+        listen: None,
+        backup: cluster.backup.as_ref().map(|backup| BackupOptions {
+            bucket: backup.s3.bucket_options(setup.args.store.store_keys.clone()),
+            retention: backup.retention,
+            ownership: object_store::backup_ownership(&setup.args.store, layout),
+        }),
+        snapshots_dir: cluster.backup.is_some().then(|| layout.snapshots_dir()),
+    };
     let mut command = Command::new(&setup.binary);
-    command
-        .args(["archive", "--cluster", cluster.name.as_str(), "--mode", cluster.mode.argument()])
-        .args(["--storage", &storage, "--http", &archiver.http.to_string()])
-        .args(["--window-seconds", &window.as_secs().to_string()])
-        .arg("--dir")
-        .arg(layout.archive_dir());
-    if let Some(backup) = &cluster.backup {
-        command.args(object_store::object_store_arguments(backup, setup.args.store.store_keys.as_deref()));
-        command.args(object_store::access_flag(&setup.args.store, layout));
-        command.arg("--snapshots").arg(layout.snapshots_dir());
-        command.args(["--store-retention-seconds", &backup.retention.as_secs().to_string()]);
-    }
-    if let Some(mode) = cluster.between_nodes.filter(|mode| *mode != BetweenNodes::Disabled) {
-        command.arg("--peer-certificates").arg(layout.peer_dir(Component::Instance));
-        command.args(["--peer-tls", mode.argument()]);
-    }
+    command.args(archive.build());
     command
 }
 

@@ -8,6 +8,7 @@ use crds::bootstrap::Source;
 use crds::names::{ARCHIVE, Component, LABEL_COMPONENT};
 use crds::node_api::{ARCHIVE_PORT, HTTP_PORT};
 use crds::validate::ValidatedCluster;
+use node_api::command::ArchiveCommand;
 use serde_json::{Value, json};
 
 use super::{
@@ -94,19 +95,18 @@ fn pod_template(
     pinned: &PinnedState,
     window: Duration,
 ) -> Value {
-    let at = |port| SocketAddr::new(settings.any_address, port).to_string();
-    let (cluster, mode) = (desired.name.as_str(), desired.mode.argument());
-    let (window, nodes) = (window.as_secs().to_string(), pod::storage_addresses(desired));
-    let (listen, http) = (at(ARCHIVE_PORT), at(HTTP_PORT));
-    let command = [
-        &[pod::NODE_BINARY, "archive", "--cluster", cluster, "--mode", mode, "--storage", &nodes][..],
-        &["--dir", "/data/archive", "--window-seconds", &window],
-        &["--listen", &listen, "--http", &http],
-    ]
-    .concat();
+    let cluster = desired.name.as_str();
+    let command = ArchiveCommand {
+        node: pod::node_options(desired, settings.any_address),
+        dir: "/data/archive".into(),
+        window,
+        listen: Some(SocketAddr::new(settings.any_address, ARCHIVE_PORT)),
+        backup: desired.backup.as_ref().map(object_store::backup_options),
+        snapshots_dir: None,
+    };
     let container = json!({
         "name": ARCHIVE,
-        "command": command,
+        "command": command.build().container_command(),
         "ports": [pod::port("archive", ARCHIVE_PORT), pod::port("http", HTTP_PORT)],
         "volumeMounts": [{ "name": "data", "mountPath": "/data" }, { "name": "tmp", "mountPath": "/tmp" }],
     });
@@ -123,7 +123,7 @@ fn pod_template(
     debug_assert_eq!(labels[LABEL_COMPONENT], ARCHIVE, "the operator's labels take precedence");
     mount_admin_credentials(&mut template["spec"], desired);
     if let Some(backup) = &desired.backup {
-        object_store::enable_backup(&mut template["spec"], backup);
+        object_store::mount_backup_credentials(&mut template["spec"], backup);
     }
     match desired.recovers.as_ref().filter(|_| pinned.restoring) {
         Some(Source::Store(recovery)) => {

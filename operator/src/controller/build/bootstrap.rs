@@ -5,11 +5,11 @@
 use crds::names::ClusterName;
 use crds::node_api::ARCHIVE_PORT;
 use crds::tls::BetweenNodes;
-use serde::Serialize;
+use node_api::command::{BootstrapCommand, CommandLine, NodeTlsOptions};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{node_tls, pod};
+use super::node_tls;
 
 const INIT_CONTAINER_NAME: &str = "begin";
 /// Name of the volume with the certificate that the source cluster's archive trusts.
@@ -52,13 +52,17 @@ pub(super) fn add_bootstrap_container(template: &mut Value, bootstrap: Option<&D
         template["metadata"]["labels"][LABEL_BACKTRACK] = json!(bootstrap.backtrack_label());
     }
     let pod = &mut template["spec"];
-    let (archive, target_time) = (format!("{}:{ARCHIVE_PORT}", cluster.archive()), target_time.to_string());
-    let mut command = vec![pod::NODE_BINARY, "begin", "--cluster", cluster.as_str(), "--archive", &archive];
-    command.extend(["--moment", &target_time, "--name", name, "--data-dir", "/data"]);
-    command.extend(replaces_data.then_some("--replace"));
+    let command = BootstrapCommand {
+        cluster: cluster.to_string(),
+        archive: format!("{}:{ARCHIVE_PORT}", cluster.archive()),
+        target_time: *target_time,
+        name: name.clone(),
+        data_dir: "/data".into(),
+        replace: *replaces_data,
+        tls: NodeTlsOptions::new(*between_nodes, SOURCE_CERTS_DIR),
+    };
     let mut mounts = vec![json!({ "name": "data", "mountPath": "/data" })];
-    if *between_nodes != BetweenNodes::Disabled {
-        command.extend(["--peer-certificates", SOURCE_CERTS_DIR, "--peer-tls", between_nodes.argument()]);
+    if command.tls.is_some() {
         mounts.push(json!({ "name": SOURCE_CERTS_VOLUME, "mountPath": SOURCE_CERTS_DIR, "readOnly": true }));
         // The volume is optional, because the pod may outlive the source cluster's Secret.
         let volume = node_tls::certificate_volume(
@@ -71,7 +75,7 @@ pub(super) fn add_bootstrap_container(template: &mut Value, bootstrap: Option<&D
             volumes.push(volume);
         }
     }
-    set_init_container(pod, INIT_CONTAINER_NAME, &command, &mounts);
+    set_init_container(pod, INIT_CONTAINER_NAME, command.build(), &mounts);
     if *volume_formed {
         // Passed in an environment variable, which older images ignore.
         pod["initContainers"][0]["env"] = json!([{ "name": "BOREALIS_VOLUME_FORMED", "value": "true" }]);
@@ -80,13 +84,13 @@ pub(super) fn add_bootstrap_container(template: &mut Value, bootstrap: Option<&D
 }
 
 /// Sets an init container with the same image, resources and security context as the main container.
-pub(super) fn set_init_container(pod: &mut Value, name: &str, command: &[impl Serialize], mounts: &[Value]) {
+pub(super) fn set_init_container(pod: &mut Value, name: &str, command: CommandLine, mounts: &[Value]) {
     let main_container = &pod["containers"][0];
     let container = json!({
         "name": name,
         "image": main_container["image"],
         "imagePullPolicy": main_container["imagePullPolicy"],
-        "command": command,
+        "command": command.container_command(),
         "resources": main_container["resources"],
         "securityContext": main_container["securityContext"],
         "volumeMounts": mounts,

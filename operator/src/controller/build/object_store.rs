@@ -3,16 +3,19 @@
 
 use crds::backup::{Backup, S3Spec};
 use crds::bootstrap::Recovery;
+use node_api::command::{BackupOptions, BackupOwnership, BucketOptions, RecoverCommand, RecoverSource};
 use serde_json::{Value, json};
 
-use super::{bootstrap, pod};
+use super::bootstrap;
 
 /// Directory in which the archive finds the restored initial data.
 pub(super) const RESTORE_DIR: &str = "/data/archive/recovered";
+/// Name of the volume with the credentials for the cluster's own bucket.
+const BACKUP_CREDENTIALS_VOLUME: &str = "store";
 
-/// The arguments, mounts and volumes that a container needs to access a bucket.
+/// The options, mounts and volumes that a container needs to access a bucket.
 struct BucketAccess {
-    arguments: Vec<String>,
+    options: BucketOptions,
     mounts: Vec<Value>,
     volumes: Vec<Value>,
 }
@@ -20,10 +23,10 @@ struct BucketAccess {
 /// Returns the settings for accessing a bucket. `name` is the name of the credentials volume. If the Secret
 /// is missing or wrong, the pod still starts and reports the error.
 fn bucket_access(s3: &S3Spec, name: &str) -> BucketAccess {
-    let mut access = BucketAccess { arguments: s3.arguments(), mounts: vec![], volumes: vec![] };
+    let mut access = BucketAccess { options: s3.bucket_options(None), mounts: vec![], volumes: vec![] };
     if let Some(secret) = &s3.secret_name {
         let dir = format!("/etc/borealis/{name}");
-        access.arguments.extend(["--store-keys".to_owned(), dir.clone()]);
+        access.options.credentials = Some(dir.clone().into());
         access.mounts.push(json!({ "name": name, "mountPath": dir, "readOnly": true }));
         access.volumes.push(json!({ "name": name, "secret": { "secretName": secret, "optional": true } }));
     }
@@ -36,12 +39,16 @@ pub(super) fn extend_json_array(list: &mut Value, more: Vec<Value>) {
     }
 }
 
-/// Configures the archive container to back up to object storage.
-pub(super) fn enable_backup(pod: &mut Value, backup: &Backup) {
-    let BucketAccess { mut arguments, mounts, volumes } = bucket_access(&backup.s3, "store");
-    arguments.extend(["--store-retention-seconds".to_owned(), backup.retention.as_secs().to_string()]);
+/// Returns the archive's command-line options for the backup to object storage.
+pub(super) fn backup_options(backup: &Backup) -> BackupOptions {
+    let bucket = bucket_access(&backup.s3, BACKUP_CREDENTIALS_VOLUME).options;
+    BackupOptions { bucket, retention: backup.retention, ownership: BackupOwnership::WhenFree }
+}
+
+/// Mounts the credentials that [`backup_options`] refers to into the archive container.
+pub(super) fn mount_backup_credentials(pod: &mut Value, backup: &Backup) {
+    let BucketAccess { mounts, volumes, .. } = bucket_access(&backup.s3, BACKUP_CREDENTIALS_VOLUME);
     let container = &mut pod["containers"][0];
-    extend_json_array(&mut container["command"], arguments.into_iter().map(Value::from).collect());
     extend_json_array(&mut container["volumeMounts"], mounts);
     extend_json_array(&mut pod["volumes"], volumes);
 }
@@ -51,18 +58,16 @@ pub(super) fn enable_backup(pod: &mut Value, backup: &Backup) {
 pub(super) fn add_restore_container(pod: &mut Value, recovery: &Recovery, restore_id: &str) {
     let Recovery { cluster, moment: target_time, snapshot, volume, s3 } = recovery;
     let Some(s3) = s3 else { return };
-    let BucketAccess { arguments, mut mounts, volumes } = bucket_access(s3, "origin-store");
-    let mut command =
-        [pod::NODE_BINARY, "recover", "--cluster", cluster, "--into", RESTORE_DIR, "--once", restore_id]
-            .map(str::to_owned)
-            .to_vec();
-    command.extend(arguments);
-    command
-        .extend(target_time.iter().flat_map(|target_time| ["--moment".to_owned(), target_time.to_string()]));
-    command.extend(snapshot.iter().flat_map(|name| ["--snapshot".to_owned(), name.clone()]));
-    command.extend(volume.iter().flat_map(|volume| ["--volume".to_owned(), volume.clone()]));
+    let BucketAccess { options, mut mounts, volumes } = bucket_access(s3, "origin-store");
+    let command = RecoverCommand {
+        cluster: cluster.clone(),
+        into: RESTORE_DIR.into(),
+        restore_id: Some(restore_id.to_owned()),
+        source: RecoverSource::Bucket { bucket: options, target_time: *target_time, volume: volume.clone() },
+        snapshot: snapshot.clone(),
+    };
     mounts.push(json!({ "name": "data", "mountPath": "/data" }));
-    bootstrap::set_init_container(pod, "recover", &command, &mounts);
+    bootstrap::set_init_container(pod, "recover", command.build(), &mounts);
     extend_json_array(&mut pod["volumes"], volumes);
 }
 

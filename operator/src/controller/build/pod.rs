@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use crds::cluster::{IntOrText, PodTemplate, Resources};
 use crds::names::Component;
@@ -10,6 +11,9 @@ use crds::node_api::{HTTP_PORT, MYSQL_PORT, STORAGE_PORT};
 use crds::quantity::units;
 use crds::scheduling::{LabelSelector, TopologySpreadConstraint};
 use crds::validate::ValidatedCluster;
+use node_api::command::{
+    AdminUser, CACHE_FLAG, InstanceCommand, InstanceIdentity, NodeOptions, PARAMETER_FLAG, StorageCommand,
+};
 use serde_json::{Value, json};
 
 use super::base_templates::{ANNOTATION_REVISION, pod_revision};
@@ -20,15 +24,13 @@ use crate::context::OperatorSettings;
 const GRACE_SECONDS: u32 = 30;
 /// How long a stopped instance keeps its address, because kube-proxy may take a second to apply an endpoint
 /// change.
-const LINGER_SECONDS: u32 = 2;
+const LINGER: Duration = Duration::from_secs(2);
 /// User ID and group ID of the image.
 const RUN_AS_USER: u32 = 65532;
 /// Size of an instance's cache if it has no memory limit.
 const DEFAULT_CACHE_BYTES: u64 = 64 << 20;
 /// Size limit for an instance's temporary files. It matches `BYTES_MAX` in `node-sql`'s `spill`.
 const TEMP_VOLUME_SIZE: &str = "4Gi";
-/// Name of the node binary in the image.
-pub(super) const NODE_BINARY: &str = "borealis-node";
 const CREDENTIALS_DIR: &str = "/etc/borealis/credentials";
 const CREDENTIALS_VOLUME: &str = "credentials";
 /// The Secret with the RDS API's access key, if that API is installed. Instances use it to verify IAM
@@ -40,9 +42,6 @@ const IAM_KEYS_DIR: &str = "/etc/borealis/iam";
 const IAM_KEYS_VOLUME: &str = "iam";
 /// Environment variable with the promotion tiers.
 const ENV_TIERS: &str = "BOREALIS_TIERS";
-/// Instance option that is repeated for each server variable.
-pub(crate) const PARAMETER_FLAG: &str = "--parameter";
-const CACHE_FLAG: &str = "--cache-bytes";
 
 /// Builds the base pod template: everything that does not depend on the user's overrides.
 pub(super) fn base_template(
@@ -97,15 +96,16 @@ pub(super) fn common_pod_template(container: Value, volumes: Value) -> Value {
 }
 
 fn storage_container(desired: &ValidatedCluster, any: IpAddr) -> (Value, Value) {
-    let (id, nodes) = ("--id-from-hostname", desired.storage_nodes.to_string());
-    let mut command = base_command(desired, "storage", id);
-    command.extend(["--nodes".to_owned(), nodes, "--peers".to_owned(), storage_addresses(desired)]);
-    command.extend(["--data-dir", "/data", "--listen"].map(str::to_owned));
-    command.extend([SocketAddr::new(any, STORAGE_PORT).to_string(), "--http".to_owned()]);
-    command.push(SocketAddr::new(any, HTTP_PORT).to_string());
+    let command = StorageCommand {
+        node: node_options(desired, any),
+        id: None,
+        data_dir: "/data".into(),
+        listen: SocketAddr::new(any, STORAGE_PORT),
+        snapshots_dir: None,
+    };
     let container = json!({
         "name": "storage",
-        "command": command,
+        "command": command.build().container_command(),
         "ports": [port("storage", STORAGE_PORT), port("http", HTTP_PORT)],
         "volumeMounts": [{ "name": "data", "mountPath": "/data" }, { "name": "tmp", "mountPath": "/tmp" }],
     });
@@ -113,18 +113,23 @@ fn storage_container(desired: &ValidatedCluster, any: IpAddr) -> (Value, Value) 
 }
 
 fn instance_container(desired: &ValidatedCluster, any: IpAddr) -> (Value, Value) {
-    let mut command = base_command(desired, "instance", "--name-from-hostname");
-    command.extend(["--storage".to_owned(), storage_addresses(desired)]);
-    command.extend(["--listen".to_owned(), SocketAddr::new(any, MYSQL_PORT).to_string()]);
-    command.extend(["--http".to_owned(), SocketAddr::new(any, HTTP_PORT).to_string()]);
-    command.extend([CACHE_FLAG.to_owned(), DEFAULT_CACHE_BYTES.to_string()]);
-    command.extend(["--user-file".to_owned(), format!("{CREDENTIALS_DIR}/username")]);
-    command.extend(["--password-file".to_owned(), format!("{CREDENTIALS_DIR}/password")]);
-    command.extend(["--tls-dir", CREDENTIALS_DIR, "--database", &desired.database].map(str::to_owned));
-    command.extend(["--linger-seconds".to_owned(), LINGER_SECONDS.to_string()]);
+    // `apply_instance_settings` sets the cache size and the server variables.
+    let command = InstanceCommand {
+        node: node_options(desired, any),
+        identity: InstanceIdentity::FromHostname,
+        listen: SocketAddr::new(any, MYSQL_PORT),
+        advertised_port: None,
+        cache_bytes: Some(DEFAULT_CACHE_BYTES),
+        user: AdminUser::File(format!("{CREDENTIALS_DIR}/username").into()),
+        password_file: format!("{CREDENTIALS_DIR}/password").into(),
+        tls_dir: CREDENTIALS_DIR.into(),
+        database: desired.database.clone(),
+        linger: Some(LINGER),
+        parameters: BTreeMap::new(),
+    };
     let container = json!({
         "name": "instance",
-        "command": command,
+        "command": command.build().container_command(),
         "ports": [port("mysql", MYSQL_PORT), port("http", HTTP_PORT)],
         "volumeMounts": [
             { "name": CREDENTIALS_VOLUME, "mountPath": CREDENTIALS_DIR, "readOnly": true },
@@ -150,9 +155,16 @@ fn instance_container(desired: &ValidatedCluster, any: IpAddr) -> (Value, Value)
     (container, json!([credentials, key, tmp_volume(TEMP_VOLUME_SIZE)]))
 }
 
-fn base_command(desired: &ValidatedCluster, role: &str, identity: &str) -> Vec<String> {
-    let (cluster, mode) = (desired.name.as_str(), desired.mode.argument());
-    [NODE_BINARY, role, identity, "--cluster", cluster, "--mode", mode].map(str::to_owned).to_vec()
+/// Returns the command-line options that the nodes in all pods share.
+pub(super) fn node_options(desired: &ValidatedCluster, any: IpAddr) -> NodeOptions {
+    NodeOptions {
+        cluster: desired.name.to_string(),
+        mode: desired.mode,
+        storage_addresses: storage_addresses(desired),
+        http: SocketAddr::new(any, HTTP_PORT),
+        zone: None,
+        tls: None,
+    }
 }
 
 /// Adds the zone variable, the probes and the security context that all containers share.
@@ -325,10 +337,10 @@ pub(super) fn port(name: &str, number: u16) -> Value {
 
 /// Returns the storage nodes' addresses, using DNS names that a pod in the same namespace resolves on the
 /// first attempt.
-pub(super) fn storage_addresses(desired: &ValidatedCluster) -> String {
+fn storage_addresses(desired: &ValidatedCluster) -> Vec<String> {
     let service = desired.name.storage();
     let host = |id| format!("{}.{service}:{STORAGE_PORT}", desired.name.storage_node(id));
-    (0..desired.storage_nodes).map(host).collect::<Vec<_>>().join(",")
+    (0..desired.storage_nodes).map(host).collect()
 }
 
 /// Returns the user's resources, with a default request for CPU and memory if neither a request nor a limit

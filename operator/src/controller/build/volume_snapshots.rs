@@ -4,10 +4,11 @@
 use crds::names::ANNOTATION_SNAPSHOT;
 use crds::node_api::SnapshotStatus;
 use crds::validate::ValidatedCluster;
+use node_api::command::{RecoverCommand, RecoverSource};
 use serde_json::{Value, json};
 
 use super::object_store::RESTORE_DIR;
-use super::{DesiredObject, OwnerCluster, PinnedState, archive, bootstrap, new_object, owned_metadata, pod};
+use super::{DesiredObject, OwnerCluster, PinnedState, archive, bootstrap, new_object, owned_metadata};
 use crate::children::ChildKind;
 use crate::controller::volume_snapshots::{GROUP, volume_snapshot_name};
 
@@ -79,23 +80,17 @@ pub(crate) fn restored_archive_claim(
 /// Adds the init container that restores the cluster's initial data from a snapshot on the archive's own
 /// volume.
 pub(super) fn add_restore_container(pod: &mut Value, cluster: &str, pinned: &PinnedState, restore_id: &str) {
-    let mut command = vec![
-        pod::NODE_BINARY,
-        "recover",
-        "--cluster",
-        cluster,
-        "--into",
-        RESTORE_DIR,
-        "--once",
-        restore_id,
-        "--copied",
-        ARCHIVE_DIR,
-    ];
-    command.extend(pinned.snapshot.iter().flat_map(|name| ["--snapshot", name]));
+    let command = RecoverCommand {
+        cluster: cluster.to_owned(),
+        into: RESTORE_DIR.into(),
+        restore_id: Some(restore_id.to_owned()),
+        source: RecoverSource::ArchiveCopy(ARCHIVE_DIR.into()),
+        snapshot: pinned.snapshot.clone(),
+    };
     bootstrap::set_init_container(
         pod,
         "recover",
-        &command,
+        command.build(),
         &[json!({ "name": "data", "mountPath": "/data" })],
     );
 }
