@@ -87,11 +87,12 @@ impl TokenKeys {
         let (id, scope) = credential.split_once('/').ok_or("the token is malformed")?;
         let secret = self.all().find(|(known, _)| known == id);
         let (_, secret) = secret.ok_or("the token's access key is unknown")?;
-        let signature = signature(&secret, scope, &date, endpoint, query)
+        let (key, text) = signing_key_and_text(&secret, scope, &date, endpoint, query)
             .ok_or("the token's credential scope is not rds-db")?;
-        if parameter("X-Amz-Signature")? != signature {
-            return Err("the token's signature is invalid");
-        }
+        // `verify` compares in constant time, so the response time reveals nothing about the valid signature.
+        decode_hex(&parameter("X-Amz-Signature")?)
+            .and_then(|signature| hmac::verify(&key, text.as_bytes(), &signature).ok())
+            .ok_or("the token's signature is invalid")?;
         let begin = DateTime::strptime("%Y%m%dT%H%M%SZ", &date).ok();
         let begin =
             begin.and_then(|time| time.to_zoned(TimeZone::UTC).ok()).ok_or("the token's date is invalid")?;
@@ -120,8 +121,14 @@ fn matches_endpoint(endpoint: &str, local_address: Option<SocketAddr>) -> bool {
     port.parse() == Ok(local_address.port()) && (same || host.parse::<IpAddr>().is_err())
 }
 
-/// Computes the AWS Signature Version 4 of a connect request for the endpoint.
-fn signature(secret: &str, scope: &str, date: &str, endpoint: &str, query: &str) -> Option<String> {
+/// Returns the AWS Signature Version 4 signing key and string to sign of a connect request for the endpoint.
+fn signing_key_and_text(
+    secret: &str,
+    scope: &str,
+    date: &str,
+    endpoint: &str,
+    query: &str,
+) -> Option<(hmac::Key, String)> {
     let mut parts = scope.split('/');
     let (day, region) = (parts.next()?, parts.next()?);
     if parts.next()? != "rds-db" || parts.next()? != "aws4_request" || !date.starts_with(day) {
@@ -139,11 +146,18 @@ fn signature(secret: &str, scope: &str, date: &str, endpoint: &str, query: &str)
     for part in [region, "rds-db", "aws4_request"] {
         key = sign(key.as_ref(), part);
     }
-    Some(hex(sign(key.as_ref(), &text).as_ref()))
+    Some((hmac::Key::new(hmac::HMAC_SHA256, key.as_ref()), text))
 }
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Decodes lowercase hexadecimal digits.
+fn decode_hex(text: &str) -> Option<Vec<u8>> {
+    let byte_at = |index: usize| u8::from_str_radix(text.get(index..index + 2)?, 16).ok();
+    let bytes: Vec<u8> = (0..text.len()).step_by(2).map(byte_at).collect::<Option<_>>()?;
+    (hex(&bytes) == text).then_some(bytes)
 }
 
 /// Decodes URL percent-encoding.
@@ -183,6 +197,19 @@ mod tests {
         assert_eq!(token("app user", "127.1.0.2:3307", TEN), Err("the token is for another host or port"));
         assert_eq!(token("app user", here, TEN + 901), Err("the token has expired"));
         assert_eq!(token("app user", here, TEN - 301), Err("the token has expired"));
+    }
+
+    #[test]
+    fn altered_or_malformed_signature_is_rejected() {
+        let (start, valid) = TOKEN.rsplit_once('=').expect("the signature is the last parameter");
+        let (altered, longer) = (format!("{}0", &valid[..63]), format!("{valid}00"));
+        for signature in
+            ["", "zz", "€€", &valid[..62], &valid[..63], &valid.to_uppercase(), &altered, &longer]
+        {
+            let result =
+                check("test:test", &format!("{start}={signature}"), "app user", "127.1.0.2:3306", TEN);
+            assert_eq!(result, Err("the token's signature is invalid"), "{signature}");
+        }
     }
 
     #[test]
