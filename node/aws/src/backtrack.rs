@@ -4,7 +4,7 @@ use crate::call::ApiCall;
 use crate::clusters::require_available;
 use crate::error::ApiError;
 use crate::metadata::{BacktrackRecord, BacktrackStatus};
-use crate::platform::{DbCluster, ResourceState};
+use crate::platform::{DbCluster, PlatformError, ResourceState};
 use crate::random;
 use crate::xml::Xml;
 
@@ -49,7 +49,7 @@ pub(crate) fn start(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let fall_back_to_earliest = call.fields.flag("UseEarliestTimeOnPointInTimeUnavailable")? == Some(true);
     let to = match call.platform.backtrack(&cluster.name, target_time) {
         Ok(()) => target_time,
-        Err(_) if fall_back_to_earliest => {
+        Err(PlatformError::TimeNotRestorable(_)) if fall_back_to_earliest => {
             call.platform.backtrack(&cluster.name, earliest).map_err(ApiError::invalid_value)?;
             earliest
         }

@@ -412,7 +412,10 @@ pub(crate) fn apply_parameters(
     group: &str,
 ) -> Result<(), ApiError> {
     let parameters = call.metadata.parameters(group);
-    let waiting = call.platform.apply_parameters(&cluster.name, Some(&parameters), &<_>::default())?;
+    let waiting = call
+        .platform
+        .apply_parameters(&cluster.name, Some(&parameters), &<_>::default())
+        .map_err(ApiError::parameters_not_applied)?;
     for instance in &cluster.instances {
         call.metadata.instances.entry(instance.name.clone()).or_default().pending_reboot =
             !waiting.is_empty();

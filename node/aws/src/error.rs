@@ -1,6 +1,8 @@
 //! Errors of the RDS API. Clients act on the error code, and some also match on the message.
 
-use crate::platform::ParameterRejection;
+use std::fmt::Display;
+
+use crate::platform::PlatformError;
 
 /// An error response: AWS error code, HTTP status and message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -12,17 +14,8 @@ pub(crate) struct ApiError {
     pub(crate) message: String,
 }
 
-impl From<ParameterRejection> for ApiError {
-    fn from(refused: ParameterRejection) -> ApiError {
-        match refused {
-            ParameterRejection::InvalidState(reason) => ApiError::invalid_cluster_state(reason),
-            ParameterRejection::InvalidValue(reason) => ApiError::invalid_value(reason),
-        }
-    }
-}
-
 impl ApiError {
-    pub(crate) fn new(code: &'static str, message: impl Into<String>) -> ApiError {
+    pub(crate) fn new(code: &'static str, message: impl Display) -> ApiError {
         let status = match code {
             "DBClusterNotFoundFault"
             | "DBInstanceNotFound"
@@ -40,15 +33,23 @@ impl ApiError {
             "InternalFailure" => 500,
             _ => 400,
         };
-        ApiError { code, status, message: message.into() }
+        ApiError { code, status, message: message.to_string() }
     }
 
-    pub(crate) fn invalid_value(message: impl Into<String>) -> ApiError {
+    pub(crate) fn invalid_value(message: impl Display) -> ApiError {
         ApiError::new("InvalidParameterValue", message)
     }
 
-    pub(crate) fn invalid_combination(message: impl Into<String>) -> ApiError {
+    pub(crate) fn invalid_combination(message: impl Display) -> ApiError {
         ApiError::new("InvalidParameterCombination", message)
+    }
+
+    /// Converts an error of [`crate::platform::Platform::apply_parameters`].
+    pub(crate) fn parameters_not_applied(error: PlatformError) -> ApiError {
+        match error {
+            PlatformError::InvalidValue(_) => ApiError::invalid_value(error),
+            _ => ApiError::invalid_cluster_state(error),
+        }
     }
 
     pub(crate) fn cluster_not_found(name: &str) -> ApiError {
@@ -59,7 +60,7 @@ impl ApiError {
         ApiError::new("DBInstanceNotFound", format!("DBInstance {name} not found."))
     }
 
-    pub(crate) fn invalid_cluster_state(message: impl Into<String>) -> ApiError {
+    pub(crate) fn invalid_cluster_state(message: impl Display) -> ApiError {
         ApiError::new("InvalidDBClusterStateFault", message)
     }
 }

@@ -18,6 +18,33 @@ pub(crate) struct RdsEvent {
     pub(crate) name: String,
     pub(crate) category: String,
     pub(crate) message: String,
+    /// The change that caused a new instance event. It is not persisted.
+    #[serde(skip)]
+    pub(crate) instance_change: Option<InstanceChange>,
+}
+
+/// A change in the lifecycle of an instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum InstanceChange {
+    Created,
+    ShutDown,
+    Restarted,
+    Deleted,
+}
+
+impl InstanceChange {
+    fn to_event(self, at: Timestamp, instance: &str) -> RdsEvent {
+        let (category, message) = match self {
+            InstanceChange::Created => ("creation", "DB instance created"),
+            InstanceChange::ShutDown => ("availability", "DB instance shutdown"),
+            InstanceChange::Restarted => ("availability", "DB instance restarted"),
+            InstanceChange::Deleted => ("deletion", "DB instance deleted"),
+        };
+        RdsEvent {
+            instance_change: Some(self),
+            ..event(at, EventSource::Instance, instance, category, message.to_owned())
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,7 +93,14 @@ pub(crate) fn event(
     category: &str,
     message: String,
 ) -> RdsEvent {
-    RdsEvent { at, source, name: name.to_owned(), category: category.to_owned(), message }
+    RdsEvent {
+        at,
+        source,
+        name: name.to_owned(),
+        category: category.to_owned(),
+        message,
+        instance_change: None,
+    }
 }
 
 impl EventTracker {
@@ -170,14 +204,12 @@ fn detect_state_changes(now: Timestamp, before: &DbCluster, after: &DbCluster, e
         let text = "DB cluster was not deleted because its final snapshot failed".to_owned();
         events.push(event(now, EventSource::Cluster, &after.name, "failure", text));
     }
-    let mut emit = |name: &str, category, text: &str| {
-        events.push(event(now, EventSource::Instance, name, category, text.to_owned()));
-    };
+    let mut emit = |name: &str, change: InstanceChange| events.push(change.to_event(now, name));
     for instance in &after.instances {
         let name = &instance.name;
         let Some(old) = before.instances.iter().find(|old| old.name == *name) else {
             if instance.state == ResourceState::Available {
-                emit(name, "creation", "DB instance created");
+                emit(name, InstanceChange::Created);
             }
             continue;
         };
@@ -185,19 +217,17 @@ fn detect_state_changes(now: Timestamp, before: &DbCluster, after: &DbCluster, e
             (old.state == ResourceState::Available, instance.state == ResourceState::Available);
         let restarted = old.incarnation != instance.incarnation;
         if was_available && (!is_available || restarted) {
-            emit(name, "availability", "DB instance shutdown");
+            emit(name, InstanceChange::ShutDown);
         }
         match old.state {
-            ResourceState::Creating if is_available => emit(name, "creation", "DB instance created"),
-            _ if is_available && (!was_available || restarted) => {
-                emit(name, "availability", "DB instance restarted")
-            }
+            ResourceState::Creating if is_available => emit(name, InstanceChange::Created),
+            _ if is_available && (!was_available || restarted) => emit(name, InstanceChange::Restarted),
             _ => {}
         }
     }
     for old in &before.instances {
         if !after.instances.iter().any(|instance| instance.name == old.name) {
-            emit(&old.name, "deletion", "DB instance deleted");
+            emit(&old.name, InstanceChange::Deleted);
         }
     }
 }

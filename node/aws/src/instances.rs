@@ -172,7 +172,9 @@ pub(crate) fn modify(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let (cluster, instance) = call.requested_instance()?;
     if let Some(tier) = tier(call)?.filter(|tier| *tier != instance.tier) {
         let tiers = BTreeMap::from([(instance.name.clone(), tier)]);
-        call.platform.apply_parameters(&cluster.name, None, &tiers)?;
+        call.platform
+            .apply_parameters(&cluster.name, None, &tiers)
+            .map_err(ApiError::parameters_not_applied)?;
     }
     call.metadata
         .instances

@@ -1,24 +1,51 @@
 //! The interface between the RDS API and the system that runs the clusters: the playground or Kubernetes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
 
 use jiff::Timestamp;
 
-/// The result of a platform operation. The error is a message for the client.
-pub type PlatformResult = Result<(), String>;
+/// The result of a platform operation.
+pub type PlatformResult<T = ()> = Result<T, PlatformError>;
 
-/// The reason why parameters could not be applied to a cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ParameterRejection {
-    /// The cluster's current state does not allow the change.
-    InvalidState(String),
-    /// No server would accept the parameters.
+/// The reason why a platform operation failed. The message is sent to the client. The AWS error code depends
+/// on the action, because each action documents its own codes.
+#[derive(Debug, thiserror::Error)]
+pub enum PlatformError {
+    #[error("cluster {0} not found")]
+    ClusterNotFound(String),
+    #[error("instance {0} not found")]
+    InstanceNotFound(String),
+    #[error("snapshot {0} not found")]
+    SnapshotNotFound(String),
+    #[error("the snapshot is still being created")]
+    SnapshotIncomplete,
+    #[error("a cluster can have at most {max} instances")]
+    TooManyInstances { max: usize },
+    /// The message is the one that RDS sends.
+    #[error("Could not find parameter with name: {0}")]
+    UnknownParameter(String),
+    /// The target time is outside the cluster's restorable time ranges.
+    #[error("{0}")]
+    TimeNotRestorable(String),
+    /// A value in the request is invalid, whatever the state of the cluster.
+    #[error("{0}")]
     InvalidValue(String),
+    /// The current state of the cluster does not allow the operation.
+    #[error("{0}")]
+    InvalidState(String),
+    /// The platform, or the cluster's mode, does not support the operation.
+    #[error("{0}")]
+    Unsupported(String),
+    /// The system that runs the clusters failed or rejected a request.
+    #[error(transparent)]
+    Backend(Box<dyn Error + Send + Sync>),
 }
 
-impl From<String> for ParameterRejection {
-    fn from(reason: String) -> ParameterRejection {
-        ParameterRejection::InvalidState(reason)
+impl PlatformError {
+    /// Wraps an error of the system that runs the clusters.
+    pub fn backend(error: impl Error + Send + Sync + 'static) -> PlatformError {
+        PlatformError::Backend(Box::new(error))
     }
 }
 
@@ -42,7 +69,8 @@ pub trait Platform: Send + Sync + 'static {
     fn restart_instance(&self, cluster: &str, name: &str) -> PlatformResult;
     /// Switches the writer role over to the named instance, or to the best candidate.
     fn fail_over(&self, cluster: &str, to: Option<&str>) -> PlatformResult;
-    /// Rewinds the cluster in place to another point in time.
+    /// Rewinds the cluster in place to another point in time. Fails with
+    /// [`PlatformError::TimeNotRestorable`] if the archive does not cover that time.
     fn backtrack(&self, cluster: &str, to: Timestamp) -> PlatformResult;
     /// Applies server variables, if given, and promotion tiers by instance name. Returns the variables that
     /// take effect only after a restart.
@@ -51,7 +79,7 @@ pub trait Platform: Send + Sync + 'static {
         cluster: &str,
         parameters: Option<&ClusterParameters>,
         tiers: &BTreeMap<String, u8>,
-    ) -> Result<Vec<String>, ParameterRejection>;
+    ) -> PlatformResult<Vec<String>>;
     fn change_password(&self, cluster: &str, password: &str) -> PlatformResult;
     /// Sets all custom endpoints of a cluster. `changed` names the one that was created, modified or deleted.
     fn set_endpoints(&self, cluster: &str, endpoints: Vec<CustomEndpoint>, changed: &str) -> PlatformResult;

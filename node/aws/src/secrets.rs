@@ -28,7 +28,7 @@ fn unix_seconds(time: Timestamp) -> f64 {
     time.as_millisecond() as f64 / 1_000.0
 }
 
-fn invalid_parameter(message: impl Into<String>) -> ApiError {
+fn invalid_parameter(message: impl std::fmt::Display) -> ApiError {
     ApiError::new("InvalidParameterException", message)
 }
 

@@ -9,7 +9,7 @@ use crate::actions::{ApiAction, RDS, STS};
 use crate::call::ApiCall;
 use crate::endpoints;
 use crate::error::ApiError;
-use crate::events::EventTracker;
+use crate::events::{EventTracker, InstanceChange};
 use crate::fields::RequestFields;
 use crate::metadata::{ApiMetadata, MetadataStore};
 use crate::platform::Platform;
@@ -70,7 +70,7 @@ impl RdsService {
         if events.is_empty() {
             return;
         }
-        for event in events.iter().filter(|event| event.message == "DB instance restarted") {
+        for event in events.iter().filter(|event| event.instance_change == Some(InstanceChange::Restarted)) {
             metadata.instances.entry(event.name.clone()).or_default().pending_reboot = false;
         }
         metadata.add_events(events);

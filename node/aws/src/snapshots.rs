@@ -205,7 +205,7 @@ pub(crate) fn delete(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     if snapshot_type(&name) == "automated" {
         return Err(invalid_state("Only manual snapshots may be deleted.".to_owned()));
     }
-    call.platform.delete_snapshot(&name).map_err(invalid_state)?;
+    call.platform.delete_snapshot(&name).map_err(|error| invalid_state(error.to_string()))?;
     call.metadata.snapshots.remove(&name);
     call.metadata.tags.remove(&format!("cluster-snapshot:{name}"));
     Ok(Xml::default().element("DBClusterSnapshot", &rendered))

@@ -9,8 +9,8 @@ use jiff::{SignedDuration, Timestamp};
 use crate::http::ApiState;
 use crate::metadata::FileMetadataStore;
 use crate::platform::{
-    ClusterParameters, CustomEndpoint, DbCluster, DbInstance, DbSnapshot, NewCluster, ParameterRejection,
-    Platform, PlatformResult, ResourceState, SnapshotListing,
+    ClusterParameters, CustomEndpoint, DbCluster, DbInstance, DbSnapshot, NewCluster, Platform,
+    PlatformError, PlatformResult, ResourceState, SnapshotListing,
 };
 use crate::{AccessKeys, RdsService};
 
@@ -51,12 +51,17 @@ struct FakePlatform {
     snapshots: Mutex<Vec<String>>,
     /// Snapshots and endpoints created outside the API, if the test allows that.
     external: Mutex<Option<ExternalResources>>,
+    /// The error with which the next backtrack fails.
+    backtrack_error: Mutex<Option<PlatformError>>,
 }
 
 impl FakePlatform {
     fn update_cluster(&self, cluster: &str, change: impl FnOnce(&mut DbCluster)) -> PlatformResult {
         let mut all = self.clusters.lock().expect("the lock is not poisoned");
-        all.iter_mut().find(|one| one.name == cluster).map(change).ok_or_else(|| "gone".to_owned())
+        all.iter_mut()
+            .find(|one| one.name == cluster)
+            .map(change)
+            .ok_or_else(|| PlatformError::ClusterNotFound(cluster.to_owned()))
     }
 }
 
@@ -111,6 +116,9 @@ impl Platform for FakePlatform {
         })
     }
     fn backtrack(&self, cluster: &str, to: Timestamp) -> PlatformResult {
+        if let Some(error) = self.backtrack_error.lock().expect("the lock is not poisoned").take() {
+            return Err(error);
+        }
         self.update_cluster(cluster, |one| {
             one.backtrack_failed = one.restorable_range.is_none_or(|(first, _)| to < first);
         })
@@ -120,7 +128,7 @@ impl Platform for FakePlatform {
         _: &str,
         parameters: Option<&ClusterParameters>,
         _: &BTreeMap<String, u8>,
-    ) -> Result<Vec<String>, ParameterRejection> {
+    ) -> PlatformResult<Vec<String>> {
         let parameters = parameters.expect("they are given");
         self.parameters.lock().expect("the lock is not poisoned").clone_from(&parameters.values);
         Ok(parameters.pending_reboot.iter().cloned().collect())
@@ -133,11 +141,7 @@ impl Platform for FakePlatform {
         self.update_cluster(cluster, |one| one.custom_endpoints = listening)
     }
     fn check_parameter(&self, name: &str, _: &str) -> PlatformResult {
-        if name == "max_connections" {
-            Ok(())
-        } else {
-            Err(format!("Could not find parameter with name: {name}"))
-        }
+        if name == "max_connections" { Ok(()) } else { Err(PlatformError::UnknownParameter(name.to_owned())) }
     }
     fn take_snapshot(&self, _: &str, name: &str) -> PlatformResult {
         self.snapshots.lock().expect("the lock is not poisoned").push(name.to_owned());
@@ -375,6 +379,22 @@ fn cluster_with_a_window_can_backtrack() {
     let restore = "RestoreDBClusterToPointInTime&DBClusterIdentifier=third&RestoreToTime=2026-12-24T10:00:00Z&SourceDBClusterIdentifier=";
     assert_eq!(client.expect_error(&format!("{restore}shop")).1, "InvalidParameterCombination");
     client.expect_success(&format!("{restore}other"));
+}
+
+#[test]
+fn backtrack_falls_back_to_the_earliest_time_only_if_the_target_is_not_restorable() {
+    let client = TestClient::new();
+    client.expect_success(&format!("{CREATE}&BacktrackWindow=3600"));
+    let request = format!(
+        "BacktrackDBCluster&DBClusterIdentifier=shop&BacktrackTo={}&UseEarliestTimeOnPointInTimeUnavailable=true",
+        Timestamp::now() - SignedDuration::from_mins(1)
+    );
+    let fail_once =
+        |error| *client.platform.backtrack_error.lock().expect("the lock is not poisoned") = Some(error);
+    fail_once(PlatformError::backend(std::io::Error::other("connection reset")));
+    assert_eq!(client.expect_error(&request).1, "InvalidParameterValue");
+    fail_once(PlatformError::TimeNotRestorable("the change log has a gap".to_owned()));
+    assert!(client.expect_success(&request).contains("<Status>applying</Status>"));
 }
 
 #[test]

@@ -20,7 +20,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use node_api::client::NodeClient;
 use node_api::{MYSQL_PORT, NodeStatus};
 use node_aws::platform::{
-    ClusterParameters, CustomEndpoint, DbCluster, NewCluster, ParameterRejection, Platform, PlatformResult,
+    ClusterParameters, CustomEndpoint, DbCluster, NewCluster, Platform, PlatformError, PlatformResult,
     ResourceState, RestoreSource, SnapshotListing,
 };
 use parking_lot::Mutex;
@@ -68,12 +68,22 @@ struct PlatformCache {
     terminating: BTreeMap<String, DbCluster>,
 }
 
-/// Converts a Kubernetes client error into a message for the RDS client.
-fn error_message(error: kube::Error) -> String {
-    match error {
-        kube::Error::Api(status) => status.message.clone(),
-        error => format!("the Kubernetes API is unavailable: {error}"),
-    }
+/// A failed request to the Kubernetes API, worded for the RDS client.
+#[derive(Debug, thiserror::Error)]
+enum KubernetesError {
+    #[error("{}", .0.message)]
+    Rejected(Box<kube::core::Status>),
+    #[error("the Kubernetes API is unavailable: {0}")]
+    Unavailable(kube::Error),
+    #[error("the Kubernetes API is unavailable: {0}")]
+    Watch(kube::runtime::wait::Error),
+}
+
+fn platform_error(error: kube::Error) -> PlatformError {
+    PlatformError::backend(match error {
+        kube::Error::Api(status) => KubernetesError::Rejected(status),
+        error => KubernetesError::Unavailable(error),
+    })
 }
 
 pub(super) fn annotation_patch(name: &str, value: impl Into<Value>) -> Value {
@@ -109,8 +119,8 @@ impl KubernetesPlatform {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    fn block_on<T>(&self, work: impl Future<Output = Result<T, kube::Error>>) -> Result<T, String> {
-        self.runtime.block_on(work).map_err(error_message)
+    fn block_on<T>(&self, work: impl Future<Output = Result<T, kube::Error>>) -> PlatformResult<T> {
+        self.runtime.block_on(work).map_err(platform_error)
     }
 
     /// Lists all clusters and their pods, and updates the cache.
@@ -158,17 +168,17 @@ impl KubernetesPlatform {
         users
     }
 
-    pub(super) fn get_resource(&self, cluster: &str) -> Result<AuroraCluster, String> {
+    pub(super) fn get_resource(&self, cluster: &str) -> PlatformResult<AuroraCluster> {
         self.block_on(self.api::<AuroraCluster>().get(cluster))
     }
 
     /// Lists all `AuroraCluster` resources that this build can deserialize.
-    pub(super) fn list_resources(&self) -> Result<Vec<AuroraCluster>, String> {
+    pub(super) fn list_resources(&self) -> PlatformResult<Vec<AuroraCluster>> {
         let all = self.block_on(self.api::<GuardedCluster>().list(&ListParams::default()))?;
         Ok(all.items.into_iter().filter_map(|one| one.0.ok()).collect())
     }
 
-    fn get_instance_map(&self, cluster: &str) -> Result<InstanceMap, String> {
+    fn get_instance_map(&self, cluster: &str) -> PlatformResult<InstanceMap> {
         instance_map_of(&self.get_resource(cluster)?)
     }
 
@@ -177,8 +187,8 @@ impl KubernetesPlatform {
     pub(super) fn patch_with_retry(
         &self,
         cluster: &str,
-        patch: impl Fn(&AuroraCluster) -> Result<Value, String>,
-    ) -> Result<AuroraCluster, String> {
+        patch: impl Fn(&AuroraCluster) -> PlatformResult<Value>,
+    ) -> PlatformResult<AuroraCluster> {
         let clusters = self.api::<AuroraCluster>();
         for _ in 0..MAX_PATCH_ATTEMPTS {
             let current = self.get_resource(cluster)?;
@@ -188,10 +198,12 @@ impl KubernetesPlatform {
             match self.runtime.block_on(clusters.patch(cluster, &params, &Patch::Merge(patch))) {
                 Ok(_) => return Ok(current),
                 Err(kube::Error::Api(status)) if status.code == 409 => {}
-                Err(error) => return Err(error_message(error)),
+                Err(error) => return Err(platform_error(error)),
             }
         }
-        Err(format!("cannot update {cluster} because of concurrent modifications: try again"))
+        Err(PlatformError::InvalidState(format!(
+            "cannot update {cluster} because of concurrent modifications: try again"
+        )))
     }
 
     /// Waits until the resource satisfies `done`, or is deleted.
@@ -203,8 +215,10 @@ impl KubernetesPlatform {
         let done = await_condition(self.api(), cluster, done);
         match self.runtime.block_on(async { tokio::time::timeout(OPERATOR_TIMEOUT, done).await }) {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(format!("the Kubernetes API is unavailable: {error}")),
-            Err(_) => Err("the operator has not finished an earlier request: try again later".to_owned()),
+            Ok(Err(error)) => Err(PlatformError::backend(KubernetesError::Watch(error))),
+            Err(_) => Err(PlatformError::InvalidState(
+                "the operator has not finished an earlier request: try again later".to_owned(),
+            )),
         }
     }
 
@@ -215,21 +229,22 @@ impl KubernetesPlatform {
         name: &str,
         spec: AuroraClusterSpec,
         admin: AdminCredentials,
-    ) -> Result<(), String> {
-        let desired = validate_spec(name, &spec).map_err(|errors| join_spec_errors(&errors))?;
+    ) -> PlatformResult {
+        let desired = validate_spec(name, &spec)
+            .map_err(|errors| PlatformError::InvalidValue(join_spec_errors(&errors)))?;
         let clusters = self.api::<AuroraCluster>();
         let mut resource = AuroraCluster::new(name, spec);
         let annotations = [(ANNOTATION_INSTANCES, ""), (ANNOTATION_PAUSED, "true")];
         resource.metadata.annotations =
             Some(annotations.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
-        let created = clusters.create(&PostParams::default(), &resource).await.map_err(error_message)?;
+        let created = clusters.create(&PostParams::default(), &resource).await.map_err(platform_error)?;
         if let Err(cause) = self.create_secret(&desired, &created, admin).await {
             // Delete the resource, which would otherwise stay paused forever.
-            clusters.delete(name, &DeleteParams::default()).await.map_err(error_message)?;
+            clusters.delete(name, &DeleteParams::default()).await.map_err(platform_error)?;
             return Err(cause);
         }
         let resume = Patch::Merge(annotation_patch(ANNOTATION_PAUSED, Value::Null));
-        clusters.patch(name, &PatchParams::default(), &resume).await.map(drop).map_err(error_message)
+        clusters.patch(name, &PatchParams::default(), &resume).await.map(drop).map_err(platform_error)
     }
 
     async fn create_secret(
@@ -237,24 +252,26 @@ impl KubernetesPlatform {
         desired: &ValidatedCluster,
         resource: &AuroraCluster,
         admin: AdminCredentials,
-    ) -> Result<(), String> {
+    ) -> PlatformResult {
         let AdminCredentials { user, password } = admin;
-        let credentials = GeneratedCredentials::new(desired, &self.namespace, password)
-            .map_err(|error| error.to_string())?;
+        let credentials =
+            GeneratedCredentials::new(desired, &self.namespace, password).map_err(PlatformError::backend)?;
         let owner = OwnerCluster {
             namespace: self.namespace.clone(),
             name: resource.name_any(),
-            uid: resource.uid().ok_or("the created resource has no UID")?,
+            uid: resource
+                .uid()
+                .ok_or_else(|| PlatformError::InvalidState("the created resource has no UID".to_owned()))?,
         };
         let secret =
             build::credentials_secret(desired, &owner, &GeneratedCredentials { user, ..credentials }).body;
         let secret: Secret = serde_json::from_value(secret).expect("the generated object is a valid Secret");
-        self.api().create(&PostParams::default(), &secret).await.map(drop).map_err(error_message)
+        self.api().create(&PostParams::default(), &secret).await.map(drop).map_err(platform_error)
     }
 
     /// Returns the spec and the administrator's credentials for a cluster that is restored or cloned from
     /// `origin`.
-    fn restore_spec(&self, origin: &RestoreSource) -> Result<(AuroraClusterSpec, AdminCredentials), String> {
+    fn restore_spec(&self, origin: &RestoreSource) -> PlatformResult<(AuroraClusterSpec, AdminCredentials)> {
         let (resource, source) = match origin {
             RestoreSource::LatestState(cluster) => {
                 let resource = self.patch_with_retry(cluster, |current| Ok(enable_archive_patch(current)))?;
@@ -272,7 +289,11 @@ impl KubernetesPlatform {
         };
         let secret = self.block_on(self.api::<Secret>().get(&credentials_secret_name(&resource)))?;
         let login = read_secret_value(&secret, "username").zip(read_secret_value(&secret, "password"));
-        let (user, password) = login.ok_or("the source cluster's Secret has no username or no password")?;
+        let (user, password) = login.ok_or_else(|| {
+            PlatformError::InvalidState(
+                "the source cluster's Secret has no username or no password".to_owned(),
+            )
+        })?;
         let bootstrap = Some(source);
         let spec = AuroraClusterSpec { bootstrap, storage: resource.spec.storage, ..self.template.clone() };
         Ok((
@@ -314,9 +335,10 @@ fn point_in_time_bootstrap(cluster: &str, time: Option<String>) -> BootstrapSpec
     BootstrapSpec { point_in_time, ..BootstrapSpec::default() }
 }
 
-pub(super) fn instance_map_of(resource: &AuroraCluster) -> Result<InstanceMap, String> {
-    InstanceMap::from_resource(resource)
-        .ok_or_else(|| "the resource's name is not a valid cluster name".to_owned())
+pub(super) fn instance_map_of(resource: &AuroraCluster) -> PlatformResult<InstanceMap> {
+    InstanceMap::from_resource(resource).ok_or_else(|| {
+        PlatformError::InvalidState("the resource's name is not a valid cluster name".to_owned())
+    })
 }
 
 /// The administrator's user name and password.
@@ -343,12 +365,14 @@ impl Platform for KubernetesPlatform {
 
     fn create(&self, new: NewCluster) -> PlatformResult {
         if new.port.is_some_and(|port| port != MYSQL_PORT) {
-            return Err(format!("on Kubernetes the port must be {MYSQL_PORT}"));
+            return Err(PlatformError::InvalidValue(format!("on Kubernetes the port must be {MYSQL_PORT}")));
         }
         let (mut spec, admin) = match &new.from {
             Some(origin) => self.restore_spec(origin)?,
             None => {
-                let password = new.password.clone().ok_or("a master user password is required")?;
+                let password = new.password.clone().ok_or_else(|| {
+                    PlatformError::InvalidValue("a master user password is required".to_owned())
+                })?;
                 (self.template.clone(), AdminCredentials { user: new.user.clone(), password })
             }
         };
@@ -391,7 +415,7 @@ impl Platform for KubernetesPlatform {
 
     fn stop(&self, cluster: &str) -> PlatformResult {
         let stopped = |current: &AuroraCluster| match instance_map_of(current)?.len() {
-            0 => Err("the cluster has no instances to stop".to_owned()),
+            0 => Err(PlatformError::InvalidState("the cluster has no instances to stop".to_owned())),
             _ => Ok(json!({ "spec": { "hibernated": true } })),
         };
         self.patch_with_retry(cluster, stopped).map(drop)
@@ -429,12 +453,14 @@ impl Platform for KubernetesPlatform {
         let build_patch = |current: &AuroraCluster| {
             let instance_map = instance_map_of(current)?;
             if current.spec.mode == Mode::MultiMaster {
-                return Err(
-                    "a multi-master cluster cannot fail over, because every instance is a writer".to_owned()
-                );
+                return Err(PlatformError::Unsupported(
+                    "a multi-master cluster cannot fail over, because every instance is a writer".to_owned(),
+                ));
             }
             if instance_map.len() < 2 {
-                return Err("the cluster has no replica to fail over to".to_owned());
+                return Err(PlatformError::InvalidState(
+                    "the cluster has no replica to fail over to".to_owned(),
+                ));
             }
             let to = to.map(|to| instance_map.pod_of_instance(to)).transpose()?;
             Ok(request_patch(current, ANNOTATION_FAILOVER_TO, &to.unwrap_or_default()))
@@ -452,8 +478,12 @@ impl Platform for KubernetesPlatform {
                     let to = shown(u64::try_from(to.as_millisecond()).unwrap_or_default());
                     Ok(request_patch(current, ANNOTATION_BACKTRACK_TO, &to))
                 }
-                Some(earliest) => Err(format!("the earliest backtrack time is {earliest}")),
-                None => Err("the cluster has no restore point yet".to_owned()),
+                Some(earliest) => Err(PlatformError::TimeNotRestorable(format!(
+                    "the earliest backtrack time is {earliest}"
+                ))),
+                None => {
+                    Err(PlatformError::TimeNotRestorable("the cluster has no restore point yet".to_owned()))
+                }
             }
         };
         self.patch_with_retry(cluster, build_patch).map(drop)
@@ -464,11 +494,11 @@ impl Platform for KubernetesPlatform {
         cluster: &str,
         parameters: Option<&ClusterParameters>,
         tiers: &BTreeMap<String, u8>,
-    ) -> Result<Vec<String>, ParameterRejection> {
+    ) -> PlatformResult<Vec<String>> {
         if !tiers.is_empty() {
             let changed = |current: &AuroraCluster| {
                 if current.spec.mode == Mode::MultiMaster {
-                    return Err("promotion tiers do not apply to a multi-master cluster, because every instance is a writer".to_owned());
+                    return Err(PlatformError::Unsupported("promotion tiers do not apply to a multi-master cluster, because every instance is a writer".to_owned()));
                 }
                 let mut instance_map = instance_map_of(current)?;
                 tiers.iter().for_each(|(name, tier)| instance_map.set_tier(name, *tier));
@@ -490,7 +520,7 @@ impl Platform for KubernetesPlatform {
         if !refused.is_empty() {
             self.patch_with_retry(cluster, |current| Ok(parameters::rollback_patch(&before, current)))?;
             let each = refused.into_iter().map(|(name, cause)| format!("{name}: {cause}"));
-            return Err(ParameterRejection::InvalidValue(each.collect::<Vec<_>>().join("; ")));
+            return Err(PlatformError::InvalidValue(each.collect::<Vec<_>>().join("; ")));
         }
         Ok(patched(&before).1)
     }
@@ -536,9 +566,7 @@ impl Platform for KubernetesPlatform {
     fn check_parameter(&self, name: &str, value: &str) -> PlatformResult {
         let parameters = parameters::to_spec_parameters(&[(name.to_owned(), value.to_owned())].into());
         let spec = AuroraClusterSpec { parameters, ..AuroraClusterSpec::default() };
-        validate_spec("any", &spec)
-            .map(drop)
-            .map_err(|_| format!("Could not find parameter with name: {name}"))
+        validate_spec("any", &spec).map(drop).map_err(|_| PlatformError::UnknownParameter(name.to_owned()))
     }
 
     fn take_snapshot(&self, cluster: &str, name: &str) -> PlatformResult {

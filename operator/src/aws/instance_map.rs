@@ -9,6 +9,7 @@ use crds::cluster::{AuroraCluster, Mode};
 use crds::names::ClusterName;
 use crds::rules::INSTANCES_MAX;
 use kube::ResourceExt;
+use node_aws::platform::{PlatformError, PlatformResult};
 use serde_json::{Map, Value, json};
 
 use super::endpoints;
@@ -97,14 +98,15 @@ impl InstanceMap {
     }
 
     /// Returns the name of the pod that runs the named instance.
-    pub(super) fn pod_of_instance(&self, name: &str) -> Result<String, String> {
+    pub(super) fn pod_of_instance(&self, name: &str) -> PlatformResult<String> {
         let found = self.pods().find(|(_, instance)| instance.name == name);
-        found.map(|(pod, _)| pod).ok_or_else(|| format!("instance {name} not found"))
+        found.map(|(pod, _)| pod).ok_or_else(|| PlatformError::InstanceNotFound(name.to_owned()))
     }
 
-    pub(super) fn add(&mut self, name: &str, tier: u8) -> Result<(), String> {
-        if self.instances.len() >= usize::try_from(INSTANCES_MAX).expect("INSTANCES_MAX is positive") {
-            return Err(format!("a cluster can have at most {INSTANCES_MAX} instances"));
+    pub(super) fn add(&mut self, name: &str, tier: u8) -> PlatformResult {
+        let max = usize::try_from(INSTANCES_MAX).expect("INSTANCES_MAX is positive");
+        if self.instances.len() >= max {
+            return Err(PlatformError::TooManyInstances { max });
         }
         self.instances.push(RdsInstance { name: name.to_owned(), tier });
         self.align_with_pods();
@@ -203,7 +205,7 @@ mod tests {
             instance_map = InstanceMap::from_resource(&resource).expect("it is well-formed");
         }
         assert_eq!((names(&resource).as_str(), resource.spec.hibernated), ("shop-0 shop-1 b", false));
-        assert_eq!(instance_map.pod_of_instance("b"), Ok("shop-2".to_owned()));
+        assert_eq!(instance_map.pod_of_instance("b").expect("the instance exists"), "shop-2");
         let tiers = |resource: &AuroraCluster| {
             resource
                 .spec

@@ -10,7 +10,7 @@ use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
 use crds::snapshots::{is_name, scheduled_at};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use node_aws::platform::{AUTOMATED_SNAPSHOT_PREFIX, DbSnapshot, PlatformResult};
+use node_aws::platform::{AUTOMATED_SNAPSHOT_PREFIX, DbSnapshot, PlatformError, PlatformResult};
 use serde_json::{Value, json};
 
 use super::clusters::{KubernetesPlatform, annotation_patch, instance_map_of, request_patch};
@@ -111,10 +111,10 @@ fn find_dependent_cluster<'a>(
 /// Fails if another cluster still has to bootstrap from this cluster or snapshot.
 fn check_no_dependents(clusters: &[AuroraCluster], cluster: &str, snapshot: Option<&str>) -> PlatformResult {
     match find_dependent_cluster(clusters, cluster, snapshot) {
-        Some(dependent) => Err(format!(
+        Some(dependent) => Err(PlatformError::InvalidState(format!(
             "cluster {} is being restored from it and needs it until its first instance is created",
             dependent.name_any()
-        )),
+        ))),
         None => Ok(()),
     }
 }
@@ -126,41 +126,43 @@ pub(super) fn check_deletable(all_clusters: &[AuroraCluster], cluster: &str) -> 
     let manual = own.map(|(_, one)| one.name).filter(|name| !name.starts_with(AUTOMATED_SNAPSHOT_PREFIX));
     match manual.collect::<Vec<_>>().as_slice() {
         [] => Ok(()),
-        names => Err(format!(
+        names => Err(PlatformError::InvalidState(format!(
             "the cluster's snapshots are stored on its volumes and would be lost: delete {} first",
             names.join(", ")
-        )),
+        ))),
     }
 }
 
 impl KubernetesPlatform {
-    pub(super) fn list_all_snapshots(&self) -> Result<Vec<DbSnapshot>, String> {
+    pub(super) fn list_all_snapshots(&self) -> PlatformResult<Vec<DbSnapshot>> {
         Ok(self.list_resources()?.iter().flat_map(list_snapshots).map(|(_, one)| one).collect())
     }
 
     /// Returns the cluster that has the snapshot with this RDS identifier, and the snapshot's name in that
     /// cluster.
-    pub(super) fn find_snapshot(&self, identifier: &str) -> Result<(AuroraCluster, String), String> {
+    pub(super) fn find_snapshot(&self, identifier: &str) -> PlatformResult<(AuroraCluster, String)> {
         for cluster in self.list_resources()? {
             if let Some((name, found)) =
                 list_snapshots(&cluster).into_iter().find(|(_, one)| one.name == identifier)
             {
                 return match found.complete {
-                    true if cluster.spec.hibernated => Err(format!(
+                    true if cluster.spec.hibernated => Err(PlatformError::InvalidState(format!(
                         "the snapshot is stored on the volumes of cluster {}, which is stopped: start the cluster first",
                         found.cluster
-                    )),
+                    ))),
                     true => Ok((cluster, name)),
-                    false => Err("the snapshot is still being created".to_owned()),
+                    false => Err(PlatformError::SnapshotIncomplete),
                 };
             }
         }
-        Err(format!("snapshot {identifier} not found"))
+        Err(PlatformError::SnapshotNotFound(identifier.to_owned()))
     }
 
     pub(super) fn request_snapshot(&self, cluster: &str, name: &str) -> PlatformResult {
         if scheduled_at(name).is_some() {
-            return Err(format!("the name {name} is reserved for scheduled snapshots: choose another name"));
+            return Err(PlatformError::InvalidValue(format!(
+                "the name {name} is reserved for scheduled snapshots: choose another name"
+            )));
         }
         // The operator creates each requested name only once, so clear the old request before reusing the
         // name of a deleted snapshot.
@@ -175,12 +177,14 @@ impl KubernetesPlatform {
         self.wait_until(cluster, is_free)?;
         let build_patch = |current: &AuroraCluster| {
             if instance_map_of(current)?.len() == 0 {
-                return Err(
-                    "the cluster has no instances, and only a running cluster can take a snapshot".to_owned()
-                );
+                return Err(PlatformError::InvalidState(
+                    "the cluster has no instances, and only a running cluster can take a snapshot".to_owned(),
+                ));
             }
             if let Some(other) = pending_snapshot(current) {
-                return Err(format!("snapshot {other} of this cluster is still being created"));
+                return Err(PlatformError::InvalidState(format!(
+                    "snapshot {other} of this cluster is still being created"
+                )));
             }
             let mut patch = enable_archive_patch(current);
             patch["metadata"]["annotations"][ANNOTATION_SNAPSHOT] = name.into();
@@ -198,7 +202,9 @@ impl KubernetesPlatform {
         if let Some(cluster) = self.list_resources()?.into_iter().find(is_stuck) {
             let withdrawn = |current: &AuroraCluster| match is_stuck(current) {
                 true => Ok(annotation_patch(ANNOTATION_SNAPSHOT, Value::Null)),
-                false => Err("the snapshot's status has just changed: try again".to_owned()),
+                false => Err(PlatformError::InvalidState(
+                    "the snapshot's status has just changed: try again".to_owned(),
+                )),
             };
             return self.patch_with_retry(&cluster.name_any(), withdrawn).map(drop);
         }

@@ -53,6 +53,7 @@ fn restart_between_two_observations_is_detected() {
     after.instances[1].incarnation += 1;
     let events = chronicle.observe(at(1), vec![after.clone()]);
     assert_eq!(messages(&events), [(1, "DB instance shutdown"), (1, "DB instance restarted")]);
+    assert_eq!(events[1].instance_change, Some(InstanceChange::Restarted));
     after.instances.truncate(1);
     assert_eq!(messages(&chronicle.observe(at(2), vec![after])), [(2, "DB instance deleted")]);
     assert_eq!(messages(&chronicle.observe(at(3), vec![])), [(3, "DB cluster deleted")]);

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 
 use crds::cluster::Mode;
 use crds::manifest::AuroraClusterManifest;
-use node_aws::platform::{NewCluster, PlatformResult, ResourceState};
+use node_aws::platform::{NewCluster, PlatformError, PlatformResult, ResourceState};
 
 use super::runner::{ClusterJob, ClusterRunner, FallibleTask};
 use crate::PlaygroundError;
@@ -114,7 +114,11 @@ impl PlaygroundPlatform {
     /// Rejects an operation that requires this process to own the clusters. `instead` tells the user the
     /// alternative.
     pub(super) fn reject_in_container(&self, instead: &str) -> PlatformResult {
-        if self.adopted { Err(format!("not supported in a container: {instead}")) } else { Ok(()) }
+        if self.adopted {
+            Err(PlatformError::Unsupported(format!("not supported in a container: {instead}")))
+        } else {
+            Ok(())
+        }
     }
 
     pub(super) fn new_runner(
@@ -131,8 +135,8 @@ impl PlaygroundPlatform {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn runner(&self, cluster: &str) -> Result<ClusterRunner, String> {
-        self.all().get(cluster).cloned().ok_or_else(|| format!("cluster {cluster} not found"))
+    pub(super) fn runner(&self, cluster: &str) -> PlatformResult<ClusterRunner> {
+        self.all().get(cluster).cloned().ok_or_else(|| PlatformError::ClusterNotFound(cluster.to_owned()))
     }
 
     /// Returns a handle to the map of runners, so that a background job can remove one.
@@ -154,17 +158,17 @@ impl PlaygroundPlatform {
             }
             named = Some((name, vec!["--file".to_owned(), file.display().to_string()]));
         }
+        let rejected = |error: PlatformError| PlaygroundError::Rejected(error.to_string());
         let (done, started) = mpsc::channel();
         let names: Vec<String> = self.all().keys().cloned().collect();
         for name in names {
             let from_manifest = named.as_ref().filter(|(from_manifest, _)| *from_manifest == name);
             if from_manifest.is_some() || !self.stopped_marker(&name).exists() {
-                let runner = self.runner(&name).map_err(PlaygroundError::Rejected)?;
+                let runner = self.runner(&name).map_err(rejected)?;
                 // The directory may not exist yet.
                 drop(runner.layout.create_and_lock()?);
                 let arguments = from_manifest.map(|(_, arguments)| arguments.clone()).unwrap_or_default();
-                self.enqueue_start(&name, arguments, Box::new(|| Ok(())))
-                    .map_err(PlaygroundError::Rejected)?;
+                self.enqueue_start(&name, arguments, Box::new(|| Ok(()))).map_err(rejected)?;
                 runner.enqueue(ClusterJob::Request(ControlRequest::WaitUntilReady));
                 runner.enqueue(ClusterJob::Barrier(done.clone()));
             }
@@ -224,8 +228,8 @@ impl PlaygroundPlatform {
     }
 
     /// Builds and validates the manifest for a cluster requested through the API.
-    pub(super) fn manifest(new: &NewCluster) -> Result<AuroraClusterManifest, String> {
-        let (mut manifest, _) = manifest::read(None, None).map_err(|error| error.to_string())?;
+    pub(super) fn manifest(new: &NewCluster) -> PlatformResult<AuroraClusterManifest> {
+        let (mut manifest, _) = manifest::read(None, None).map_err(PlatformError::backend)?;
         manifest.metadata.name.clone_from(&new.name);
         let spec = &mut manifest.spec;
         spec.mode = if new.multi_master { Mode::MultiMaster } else { Mode::SingleMaster };
@@ -237,7 +241,7 @@ impl PlaygroundPlatform {
         spec.parameters = manifest::to_spec_parameters(&new.parameters);
         spec.backtrack_window = new.backtrack_window_spec();
         let accepted = manifest::validate_for_playground(manifest.clone(), PathBuf::from("the request"));
-        accepted.map(|_| manifest).map_err(|error| error.to_string())
+        accepted.map(|_| manifest).map_err(|error| PlatformError::InvalidValue(error.to_string()))
     }
 
     /// Finds the directory that contains the named snapshot, even if the snapshot is corrupt.

@@ -9,12 +9,13 @@ use crds::moments::When;
 use crds::node_api::Role;
 use jiff::Timestamp;
 use node_aws::platform::{
-    ClusterParameters, CustomEndpoint, DbCluster, DbInstance, NewCluster, ParameterRejection, Platform,
+    ClusterParameters, CustomEndpoint, DbCluster, DbInstance, NewCluster, Platform, PlatformError,
     PlatformResult, ResourceState, RestoreSource, SnapshotListing,
 };
 
 use super::clusters::PlaygroundPlatform;
 use super::runner::{ClusterJob, ClusterRunner, FallibleTask, ObservedCluster};
+use crate::PlaygroundError;
 use crate::backup_commands::bootstrap_from_snapshot;
 use crate::container::ParameterError;
 use crate::control::ControlRequest;
@@ -27,10 +28,6 @@ use crate::status::{ArchiveReport, InstanceReport, ProcessState, StatusReport};
 
 /// Zone names, in the order of AWS's availability zone letters.
 const ZONES: [&str; 3] = ["zone-1", "zone-2", "zone-3"];
-
-fn error_text(error: impl std::fmt::Display) -> String {
-    error.to_string()
-}
 
 impl Platform for PlaygroundPlatform {
     fn clusters(&self) -> Vec<DbCluster> {
@@ -54,10 +51,10 @@ impl Platform for PlaygroundPlatform {
         let manifest = PlaygroundPlatform::manifest(&new)?;
         let file = self.api_dir.root().join(format!("{}.json", new.name));
         fs::write(&file, serde_json::to_string(&manifest).expect("plain data serialises"))
-            .map_err(error_text)?;
+            .map_err(PlatformError::backend)?;
         let cluster_dir = self.dir_for_new_cluster(&new.name);
         // Create the directory now, so that the password can be written to it.
-        drop(cluster_dir.create_and_lock().map_err(error_text)?);
+        drop(cluster_dir.create_and_lock().map_err(PlatformError::backend)?);
         let mut extra_arguments =
             vec!["--file".to_owned(), file.display().to_string(), "--no-instances".to_owned()];
         extra_arguments.extend(["--user".to_owned(), new.user.clone()]);
@@ -65,23 +62,25 @@ impl Platform for PlaygroundPlatform {
             extra_arguments.extend(["--port".to_owned(), port.to_string()]);
         }
         if let Some(password) = &new.password {
-            cluster_dir.write_password(password).map_err(error_text)?;
+            cluster_dir.write_password(password).map_err(PlatformError::backend)?;
         }
-        let cluster = manifest::validate_for_playground(manifest, file).map_err(error_text)?.cluster;
+        let cluster =
+            manifest::validate_for_playground(manifest, file).map_err(PlatformError::backend)?.cluster;
         let prepare: FallibleTask = match new.from {
             None => Box::new(|| Ok(())),
             Some(RestoreSource::DbSnapshot(name)) => {
                 let seed = self
                     .find_snapshot_dir(&name)
-                    .ok_or_else(|| format!("snapshot {name} not found"))?
+                    .ok_or_else(|| PlatformError::SnapshotNotFound(name.clone()))?
                     .dir()
                     .join(&name);
                 fs::copy(self.snapshot_password_file(&name), cluster_dir.password_file())
-                    .map_err(error_text)?;
+                    .map_err(PlatformError::backend)?;
                 extra_arguments.extend(["--seed".to_owned(), seed.display().to_string()]);
                 let cluster_dir = cluster_dir.clone();
                 Box::new(move || {
-                    bootstrap_from_snapshot(&seed, false, &cluster_dir, &cluster).map_err(error_text)
+                    bootstrap_from_snapshot(&seed, false, &cluster_dir, &cluster)
+                        .map_err(PlatformError::backend)
                 })
             }
             Some(origin @ (RestoreSource::LatestState(_) | RestoreSource::PointInTime(..))) => {
@@ -90,7 +89,7 @@ impl Platform for PlaygroundPlatform {
                     RestoreSource::LatestState(source) | RestoreSource::DbSnapshot(source) => (source, None),
                 };
                 let source = self.runner(&source)?;
-                cluster_dir.copy_password_from(&source.layout).map_err(error_text)?;
+                cluster_dir.copy_password_from(&source.layout).map_err(PlatformError::backend)?;
                 extra_arguments
                     .extend(["--seed".to_owned(), source.layout.snapshots_dir().display().to_string()]);
                 let cluster_dir = cluster_dir.clone();
@@ -98,7 +97,7 @@ impl Platform for PlaygroundPlatform {
                     let snapshot = match target_time {
                         Some(target_time) => {
                             point_in_time::rebuild_snapshot(&source.layout, When::At(target_time))
-                                .map_err(error_text)?
+                                .map_err(PlatformError::backend)?
                                 .0
                         }
                         None => source
@@ -111,14 +110,15 @@ impl Platform for PlaygroundPlatform {
                         &cluster_dir,
                         &cluster,
                     )
-                    .map_err(error_text);
-                    snapshot_dir.remove(&snapshot).map_err(error_text)?;
+                    .map_err(PlatformError::backend);
+                    snapshot_dir.remove(&snapshot).map_err(PlatformError::backend)?;
                     result
                 })
             }
         };
-        let runner =
-            self.new_runner(new.name.clone(), cluster_dir, ResourceState::Creating).map_err(error_text)?;
+        let runner = self
+            .new_runner(new.name.clone(), cluster_dir, ResourceState::Creating)
+            .map_err(PlatformError::backend)?;
         self.all().insert(new.name.clone(), runner);
         self.enqueue_start(&new.name, extra_arguments, prepare)
     }
@@ -146,7 +146,7 @@ impl Platform for PlaygroundPlatform {
     fn stop(&self, cluster: &str) -> PlatformResult {
         self.reject_in_container("stop the container")?;
         let runner = self.runner(cluster)?;
-        fs::write(self.stopped_marker(cluster), "").map_err(error_text)?;
+        fs::write(self.stopped_marker(cluster), "").map_err(PlatformError::backend)?;
         runner.observed().state = ResourceState::Stopping;
         runner.enqueue(ClusterJob::Stop);
         Ok(())
@@ -157,8 +157,9 @@ impl Platform for PlaygroundPlatform {
         let runner = self.runner(cluster)?;
         let mut observed = runner.observed();
         let instance_count = observed.report.as_ref().map_or(0, |report| report.instances.len());
-        if instance_count + observed.adding.len() >= usize::from(crate::roster::INSTANCES_MAX) {
-            return Err(format!("a cluster can have at most {} instances", crate::roster::INSTANCES_MAX));
+        let max = usize::from(crate::roster::INSTANCES_MAX);
+        if instance_count + observed.adding.len() >= max {
+            return Err(PlatformError::TooManyInstances { max });
         }
         observed.adding.insert(name.to_owned(), tier);
         drop(observed);
@@ -192,7 +193,10 @@ impl Platform for PlaygroundPlatform {
 
     fn backtrack(&self, cluster: &str, to: Timestamp) -> PlatformResult {
         let runner = self.runner(cluster)?;
-        point_in_time::find_restore_point(&runner.layout, When::At(to)).map_err(error_text)?;
+        point_in_time::find_restore_point(&runner.layout, When::At(to)).map_err(|error| match error {
+            PlaygroundError::Rejected(reason) => PlatformError::TimeNotRestorable(reason),
+            error => PlatformError::backend(error),
+        })?;
         runner.observed().state = ResourceState::Backtracking;
         runner.enqueue(ClusterJob::Backtrack(to));
         Ok(())
@@ -203,7 +207,7 @@ impl Platform for PlaygroundPlatform {
         cluster: &str,
         parameters: Option<&ClusterParameters>,
         tiers: &BTreeMap<String, u8>,
-    ) -> Result<Vec<String>, ParameterRejection> {
+    ) -> PlatformResult<Vec<String>> {
         let ClusterParameters { values, pending_reboot: at_restart } =
             parameters.cloned().unwrap_or_default();
         let request = ControlRequest::ApplySettings {
@@ -217,7 +221,7 @@ impl Platform for PlaygroundPlatform {
             ResourceState::Available => runner.request_and_refresh(&request)?,
             ResourceState::Stopped | ResourceState::Failed => {
                 record_settings_while_stopped(&runner.layout, parameters.map(|all| &all.values), tiers)
-                    .map_err(error_text)?;
+                    .map_err(PlatformError::backend)?;
                 String::new()
             }
             // Apply the settings as soon as the cluster accepts control requests.
@@ -245,9 +249,9 @@ impl Platform for PlaygroundPlatform {
 
     fn check_parameter(&self, name: &str, value: &str) -> PlatformResult {
         (self.parameter_check)(name, value).map_err(|refusal| match refusal {
-            ParameterError::Unknown => format!("Could not find parameter with name: {name}"),
+            ParameterError::Unknown => PlatformError::UnknownParameter(name.to_owned()),
             ParameterError::InvalidValue(reason) => {
-                format!("Invalid parameter value: {value} for: {name}: {reason}")
+                PlatformError::InvalidValue(format!("Invalid parameter value: {value} for: {name}: {reason}"))
             }
         })
     }
@@ -256,12 +260,13 @@ impl Platform for PlaygroundPlatform {
         let runner = self.runner(cluster)?;
         // A snapshot of the same name created with the CLI would be mistaken for the new one.
         if let Some(snapshot_dir) = self.find_snapshot_dir(name) {
-            return Err(format!(
+            return Err(PlatformError::InvalidValue(format!(
                 "snapshot {name} already exists in {:?}: choose another name",
                 snapshot_dir.dir()
-            ));
+            )));
         }
-        fs::copy(runner.layout.password_file(), self.snapshot_password_file(name)).map_err(error_text)?;
+        fs::copy(runner.layout.password_file(), self.snapshot_password_file(name))
+            .map_err(PlatformError::backend)?;
         runner.observed().snapshotting.insert(name.to_owned());
         runner.enqueue(ClusterJob::Snapshot(name.to_owned()));
         Ok(())
@@ -269,12 +274,12 @@ impl Platform for PlaygroundPlatform {
 
     fn delete_snapshot(&self, name: &str) -> PlatformResult {
         if self.snapshotting().contains(name) && self.find_snapshot_dir(name).is_none() {
-            return Err("the snapshot is still being created".to_owned());
+            return Err(PlatformError::SnapshotIncomplete);
         }
         let _ = fs::remove_file(self.snapshot_password_file(name));
         // A failed snapshot has no files.
         self.find_snapshot_dir(name)
-            .map_or(Ok(()), |snapshot_dir| snapshot_dir.remove(name).map_err(error_text))
+            .map_or(Ok(()), |snapshot_dir| snapshot_dir.remove(name).map_err(PlatformError::backend))
     }
 
     fn snapshots(&self) -> SnapshotListing {
@@ -317,11 +322,11 @@ fn record_settings_while_stopped(
     layout.write_record(&record)
 }
 
-fn remove(layout: &DataDir, files: &[PathBuf]) -> Result<(), String> {
-    let dir_lock = layout.lock_after_supervisor_exits().map_err(error_text)?;
-    layout.remove(dir_lock).map_err(error_text)?;
+fn remove(layout: &DataDir, files: &[PathBuf]) -> PlatformResult {
+    let dir_lock = layout.lock_after_supervisor_exits().map_err(PlatformError::backend)?;
+    layout.remove(dir_lock).map_err(PlatformError::backend)?;
     for file in files.iter().filter(|file| file.exists()) {
-        fs::remove_file(file).map_err(error_text)?;
+        fs::remove_file(file).map_err(PlatformError::backend)?;
     }
     Ok(())
 }

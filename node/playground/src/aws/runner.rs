@@ -2,13 +2,14 @@
 //! cluster's status.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::process::{Child, Command};
+use std::io;
+use std::process::{Child, Command, ExitStatus};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
 use crds::moments::When;
 use jiff::Timestamp;
-use node_aws::platform::ResourceState;
+use node_aws::platform::{PlatformError, PlatformResult, ResourceState};
 use tracing::{error, warn};
 
 use super::clusters::ClusterNotification;
@@ -53,8 +54,29 @@ pub(super) enum ClusterJob {
     Backtrack(Timestamp),
 }
 
-/// A deferred task that returns an error message on failure.
-pub(super) type FallibleTask = Box<dyn FnOnce() -> Result<(), String> + Send>;
+/// A deferred task that may fail.
+pub(super) type FallibleTask = Box<dyn FnOnce() -> PlatformResult + Send>;
+
+/// The reason why a job failed, apart from a failed control request.
+#[derive(Debug, thiserror::Error)]
+enum JobError {
+    #[error("cannot start the cluster: {0}")]
+    Spawn(io::Error),
+    #[error("timed out waiting for the cluster's control socket")]
+    StartTimeout,
+    #[error("the cluster exited ({status}): {}", log.join(" | "))]
+    Exited { status: ExitStatus, log: Vec<String> },
+    #[error("cannot watch the cluster's status: {0}")]
+    Watch(io::Error),
+    #[error("the cluster was not deleted because its final snapshot {0} failed")]
+    FinalSnapshot(String),
+}
+
+impl From<JobError> for PlatformError {
+    fn from(error: JobError) -> PlatformError {
+        PlatformError::backend(error)
+    }
+}
 
 /// The last observed state of a cluster, and its operations in progress.
 #[derive(Debug)]
@@ -89,7 +111,7 @@ impl ClusterRunner {
         layout: DataDir,
         state: ResourceState,
         notifications: mpsc::Sender<ClusterNotification>,
-    ) -> std::io::Result<ClusterRunner> {
+    ) -> io::Result<ClusterRunner> {
         let observed = ObservedCluster {
             state,
             report: None,
@@ -125,7 +147,7 @@ impl ClusterRunner {
     }
 
     /// Sends a control request, waits for the response, and then refreshes the observed state.
-    pub(super) fn request_and_refresh(&self, request: &ControlRequest) -> Result<String, String> {
+    pub(super) fn request_and_refresh(&self, request: &ControlRequest) -> PlatformResult<String> {
         let done = send_request(&self.layout, request)?;
         if let Ok(ControlResponse::Status(report)) =
             control::send_request(&self.layout.control_socket(), &ControlRequest::Status, CONTROL_TIMEOUT)
@@ -140,7 +162,7 @@ fn lock(observed: &Mutex<ObservedCluster>) -> MutexGuard<'_, ObservedCluster> {
     observed.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn send_request(layout: &DataDir, request: &ControlRequest) -> Result<String, String> {
+fn send_request(layout: &DataDir, request: &ControlRequest) -> PlatformResult<String> {
     let timeout = if matches!(request, ControlRequest::Snapshot { .. }) {
         control::SNAPSHOT_TIMEOUT
     } else {
@@ -149,8 +171,8 @@ fn send_request(layout: &DataDir, request: &ControlRequest) -> Result<String, St
     match control::send_request(&layout.control_socket(), request, timeout) {
         Ok(ControlResponse::Success(text)) => Ok(text),
         Ok(ControlResponse::Status(_)) => Ok(String::new()),
-        Ok(ControlResponse::Rejected(text)) => Err(text),
-        Err(error) => Err(error.to_string()),
+        Ok(ControlResponse::Rejected(text)) => Err(PlatformError::InvalidState(text)),
+        Err(error) => Err(PlatformError::backend(error)),
     }
 }
 
@@ -196,12 +218,12 @@ impl JobWorker {
                     let runs = send_request(&self.layout, &ControlRequest::Status).is_ok();
                     lock(&self.observed).state =
                         if runs { ResourceState::Available } else { ResourceState::Stopped };
-                    Err(format!("the cluster was not deleted because its final snapshot {name} failed"))
+                    Err(JobError::FinalSnapshot(name).into())
                 }
                 ClusterJob::Delete { remove, .. } => {
                     let removed = self.stop(ResourceState::Deleting).and_then(|()| remove());
-                    if let Err(why) = removed {
-                        error!(cluster = self.name, why, "failed to remove the data of a deleted cluster");
+                    if let Err(error) = removed {
+                        error!(cluster = self.name, %error, "failed to remove the data of a deleted cluster");
                     }
                     let _ = self.notifications.send(ClusterNotification::Changed);
                     return;
@@ -216,7 +238,7 @@ impl JobWorker {
                 ClusterJob::Backtrack(to) => {
                     let done = backtrack_to(&self.layout, When::At(to), false)
                         .map(drop)
-                        .map_err(|error| error.to_string());
+                        .map_err(PlatformError::backend);
                     let mut observed = lock(&self.observed);
                     (observed.state, observed.backtrack_failed) = (ResourceState::Available, done.is_err());
                     done
@@ -233,8 +255,8 @@ impl JobWorker {
                         .map(drop)
                 }
             };
-            if let Err(why) = done {
-                warn!(cluster = self.name, why, "cluster operation failed");
+            if let Err(error) = done {
+                warn!(cluster = self.name, %error, "cluster operation failed");
             }
             let _ = self.notifications.send(ClusterNotification::Changed);
         }
@@ -242,21 +264,20 @@ impl JobWorker {
         let _ = self.stop(ResourceState::Stopped);
     }
 
-    fn start(&mut self, arguments: Vec<String>) -> Result<(), String> {
-        let text = |error: std::io::Error| format!("cannot start the cluster: {error}");
-        let log = self.layout.open_log("playground").map_err(|error| error.to_string())?;
-        let mut command = Command::new(process::current_binary().map_err(text)?);
+    fn start(&mut self, arguments: Vec<String>) -> PlatformResult {
+        let log = self.layout.open_log("playground").map_err(PlatformError::backend)?;
+        let mut command = Command::new(process::current_binary().map_err(JobError::Spawn)?);
         command
             .args(["playground", "--data-dir"])
             .arg(self.layout.root())
             .args(["up", "--supervise"])
             .args(arguments);
-        let child = process::spawn(command, None, log).map_err(text)?;
+        let child = process::spawn(command, None, log).map_err(JobError::Spawn)?;
         self.adopt(Some(child))
     }
 
     /// Waits until the cluster accepts control requests, then starts watching its status.
-    fn adopt(&mut self, mut child: Option<Child>) -> Result<(), String> {
+    fn adopt(&mut self, mut child: Option<Child>) -> PlatformResult {
         let began = Instant::now();
         let report = loop {
             match control::send_request(
@@ -267,13 +288,13 @@ impl JobWorker {
                 Ok(ControlResponse::Status(report)) => break *report,
                 _ if began.elapsed() > CONTROL_TIMEOUT => {
                     let _ = child.map(|mut child| child.kill());
-                    return Err("timed out waiting for the cluster's control socket".to_owned());
+                    return Err(JobError::StartTimeout.into());
                 }
                 _ => {}
             }
             if let Some(Ok(Some(status))) = child.as_mut().map(Child::try_wait) {
-                let log = self.layout.log_tail("playground", 3).join(" | ");
-                return Err(format!("the cluster exited ({status}): {log}"));
+                let log = self.layout.log_tail("playground", 3);
+                return Err(JobError::Exited { status, log }.into());
             }
             std::thread::park_timeout(POLL_INTERVAL);
         };
@@ -283,19 +304,19 @@ impl JobWorker {
         apply_report(&observed, report.clone());
         let follower = std::thread::Builder::new().name("aws-follower".into());
         let started = follower.spawn(move || watch_status(&layout, &observed, &notifications, report));
-        started.map_err(|error| format!("cannot watch the cluster's status: {error}"))?;
+        started.map_err(JobError::Watch)?;
         let _ = self.notifications.send(ClusterNotification::Started(self.name.clone()));
         Ok(())
     }
 
-    fn stop(&mut self, final_state: ResourceState) -> Result<(), String> {
+    fn stop(&mut self, final_state: ResourceState) -> PlatformResult {
         if let Some(mut child) = self.child.take() {
             let shutdown_result = send_request(&self.layout, &ControlRequest::Down);
             if shutdown_result.is_err() {
                 // The supervisor is already exiting or is unresponsive.
                 let _ = child.kill();
             }
-            child.wait().map_err(|error| error.to_string())?;
+            child.wait().map_err(PlatformError::backend)?;
         }
         let mut observed = lock(&self.observed);
         observed.state = final_state;
@@ -326,8 +347,7 @@ fn watch_status(
                 }
             }
             // The read timed out because nothing changed.
-            Err(ControlError::NoResponse { source, .. })
-                if source.kind() == std::io::ErrorKind::WouldBlock => {}
+            Err(ControlError::NoResponse { source, .. }) if source.kind() == io::ErrorKind::WouldBlock => {}
             Ok(ControlResponse::Success(_) | ControlResponse::Rejected(_)) | Err(_) => break,
         }
     }

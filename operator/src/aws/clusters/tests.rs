@@ -226,9 +226,11 @@ fn patch_is_retried_on_conflict() {
 fn unsupported_operations_are_rejected() {
     let (_runtime, server, clusters) = clusters();
     clusters.create(new_cluster("shop")).expect("it is made");
-    assert!(clusters.stop("shop").expect_err("nothing runs").contains("no instances"));
+    assert!(clusters.stop("shop").expect_err("nothing runs").to_string().contains("no instances"));
     assert!(clusters.create(NewCluster { port: Some(3307), ..new_cluster("other") }).is_err());
-    assert!(clusters.create(new_cluster("other-storage")).expect_err("the name").contains("-storage"));
+    assert!(
+        clusters.create(new_cluster("other-storage")).expect_err("the name").to_string().contains("-storage")
+    );
     assert!(clusters.take_snapshot("shop", "monday").is_err());
     let from = |origin| NewCluster { from: Some(origin), ..new_cluster("copy") };
     clusters.create(from(RestoreSource::LatestState("shop".to_owned()))).expect("its history is kept");
@@ -255,14 +257,22 @@ fn names(clusters: &KubernetesPlatform) -> Vec<(String, bool)> {
 fn snapshots_are_requested_from_operator_and_kept_while_needed() {
     let (_runtime, server, clusters) = clusters();
     clusters.create(NewCluster { backtrack_window: 0, ..new_cluster("shop") }).expect("it is made");
-    assert!(clusters.take_snapshot("shop", "monday").expect_err("nothing runs").contains("no instance"));
+    assert!(
+        clusters
+            .take_snapshot("shop", "monday")
+            .expect_err("nothing runs")
+            .to_string()
+            .contains("no instance")
+    );
     clusters.add_instance("shop", "a", 1).expect("there is room");
     clusters.take_snapshot("shop", "monday").expect("it is ordered");
     let shop = || server.object("auroraclusters", "shop").expect("it is there");
     assert_eq!(shop()["metadata"]["annotations"][ANNOTATION_SNAPSHOT], "monday");
     assert_eq!(shop()["spec"]["backtrackWindow"], "24h", "snapshots are made of the history");
     assert_eq!(names(&clusters), [("monday".to_owned(), false)]);
-    assert!(clusters.take_snapshot("shop", "tuesday").expect_err("one at a time").contains("monday"));
+    assert!(
+        clusters.take_snapshot("shop", "tuesday").expect_err("one at a time").to_string().contains("monday")
+    );
     let time = "2026-12-24T08:30:00Z";
     let existing = |names: &[&str]| {
         let all: Vec<_> = names.iter().map(|name| json!({ "name": name, "time": time })).collect();
@@ -275,10 +285,10 @@ fn snapshots_are_requested_from_operator_and_kept_while_needed() {
     clusters.create(NewCluster { from: origin("monday"), ..new_cluster("copy") }).expect("it is complete");
     let begins = server.object("auroraclusters", "copy").expect("it is there")["spec"]["bootstrap"].clone();
     assert_eq!(begins, json!({ "snapshot": { "cluster": "shop", "name": "monday" } }));
-    assert!(clusters.delete_snapshot("monday").expect_err("it is needed").contains("copy"));
-    assert!(clusters.delete("shop", None).expect_err("it is needed").contains("copy"));
+    assert!(clusters.delete_snapshot("monday").expect_err("it is needed").to_string().contains("copy"));
+    assert!(clusters.delete("shop", None).expect_err("it is needed").to_string().contains("copy"));
     server.set_status("copy", json!({ "conditions": [{ "type": "Bootstrapped", "status": "True" }] }));
-    assert!(clusters.delete("shop", None).expect_err("it would go as well").contains("monday"));
+    assert!(clusters.delete("shop", None).expect_err("it would go as well").to_string().contains("monday"));
     clusters.delete_snapshot("monday").expect("no cluster depends on it");
     assert_eq!(shop()["metadata"]["annotations"][ANNOTATION_DELETE_SNAPSHOT], "monday");
     assert_eq!(names(&clusters), [scheduled]);
@@ -291,8 +301,16 @@ fn stuck_snapshot_blocks_cluster_deletion_until_deleted() {
     clusters.create(new_cluster("shop")).expect("it is made");
     clusters.add_instance("shop", "a", 1).expect("there is room");
     clusters.take_snapshot("shop", "last").expect("it is ordered");
-    assert!(clusters.delete("shop", Some("last")).expect_err("it would be lost").contains("last"));
-    assert!(clusters.delete_snapshot("last").expect_err("it may succeed").contains("still being created"));
+    assert!(
+        clusters.delete("shop", Some("last")).expect_err("it would be lost").to_string().contains("last")
+    );
+    assert!(
+        clusters
+            .delete_snapshot("last")
+            .expect_err("it may succeed")
+            .to_string()
+            .contains("still being created")
+    );
     let failure = json!({ "type": "Snapshots", "status": "False", "reason": "SnapshotTrouble" });
     server.set_status("shop", json!({ "conditions": [failure] }));
     clusters.delete_snapshot("last").expect("the request is withdrawn");
