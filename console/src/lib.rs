@@ -8,6 +8,7 @@
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
+mod action;
 mod conflicts;
 pub mod failover_timeline;
 mod metrics;
@@ -19,7 +20,6 @@ mod write_trace;
 
 use std::future::Future;
 use std::net::TcpListener;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
@@ -27,6 +27,7 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::time::{self, Instant};
 
+pub use action::{ActionError, ActionFuture};
 use axum::Router;
 use conflicts::RecentConflicts;
 use failover_timeline::{FailoverTimeline, FailoverTracker};
@@ -41,9 +42,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to poll a new writer for its first commit. The poll interval grows with the elapsed time.
 const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 const FIRST_WRITE_POLL_BOUNDS: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(250)];
-
-/// The result of an action: a message for the user, on success and on failure.
-pub type ActionFuture = Pin<Box<dyn Future<Output = Result<String, String>> + Send>>;
 
 /// The data sources, credentials and location of a console.
 #[derive(Clone)]

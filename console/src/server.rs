@@ -22,6 +22,7 @@ use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
 
 use crate::ConsoleConfig;
+use crate::action::ActionError;
 use crate::conflicts::RecentConflicts;
 use crate::failover_timeline::FailoverTimeline;
 use crate::metrics::MetricsSample;
@@ -215,17 +216,17 @@ async fn next_write(State(state): State<Arc<ConsoleState>>) -> Response {
 async fn run_action(State(state): State<Arc<ConsoleState>>, Json(action): Json<ConsoleAction>) -> Response {
     let outcome = match &state.console.run_action {
         Some(run_action) => run_action(action).await,
-        None => Err("this console is read-only".into()),
+        None => Err(ActionError::ReadOnly),
     };
     match outcome {
         Ok(text) => Json(json!({ "done": text })).into_response(),
-        Err(text) => conflict_response(text),
+        Err(error) => conflict_response(error.to_string()),
     }
 }
 
 async fn run_sql(State(state): State<Arc<ConsoleState>>, Json(statement): Json<SqlRequest>) -> Response {
     if state.console.run_action.is_none() {
-        return conflict_response("this console is read-only".into());
+        return conflict_response(ActionError::ReadOnly.to_string());
     }
     let endpoint =
         state.console.cluster.borrow().endpoints.iter().find(|one| one.name == statement.endpoint).cloned();

@@ -15,7 +15,7 @@ use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::any;
 use console::view::{ClusterView, ConsoleAction};
-use console::{ActionFuture, ConsoleConfig, ConsoleLogin};
+use console::{ActionError, ActionFuture, ConsoleConfig, ConsoleLogin};
 use crds::cluster::AuroraCluster;
 use crds::names::ANNOTATION_FAILOVER_TO;
 use crds::realism::RealismSpec;
@@ -184,9 +184,7 @@ fn open_console(
         let (context, at, cluster) = (context.clone(), at.clone(), cluster.clone());
         move |action| -> ActionFuture {
             let (context, at, cluster) = (context.clone(), at.clone(), cluster.borrow().clone());
-            Box::pin(async move {
-                run_action(&context, &at, &cluster, action).await.map_err(|error| error.to_string())
-            })
+            Box::pin(async move { run_action(&context, &at, &cluster, action).await })
         }
     };
     let (router, background) = console::build_router(ConsoleConfig {
@@ -217,24 +215,6 @@ fn open_console(
     (router, task.abort_handle())
 }
 
-#[derive(Debug, thiserror::Error)]
-enum ActionError {
-    #[error("the cluster has no instance or storage node named {0}")]
-    UnknownNode(String),
-    #[error("{0}")]
-    InvalidRealism(String),
-    #[error("this action is not supported by the console on Kubernetes")]
-    Unsupported,
-    #[error(transparent)]
-    Kubernetes(Box<kube::Error>),
-}
-
-impl From<kube::Error> for ActionError {
-    fn from(error: kube::Error) -> ActionError {
-        ActionError::Kubernetes(Box::new(error))
-    }
-}
-
 /// Runs a console action through the Kubernetes API.
 async fn run_action(
     context: &Context,
@@ -249,7 +229,7 @@ async fn run_action(
         }
         match pods.delete(&name, &params).await {
             Ok(_) => Ok(format!("deleted pod {name}; Kubernetes will recreate it")),
-            Err(error) => Err(ActionError::from(error)),
+            Err(error) => Err(ActionError::failed(error)),
         }
     };
     match action {
@@ -258,25 +238,24 @@ async fn run_action(
         ConsoleAction::Start { name } => Ok(format!("Kubernetes restarts {name} automatically")),
         ConsoleAction::FailOver { to } => {
             let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
-            let resource = clusters.get(&at.name).await?;
+            let resource = clusters.get(&at.name).await.map_err(ActionError::failed)?;
             let value = unused_request_value(&resource, ANNOTATION_FAILOVER_TO, &to.unwrap_or_default());
             let annotations = json!({ ANNOTATION_FAILOVER_TO: value });
             let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
             match clusters.patch_metadata(&at.name, &PatchParams::default(), &patch).await {
                 Ok(_) => Ok("requested a failover".to_owned()),
-                Err(error) => Err(ActionError::from(error)),
+                Err(error) => Err(ActionError::failed(error)),
             }
         }
         ConsoleAction::Realism { to } => {
-            let realism =
-                RealismSpec::of_words(to.split_whitespace()).map_err(ActionError::InvalidRealism)?;
+            let realism = RealismSpec::of_words(to.split_whitespace()).map_err(ActionError::Rejected)?;
             let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
             match clusters
                 .patch(&at.name, &PatchParams::default(), &Patch::Merge(RealismSpec::patch(realism.as_ref())))
                 .await
             {
                 Ok(_) => Ok("updated spec.realism; the operator is applying it to the instances".to_owned()),
-                Err(error) => Err(ActionError::from(error)),
+                Err(error) => Err(ActionError::failed(error)),
             }
         }
         ConsoleAction::Pause { .. }
@@ -288,6 +267,8 @@ async fn run_action(
         | ConsoleAction::Restore { .. }
         | ConsoleAction::Backtrack { .. }
         | ConsoleAction::Clone { .. }
-        | ConsoleAction::SetBacktrackWindow { .. } => Err(ActionError::Unsupported),
+        | ConsoleAction::SetBacktrackWindow { .. } => {
+            Err(ActionError::Unsupported { platform: "Kubernetes" })
+        }
     }
 }

@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use console::ActionFuture;
 use console::restore_points::{FetchRestorePoints, RestorePoints, SnapshotInfo};
+use console::{ActionError, ActionFuture};
 use tokio::sync::oneshot;
 
 use crate::control::{self, ControlRequest, ControlResponse, ReplyTo};
@@ -62,7 +62,7 @@ pub(crate) fn run_command_async(layout: &DataDir, words: Vec<String>) -> ActionF
     Box::pin(async {
         tokio::task::spawn_blocking(|| run_playground_command(root, words))
             .await
-            .map_err(|error| error.to_string())?
+            .map_err(ActionError::failed)?
     })
 }
 
@@ -74,12 +74,11 @@ pub(crate) fn clone(layout: &DataDir, at: Option<String>, snapshot: Option<Strin
     words.extend(snapshot.map(|name| format!("--snapshot={name}")));
     let clone = move || {
         run_playground_command(root, words)?;
-        let text = |error: &dyn std::error::Error| error.to_string();
-        let clone_dir = DataDir::at(&clone_path).map_err(|error| text(&error))?;
+        let clone_dir = DataDir::at(&clone_path).map_err(ActionError::failed)?;
         let response =
             control::send_request(&clone_dir.control_socket(), &ControlRequest::Status, CLONE_STATUS_TIMEOUT);
-        let ControlResponse::Status(report) = response.map_err(|error| text(&error))? else {
-            return Err("the clone started but did not report its status".to_owned());
+        let ControlResponse::Status(report) = response.map_err(ActionError::failed)? else {
+            return Err(ActionError::Rejected("the clone started but did not report its status".to_owned()));
         };
         let console = report.console.unwrap_or_default();
         Ok(format!(
@@ -87,17 +86,17 @@ pub(crate) fn clone(layout: &DataDir, at: Option<String>, snapshot: Option<Strin
             clone_dir.command_hint("down")
         ))
     };
-    Box::pin(async { tokio::task::spawn_blocking(clone).await.map_err(|error| error.to_string())? })
+    Box::pin(async { tokio::task::spawn_blocking(clone).await.map_err(ActionError::failed)? })
 }
 
-fn run_playground_command(root: PathBuf, words: Vec<String>) -> Result<String, String> {
-    let program = process::current_binary().map_err(|error| error.to_string())?;
+fn run_playground_command(root: PathBuf, words: Vec<String>) -> Result<String, ActionError> {
+    let program = process::current_binary().map_err(ActionError::failed)?;
     let mut command = Command::new(program);
     command.args(["--log", "warn", "playground", "--data-dir"]).arg(root).args(words).stdin(Stdio::null());
-    let output = command.output().map_err(|error| error.to_string())?;
+    let output = command.output().map_err(ActionError::failed)?;
     let to_text = |text: &[u8]| String::from_utf8_lossy(text).trim().to_owned();
     match output.status.success() {
         true => Ok(to_text(&output.stdout)),
-        false => Err(to_text(&output.stderr)),
+        false => Err(ActionError::Rejected(to_text(&output.stderr))),
     }
 }

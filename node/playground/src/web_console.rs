@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::sync::Arc;
 
 use ::console::view::{ClusterView, ConsoleAction, EndpointView, NetworkPartition, NodeView};
-use ::console::{ActionFuture, ConsoleConfig, ConsoleLogin};
+use ::console::{ActionError, ActionFuture, ConsoleConfig, ConsoleLogin};
 use crds::cluster::Mode;
 use crds::names::Component;
 use tokio::sync::{oneshot, watch};
@@ -60,8 +60,10 @@ pub(crate) fn start(
         Box::pin(async {
             match response.await {
                 Ok(ControlResponse::Success(text)) => Ok(text),
-                Ok(ControlResponse::Rejected(text)) => Err(text),
-                Ok(ControlResponse::Status(_)) | Err(_) => Err("the playground has stopped".into()),
+                Ok(ControlResponse::Rejected(text)) => Err(ActionError::Rejected(text)),
+                Ok(ControlResponse::Status(_)) | Err(_) => {
+                    Err(ActionError::Rejected("the playground has stopped".into()))
+                }
             }
         })
     };
