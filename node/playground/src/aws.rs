@@ -192,7 +192,7 @@ fn detach(args: &UpArgs, api_dir: &DataDir) -> Result<(), PlaygroundError> {
                 print_line(&text);
                 return Ok(());
             }
-            Ok(ControlResponse::Status(_) | ControlResponse::Rejected(_)) => break,
+            Ok(_) => break,
             Err(ControlError::NotRunning { .. } | ControlError::NoResponse { .. }) => {}
             Err(error) => return Err(error.into()),
         }

@@ -96,9 +96,7 @@ fn export_to_file(
 fn request_snapshot(layout: &DataDir, name: Option<String>, hidden: bool) -> Result<String, PlaygroundError> {
     match send_request(layout, &ControlRequest::Snapshot { name, hidden })? {
         ControlResponse::Success(name) => Ok(name),
-        ControlResponse::Status(_) | ControlResponse::Rejected(_) => {
-            Err(PlaygroundError::Rejected("unexpected response to the snapshot request".into()))
-        }
+        _ => Err(PlaygroundError::Rejected("unexpected response to the snapshot request".into())),
     }
 }
 

@@ -76,6 +76,9 @@ fn into_status(response: ControlResponse) -> Result<StatusReport, PlaygroundErro
         ControlResponse::Success(text) | ControlResponse::Rejected(text) => {
             Err(PlaygroundError::Rejected(text))
         }
+        ControlResponse::SettingsApplied { .. } => {
+            Err(PlaygroundError::Rejected("unexpected response to the status request".into()))
+        }
     }
 }
 

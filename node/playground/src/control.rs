@@ -120,6 +120,11 @@ pub(crate) enum ControlResponse {
     #[serde(rename = "done")]
     Success(String),
     Status(Box<StatusReport>),
+    /// The response to [`ControlRequest::ApplySettings`].
+    SettingsApplied {
+        /// The server variables that take effect only after a restart.
+        pending_restart: Vec<String>,
+    },
     /// The request failed. Holds an error message that suggests what to do.
     #[serde(rename = "refused")]
     Rejected(String),

@@ -61,9 +61,7 @@ pub(crate) fn start(
             match response.await {
                 Ok(ControlResponse::Success(text)) => Ok(text),
                 Ok(ControlResponse::Rejected(text)) => Err(ActionError::Rejected(text)),
-                Ok(ControlResponse::Status(_)) | Err(_) => {
-                    Err(ActionError::Rejected("the playground has stopped".into()))
-                }
+                Ok(_) | Err(_) => Err(ActionError::Rejected("the playground has stopped".into())),
             }
         })
     };

@@ -100,8 +100,7 @@ impl Platform for PlaygroundPlatform {
                                 .map_err(PlatformError::backend)?
                                 .0
                         }
-                        None => source
-                            .request_and_refresh(&ControlRequest::Snapshot { name: None, hidden: true })?,
+                        None => source.create_hidden_snapshot()?,
                     };
                     let snapshot_dir = SnapshotDir::new(&source.layout);
                     let result = bootstrap_from_snapshot(
@@ -217,20 +216,19 @@ impl Platform for PlaygroundPlatform {
         };
         let runner = self.runner(cluster)?;
         let state = runner.observed().state;
-        let waiting = match state {
-            ResourceState::Available => runner.request_and_refresh(&request)?,
+        match state {
+            ResourceState::Available => runner.apply_settings(&request),
             ResourceState::Stopped | ResourceState::Failed => {
                 record_settings_while_stopped(&runner.layout, parameters.map(|all| &all.values), tiers)
                     .map_err(PlatformError::backend)?;
-                String::new()
+                Ok(Vec::new())
             }
             // Apply the settings as soon as the cluster accepts control requests.
             _ => {
                 runner.enqueue(ClusterJob::Request(request));
-                String::new()
+                Ok(Vec::new())
             }
-        };
-        Ok(waiting.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect())
+        }
     }
 
     fn change_password(&self, cluster: &str, password: &str) -> PlatformResult {

@@ -57,9 +57,9 @@ pub(super) enum ClusterJob {
 /// A deferred task that may fail.
 pub(super) type FallibleTask = Box<dyn FnOnce() -> PlatformResult + Send>;
 
-/// The reason why a job failed, apart from a failed control request.
+/// A failure to run or control a cluster's supervisor.
 #[derive(Debug, thiserror::Error)]
-enum JobError {
+enum RunnerError {
     #[error("cannot start the cluster: {0}")]
     Spawn(io::Error),
     #[error("timed out waiting for the cluster's control socket")]
@@ -70,10 +70,12 @@ enum JobError {
     Watch(io::Error),
     #[error("the cluster was not deleted because its final snapshot {0} failed")]
     FinalSnapshot(String),
+    #[error("the cluster sent an unexpected response to a control request")]
+    UnexpectedResponse,
 }
 
-impl From<JobError> for PlatformError {
-    fn from(error: JobError) -> PlatformError {
+impl From<RunnerError> for PlatformError {
+    fn from(error: RunnerError) -> PlatformError {
         PlatformError::backend(error)
     }
 }
@@ -146,8 +148,24 @@ impl ClusterRunner {
         let _ = self.jobs.send(job);
     }
 
+    /// Creates a temporary snapshot for a clone, and returns its name.
+    pub(super) fn create_hidden_snapshot(&self) -> PlatformResult<String> {
+        match self.request_and_refresh(&ControlRequest::Snapshot { name: None, hidden: true })? {
+            ControlResponse::Success(name) => Ok(name),
+            _ => Err(RunnerError::UnexpectedResponse.into()),
+        }
+    }
+
+    /// Sends a [`ControlRequest::ApplySettings`], and returns the server variables that need a restart.
+    pub(super) fn apply_settings(&self, request: &ControlRequest) -> PlatformResult<Vec<String>> {
+        match self.request_and_refresh(request)? {
+            ControlResponse::SettingsApplied { pending_restart } => Ok(pending_restart),
+            _ => Err(RunnerError::UnexpectedResponse.into()),
+        }
+    }
+
     /// Sends a control request, waits for the response, and then refreshes the observed state.
-    pub(super) fn request_and_refresh(&self, request: &ControlRequest) -> PlatformResult<String> {
+    pub(super) fn request_and_refresh(&self, request: &ControlRequest) -> PlatformResult<ControlResponse> {
         let done = send_request(&self.layout, request)?;
         if let Ok(ControlResponse::Status(report)) =
             control::send_request(&self.layout.control_socket(), &ControlRequest::Status, CONTROL_TIMEOUT)
@@ -162,17 +180,15 @@ fn lock(observed: &Mutex<ObservedCluster>) -> MutexGuard<'_, ObservedCluster> {
     observed.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn send_request(layout: &DataDir, request: &ControlRequest) -> PlatformResult<String> {
+fn send_request(layout: &DataDir, request: &ControlRequest) -> PlatformResult<ControlResponse> {
     let timeout = if matches!(request, ControlRequest::Snapshot { .. }) {
         control::SNAPSHOT_TIMEOUT
     } else {
         CONTROL_TIMEOUT
     };
     match control::send_request(&layout.control_socket(), request, timeout) {
-        Ok(ControlResponse::Success(text)) => Ok(text),
-        Ok(ControlResponse::Status(_)) => Ok(String::new()),
         Ok(ControlResponse::Rejected(text)) => Err(PlatformError::InvalidState(text)),
-        Err(error) => Err(PlatformError::backend(error)),
+        result => result.map_err(PlatformError::backend),
     }
 }
 
@@ -218,7 +234,7 @@ impl JobWorker {
                     let runs = send_request(&self.layout, &ControlRequest::Status).is_ok();
                     lock(&self.observed).state =
                         if runs { ResourceState::Available } else { ResourceState::Stopped };
-                    Err(JobError::FinalSnapshot(name).into())
+                    Err(RunnerError::FinalSnapshot(name).into())
                 }
                 ClusterJob::Delete { remove, .. } => {
                     let removed = self.stop(ResourceState::Deleting).and_then(|()| remove());
@@ -266,13 +282,13 @@ impl JobWorker {
 
     fn start(&mut self, arguments: Vec<String>) -> PlatformResult {
         let log = self.layout.open_log("playground").map_err(PlatformError::backend)?;
-        let mut command = Command::new(process::current_binary().map_err(JobError::Spawn)?);
+        let mut command = Command::new(process::current_binary().map_err(RunnerError::Spawn)?);
         command
             .args(["playground", "--data-dir"])
             .arg(self.layout.root())
             .args(["up", "--supervise"])
             .args(arguments);
-        let child = process::spawn(command, None, log).map_err(JobError::Spawn)?;
+        let child = process::spawn(command, None, log).map_err(RunnerError::Spawn)?;
         self.adopt(Some(child))
     }
 
@@ -288,13 +304,13 @@ impl JobWorker {
                 Ok(ControlResponse::Status(report)) => break *report,
                 _ if began.elapsed() > CONTROL_TIMEOUT => {
                     let _ = child.map(|mut child| child.kill());
-                    return Err(JobError::StartTimeout.into());
+                    return Err(RunnerError::StartTimeout.into());
                 }
                 _ => {}
             }
             if let Some(Ok(Some(status))) = child.as_mut().map(Child::try_wait) {
                 let log = self.layout.log_tail("playground", 3);
-                return Err(JobError::Exited { status, log }.into());
+                return Err(RunnerError::Exited { status, log }.into());
             }
             std::thread::park_timeout(POLL_INTERVAL);
         };
@@ -304,7 +320,7 @@ impl JobWorker {
         apply_report(&observed, report.clone());
         let follower = std::thread::Builder::new().name("aws-follower".into());
         let started = follower.spawn(move || watch_status(&layout, &observed, &notifications, report));
-        started.map_err(JobError::Watch)?;
+        started.map_err(RunnerError::Watch)?;
         let _ = self.notifications.send(ClusterNotification::Started(self.name.clone()));
         Ok(())
     }
@@ -348,7 +364,7 @@ fn watch_status(
             }
             // The read timed out because nothing changed.
             Err(ControlError::NoResponse { source, .. }) if source.kind() == io::ErrorKind::WouldBlock => {}
-            Ok(ControlResponse::Success(_) | ControlResponse::Rejected(_)) | Err(_) => break,
+            Ok(_) | Err(_) => break,
         }
     }
     let mut observed = lock(observed);

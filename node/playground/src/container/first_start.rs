@@ -141,7 +141,7 @@ impl Initializer {
             match control::send_request(&self.socket, &ControlRequest::WaitUntilReady, READY_REQUEST_TIMEOUT)
             {
                 Ok(ControlResponse::Status(report)) => return Ok(Some(*report)),
-                Ok(ControlResponse::Success(_) | ControlResponse::Rejected(_)) => return Ok(None),
+                Ok(_) => return Ok(None),
                 // The supervisor is not listening yet, or did not respond in time.
                 Err(ControlError::NotRunning { .. } | ControlError::NoResponse { .. }) => {
                     std::thread::park_timeout(POLL_INTERVAL)

@@ -193,11 +193,10 @@ impl Supervisor {
                     }
                 }
             }
-            let names = waiting.into_iter().collect::<Vec<_>>().join(",");
             let response = if let ControlResponse::Rejected(_) = written {
                 written
             } else {
-                ControlResponse::Success(names)
+                ControlResponse::SettingsApplied { pending_restart: waiting.into_iter().collect() }
             };
             reply_to.send(response).await;
         });
