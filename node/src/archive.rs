@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crds::node_api::{self, NodeStatus, SnapshotStatus};
 use futures::future::OptionFuture;
+use node_api::{NodeStatus, SnapshotStatus};
 use node_archive::RestorePoint;
 use node_object_store::UploadStatus;
 use node_storage::{ArchiveConfig, ArchiveStatus, Bootstrap, SnapshotInfo, StandaloneArchive};
@@ -102,7 +102,7 @@ fn to_api_status(
         wants_seed: now.needs_base_backup.map(|volume| format!("{volume:016x}")),
         trouble: now.last_error.clone(),
         recovered: recovered.map(|restore_point| restore_point.0),
-        store: store.map(|store| node_api::StoreStatus {
+        store: store.map(|store| node_api::ObjectStoreStatus {
             earliest_restorable_time: store.restorable_range.map(|(first, _)| first.0),
             latest_restorable_time: store.restorable_range.map(|(_, last)| last.0),
             trouble: store.last_error,

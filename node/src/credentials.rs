@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crds::node_api::basic_authorization;
+use node_api::basic_authorization;
 use tokio::sync::watch;
 use tokio::time::interval;
 use tracing::info;

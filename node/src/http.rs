@@ -1,7 +1,7 @@
-//! A node's HTTP API: `/livez`, `/readyz`, `/metrics` and the routes listed in `crds::node_api`.
+//! A node's HTTP API: `/livez`, `/readyz`, `/metrics` and the routes listed in `node_api`.
 //!
 //! It has its own thread and runtime, so it responds even while the node is busy or blocked on its disk.
-//! `crds::node_api` defines the payloads and the rules of `?watch`.
+//! `node_api` defines the payloads and the rules of `?watch`.
 
 use std::convert::Infallible;
 use std::net::{SocketAddr, TcpListener as StdListener};
@@ -16,9 +16,9 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::serve::Listener;
 use axum::{Json, Router};
-use crds::node_api::{
-    ArchiveStatus, Conflict, InstanceStatus, NEXT_WRITE_SECONDS, NodeStatus, ResignRequest, SeatPosition,
-    StorageStatus, WATCH_HEARTBEAT_SECONDS, WriteFollowed,
+use node_api::{
+    ArchiveStatus, Conflict, InstanceStatus, NEXT_WRITE_SECONDS, NodeStatus, StepDownRequest, StorageStatus,
+    WATCH_HEARTBEAT_SECONDS, WriteTrace, WriterSlotPosition,
 };
 use node_storage::certificates::Certificates;
 use tokio::net::TcpListener;
@@ -44,14 +44,14 @@ const WATCH_BUFFER_LINES: usize = 1;
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 /// Asks the instance to step down as the writer. Returns false if it is not the writer.
-pub(crate) type StepDownFn = Arc<dyn Fn(ResignRequest) -> bool + Send + Sync>;
+pub(crate) type StepDownFn = Arc<dyn Fn(StepDownRequest) -> bool + Send + Sync>;
 
 /// Waits for the next write and returns its trace.
 pub(crate) type NextWriteFn =
-    Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Option<WriteFollowed>> + Send>> + Send + Sync>;
+    Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Option<WriteTrace>> + Send>> + Send + Sync>;
 
 /// Returns when a write arrived at this instance, in milliseconds since the Unix epoch.
-pub(crate) type ArrivalTimeFn = Arc<dyn Fn(&SeatPosition) -> Option<f64> + Send + Sync>;
+pub(crate) type ArrivalTimeFn = Arc<dyn Fn(&WriterSlotPosition) -> Option<f64> + Send + Sync>;
 
 /// Returns the conflicts after the one with the given number.
 pub(crate) type ListConflictsFn = Arc<dyn Fn(u64) -> Vec<Conflict> + Send + Sync>;
@@ -264,7 +264,7 @@ async fn next_write(State(node): State<HttpState>) -> Response {
     }
 }
 
-async fn arrival(State(node): State<HttpState>, Query(position): Query<SeatPosition>) -> Response {
+async fn arrival(State(node): State<HttpState>, Query(position): Query<WriterSlotPosition>) -> Response {
     match node.instance.and_then(|instance| (instance.arrival)(&position)) {
         Some(at) => Json(at).into_response(),
         None => StatusCode::NOT_FOUND.into_response(),
@@ -300,7 +300,8 @@ async fn step_down(State(node): State<HttpState>, headers: HeaderMap, body: Byte
     if !instance.is_authorized(&headers) {
         return unauthorized();
     }
-    let request = if body.is_empty() { Ok(ResignRequest::default()) } else { serde_json::from_slice(&body) };
+    let request =
+        if body.is_empty() { Ok(StepDownRequest::default()) } else { serde_json::from_slice(&body) };
     match request {
         Err(error) => (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response(),
         Ok(request) if (instance.step_down)(request.clone()) => {

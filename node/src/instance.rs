@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crds::node_api::{
-    Conflict, InstanceState, InstanceStatus, NodeStatus, Role, SeatPosition, Settings, Takeover,
-    TakeoverReason, WriteFollowed, WriteVote,
+use node_api::{
+    Conflict, InstanceSettings, InstanceState, InstanceStatus, NodeStatus, Role, Takeover, TakeoverReason,
+    WriteVote, WriterSlotPosition,
 };
 use node_core::election::WriterLossReason;
 use node_core::ids::{Epoch, Seq, StorageId, StreamPosition, TxnId, WriterSlot};
@@ -42,7 +42,7 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), RoleError> {
         ..InstanceStatus::default()
     };
     let initial_settings =
-        Settings { parameters: config.parameters.iter().cloned().collect(), tier: config.tier };
+        InstanceSettings { parameters: config.parameters.iter().cloned().collect(), tier: config.tier };
     let initial_credentials = (config.user.clone(), config.password.clone());
     let stop = stop_on_signals()?;
     let instance = node_instance::role::start(config).map_err(|error| RoleError::Role(Box::new(error)))?;
@@ -57,7 +57,7 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), RoleError> {
         let next = volume.trace_next_write();
         Box::pin(async { next.await.ok().map(to_write_trace) })
     });
-    let arrival = Arc::new(move |requested: &SeatPosition| {
+    let arrival = Arc::new(move |requested: &WriterSlotPosition| {
         let position = StreamPosition { epoch: Epoch(requested.epoch), seq: Seq(requested.seq) };
         other.apply_time(WriterSlot(requested.seat), position).map(unix_time_ms)
     });
@@ -146,7 +146,7 @@ fn to_node_status(identity: &InstanceStatus, mode: ClusterMode, report: &Instanc
     };
     let known_writer = volume.writer.as_ref();
     let epoch = volume.writer_slot.map(|(_, epoch)| epoch).or(known_writer.map(|(_, epoch)| *epoch));
-    let position = |(writer_slot, at): (WriterSlot, StreamPosition)| SeatPosition {
+    let position = |(writer_slot, at): (WriterSlot, StreamPosition)| WriterSlotPosition {
         seat: writer_slot.0,
         epoch: at.epoch.0,
         seq: at.seq.0,
@@ -200,15 +200,15 @@ fn to_api_conflict((rejection, table, row): (Refused, String, String)) -> Confli
     }
 }
 
-fn to_write_trace(write: WriteTrace) -> WriteFollowed {
+fn to_write_trace(write: WriteTrace) -> node_api::WriteTrace {
     let vote = |(storage, after, accepted): (StorageId, Duration, bool)| WriteVote {
         storage: storage.0,
         after: milliseconds(after),
         accepted,
     };
     let TxnId { writer_slot, epoch, seq } = write.txn;
-    WriteFollowed {
-        position: SeatPosition { seat: writer_slot.0, epoch: epoch.0, seq: seq.0 },
+    node_api::WriteTrace {
+        position: WriterSlotPosition { seat: writer_slot.0, epoch: epoch.0, seq: seq.0 },
         begun: unix_time_ms(write.begun),
         rows: write.rows,
         bytes: write.bytes,

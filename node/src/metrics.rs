@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use crds::node_api::{NodeStatus, Role};
+use node_api::{NodeStatus, Role};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crds::names::Component;
-use crds::node_api::NodeStatus;
 use crds::peers::peer_name;
 use crds::tls::BetweenNodes;
+use node_api::NodeStatus;
 use node_core::quorum::ClusterMode;
 use node_playground::ParameterError;
 use node_storage::certificates::{CertificateNames, Certificates};

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crds::node_api::{NodeStatus, ScrubStatus, SeatPosition, SeatStatus, StorageStatus};
+use node_api::{NodeStatus, ScrubStatus, StorageStatus, WriterSlotPosition, WriterSlotStatus};
 use node_core::ids::{StorageId, StreamPosition, WriterSlot};
 use node_core::wire::Membership;
 use node_storage::{ScrubConfig, StorageConfig};
@@ -81,7 +81,7 @@ fn storage_node_id(args: &StorageArgs) -> Result<u8, RoleError> {
 fn to_node_status(identity: &StorageStatus, now: Option<&node_storage::StorageStatus>) -> NodeStatus {
     let Some(now) = now else { return NodeStatus::Storage(identity.clone()) };
     let member = matches!(now.membership, Membership::Member(_));
-    let writer_slots = now.writer_slots.iter().map(|info| SeatStatus {
+    let writer_slots = now.writer_slots.iter().map(|info| WriterSlotStatus {
         seat: info.writer_slot.0,
         epoch: info.epoch.0,
         run: format!("{:016x}", info.incarnation.0),
@@ -113,8 +113,8 @@ fn to_node_status(identity: &StorageStatus, now: Option<&node_storage::StorageSt
     })
 }
 
-fn to_api_position((writer_slot, at): (WriterSlot, StreamPosition)) -> SeatPosition {
-    SeatPosition { seat: writer_slot.0, epoch: at.epoch.0, seq: at.seq.0 }
+fn to_api_position((writer_slot, at): (WriterSlot, StreamPosition)) -> WriterSlotPosition {
+    WriterSlotPosition { seat: writer_slot.0, epoch: at.epoch.0, seq: at.seq.0 }
 }
 
 fn storage_metrics(status: &node_storage::StorageStatus) -> Vec<Metric> {

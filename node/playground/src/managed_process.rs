@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crds::names::Component;
-use crds::node_api::NodeStatus;
+use node_api::NodeStatus;
 use node_mysql::HandoffSender;
 use rustix::process::Signal;
 use tokio::task::AbortHandle;

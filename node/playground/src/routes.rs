@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use crds::node_api::{InstanceState, InstanceStatus, Role};
+use node_api::{InstanceState, InstanceStatus, Role};
 use node_mysql::HandoffSender;
 
 use crate::status::EndpointTargets;

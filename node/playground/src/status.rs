@@ -7,7 +7,7 @@ use std::fmt::Write;
 
 pub(crate) use console::view::NodeState as ProcessState;
 use crds::cluster::Mode;
-use crds::node_api::{Role, StoreStatus};
+use node_api::{ObjectStoreStatus, Role};
 use serde::{Deserialize, Serialize};
 
 use self::health::Health;
@@ -82,7 +82,7 @@ pub(crate) struct ArchiveReport {
     pub(crate) last_error: Option<String>,
     /// Status of the backup in the object store, if the manifest configures one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) store: Option<StoreStatus>,
+    pub(crate) store: Option<ObjectStoreStatus>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -11,8 +11,8 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use crds::node_api::{MomentRequest, SnapshotRequest, basic_authorization};
 use crds::snapshots::is_name;
+use node_api::{RestorePointRequest, SnapshotRequest, basic_authorization};
 use node_archive::RestorePoint;
 use node_storage::{ArchiveCommand, ArchiveRequest};
 use tokio::sync::{mpsc, oneshot};
@@ -69,7 +69,7 @@ fn bad_request(reason: &str) -> Response {
 pub(super) async fn prepare_restore_point(State(node): State<HttpState>, body: Bytes) -> Response {
     let Some(archive) = node.archive else { return not_an_archive() };
     match serde_json::from_slice(&body) {
-        Ok(MomentRequest { moment: target_time_ms }) => {
+        Ok(RestorePointRequest { moment: target_time_ms }) => {
             archive.submit(ArchiveCommand::PrepareRestore(RestorePoint(target_time_ms))).await
         }
         Err(error) => bad_request(&error.to_string()),
@@ -101,7 +101,7 @@ pub(super) async fn manage_snapshot(
 mod tests {
     use std::sync::Arc;
 
-    use crds::node_api::NodeStatus;
+    use node_api::NodeStatus;
     use tokio::sync::watch;
 
     use super::*;

@@ -10,7 +10,6 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use crds::node_api::SeedRequest;
 use node_storage::BaseBackupRequest;
 use tokio::sync::{mpsc, oneshot};
 
@@ -37,7 +36,7 @@ pub(super) async fn create(State(node): State<HttpState>, body: Bytes) -> Respon
         return (StatusCode::NOT_FOUND, "this process does not create snapshots\n").into_response();
     };
     let name = match serde_json::from_slice(&body) {
-        Ok(SeedRequest { into }) => into,
+        Ok(node_api::BaseBackupRequest { into }) => into,
         Err(error) => return (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response(),
     };
     let Some(into) = api.empty_target_dir(&name) else {

@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use crds::node_api::{Settings, SettingsStatus};
+use node_api::{InstanceSettings, SettingsStatus};
 use node_instance::server::ParameterUpdate;
 
 use super::{HttpState, unauthorized};
@@ -22,7 +22,7 @@ pub(crate) type SetTierFn = Box<dyn Fn(u8) + Send + Sync>;
 
 /// Holds an instance's settings and applies changes to them.
 pub(crate) struct SettingsManager {
-    initial: Settings,
+    initial: InstanceSettings,
     /// Serializes changes. It is separate from `status`, which must stay readable while a change runs SQL
     /// statements.
     change_lock: Mutex<()>,
@@ -35,7 +35,7 @@ pub(crate) struct SettingsManager {
 impl SettingsManager {
     /// Creates the manager. `initial` holds the settings that the instance was started with.
     pub(crate) fn new(
-        initial: Settings,
+        initial: InstanceSettings,
         set_parameter: SetParameterFn,
         ineffective: ListIneffectiveFn,
         set_tier: SetTierFn,
@@ -57,7 +57,7 @@ impl SettingsManager {
 
     /// Applies the settings that differ. Returns `None`, and changes nothing, if the server has not started
     /// yet.
-    fn apply(&self, to: Settings) -> Option<SettingsStatus> {
+    fn apply(&self, to: InstanceSettings) -> Option<SettingsStatus> {
         let _changing = lock(&self.change_lock);
         let status = self.current();
         let before = &status.told.parameters;
@@ -103,7 +103,7 @@ pub(super) async fn update_settings(
     if !instance.is_authorized(&headers) {
         return unauthorized();
     }
-    let settings: Settings = match serde_json::from_slice(&body) {
+    let settings: InstanceSettings = match serde_json::from_slice(&body) {
         Ok(settings) => settings,
         Err(error) => return (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response(),
     };

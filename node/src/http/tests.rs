@@ -2,8 +2,8 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
 use crds::names::Component;
-use crds::node_api::{Role, Settings, SettingsStatus, basic_authorization};
 use crds::peers::{Authorities, peer_name};
+use node_api::{InstanceSettings, Role, SettingsStatus, basic_authorization};
 use node_instance::server::ParameterUpdate;
 use node_storage::certificates::CertificateNames;
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -66,11 +66,11 @@ fn serve_all(
     let resign: StepDownFn = Arc::new(|request| request.to.as_deref() == Some("shop-1"));
     let login = watch::channel(basic_authorization(b"admin", b"secret")).1;
     let next_write: NextWriteFn =
-        Arc::new(|| Box::pin(async { Some(WriteFollowed { rows: 2, ..Default::default() }) }));
-    let arrival = Arc::new(|position: &SeatPosition| (position.seq == 7).then_some(1.5));
+        Arc::new(|| Box::pin(async { Some(WriteTrace { rows: 2, ..Default::default() }) }));
+    let arrival = Arc::new(|position: &WriterSlotPosition| (position.seq == 7).then_some(1.5));
     let conflicts = Arc::new(|after| vec![Conflict { number: after + 1, ..Default::default() }]);
     let settings = Arc::new(SettingsManager::new(
-        Settings::default(),
+        InstanceSettings::default(),
         Box::new(set_test_parameter),
         Box::new(Default::default),
         Box::new(|_| {}),
@@ -236,7 +236,7 @@ fn dynamic_settings_apply_without_a_restart() {
     let login = basic_authorization(b"admin", b"secret");
     let post = |parameters: &[(&str, &str)], tier| {
         let parameters = parameters.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
-        let answer = http_request(&server, &Settings { parameters, tier }.http("shop-0", &login));
+        let answer = http_request(&server, &InstanceSettings { parameters, tier }.http("shop-0", &login));
         let status = answer.split("\r\n\r\n").nth(1).map(serde_json::from_str::<SettingsStatus>);
         let status = status.expect("a body").expect("JSON");
         assert_eq!(status.told.tier, tier);
@@ -254,7 +254,7 @@ fn dynamic_settings_apply_without_a_restart() {
     );
     assert_eq!(post(&[("max_connections", "300"), ("port", "1")], 0), "at restart: port; refused: ");
     assert!(http_request(&server, "GET /v1/status HTTP/1.0\r\n\r\n").contains(r#""at_restart":["port"]"#));
-    assert!(http_request(&server, &Settings::default().http("shop-0", "")).contains(" 401 "));
+    assert!(http_request(&server, &InstanceSettings::default().http("shop-0", "")).contains(" 401 "));
 }
 
 /// The operator sends the password only to an instance that presents a certificate of its cluster.

@@ -5,10 +5,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use crds::cluster::{AuroraCluster, Mode};
 use crds::names::{ANNOTATION_BACKTRACK_TO, ClusterName};
-use crds::node_api::MYSQL_PORT;
 use crds::status::{AuroraClusterStatus, BacktrackStage};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
+use node_api::MYSQL_PORT;
 use node_aws::platform::{DbCluster, DbInstance, ResourceState};
 
 use super::instance_map::{InstanceMap, RdsInstance};

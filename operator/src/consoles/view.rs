@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use console::view::{ClusterView, EndpointView, NodeState, NodeView};
 use crds::cluster::Mode;
 use crds::names::{ClusterName, Component, LABEL_COMPONENT};
-use crds::node_api::{HTTP_PORT, MYSQL_PORT, NodeStatus, Role};
+use node_api::{HTTP_PORT, MYSQL_PORT, NodeStatus, Role};
 
 use crate::children::{ChildKind, ChildRef, ClusterRef, ObservedChild, ObservedPod};
 use crate::context::Context;

@@ -12,12 +12,12 @@ use crds::names::{
     ANNOTATION_BACKTRACK_TO, ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_FAILOVER_TO, ANNOTATION_PAUSED,
     ANNOTATION_SNAPSHOT, Component, LABEL_COMPONENT,
 };
-use crds::node_api::{ArchiveStatus, InstanceState, InstanceStatus, NodeStatus, Role, StorageStatus};
 use crds::status::AuroraClusterStatus;
 use crds::tls::BetweenNodes;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
+use node_api::{ArchiveStatus, InstanceState, InstanceStatus, NodeStatus, Role, StorageStatus};
 
 use super::build::node_tls::PeerCertificates;
 use super::build::{ExistingWorkloads, GeneratedCredentials, OwnerCluster};

@@ -24,10 +24,10 @@ mod volumes;
 use std::net::IpAddr;
 
 use crds::conditions::EventReason;
-use crds::node_api::Settings;
 use crds::status::{RequestedBacktrack, RequestedFailover};
 use crds::validate::ValidatedCluster;
 use kube::runtime::events::EventType;
+use node_api::InstanceSettings;
 use serde_json::Value;
 
 use super::build::{self, DesiredObject};
@@ -70,7 +70,7 @@ pub(crate) enum PlanStep {
     /// Notifies the replicas of the successor, then asks the writer of this epoch to step down.
     StepDown { writer: IpAddr, epoch: u64, others: Vec<IpAddr>, to: Option<String> },
     /// Sends new settings to a running instance.
-    SendSettings { instance: IpAddr, settings: Settings },
+    SendSettings { instance: IpAddr, settings: InstanceSettings },
     /// Merges these fields into the spec. Later steps are skipped if the resource has changed since it was
     /// observed.
     PatchSpec(Value),

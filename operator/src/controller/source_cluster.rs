@@ -2,9 +2,9 @@
 
 use crds::bootstrap;
 use crds::cluster::AuroraCluster;
-use crds::node_api::NodeStatus;
 use crds::validate::ValidatedCluster;
 use kube::Api;
+use node_api::NodeStatus;
 
 use super::observe::{ObserveError, ObservedCluster, ObservedSourceCluster};
 use super::status;

@@ -16,7 +16,6 @@ use std::collections::BTreeMap;
 use crds::cluster::{API_VERSION, AuroraCluster, KIND, Mode};
 use crds::conditions::{ConditionType, EventReason, Phase, Reason};
 use crds::names::{ANNOTATION_PAUSED, ClusterName, Component};
-use crds::node_api::{InstanceState, MYSQL_PORT, Role, TakeoverReason};
 use crds::status::{
     AuroraClusterStatus, Condition, EndpointsStatus, FailoverSummary, InstanceSummary, StorageNodeSummary,
     StorageSummary,
@@ -27,6 +26,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
 use kube::runtime::events::{Event, EventType, Recorder};
 use kube::{Api, Resource, ResourceExt};
+use node_api::{InstanceState, MYSQL_PORT, Role, TakeoverReason};
 use serde_json::json;
 use tracing::warn;
 

@@ -4,7 +4,7 @@ use std::process::{Command, ExitCode};
 
 use console::ConsoleLogin;
 use crds::cluster::AuroraCluster;
-use crds::node_api::MYSQL_PORT;
+use node_api::MYSQL_PORT;
 use serde_json::Value;
 
 use super::client::{Kubectl, cluster_name, list_items, print_line, read_credentials, spawn_error};

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use crds::cluster::AuroraCluster;
-use crds::node_api::{NodeStatus, SeatPosition, StorageStatus};
 use crds::status::StorageNodeSummary;
+use node_api::{NodeStatus, StorageStatus, WriterSlotPosition};
 
 use super::client::{Kubectl, cluster_name, print_line};
 use super::error::PluginError;
@@ -99,12 +99,12 @@ fn wait_for_peers_to_catch_up(
     Ok(())
 }
 
-fn position_key(at: &SeatPosition) -> (u64, u64) {
+fn position_key(at: &WriterSlotPosition) -> (u64, u64) {
     (at.epoch, at.seq)
 }
 
 /// Raises each writer slot's position in `newest` to that of `node`.
-fn merge_positions(newest: &mut Vec<SeatPosition>, node: &StorageStatus) {
+fn merge_positions(newest: &mut Vec<WriterSlotPosition>, node: &StorageStatus) {
     for at in node.ordered.iter().flatten() {
         match newest.iter_mut().find(|known| known.seat == at.seat) {
             Some(known) if position_key(known) < position_key(at) => *known = at.clone(),
@@ -116,7 +116,7 @@ fn merge_positions(newest: &mut Vec<SeatPosition>, node: &StorageStatus) {
 
 /// Returns whether a node is voting and has reached `newest`. Older releases report no positions, so voting
 /// must suffice.
-fn has_caught_up(node: &StorageStatus, newest: &[SeatPosition]) -> bool {
+fn has_caught_up(node: &StorageStatus, newest: &[WriterSlotPosition]) -> bool {
     let Some(positions) = &node.ordered else { return node.voting };
     node.voting
         && newest.iter().all(|at| {
@@ -203,8 +203,11 @@ mod tests {
     #[test]
     fn peers_must_reach_newest_known_position() {
         let node = |seqs: &[u64]| {
-            let at =
-                |(writer_slot, seq): (u16, &u64)| SeatPosition { seat: writer_slot, epoch: 1, seq: *seq };
+            let at = |(writer_slot, seq): (u16, &u64)| WriterSlotPosition {
+                seat: writer_slot,
+                epoch: 1,
+                seq: *seq,
+            };
             let ordered = Some((0..).zip(seqs).map(at).collect());
             StorageStatus { voting: true, ordered, ..StorageStatus::default() }
         };

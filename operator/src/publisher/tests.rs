@@ -45,7 +45,7 @@ fn endpoint_for(writer: &str, epoch: u64) -> DesiredEndpoint {
 fn writer_with_newer_epoch_is_chosen() {
     let mut instances = instances("WWr", "");
     let newer = &mut instances[1].node.status;
-    let Some(crds::node_api::NodeStatus::Instance(status)) = newer else { panic!("it is an instance") };
+    let Some(node_api::NodeStatus::Instance(status)) = newer else { panic!("it is an instance") };
     status.epoch = 7;
     let desired =
         compute_desired_endpoint(&cluster_ref(), &children(), &instances).expect("there is a writer");
@@ -62,7 +62,7 @@ fn nothing_is_published_without_writer_or_service() {
 #[test]
 fn writer_is_not_published_during_simulated_dns_delay() {
     let mut instances = instances("rWr", "");
-    let Some(crds::node_api::NodeStatus::Instance(status)) = &mut instances[1].node.status else {
+    let Some(node_api::NodeStatus::Instance(status)) = &mut instances[1].node.status else {
         panic!("it is an instance")
     };
     status.endpoint_waits = true;

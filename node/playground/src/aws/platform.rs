@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use crds::cluster::Mode;
 use crds::moments::When;
-use crds::node_api::Role;
 use jiff::Timestamp;
+use node_api::Role;
 use node_aws::platform::{
     ClusterParameters, CustomEndpoint, DbCluster, DbInstance, NewCluster, Platform, PlatformError,
     PlatformResult, ResourceState, RestoreSource, SnapshotListing,

@@ -11,10 +11,10 @@ use std::sync::mpsc::Sender;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use crds::node_api::Role;
 use flate2::read::MultiGzDecoder;
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
+use node_api::Role;
 
 use super::settings::{InitSettings, RootPassword};
 use super::{ContainerError, INTERNAL_USER, InstanceAddress};

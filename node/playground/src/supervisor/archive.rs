@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use crds::manifest;
 use crds::names::Component;
-use crds::node_api::{ArchiveStatus, NodeStatus};
 use crds::validate::validate;
 use node_api::command::{ArchiveCommand, BackupOptions, NodeOptions};
+use node_api::{ArchiveStatus, NodeStatus};
 use node_archive::Archive;
 use node_base_backup::BaseBackup;
 use rustix::process::Signal;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crds::cluster::Mode;
 use crds::names::Component;
-use crds::node_api::{NodeStatus, Role};
+use node_api::{NodeStatus, Role};
 use tracing::{info, warn};
 
 use super::archive::ArchiverProcess;

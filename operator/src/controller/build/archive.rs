@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use crds::bootstrap::Source;
 use crds::names::{ARCHIVE, Component, LABEL_COMPONENT};
-use crds::node_api::{ARCHIVE_PORT, HTTP_PORT};
 use crds::validate::ValidatedCluster;
 use node_api::command::ArchiveCommand;
+use node_api::{ARCHIVE_PORT, HTTP_PORT};
 use serde_json::{Value, json};
 
 use super::{

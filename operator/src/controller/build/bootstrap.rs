@@ -3,8 +3,8 @@
 //! peers.
 
 use crds::names::ClusterName;
-use crds::node_api::ARCHIVE_PORT;
 use crds::tls::BetweenNodes;
+use node_api::ARCHIVE_PORT;
 use node_api::command::{BootstrapCommand, CommandLine, NodeTlsOptions};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use crds::names::{ClusterName, LABEL_EPOCH};
-use crds::node_api::MYSQL_PORT;
+use node_api::MYSQL_PORT;
 use serde_json::{Value, json};
 
 use super::{DesiredObject, OwnerCluster, new_object, owned_metadata};

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use crds::cluster::{IntOrText, PodTemplate, Resources};
 use crds::names::Component;
-use crds::node_api::{HTTP_PORT, MYSQL_PORT, STORAGE_PORT};
 use crds::quantity::units;
 use crds::scheduling::{LabelSelector, TopologySpreadConstraint};
 use crds::validate::ValidatedCluster;
 use node_api::command::{
     AdminUser, CACHE_FLAG, InstanceCommand, InstanceIdentity, NodeOptions, PARAMETER_FLAG, StorageCommand,
 };
+use node_api::{HTTP_PORT, MYSQL_PORT, STORAGE_PORT};
 use serde_json::{Value, json};
 
 use super::base_templates::{ANNOTATION_REVISION, pod_revision};

@@ -4,12 +4,12 @@ use crds::certificates::{self, CertificateError, Certificates};
 use crds::cluster::AuroraCluster;
 use crds::cluster::Mode;
 use crds::names::ClusterName;
-use crds::node_api::MYSQL_PORT;
 use crds::rules::INSTANCES_MAX;
 use crds::validate::ValidatedCluster;
 use form_urlencoded::byte_serialize;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
+use node_api::MYSQL_PORT;
 use serde_json::json;
 
 use super::{DesiredObject, OwnerCluster, new_object, owned_metadata};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use crds::cluster::Mode;
 use crds::names::Component;
-use crds::node_api::{HTTP_PORT, MYSQL_PORT, STORAGE_PORT};
 use crds::validate::ValidatedCluster;
+use node_api::{HTTP_PORT, MYSQL_PORT, STORAGE_PORT};
 use serde_json::{Value, json};
 
 use super::bootstrap::LABEL_BACKTRACK;

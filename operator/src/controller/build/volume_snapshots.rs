@@ -2,8 +2,8 @@
 //! Both outlive the cluster.
 
 use crds::names::ANNOTATION_SNAPSHOT;
-use crds::node_api::SnapshotStatus;
 use crds::validate::ValidatedCluster;
+use node_api::SnapshotStatus;
 use node_api::command::{RecoverCommand, RecoverSource};
 use serde_json::{Value, json};
 

@@ -177,7 +177,7 @@ impl BootstrapState {
 #[cfg(test)]
 mod tests {
     use crds::bootstrap::{BootstrapSpec, FromSnapshot, PointInTime};
-    use crds::node_api::{ArchiveStatus, NodeStatus, SnapshotStatus};
+    use node_api::{ArchiveStatus, NodeStatus, SnapshotStatus};
 
     use super::*;
     use crate::controller::apply::ReconcileOutcome;

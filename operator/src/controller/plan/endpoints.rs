@@ -5,9 +5,9 @@ use crds::cluster::Mode;
 use crds::conditions::ConditionType;
 use crds::endpoints::CustomEndpoint;
 use crds::names::{LABEL_EPOCH, LABEL_ROLE};
-use crds::node_api::Role;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use node_api::Role;
 
 use super::{PlanStep, needs_apply};
 use crate::children::{ChildKind, ChildRef, ObservedPod};

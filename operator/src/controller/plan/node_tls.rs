@@ -1,9 +1,9 @@
 //! Turns TLS between nodes on or off in a running cluster by passing through `Preferred`. A direct switch
 //! would split the nodes into two groups, neither of which could write.
 
-use crds::node_api::NodeStatus;
 use crds::tls::BetweenNodes;
 use crds::validate::ValidatedCluster;
+use node_api::NodeStatus;
 use serde_json::json;
 
 use super::PlanStep;

@@ -3,15 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use crds::node_api::Settings;
 use crds::validate::ValidatedCluster;
+use node_api::InstanceSettings;
 
 use super::PlanStep;
 use crate::controller::observe::{ObservedCluster, ObservedInstance};
 
 /// Returns the settings that the instance with this ordinal should have.
-fn desired_settings(desired: &ValidatedCluster, ordinal: u16) -> Settings {
-    Settings { parameters: desired.parameters.clone(), tier: desired.tier(ordinal) }
+fn desired_settings(desired: &ValidatedCluster, ordinal: u16) -> InstanceSettings {
+    InstanceSettings { parameters: desired.parameters.clone(), tier: desired.tier(ordinal) }
 }
 
 /// Plans a settings update for each ready instance whose settings differ from the spec.
@@ -67,7 +67,7 @@ pub(crate) fn rejected_parameters(
 
 #[cfg(test)]
 mod tests {
-    use crds::node_api::{NodeStatus, SettingsStatus};
+    use node_api::{NodeStatus, SettingsStatus};
 
     use super::*;
     use crate::controller::plan::tests::{default_spec, observed_cluster};
@@ -76,7 +76,7 @@ mod tests {
         let mut observed = observed_cluster("Wrr");
         for instance in &mut observed.instances {
             if let Some(NodeStatus::Instance(status)) = &mut instance.node.status {
-                let reported = Settings { parameters: BTreeMap::new(), tier: 1 };
+                let reported = InstanceSettings { parameters: BTreeMap::new(), tier: 1 };
                 let mut current = SettingsStatus { told: reported, ..SettingsStatus::default() };
                 change(&mut current);
                 status.settings = Some(current);

@@ -3,9 +3,9 @@
 //! data.
 
 use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
-use crds::node_api::SnapshotStatus;
 use crds::snapshots::{Due, is_name, scheduled_at};
 use crds::validate::ValidatedCluster;
+use node_api::SnapshotStatus;
 
 use super::PlanStep;
 use super::requests::{acknowledge, is_handled};
@@ -152,8 +152,8 @@ fn next_volume_snapshot(
 #[cfg(test)]
 pub(crate) mod tests {
     use crds::backup::BackupSpec;
-    use crds::node_api::{ArchiveStatus, NodeStatus};
     use crds::status::RequestedBacktrack;
+    use node_api::{ArchiveStatus, NodeStatus};
     use serde_json::json;
 
     use super::*;

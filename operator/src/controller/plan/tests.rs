@@ -1,8 +1,8 @@
 use crds::cluster::Mode;
 use crds::names::{Component, LABEL_EPOCH, LABEL_ROLE};
-use crds::node_api::{InstanceState, InstanceStatus, NodeStatus, Role, StorageStatus};
 use crds::status::{AuroraClusterStatus, Condition};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use node_api::{InstanceState, InstanceStatus, NodeStatus, Role, StorageStatus};
 
 use super::*;
 use crate::children::{ObjectVersion, ObservedChild, ObservedPod};

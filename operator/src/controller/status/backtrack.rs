@@ -92,7 +92,7 @@ pub(super) fn format_rounded_up(milliseconds: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crds::node_api::{ArchiveStatus, NodeStatus};
+    use node_api::{ArchiveStatus, NodeStatus};
 
     use super::*;
     use crate::controller::apply::ReconcileOutcome;

@@ -1,15 +1,15 @@
 //! Computes the `Backup` condition and the time range that can be restored from object storage.
 
 use crds::conditions::{ConditionType, Reason};
-use crds::node_api::StoreStatus;
 use crds::status::BackupSummary;
 use crds::validate::ValidatedCluster;
+use node_api::ObjectStoreStatus;
 
 use super::ConditionDraft;
 use super::backtrack::{format_rounded_up, throttle_latest_time};
 use crate::controller::observe::ObservedCluster;
 
-fn backup_status(observed: &ObservedCluster) -> Option<&StoreStatus> {
+fn backup_status(observed: &ObservedCluster) -> Option<&ObjectStoreStatus> {
     observed.archive.as_ref()?.live_status()?.store.as_ref()
 }
 
@@ -27,8 +27,8 @@ pub(super) fn condition(desired: &ValidatedCluster, observed: &ObservedCluster) 
             let cause = pod.unwrap_or_else(|| "the archive is not responding yet".to_owned());
             (Reason::StoreTrouble, format!("the backup to object storage is not running: {cause}"))
         }
-        Some(StoreStatus { trouble: Some(cause), .. }) => (Reason::StoreTrouble, cause.clone()),
-        Some(StoreStatus { latest_restorable_time: None, .. }) => {
+        Some(ObjectStoreStatus { trouble: Some(cause), .. }) => (Reason::StoreTrouble, cause.clone()),
+        Some(ObjectStoreStatus { latest_restorable_time: None, .. }) => {
             (Reason::StoringStarts, "uploading the first base backup to object storage".to_owned())
         }
         Some(_) => {
@@ -57,7 +57,7 @@ pub(super) fn summary(desired: &ValidatedCluster, observed: &ObservedCluster) ->
 #[cfg(test)]
 mod tests {
     use crds::backup::BackupSpec;
-    use crds::node_api::{ArchiveStatus, NodeStatus};
+    use node_api::{ArchiveStatus, NodeStatus};
     use serde_json::json;
 
     use super::*;
@@ -74,7 +74,7 @@ mod tests {
             let store = json!({ "store": { "s3": { "bucket": "backups", "secretName": secret } } });
             serde_json::from_value(store).expect("nothing else is needed")
         };
-        let previous = |spec: Option<BackupSpec>, store: Option<StoreStatus>| {
+        let previous = |spec: Option<BackupSpec>, store: Option<ObjectStoreStatus>| {
             let (desired, mut observed) = (shop(|all| all.backup = spec), observed_cluster("Wrr"));
             let status = ArchiveStatus { store, ..ArchiveStatus::default() };
             let node = ObservedNode::with_status(Some(NodeStatus::Archive(status)), true);
@@ -84,9 +84,10 @@ mod tests {
             let last = status.backup.and_then(|backup| backup.latest_restorable_time).unwrap_or_default();
             condition.map(|one| format!("{} {} {last}", one.status, one.reason)).unwrap_or_default()
         };
-        let (keys, empty) = (|| Some(backup(Some("keys"))), StoreStatus::default());
-        let stored = StoreStatus { latest_restorable_time: Some(60_000), ..StoreStatus::default() };
-        let unavailable = StoreStatus { trouble: Some("it is away".to_owned()), ..stored.clone() };
+        let (keys, empty) = (|| Some(backup(Some("keys"))), ObjectStoreStatus::default());
+        let stored =
+            ObjectStoreStatus { latest_restorable_time: Some(60_000), ..ObjectStoreStatus::default() };
+        let unavailable = ObjectStoreStatus { trouble: Some("it is away".to_owned()), ..stored.clone() };
         let steps = [
             (None, None, ""),
             (Some(backup(None)), Some(stored.clone()), "False StoreTrouble 1970-01-01T00:01:00Z"),

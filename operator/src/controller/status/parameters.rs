@@ -48,7 +48,7 @@ pub(super) fn emit_events(
 
 #[cfg(test)]
 mod tests {
-    use crds::node_api::{NodeStatus, Settings, SettingsStatus};
+    use node_api::{InstanceSettings, NodeStatus, SettingsStatus};
 
     use super::*;
     use crate::controller::apply::ReconcileOutcome;
@@ -79,7 +79,7 @@ mod tests {
         for instance in &mut observed.instances {
             let Some(NodeStatus::Instance(status)) = &mut instance.node.status else { panic!("it answers") };
             let ineffective = [(NAME.to_owned(), message.clone())].into();
-            let events = Settings { parameters: desired.parameters.clone(), tier: 1 };
+            let events = InstanceSettings { parameters: desired.parameters.clone(), tier: 1 };
             status.settings = Some(SettingsStatus { told: events, ineffective, ..SettingsStatus::default() });
         }
         assert_eq!(reconcile(&desired, &mut observed), (message.clone(), 1));

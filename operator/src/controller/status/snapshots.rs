@@ -2,9 +2,9 @@
 
 use crds::conditions::{ConditionType, Reason};
 use crds::moments::shown;
-use crds::node_api::SnapshotStatus;
 use crds::status::SnapshotSummary;
 use crds::validate::ValidatedCluster;
+use node_api::SnapshotStatus;
 
 use super::ConditionDraft;
 use crate::controller::apply::ReconcileOutcome;

@@ -1,5 +1,5 @@
 use BacktrackStage::{Beginning, Preparing, Recording, Replacing, Stopping};
-use crds::node_api::{ArchiveStatus, NodeStatus};
+use node_api::{ArchiveStatus, NodeStatus};
 use serde_json::Value;
 
 use super::*;

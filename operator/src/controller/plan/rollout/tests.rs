@@ -1,5 +1,5 @@
 use crds::cluster::Mode;
-use crds::node_api::{NodeStatus, Role};
+use node_api::{NodeStatus, Role};
 
 use super::*;
 use crate::controller::build::tests::shop;
