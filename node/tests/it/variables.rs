@@ -132,7 +132,7 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
     (
         &["borealis_autocommit_retries"],
         include_str!("../../sql/src/tests/concurrency/transactions.rs"),
-        "a_lost_vote_is_retried_for_single_statements_only",
+        "commit_conflict_is_retried_only_for_autocommit_statements",
     ),
     (
         &["aurora_mm_session_consistency_level"],
