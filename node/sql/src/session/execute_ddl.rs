@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 
 use node_sql_catalog::accounts::{Grant, GrantLevel, Privileges};
-use node_sql_catalog::catalog::{Catalog, Routine};
+use node_sql_catalog::catalog::Routine;
 use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::plan::{AccountChange, AlterAction, Ddl, TableName};
 use node_sql_catalog::storage::row_store::TxnOptions;
