@@ -1,5 +1,5 @@
 //! Base backups: the rows of a volume at one version vector, stored as files from which a new volume can be
-//! bootstrapped (`docs/rfcs/0012-seeds.md`).
+//! bootstrapped (`docs/rfcs/0012-base-backups.md`).
 //!
 //! ```text
 //! DIR/seed.json   the manifest, with the size and checksum of every file; written last, so it marks a complete backup

@@ -1,6 +1,6 @@
 //! The acceptor: a storage node's side of the commit protocol (votes, promises, fences and decisions).
 //!
-//! The rules are in `docs/rfcs/0001-commit-protocol.md`, sections 3 to 5, 8 and 9, and part two. In short:
+//! The rules are in `docs/rfcs/0001-commit-protocol.md`, section 2. In short:
 //!
 //! - A vote is durable before it is sent and never changes. An accepted transaction has a *write intent* on
 //!   the version slots that it writes and checks. Only its decision releases the intent.
@@ -380,7 +380,7 @@ impl Acceptor {
         self.ordering.outcome(txn).filter(|_| !injected_bugs::is_injected(InjectedBug::DecisionForgotten))
     }
 
-    // ---- fast votes (section 4) ----
+    // ---- fast votes (RFC 1, section 2) ----
 
     fn propose(&mut self, txn: SharedTxn, rows: &mut dyn RowLookup, out: &mut Vec<AcceptorAction>) {
         if let Some(settled) = self.known_outcome(txn.id) {
@@ -773,7 +773,7 @@ impl Acceptor {
         out.push(AcceptorAction::Reply(Reply::JoinOk(node, generation, report)));
     }
 
-    // ---- linearizable reads (section 9) ----
+    // ---- linearizable reads (RFC 1, section 2) ----
 
     fn read_index(&mut self, id: u64, holds: Option<(WriterSlot, Epoch)>, out: &mut Vec<AcceptorAction>) {
         let over = |(writer_slot, epoch): (WriterSlot, Epoch)| {

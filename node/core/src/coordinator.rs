@@ -1,7 +1,7 @@
 //! The coordinator: an instance's side of the commit protocol. It drives the instance's proposals, recovers
 //! undecided transactions of any writer, and acquires a writer slot.
 //!
-//! The rules are in `docs/rfcs/0001-commit-protocol.md`, sections 6 to 8, and part two.
+//! The rules are in `docs/rfcs/0001-commit-protocol.md`, section 3.
 //!
 //! ```text
 //! Propose ─▶ Fast ─ F accepts ───────────────────────────────▶ committed

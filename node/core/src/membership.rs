@@ -9,7 +9,7 @@
 //!   └───── any other is a member or lost ──▶ Lost ◀── log damaged or gone ────────────────────────┘
 //! ```
 //!
-//! A disk initialized from a base backup counts as empty until the volume forms (`docs/rfcs/0012-seeds.md`).
+//! A disk initialized from a base backup counts as empty until the volume forms (`docs/rfcs/0012-base-backups.md`).
 //! All N disks must have the same backup, because a disk without it would be a member that has lost every
 //! row.
 //!

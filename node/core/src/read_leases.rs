@@ -1,5 +1,5 @@
 //! Read leases: linearizable reads without a round trip in multi-master mode ([RFC
-//! 8](../../../docs/rfcs/0008-reads-of-the-present.md)).
+//! 8](../../../docs/rfcs/0008-read-leases.md)).
 //!
 //! ```text
 //! reader ── ReadIndex ─▶ storage node ── Index, with a lease ─▶ reader; heartbeats renew it

@@ -1,5 +1,5 @@
 //! Checkpoints of a volume, from which base backups are made and other simulations bootstrap
-//! (`docs/rfcs/0012-seeds.md`).
+//! (`docs/rfcs/0012-base-backups.md`).
 //!
 //! Storage nodes are asked for checkpoints at random times, regardless of faults. The oracle compares a
 //! checkpoint's rows with the decided history at its version vector, and with what had been acknowledged to

@@ -1,5 +1,5 @@
 //! Creates base backups of this node's rows, and bootstraps an empty disk from one
-//! (`docs/rfcs/0012-seeds.md`).
+//! (`docs/rfcs/0012-base-backups.md`).
 
 use std::io;
 use std::path::{Path, PathBuf};

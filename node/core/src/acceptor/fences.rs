@@ -1,5 +1,5 @@
 //! Fences and epoch closures: how a writer slot's next epoch starts, and how the transactions of older epochs
-//! are decided (RFC 1, sections 8 and II.2).
+//! are decided (RFC 1, section 2).
 
 use std::collections::BTreeMap;
 

@@ -120,7 +120,7 @@ wire_struct!(AcceptorCheckpoint { ordered, writer_slots, streams, ahead, txns, n
 
 impl AcceptorCheckpoint {
     /// Returns the initial state of a new volume whose rows come from a base backup that is complete up to
-    /// `at` (`docs/rfcs/0012-seeds.md`). Every stream has ended, no writer slot is held, and nothing is
+    /// `at` (`docs/rfcs/0012-base-backups.md`). Every stream has ended, no writer slot is held, and nothing is
     /// promised. Each writer slot's next epoch is above all epochs in the rows.
     pub fn for_base_backup(at: &VersionVector) -> AcceptorCheckpoint {
         let over = StreamState { settled: OVER, forgotten: OVER, last: Some(OVER), ..StreamState::default() };

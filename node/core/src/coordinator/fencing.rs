@@ -1,4 +1,4 @@
-//! Acquiring a writer slot (RFC 1, sections 8 and II.2): fence its older epochs, resolve their undecided
+//! Acquiring a writer slot (RFC 1, section 3): fence its older epochs, resolve their undecided
 //! transactions, and close them.
 //!
 //! ```text

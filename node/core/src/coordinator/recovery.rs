@@ -1,4 +1,4 @@
-//! Recovery of an undecided transaction by ballots (RFC 1, sections 7 and II.1). Any node may start one at
+//! Recovery of an undecided transaction by ballots (RFC 1, section 3). Any node may start one at
 //! any time.
 //!
 //! A *view* is a quorum of promises. It forces COMMIT if its highest accepted value is COMMIT or, with no

@@ -1,4 +1,4 @@
-//! Decides the coordinator's own proposals from the storage nodes' votes (RFC 1, section 6).
+//! Decides the coordinator's own proposals from the storage nodes' votes (RFC 1, section 3).
 
 use super::{
     Coordinator, CoordinatorAction, FAST_QUORUM_WAIT_MS, Millis, NodeSet, OpenProposal, ProposalPhase,

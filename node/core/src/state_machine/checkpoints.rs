@@ -1,4 +1,4 @@
-//! Row store checkpoints for base backups (`docs/rfcs/0012-seeds.md`). A checkpoint must include every commit
+//! Row store checkpoints for base backups (`docs/rfcs/0012-base-backups.md`). A checkpoint must include every commit
 //! that was acknowledged when it was requested.
 //!
 //! This works like a linearizable read ([`crate::read_index`]): a read quorum of members reports its

@@ -180,7 +180,7 @@ fn voting_bugs() -> Vec<ModelCase> {
     let pair_of_three = three_nodes(checker_and_writer()).coordinated();
     let pair_of_four = || four_nodes(checker_and_writer()).coordinated();
     let one_writer = || single_master(3, checker_then_writer());
-    // The rules of RFC 1's first part, applied to read checks: the second round and conflict-first both test
+    // RFC 1's rules, applied to read checks: the second round and conflict-first both test
     // them (K1).
     let like_writes = &[SecondRoundTestsChecks, ConflictsOfChecksFirst];
     let held = &[SecondRoundTestsChecks, ConflictsOfChecksFirst, ChecksHeldUntilQuorumKnows];

@@ -1,4 +1,4 @@
-//! Captures a consistent set of the row store's files for a base backup (`docs/rfcs/0012-seeds.md`).
+//! Captures a consistent set of the row store's files for a base backup (`docs/rfcs/0012-base-backups.md`).
 //!
 //! The result is what a crash would leave, minus the transaction records, which a new volume does not need.
 //! The row store stays open and its background threads keep running. An SSTable that they replace is not

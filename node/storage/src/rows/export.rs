@@ -1,4 +1,4 @@
-//! Rewrites a base backup for export (`docs/rfcs/0012-seeds.md`).
+//! Rewrites a base backup for export (`docs/rfcs/0012-base-backups.md`).
 //!
 //! A base backup shares the row store's files, which also hold superseded versions and deleted rows. The
 //! export is a new row store with only the newest version of each live row. It needs no tombstones, because a

@@ -11,7 +11,7 @@
 //!
 //! No disk changes before `Beginning`, so a backtrack that gets stuck earlier is abandoned and the cluster
 //! restarts. From `Beginning` on it completes with a write quorum, and stays in `status.incompleteBacktrack`
-//! until every node votes again (`docs/rfcs/0012-seeds.md`).
+//! until every node votes again (`docs/rfcs/0012-base-backups.md`).
 
 use crds::conditions::{EventReason, Phase};
 use crds::names::ANNOTATION_BACKTRACK_TO;
