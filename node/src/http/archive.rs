@@ -14,7 +14,7 @@ use axum::response::{IntoResponse, Response};
 use crds::snapshots::is_name;
 use node_api::{RestorePointRequest, SnapshotRequest, basic_authorization};
 use node_archive::RestorePoint;
-use node_storage::{ArchiveCommand, ArchiveRequest};
+use node_storage::{ArchiveCommand, ArchiveRequest, error_chain};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
@@ -49,7 +49,9 @@ impl ArchiveApi {
         let queued = self.requests.try_send(ArchiveRequest { command: request, reply }).is_ok();
         match timeout(RESPONSE_TIMEOUT, done).await {
             Ok(Ok(Ok(()))) => (StatusCode::CREATED, "done\n").into_response(),
-            Ok(Ok(Err(reason))) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
+            Ok(Ok(Err(error))) => {
+                (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", error_chain(&error))).into_response()
+            }
             Ok(Err(_)) if queued => {
                 (StatusCode::SERVICE_UNAVAILABLE, "the archive is stopping\n").into_response()
             }

@@ -10,7 +10,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use node_storage::BaseBackupRequest;
+use node_storage::{BaseBackupRequest, error_chain};
 use tokio::sync::{mpsc, oneshot};
 
 use super::HttpState;
@@ -48,7 +48,9 @@ pub(super) async fn create(State(node): State<HttpState>, body: Bytes) -> Respon
     let _ = api.requests.send(BaseBackupRequest { into, reply });
     match result.await {
         Ok(Ok(())) => (StatusCode::CREATED, "created\n").into_response(),
-        Ok(Err(reason)) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
+        Ok(Err(error)) => {
+            (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", error_chain(&error))).into_response()
+        }
         Err(_) => (StatusCode::SERVICE_UNAVAILABLE, "the storage node is stopping\n").into_response(),
     }
 }

@@ -179,7 +179,8 @@ fn snapshot_requires_an_existing_empty_directory() {
     let maker = std::thread::spawn(move || {
         while let Some(order) = ordered.blocking_recv() {
             let refused = order.into.ends_with("refused");
-            let answer = if refused { Err("there is no room".to_owned()) } else { Ok(()) };
+            let disk_full = node_storage::CreateBackupError::DiskFull("there is no room".to_owned());
+            let answer = if refused { Err(disk_full) } else { Ok(()) };
             order.reply.send(answer).expect("the request is waiting");
         }
     });

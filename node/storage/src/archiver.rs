@@ -35,6 +35,7 @@ use crate::reads::error_chain;
 use crate::rebuild::base_backup_time;
 use crate::transport::{self, Receiver, Sender, TransportError};
 pub use cloned_volume::{ClonedVolumeError, extract_snapshot};
+pub use restore_server::ArchiveCommandError;
 pub use snapshots::SnapshotInfo;
 
 const TIME_INDEX_INTERVAL: Duration = Duration::from_secs(1);
@@ -121,8 +122,7 @@ pub struct StandaloneArchive {
 #[derive(Debug)]
 pub struct ArchiveRequest {
     pub command: ArchiveCommand,
-    /// Receives the result, with a human-readable message on failure.
-    pub reply: oneshot::Sender<Result<(), String>>,
+    pub reply: oneshot::Sender<Result<(), ArchiveCommandError>>,
 }
 
 /// An operation on the archive. All commands are idempotent.

@@ -5,6 +5,7 @@
 //! server                          ◀ Welcome                               ◀ fragments, then an empty one; or a refusal
 //! ```
 
+use std::error::Error;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -139,12 +140,12 @@ impl Read for FragmentReader {
 /// Sends a base backup, or the reason why there is none, and returns once it is all queued. Blocks, so it
 /// must not run on a runtime thread.
 pub(crate) fn send_base_backup(
-    backup: Result<&BaseBackup, String>,
+    backup: Result<&BaseBackup, &dyn Error>,
     sender: &Sender<Reply>,
     runtime: &Handle,
 ) -> io::Result<()> {
     let mut writer = FragmentWriter { sender, runtime };
-    let packed = backup.and_then(|backup| {
+    let packed = backup.map_err(crate::error_chain).and_then(|backup| {
         backup.pack(Path::new("the connection"), &mut writer).map_err(|error| crate::error_chain(&error))
     });
     let last = match packed {

@@ -12,14 +12,15 @@ use node_core::ids::VersionVector;
 use node_core::wire::Membership;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinError;
 
 use crate::backup_transfer;
 use crate::connection::Connection;
 use crate::disk::ignore_not_found;
 use crate::formats::{self, FormatError, ROWS_FORMAT};
 use crate::reads::error_chain;
-use crate::rows::{RowStore, RowStoreFiles};
-use crate::shared::{StorageContext, StorageInput};
+use crate::rows::{RowStore, RowStoreError, RowStoreFiles};
+use crate::shared::{CheckpointError, StorageContext, StorageInput};
 
 /// Directory, within the data directory, of the base backup to bootstrap from.
 pub(crate) const BOOTSTRAP_DIR: &str = "seed";
@@ -46,13 +47,40 @@ pub enum RestoreBackupError {
     VectorMismatch { dir: PathBuf, found: Box<VersionVector>, expected: Box<VersionVector> },
 }
 
+/// The reason why a storage node could not create a base backup.
+#[derive(Debug, thiserror::Error)]
+pub enum CreateBackupError {
+    #[error("the storage node is stopping")]
+    Stopping,
+    #[error("the storage node has just lost its disk")]
+    DiskLost,
+    /// Holds the message that the node gives for every request that it refuses because its disk is full.
+    #[error("{0}")]
+    DiskFull(String),
+    #[error(transparent)]
+    Checkpoint(#[from] CheckpointError),
+    #[error(transparent)]
+    Rows(#[from] RowStoreError),
+    #[error(transparent)]
+    BaseBackup(#[from] BaseBackupError),
+    #[error("the journal ends at {found} instead of {expected}")]
+    VectorMismatch { found: Box<VersionVector>, expected: Box<VersionVector> },
+    #[error("the copy in {0:?} cannot be opened")]
+    Unopenable(PathBuf, #[source] Box<CreateBackupError>),
+    #[error("cannot remove {0:?}")]
+    RemoveTrialDir(PathBuf, #[source] io::Error),
+    #[error(transparent)]
+    RemoveOutgoingDir(io::Error),
+    #[error(transparent)]
+    Task(#[from] JoinError),
+}
+
 /// A request for a base backup of all transactions acknowledged so far.
 #[derive(Debug)]
 pub struct BaseBackupRequest {
     /// The empty directory in which to create the base backup.
     pub into: PathBuf,
-    /// Receives the result, with a human-readable message on failure.
-    pub reply: oneshot::Sender<Result<(), String>>,
+    pub reply: oneshot::Sender<Result<(), CreateBackupError>>,
 }
 
 /// Serves base backup requests one at a time.
@@ -62,16 +90,16 @@ pub(crate) async fn serve_backup_requests(
 ) {
     while let Some(BaseBackupRequest { into, reply }) = requests.recv().await {
         let result = create_base_backup(&shared, into).await;
-        if let Err(reason) = &result {
-            tracing::warn!(%reason, "failed to create a base backup");
+        if let Err(error) = &result {
+            tracing::warn!(reason = %error_chain(error), "failed to create a base backup");
         }
         // If the requester has gone, it can still find the base backup on disk.
         let _ = reply.send(result);
     }
 }
 
-async fn create_base_backup(shared: &Arc<StorageContext>, into: PathBuf) -> Result<(), String> {
-    let stopping = |_| "the storage node is stopping".to_owned();
+async fn create_base_backup(shared: &Arc<StorageContext>, into: PathBuf) -> Result<(), CreateBackupError> {
+    let stopping = |_| CreateBackupError::Stopping;
     let _hurry = shared.apply_queue.expedite_for_backup();
     let started_at = Instant::now();
     loop {
@@ -84,52 +112,58 @@ async fn create_base_backup(shared: &Arc<StorageContext>, into: PathBuf) -> Resu
                 if started_at.elapsed() < BULK_APPLY_TIMEOUT
                     && shared.apply_queue.has_bulk_backlog()
                     && shared.stall_reason.lock().is_none() => {}
-            Err(reason) => return Err(reason),
+            Err(error) => return Err(error.into()),
         }
     }
     let waited = started_at.elapsed();
     let (reply, files) = oneshot::channel();
     shared.apply_queue.request_files(reply);
     let files = files.await.map_err(stopping)?;
-    let files =
-        files.map_err(
-            |error| if error.is_disk_full() { shared.disk_full_message() } else { error_chain(&error) },
-        )?;
+    let files = files.map_err(|error| {
+        if error.is_disk_full() {
+            CreateBackupError::DiskFull(shared.disk_full_message())
+        } else {
+            error.into()
+        }
+    })?;
     let Membership::Member(volume) = *shared.membership.lock() else {
-        return Err("the storage node has just lost its disk".to_owned());
+        return Err(CreateBackupError::DiskLost);
     };
     let (at, tables, held) = (files.at.clone(), files.sstables.len(), files.pause);
     let manifest = new_manifest(&files.at, shared.config.cluster.clone(), format!("{volume:016x}"), now());
     let written = tokio::task::spawn_blocking(move || {
-        write_base_backup(files, manifest, &into).map_err(|error| error_chain(&error))?;
+        write_base_backup(files, manifest, &into)?;
         verify_openable(&into)
     });
-    written.await.map_err(|error| error.to_string())??;
+    written.await??;
     tracing::info!(%at, tables, ?waited, ?held, took = ?started_at.elapsed(), "base backup created");
     Ok(())
 }
 
 /// Opens a new base backup's rows as a new disk would. The journal and other small files are checksummed only
 /// when they are copied, so earlier damage shows only when they are opened.
-fn verify_openable(dir: &Path) -> Result<(), String> {
-    let backup = BaseBackup::open(dir).map_err(|error| error_chain(&error))?;
+fn verify_openable(dir: &Path) -> Result<(), CreateBackupError> {
+    let backup = BaseBackup::open(dir)?;
     let trial = dir.join(TRIAL_DIR);
-    let restored = backup.restore_files(&trial).map_err(|error| error_chain(&error));
+    let restored = backup.restore_files(&trial).map_err(CreateBackupError::from);
     let opened = restored.and_then(|()| {
-        let (_store, writer) = RowStore::open(&trial.join(ROWS_DIR)).map_err(|error| error_chain(&error))?;
+        let (_store, writer) = RowStore::open(&trial.join(ROWS_DIR))?;
         let expected = node_archive::backup_vector(backup.manifest());
         match *writer.applied() == expected {
             true => Ok(()),
-            false => Err(format!("the journal ends at {} instead of {expected}", writer.applied())),
+            false => Err(CreateBackupError::VectorMismatch {
+                found: Box::new(writer.applied().clone()),
+                expected: Box::new(expected),
+            }),
         }
     });
     let cleared = ignore_not_found(std::fs::remove_dir_all(&trial));
-    if let Err(reason) = opened {
+    if let Err(error) = opened {
         // Prefer a checksum error, because it names the damaged file.
-        backup.verify().map_err(|error| error_chain(&error))?;
-        return Err(format!("the copy in {:?} cannot be opened: {reason}", dir.join(ROWS_DIR)));
+        backup.verify()?;
+        return Err(CreateBackupError::Unopenable(dir.join(ROWS_DIR), Box::new(error)));
     }
-    cleared.map(drop).map_err(|error| format!("cannot remove {trial:?}: {error}"))
+    cleared.map(drop).map_err(|error| CreateBackupError::RemoveTrialDir(trial, error))
 }
 
 /// Sends a base backup to a standalone archive whenever it requests one on this connection.
@@ -139,18 +173,16 @@ pub(crate) async fn send_backups_to_archive(shared: Arc<StorageContext>, connect
         let _guard = shared.backup_transfer_lock.lock().await;
         let outgoing_dir = shared.config.data_dir.join(OUTGOING_DIR);
         // Remove what is left of an interrupted transfer.
-        let cleared =
-            ignore_not_found(std::fs::remove_dir_all(&outgoing_dir)).map_err(|error| error.to_string());
+        let cleared = ignore_not_found(std::fs::remove_dir_all(&outgoing_dir));
         let result = match cleared {
             Ok(_) => create_base_backup(&shared, outgoing_dir.clone()).await,
-            Err(reason) => Err(reason),
+            Err(error) => Err(CreateBackupError::RemoveOutgoingDir(error)),
         };
         let (runtime, archive) = (Handle::current(), connection.clone());
         let send = move || {
-            let backup =
-                result.and_then(|()| BaseBackup::open(&outgoing_dir).map_err(|error| error_chain(&error)));
+            let backup = result.and_then(|()| Ok(BaseBackup::open(&outgoing_dir)?));
             let sent = backup_transfer::send_base_backup(
-                backup.as_ref().map_err(Clone::clone),
+                backup.as_ref().map_err(|error| error as _),
                 &archive.sender,
                 &runtime,
             );

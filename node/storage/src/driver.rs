@@ -27,7 +27,7 @@ use crate::membership::{self, MembershipError, NodeIdentity};
 use crate::readmission::CopyProgress;
 use crate::reads::{error_chain, send_transaction_bodies};
 use crate::rows::{RowStoreError, RowStoreHandle};
-use crate::shared::{AcceptorStatus, CheckpointCallback, StorageContext, StorageInput};
+use crate::shared::{AcceptorStatus, CheckpointCallback, CheckpointError, StorageContext, StorageInput};
 use crate::status::add_to_counter;
 
 /// How often unreferenced bulk payloads are deleted.
@@ -436,13 +436,15 @@ impl StorageDriver {
             StorageAction::PersistPurgeStage(stage) if stage <= *self.shared.purge_stage.lock() => {}
             StorageAction::PersistPurgeStage(stage) => self.shared.apply_queue.request_purge_stage(stage),
             StorageAction::CheckpointReady(number) => self.complete_checkpoint(number, Ok(())),
-            StorageAction::CheckpointFailed(number, why) => self.complete_checkpoint(number, Err(why)),
+            StorageAction::CheckpointFailed(number, why) => {
+                self.complete_checkpoint(number, Err(CheckpointError(why)))
+            }
             StorageAction::Notice(event) => self.log_event(&event),
         }
         Ok(())
     }
 
-    fn complete_checkpoint(&mut self, number: u64, answer: Result<(), String>) {
+    fn complete_checkpoint(&mut self, number: u64, answer: Result<(), CheckpointError>) {
         if let Some(callback) = self.checkpoint_waiters.remove(&number) {
             callback(answer);
         }

@@ -45,11 +45,12 @@ mod topology;
 pub mod transport;
 
 pub use archiver::{
-    ArchiveCommand, ArchiveConfig, ArchiveRequest, ArchiveStatus, ClonedVolumeError, SnapshotInfo,
-    StandaloneArchive, UploaderChannels, extract_snapshot, recovered_restore_point, run as run_archive,
+    ArchiveCommand, ArchiveCommandError, ArchiveConfig, ArchiveRequest, ArchiveStatus, ClonedVolumeError,
+    SnapshotInfo, StandaloneArchive, UploaderChannels, extract_snapshot, recovered_restore_point,
+    run as run_archive,
 };
 pub use backup_transfer::TransferError;
-pub use base_backup::BaseBackupRequest;
+pub use base_backup::{BaseBackupRequest, CreateBackupError};
 pub use bootstrap::{Bootstrap, BootstrapError};
 pub use config::StorageConfig;
 pub use node::{StorageError, run, run_with_listener};

@@ -85,7 +85,12 @@ pub(crate) enum StorageInput {
 }
 
 /// Called on the storage thread when a checkpoint is reached or fails. Must not block.
-pub(crate) type CheckpointCallback = Box<dyn FnOnce(Result<(), String>) + Send>;
+pub(crate) type CheckpointCallback = Box<dyn FnOnce(Result<(), CheckpointError>) + Send>;
+
+/// A failed checkpoint, with the reason that the state machine gave.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct CheckpointError(pub(crate) String);
 
 impl StorageInput {
     /// Returns the number of requests and the approximate bytes that this input counts towards the inbox

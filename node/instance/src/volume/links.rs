@@ -6,7 +6,7 @@ use std::time::Duration;
 use node_core::ids::StorageId;
 use node_core::wire::{Membership, PeerIdentity, Reply, Request};
 use node_storage::certificates::Certificates;
-use node_storage::transport::{self, Receiver, Sender};
+use node_storage::transport::{self, ConnectionClosed, Receiver, Sender, TransportError};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
@@ -21,6 +21,35 @@ pub(super) enum LinkEvent {
     Replies { node: StorageId, generation: u64, replies: Vec<Reply> },
     /// The connection was lost. The local side is closed when `connection` is dropped.
     Down { node: StorageId, generation: u64, connection: Box<Receiver<Reply>> },
+}
+
+/// The reason why a storage node is currently unusable.
+#[derive(Debug, thiserror::Error)]
+enum LinkError {
+    #[error(transparent)]
+    Connect(#[from] TransportError),
+    #[error(transparent)]
+    Closed(#[from] ConnectionClosed),
+    /// Holds the result of [`TransportError::incompatibility_reason`].
+    #[error("{0}")]
+    Incompatible(String),
+    /// Holds the reason that the storage node sent.
+    #[error("{0}")]
+    Refused(String),
+    #[error("the storage node closed the connection during the handshake")]
+    ClosedDuringHandshake,
+    #[error("the storage node sent an unexpected handshake reply")]
+    UnexpectedReply,
+    #[error("this address belongs to storage node {}, not {}: the addresses are in the wrong order", .found.0, .expected.0)]
+    WrongNode { found: StorageId, expected: StorageId },
+    #[error("the storage node has lost its disk and must be readmitted before it votes")]
+    DiskLost,
+    #[error("the volume has not been formed yet")]
+    VolumeNotFormed,
+    #[error("ALTER SYSTEM is simulating a failure of its disk")]
+    SimulatedDiskFailure,
+    #[error("stopping")]
+    Stopping,
 }
 
 /// Maximum number of frames queued for the volume thread. When the queue is full, the links stop reading,
@@ -52,12 +81,9 @@ pub(super) async fn maintain_link(
     loop {
         generation += 1;
         let attempt = async {
-            match transport::connect(&config.address, config.certificates.as_deref()).await {
-                Ok((sender, receiver)) => {
-                    run_connection(&config, generation, sender, receiver, &events).await
-                }
-                Err(error) => Err(error.to_string()),
-            }
+            let (sender, receiver) =
+                transport::connect(&config.address, config.certificates.as_deref()).await?;
+            run_connection(&config, generation, sender, receiver, &events).await
         };
         let result = tokio::select! {
             () = stop.cancelled() => return,
@@ -68,7 +94,8 @@ pub(super) async fn maintain_link(
                 pause = RETRY_MIN;
                 refusal = None;
             }
-            Err(reason) => {
+            Err(error) => {
+                let reason = error.to_string();
                 if refusal.as_deref() != Some(reason.as_str()) {
                     info!(
                         node = config.node.0,
@@ -96,24 +123,24 @@ async fn run_connection(
     sender: Sender<Request>,
     mut receiver: Receiver<Reply>,
     events: &mpsc::Sender<LinkEvent>,
-) -> Result<(), String> {
+) -> Result<(), LinkError> {
     let node = config.node;
     let hello = Request::Hello { peer: config.peer.clone(), cluster: config.cluster.clone() };
-    sender.send(&hello).map_err(|error| error.to_string())?;
+    sender.send(&hello)?;
     let mut welcomed = false;
     loop {
         let mut replies = match receiver.recv().await {
             Ok(Some(replies)) => replies,
             Ok(None) => break,
             Err(error) => match error.incompatibility_reason() {
-                Some(reason) if !welcomed => return Err(reason),
+                Some(reason) if !welcomed => return Err(LinkError::Incompatible(reason)),
                 Some(_) | None => break,
             },
         };
         match config.disk_faults.current_effect(node) {
             Some(DiskFaultEffect::Fails) if welcomed => break,
             Some(DiskFaultEffect::Fails) => {
-                return Err("ALTER SYSTEM is simulating a failure of its disk".to_owned());
+                return Err(LinkError::SimulatedDiskFailure);
             }
             Some(DiskFaultEffect::Delayed(time)) => tokio::time::sleep(time).await,
             None => {}
@@ -124,37 +151,40 @@ async fn run_connection(
             welcomed = true;
             debug!(node = node.0, "storage node connected");
             let sender = sender.clone();
-            events.send(LinkEvent::Up { node, generation, sender, zone }).await.map_err(|_| "stopping")?;
+            events
+                .send(LinkEvent::Up { node, generation, sender, zone })
+                .await
+                .map_err(|_| LinkError::Stopping)?;
         }
         if !replies.is_empty() {
-            events.send(LinkEvent::Replies { node, generation, replies }).await.map_err(|_| "stopping")?;
+            events
+                .send(LinkEvent::Replies { node, generation, replies })
+                .await
+                .map_err(|_| LinkError::Stopping)?;
         }
     }
     if welcomed {
         events
             .send(LinkEvent::Down { node, generation, connection: Box::new(receiver) })
             .await
-            .map_err(|_| "stopping")?;
+            .map_err(|_| LinkError::Stopping)?;
         return Ok(());
     }
-    Err("the storage node closed the connection during the handshake".to_owned())
+    Err(LinkError::ClosedDuringHandshake)
 }
 
-fn check_welcome(expected: StorageId, reply: Option<&Reply>) -> Result<String, String> {
+fn check_welcome(expected: StorageId, reply: Option<&Reply>) -> Result<String, LinkError> {
     match reply {
-        Some(Reply::Welcome { id, .. }) if *id != expected => Err(format!(
-            "this address belongs to storage node {}, not {}: the addresses are in the wrong order",
-            id.0, expected.0
-        )),
+        Some(Reply::Welcome { id, .. }) if *id != expected => {
+            Err(LinkError::WrongNode { found: *id, expected })
+        }
         Some(Reply::Welcome { membership: Membership::Member(_), zone, .. }) => Ok(zone.clone()),
-        Some(Reply::Welcome { membership: Membership::Lost(_), .. }) => {
-            Err("the storage node has lost its disk and must be readmitted before it votes".to_owned())
-        }
+        Some(Reply::Welcome { membership: Membership::Lost(_), .. }) => Err(LinkError::DiskLost),
         Some(Reply::Welcome { membership: Membership::Empty | Membership::Forming(_), .. }) => {
-            Err("the volume has not been formed yet".to_owned())
+            Err(LinkError::VolumeNotFormed)
         }
-        Some(Reply::Refused { reason }) => Err(reason.clone()),
-        Some(_) | None => Err("the storage node sent an unexpected handshake reply".to_owned()),
+        Some(Reply::Refused { reason }) => Err(LinkError::Refused(reason.clone())),
+        Some(_) | None => Err(LinkError::UnexpectedReply),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Creates base backups for a standalone archive. A backup is built from the previous one and the change log,
 //! sharing unchanged files, or else fetched from a storage node.
 
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use tokio::time;
 use tokio_util::sync::CancellationToken;
 
 use super::{ArchiveConfig, ArchiveStatus};
-use crate::backup_transfer::fetch_base_backup;
+use crate::backup_transfer::{TransferError, fetch_base_backup};
 use crate::base_backup::now;
 use crate::disk::ignore_not_found;
 use crate::reads::error_chain;
@@ -21,6 +22,19 @@ use crate::rebuild::rebuild;
 const STAGING_DIR: &str = "making";
 /// Delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
+
+/// The reason why the archive could not get a new base backup.
+#[derive(Debug, thiserror::Error)]
+enum ArchiveBackupError {
+    #[error("no storage nodes are configured")]
+    NoStorageNodes,
+    #[error("failed to fetch a base backup from {address}")]
+    Fetch { address: String, source: Box<TransferError> },
+    #[error("the storage nodes now belong to a different volume")]
+    VolumeChanged,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
 
 /// Creates a base backup whenever the archive needs one, and reports failures through `last_error`.
 pub(super) async fn run_backup_loop(
@@ -40,19 +54,24 @@ pub(super) async fn run_backup_loop(
         let target_dir = archive.pending_backup_dir(&volume);
         if !target_dir.exists() {
             let result = tokio::select! { result = create_base_backup(config, &volume, &target_dir) => result, () = stop.cancelled() => return };
-            if let Err(reason) = &result {
+            let reason = result.err().map(|error| error_chain(&error));
+            if let Some(reason) = &reason {
                 tracing::warn!(reason, "failed to create a base backup for the archive; retrying");
             }
-            last_error.send_replace(result.err());
+            last_error.send_replace(reason);
         }
         // Give the archiver time to adopt the backup. It checks every second.
         tokio::select! { () = time::sleep(RETRY_DELAY) => {}, () = stop.cancelled() => return }
     }
 }
 
-async fn create_base_backup(config: &ArchiveConfig, volume: &str, target_dir: &Path) -> Result<(), String> {
+async fn create_base_backup(
+    config: &ArchiveConfig,
+    volume: &str,
+    target_dir: &Path,
+) -> Result<(), ArchiveBackupError> {
     let (dir, staging_dir) = (config.dir.clone(), config.dir.join(STAGING_DIR));
-    ignore_not_found(std::fs::remove_dir_all(&staging_dir)).map_err(|error| error.to_string())?;
+    ignore_not_found(std::fs::remove_dir_all(&staging_dir))?;
     let into = staging_dir.clone();
     let built = tokio::task::spawn_blocking(move || rebuild(&dir, now(), &into));
     // A backtrack may have replaced the volume in the meantime.
@@ -62,23 +81,23 @@ async fn create_base_backup(config: &ArchiveConfig, volume: &str, target_dir: &P
         fetch_from_storage(config, &staging_dir).await?;
     }
     if !is_for_volume() {
-        return Err("the storage nodes now belong to a different volume".to_owned());
+        return Err(ArchiveBackupError::VolumeChanged);
     }
-    std::fs::rename(&staging_dir, target_dir).map_err(|error| error.to_string())
+    Ok(std::fs::rename(&staging_dir, target_dir)?)
 }
 
 /// Fetches a base backup from the first storage node that can provide one.
-async fn fetch_from_storage(config: &ArchiveConfig, staging_dir: &Path) -> Result<(), String> {
-    let mut reason = "no storage nodes are configured".to_owned();
+async fn fetch_from_storage(config: &ArchiveConfig, staging_dir: &Path) -> Result<(), ArchiveBackupError> {
+    let mut last_error = ArchiveBackupError::NoStorageNodes;
     for address in &config.storage {
         match fetch_base_backup(address, &config.cluster, config.certificates.as_deref(), 0, staging_dir)
             .await
         {
             Ok(_) => return Ok(()),
             Err(error) => {
-                reason = format!("failed to fetch a base backup from {address}: {}", error_chain(&error))
+                last_error = ArchiveBackupError::Fetch { address: address.clone(), source: Box::new(error) }
             }
         }
     }
-    Err(reason)
+    Err(last_error)
 }

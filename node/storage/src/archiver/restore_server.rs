@@ -2,21 +2,23 @@
 //! point in time get identical data. Also handles the commands that create and delete snapshots.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use node_archive::{Archive, ArchiveError, RestorePoint};
-use node_base_backup::BaseBackup;
+use node_base_backup::{BaseBackup, BaseBackupError};
 use node_core::ids::{Incarnation, StorageId};
 use node_core::wire::{Membership, PeerIdentity, Reply, Request};
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
+use tokio::task::JoinError;
 use tokio::time::{self, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::snapshots::SnapshotDirectory;
+use super::snapshots::{SnapshotDirectory, SnapshotError};
 use super::{
     ArchiveCommand, ArchiveConfig, ArchiveRequest, ArchiveStatus, RECOVERED_DIR, StandaloneArchive,
     is_nearly_full, recovered_restore_point,
@@ -26,7 +28,6 @@ use crate::base_backup::now;
 use crate::certificates::NodeRole;
 use crate::disk::ignore_not_found;
 use crate::node::random_id;
-use crate::reads::error_chain;
 use crate::rebuild::{RebuildError, rebuild};
 use crate::transport::{self, IncomingConnection};
 
@@ -40,6 +41,30 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum wait for the time index to reach a very recent target time.
 const TIME_INDEX_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The reason why the archive could not prepare a restore point, or create or delete a snapshot.
+#[derive(Debug, thiserror::Error)]
+pub enum ArchiveCommandError {
+    /// The archive does not cover `target_time`. `before` and `after` are the nearest restore points.
+    #[error("cannot restore to {target_time}: {}", node_archive::describe_nearest_points(*.before, *.after))]
+    NotRestorable { target_time: RestorePoint, before: Option<RestorePoint>, after: Option<RestorePoint> },
+    #[error("the archive's disk is nearly full: delete other snapshots first")]
+    DiskNearlyFull,
+    #[error("the archive is not currently recording the change log")]
+    NotRecording,
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
+    #[error(transparent)]
+    Archive(#[from] ArchiveError),
+    #[error(transparent)]
+    BaseBackup(#[from] BaseBackupError),
+    #[error(transparent)]
+    Rebuild(RebuildError),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Task(#[from] JoinError),
+}
 
 struct RestoreServer {
     config: ArchiveConfig,
@@ -95,15 +120,15 @@ pub(super) async fn serve(
         }
     };
     let command_loop = async {
-        let mut refused: Option<(ArchiveCommand, String)> = None;
+        let mut refused: Option<(ArchiveCommand, ArchiveCommandError)> = None;
         while let Some(ArchiveRequest { command, reply }) = requests.recv().await {
             let done = match refused.take_if(|(of, _)| *of == command) {
-                Some((_, reason)) => Err(reason),
+                Some((_, error)) => Err(error),
                 None => restore_server.handle_command(&command).await,
             };
             // If the requester has gone, keep the error for its retry.
-            if let Err(Err(reason)) = reply.send(done) {
-                refused = Some((command, reason));
+            if let Err(Err(error)) = reply.send(done) {
+                refused = Some((command, error));
             }
         }
         std::future::pending().await
@@ -151,7 +176,7 @@ async fn serve_connection(restore_server: &Arc<RestoreServer>, accepted: Incomin
                     let found = restore_server.get_or_build(time_ms).await;
                     let (runtime, sender) = (Handle::current(), sender.clone());
                     let send = move || {
-                        let seed = found.as_ref().map(|(seed, _)| seed).map_err(Clone::clone);
+                        let seed = found.as_ref().map(|(seed, _)| seed).map_err(|error| error as _);
                         backup_transfer::send_base_backup(seed, &sender, &runtime)
                     };
                     let sent = tokio::task::spawn_blocking(send).await;
@@ -175,31 +200,28 @@ async fn serve_connection(restore_server: &Arc<RestoreServer>, accepted: Incomin
 }
 
 impl RestoreServer {
-    async fn handle_command(&self, command: &ArchiveCommand) -> Result<(), String> {
+    async fn handle_command(&self, command: &ArchiveCommand) -> Result<(), ArchiveCommandError> {
         let changed = match command {
             ArchiveCommand::PrepareRestore(target_time) => {
                 return self.get_or_build(target_time.0).await.map(drop);
             }
             ArchiveCommand::CreateSnapshot(name) if self.snapshots.contains(name) => Ok(()),
             ArchiveCommand::CreateSnapshot(name) => self.create_snapshot(name).await,
-            ArchiveCommand::DeleteSnapshot(name) => self.snapshots.remove(name),
+            ArchiveCommand::DeleteSnapshot(name) => self.snapshots.remove(name).map_err(Into::into),
         };
         self.publish_snapshots();
         changed
     }
 
     /// Creates a snapshot of all transactions acknowledged so far.
-    async fn create_snapshot(&self, name: &str) -> Result<(), String> {
+    async fn create_snapshot(&self, name: &str) -> Result<(), ArchiveCommandError> {
         if is_nearly_full(&self.config.dir) {
-            return Err("the archive's disk is nearly full: delete other snapshots first".to_owned());
+            return Err(ArchiveCommandError::DiskNearlyFull);
         }
-        let last = self
-            .wait_until_indexed(now())
-            .await
-            .map_err(|_| "the archive is not currently recording the change log".to_owned())?;
+        let last = self.wait_until_indexed(now()).await.map_err(|_| ArchiveCommandError::NotRecording)?;
         let (snapshots, name) = (self.snapshots.clone(), name.to_owned());
         let made = tokio::task::spawn_blocking(move || snapshots.create(&name, last)).await;
-        made.map_err(|error| error.to_string())?
+        Ok(made??)
     }
 
     fn publish_snapshots(&self) {
@@ -209,41 +231,48 @@ impl RestoreServer {
 
     /// Returns the base backup for a point in time, building it on first use. It is not evicted while the
     /// returned guard is held.
-    async fn get_or_build(&self, target_time: u64) -> Result<(BaseBackup, Arc<()>), String> {
+    async fn get_or_build(&self, target_time: u64) -> Result<(BaseBackup, Arc<()>), ArchiveCommandError> {
         if recovered_restore_point(&self.config.dir) == Some(RestorePoint(target_time)) {
-            let seed = BaseBackup::open(&self.config.dir.join(RECOVERED_DIR))
-                .map_err(|error| error_chain(&error))?;
+            let seed = BaseBackup::open(&self.config.dir.join(RECOVERED_DIR))?;
             return Ok((seed, Arc::default()));
         }
         let mut made = self.cache.lock().await;
         let path = self.dir.join(target_time.to_string());
         if !made.contains_key(&target_time)
-            && let Err(reason) = self.build_restore_point(RestorePoint(target_time), &path).await
+            && let Err(error) = self.build_restore_point(RestorePoint(target_time), &path).await
         {
             self.remove_dir(&path);
-            return Err(reason);
+            return Err(error);
         }
         let made = made.entry(target_time).or_insert_with(CachedRestorePoint::new);
         made.last_used = Instant::now();
-        let seed = BaseBackup::open(&path).map_err(|error| error_chain(&error))?;
+        let seed = BaseBackup::open(&path)?;
         Ok((seed, made.readers.clone()))
     }
 
-    async fn build_restore_point(&self, target_time: RestorePoint, path: &Path) -> Result<(), String> {
-        std::fs::create_dir_all(&self.dir).map_err(|error| error.to_string())?;
+    async fn build_restore_point(
+        &self,
+        target_time: RestorePoint,
+        path: &Path,
+    ) -> Result<(), ArchiveCommandError> {
+        std::fs::create_dir_all(&self.dir)?;
         if let Some(snapshot) = self.snapshots.find(target_time) {
             // Verify the snapshot now, because a backtrack stops the cluster before the files are sent. Copy
             // it, because the snapshot may be deleted while it is being read.
             let into = path.to_owned();
             let placed =
                 tokio::task::spawn_blocking(move || snapshot.verify().and_then(|()| snapshot.copy_to(&into)));
-            return placed.await.map_err(|error| error.to_string())?.map_err(|error| error_chain(&error));
+            return Ok(placed.await??);
         }
         self.wait_until_indexed(target_time).await?;
         let (archive, into) = (self.config.dir.clone(), path.to_owned());
         let built = tokio::task::spawn_blocking(move || rebuild(&archive, target_time, &into)).await;
-        let built = built.map_err(|error| error.to_string())?;
-        built.map(drop).map_err(|error| describe_rebuild_error(&error, target_time))
+        built?.map(drop).map_err(|error| match error {
+            RebuildError::Archive(ArchiveError::NotCovered { before, after }) => {
+                ArchiveCommandError::NotRestorable { target_time, before, after }
+            }
+            error => ArchiveCommandError::Rebuild(error),
+        })
     }
 
     /// Resets a restore point's idle time.
@@ -255,17 +284,19 @@ impl RestoreServer {
 
     /// Waits until the time index reaches `target_time`, so that its contents are final, and returns the
     /// latest restore point.
-    async fn wait_until_indexed(&self, target_time: RestorePoint) -> Result<RestorePoint, String> {
+    async fn wait_until_indexed(
+        &self,
+        target_time: RestorePoint,
+    ) -> Result<RestorePoint, ArchiveCommandError> {
         let begun = Instant::now();
         loop {
-            let spans =
-                Archive::new(&self.config.dir).restorable_ranges().map_err(|error| error_chain(&error))?;
+            let spans = Archive::new(&self.config.dir).restorable_ranges()?;
             let last = spans.iter().map(|(_, end)| *end).max();
             if let Some(last) = last.filter(|last| *last >= target_time) {
                 return Ok(last);
             }
             if begun.elapsed() >= TIME_INDEX_TIMEOUT {
-                return Err(describe_unavailable(target_time, last, None));
+                return Err(ArchiveCommandError::NotRestorable { target_time, before: last, after: None });
             }
             time::sleep(POLL_INTERVAL).await;
         }
@@ -288,23 +319,6 @@ impl RestoreServer {
             tracing::warn!(%error, ?place, "failed to delete a cached restore point");
         }
     }
-}
-
-fn describe_rebuild_error(error: &RebuildError, target_time: RestorePoint) -> String {
-    match error {
-        RebuildError::Archive(ArchiveError::NotCovered { before, after }) => {
-            describe_unavailable(target_time, *before, *after)
-        }
-        error => error_chain(error),
-    }
-}
-
-fn describe_unavailable(
-    target_time: RestorePoint,
-    before: Option<RestorePoint>,
-    after: Option<RestorePoint>,
-) -> String {
-    format!("cannot restore to {target_time}: {}", node_archive::describe_nearest_points(before, after))
 }
 
 #[cfg(test)]
@@ -346,6 +360,7 @@ mod tests {
             .handle_command(&ArchiveCommand::PrepareRestore(RestorePoint(7)))
             .await
             .expect_err("it is damaged");
+        let refusal = crate::error_chain(&refusal);
         assert!(refusal.contains("monday/rows/table\" is damaged"), "{refusal}");
     }
 

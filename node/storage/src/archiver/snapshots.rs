@@ -15,12 +15,23 @@ use node_base_backup::BaseBackup;
 
 use crate::disk::{ignore_not_found, sync_dir};
 use crate::reads::error_chain;
-use crate::rebuild::rebuild;
+use crate::rebuild::{RebuildError, rebuild};
 
 /// The snapshots' directory within an archive.
 pub(super) const SNAPSHOT_DIR: &str = "snapshots";
 const STAGING_DIR: &str = ".new";
 const TRASH_DIR: &str = ".gone";
+
+/// The reason why a snapshot's files could not be written or deleted.
+#[derive(Debug, thiserror::Error)]
+pub enum SnapshotError {
+    #[error("cannot create a snapshot in {dir:?}")]
+    Create { dir: PathBuf, source: io::Error },
+    #[error("cannot delete snapshot {name}")]
+    Delete { name: String, source: io::Error },
+    #[error(transparent)]
+    Rebuild(#[from] RebuildError),
+}
 
 /// A snapshot as reported in the archive's status.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,20 +88,20 @@ impl SnapshotDirectory {
 
     /// Creates a snapshot of an archived point in time by replaying the change log since the previous base
     /// backup.
-    pub(super) fn create(&self, name: &str, restore_point: RestorePoint) -> Result<(), String> {
+    pub(super) fn create(&self, name: &str, restore_point: RestorePoint) -> Result<(), SnapshotError> {
         let new = self.dir.join(STAGING_DIR);
-        let failed = |error: io::Error| format!("cannot create a snapshot in {:?}: {error}", self.dir);
+        let failed = |source| SnapshotError::Create { dir: self.dir.clone(), source };
         ignore_not_found(std::fs::remove_dir_all(&new)).map_err(failed)?;
         std::fs::create_dir_all(&self.dir).map_err(failed)?;
         if let Err(error) = rebuild(&self.archive, restore_point, &new) {
             let _ = std::fs::remove_dir_all(&new);
-            return Err(error_chain(&error));
+            return Err(error.into());
         }
         std::fs::rename(&new, self.dir.join(name)).and_then(|()| sync_dir(&self.dir)).map_err(failed)
     }
 
     /// Deletes a snapshot. A missing snapshot is not an error.
-    pub(super) fn remove(&self, name: &str) -> Result<(), String> {
+    pub(super) fn remove(&self, name: &str) -> Result<(), SnapshotError> {
         let gone = self.dir.join(TRASH_DIR);
         let remove = || {
             ignore_not_found(std::fs::remove_dir_all(&gone))?;
@@ -98,6 +109,6 @@ impl SnapshotDirectory {
             ignore_not_found(std::fs::rename(self.dir.join(name), &gone))?;
             ignore_not_found(std::fs::remove_dir_all(&gone))
         };
-        remove().map(drop).map_err(|error| format!("cannot delete snapshot {name}: {error}"))
+        remove().map(drop).map_err(|source| SnapshotError::Delete { name: name.to_owned(), source })
     }
 }

@@ -4,6 +4,7 @@
 //! export is a new row store with only the newest version of each live row. It needs no tombstones, because a
 //! volume restored from it has no earlier votes, readers or peers.
 
+use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -17,9 +18,8 @@ use crate::base_backup;
 use crate::disk::ignore_not_found;
 use crate::formats::{self, FormatError, ROWS_FORMAT};
 
-/// Called for each row in key order. Returns the value to export, `None` to omit the row, or an error
-/// message.
-pub type ExportFilter<'a> = &'a mut dyn FnMut(&[u8], Bytes) -> Result<Option<Bytes>, String>;
+/// Called for each row in key order. Returns the value to export, `None` to omit the row, or an error.
+pub type ExportFilter<'a, E> = &'a mut dyn FnMut(&[u8], Bytes) -> Result<Option<Bytes>, E>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
@@ -30,13 +30,17 @@ pub enum ExportError {
     #[error("cannot rewrite the snapshot's rows")]
     Rows(#[from] RowStoreError),
     #[error("cannot export a row of the snapshot: {0}")]
-    Filter(String),
+    Filter(Box<dyn Error + Send + Sync>),
     #[error("cannot remove {0:?}")]
     Dir(PathBuf, #[source] io::Error),
 }
 
 /// Creates a base backup in the empty directory `into` with only the live rows of the base backup in `from`.
-pub fn export(from: &Path, into: &Path, filter: ExportFilter<'_>) -> Result<(), ExportError> {
+pub fn export<E: Into<Box<dyn Error + Send + Sync>>>(
+    from: &Path,
+    into: &Path,
+    filter: ExportFilter<'_, E>,
+) -> Result<(), ExportError> {
     let source = BaseBackup::open(from)?;
     formats::check_supported(from, u64::from(source.manifest().rows_format), ROWS_FORMAT)?;
     source.verify()?;
@@ -47,11 +51,11 @@ pub fn export(from: &Path, into: &Path, filter: ExportFilter<'_>) -> Result<(), 
     rewritten.and(cleared.map(drop))
 }
 
-fn rewrite_live_rows(
+fn rewrite_live_rows<E: Into<Box<dyn Error + Send + Sync>>>(
     source: &BaseBackup,
     work: &Path,
     into: &Path,
-    filter: ExportFilter<'_>,
+    filter: ExportFilter<'_, E>,
 ) -> Result<(), ExportError> {
     source.restore_files(work)?;
     let (old, _old_writer) = RowStore::open(&work.join("rows"))?;
@@ -62,7 +66,7 @@ fn rewrite_live_rows(
     while let Some(row) = rows.next_row()? {
         let mut row = row.into_newest();
         let Some(RowVersion { ver, value: Some(value) }) = row.versions.pop() else { continue };
-        if let Some(value) = filter(&row.key, value).map_err(ExportError::Filter)? {
+        if let Some(value) = filter(&row.key, value).map_err(|error| ExportError::Filter(error.into()))? {
             let version = encode(&RowVersion { ver, value: Some(value) });
             ingestion.write(&row.key[..], &version[..]).map_err(new.store_error("change"))?;
         }

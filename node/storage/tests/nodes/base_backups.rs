@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use node_base_backup::BaseBackup;
 use node_core::ids::{Epoch, Seq, StreamPosition, TxnOutcome, VersionVector, WriterSlot};
 use node_core::wire::{Membership, Request, Vote};
-use node_storage::{BaseBackupRequest, StorageError, StorageStatus};
+use node_storage::{BaseBackupRequest, StorageError, StorageStatus, error_chain};
 use tokio::sync::oneshot;
 
 use crate::harness::{
@@ -18,7 +18,7 @@ async fn take_base_backup(node: &TestNode, dir: &Path) -> Result<PathBuf, String
     std::fs::create_dir(dir).expect("a new directory");
     let (answer, made) = oneshot::channel();
     node.backup_requests.send(BaseBackupRequest { into: dir.to_owned(), reply: answer }).expect("it runs");
-    made.await.expect("it answers").map(|()| dir.to_owned())
+    made.await.expect("it answers").map(|()| dir.to_owned()).map_err(|error| error_chain(&error))
 }
 
 /// Copies a base backup to each disk of a new volume.
@@ -160,7 +160,7 @@ async fn damaged_or_newer_base_backup_is_rejected_without_changes() {
 }
 
 fn error_text(error: &StorageError) -> String {
-    node_storage::error_chain(error)
+    error_chain(error)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

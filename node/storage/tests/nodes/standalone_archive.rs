@@ -55,7 +55,7 @@ impl TestArchive {
     async fn execute(&self, command: ArchiveCommand) -> Result<(), String> {
         let (answer, done) = oneshot::channel();
         self.requests.send(ArchiveRequest { command, reply: answer }).await.expect("it runs");
-        done.await.expect("it answers")
+        done.await.expect("it answers").map_err(|error| error_chain(&error))
     }
     /// Waits for a restore point that includes all transactions acknowledged so far.
     async fn wait_for_restore_point(&mut self) -> RestorePoint {
