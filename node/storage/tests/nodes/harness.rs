@@ -340,8 +340,12 @@ pub(crate) fn txn(seq: u64, key: &str, base: Option<(u64, u64)>) -> SharedTxn {
 
 /// Like [`txn`], for a new key with a value of the given size.
 pub(crate) fn large_txn(seq: u64, bytes: usize) -> SharedTxn {
-    // Use varying bytes, so that the value is not compressed away.
-    let value = (0..bytes as u64).map(|at| (at.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as u8 ^ seq as u8);
+    // The bytes are pseudo-random, so that sizes on disk do not depend on whether compaction has compressed them.
+    let mut state = seq;
+    let value = (0..bytes).map(|_| {
+        state = state.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(1);
+        (state >> 56) as u8
+    });
     writes(seq, Write { key: format!("large {seq:05}").into(), base: None, value: Some(value.collect()) })
 }
 
