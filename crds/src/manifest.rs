@@ -124,6 +124,29 @@ const MANIFEST_SHAPE: Shape = Shape::Object(&[
 /// Fails on invalid YAML, on zero or several objects, on unknown fields and on values of the wrong type. The
 /// errors include the field and the line where they are known.
 pub fn parse(text: &str) -> Result<AuroraClusterManifest, Vec<SpecError>> {
+    parse_cluster(text, &parse_objects(text)?)
+}
+
+/// Parses a file that may contain other Kubernetes objects, such as a Secret, beside one `AuroraCluster`.
+/// Returns the cluster's manifest and the kinds of the other objects.
+///
+/// # Errors
+///
+/// Fails as [`parse`] does, except on those other objects.
+pub fn parse_among_other_objects(text: &str) -> Result<(AuroraClusterManifest, Vec<String>), Vec<SpecError>> {
+    let mut objects = parse_objects(text)?;
+    let other_kind =
+        |value: &Value| value.get("kind")?.as_str().filter(|kind| *kind != KIND).map(str::to_owned);
+    let other_kinds: Vec<String> = objects.iter().filter_map(|(_, value)| other_kind(value)).collect();
+    // A single object of the wrong kind is kept, so that the error names its kind.
+    if objects.len() > 1 {
+        objects.retain(|(_, value)| other_kind(value).is_none());
+    }
+    Ok((parse_cluster(text, &objects)?, other_kinds))
+}
+
+/// Returns the YAML documents that are not empty, each with its index.
+fn parse_objects(text: &str) -> Result<Vec<(usize, Value)>, Vec<SpecError>> {
     let mut objects = Vec::new();
     for (index, document) in serde_yaml_ng::Deserializer::from_str(text).enumerate() {
         let value = Value::deserialize(document)
@@ -132,7 +155,11 @@ pub fn parse(text: &str) -> Result<AuroraClusterManifest, Vec<SpecError>> {
             objects.push((index, value));
         }
     }
-    let [(index, value)] = objects.as_slice() else {
+    Ok(objects)
+}
+
+fn parse_cluster(text: &str, objects: &[(usize, Value)]) -> Result<AuroraClusterManifest, Vec<SpecError>> {
+    let [(index, value)] = objects else {
         let message = format!("must contain exactly one object of kind {KIND}; found {}", objects.len());
         return Err(vec![SpecError::new("manifest", message)]);
     };
@@ -250,6 +277,15 @@ mod tests {
     fn type_error_names_field_and_line() {
         let errors = parse_errors(&format!("{HEAD}spec: {{instances: many}}"));
         assert!(errors.contains("spec.instances") && errors.contains("line 4"), "{errors}");
+    }
+
+    #[test]
+    fn cluster_is_found_among_other_objects() {
+        let secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: a}\n";
+        let parsed = parse_among_other_objects(&format!("{secret}---\n{HEAD}"));
+        assert_eq!(parsed, Ok((parse(HEAD).expect("valid"), vec!["Secret".to_owned()])));
+        assert!(parse_among_other_objects(&format!("{secret}---\n{HEAD}---\n{HEAD}")).is_err());
+        assert!(parse_among_other_objects(secret).is_err());
     }
 
     #[test]

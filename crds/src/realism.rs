@@ -77,6 +77,17 @@ pub(crate) const SINGLE_MASTER_PARAMETERS: [&str; 4] = [
     "borealis_max_failover_seconds",
 ];
 
+/// The server variable that an instance class sets.
+const CONNECTIONS_PARAMETER: &str = "max_connections";
+
+/// One realism setting and the server variable that implements it.
+struct EffectiveSetting {
+    /// The setting as a command-line argument, such as `staleEndpointSeconds=20`.
+    assignment: String,
+    parameter: &'static str,
+    value: String,
+}
+
 const SECONDS_MAX: i32 = 600;
 /// Must stay below the time that a read waits for a replica; a replica with more lag would never become
 /// ready.
@@ -112,7 +123,13 @@ impl RealismSpec {
                 }
                 None if word.eq_ignore_ascii_case("aurora") => ("preset", Value::from("Aurora")),
                 Some((name, value)) if FIELDS.iter().any(|(field, _)| *field == name) => {
-                    (name, value.parse::<i32>().map_or_else(|_| Value::from(value), Value::from))
+                    match (name, value.parse::<i32>()) {
+                        ("preset" | "instanceClass", _) => (name, Value::from(value)),
+                        (_, Ok(number)) => (name, Value::from(number)),
+                        (_, Err(_)) => {
+                            return Err(format!("{name} must be an integer without a unit, not {value:?}"));
+                        }
+                    }
                 }
                 Some(_) | None => {
                     let names: Vec<&str> = FIELDS.iter().skip(1).map(|(field, _)| *field).collect();
@@ -147,15 +164,34 @@ impl RealismSpec {
         json!({ "spec": { "realism": all } })
     }
 
-    /// Returns a one-line summary of the active settings.
+    /// Returns a one-line summary of the active settings, in the form that [`RealismSpec::of_words`] accepts.
     pub fn describe(realism: Option<&RealismSpec>) -> String {
-        let parameters = realism.map(RealismSpec::parameters).unwrap_or_default();
-        if parameters.is_empty() {
+        RealismSpec::describe_with_parameters(realism, &BTreeMap::new())
+    }
+
+    /// Like [`RealismSpec::describe`], but a setting that one of the cluster's `parameters` overrides gets a
+    /// warning line and is left out of the summary.
+    pub fn describe_with_parameters(
+        realism: Option<&RealismSpec>,
+        parameters: &BTreeMap<String, String>,
+    ) -> String {
+        let settings = realism.map(RealismSpec::effective_settings).unwrap_or_default();
+        if settings.is_empty() {
             return "off: no simulated endpoint delay, replica lag or failover delay".to_owned();
         }
-        let parameters: Vec<String> =
-            parameters.iter().map(|(name, value)| format!("{name} = {value}")).collect();
-        format!("active settings: {}", parameters.join(", "))
+        let (mut active, mut warnings) = (Vec::new(), String::new());
+        for EffectiveSetting { assignment, parameter, value } in settings {
+            match parameters.get(parameter).filter(|actual| **actual != value) {
+                Some(actual) => warnings.push_str(&format!(
+                    "\nWarning: {assignment} has no effect, because the parameter {parameter} is set to {actual}. \
+                     Remove that parameter to get {value}."
+                )),
+                None if parameter == CONNECTIONS_PARAMETER => active.push(format!("{assignment} ({parameter} is {value})")),
+                None => active.push(assignment),
+            }
+        }
+        let active = if active.is_empty() { "none".to_owned() } else { active.join(" ") };
+        format!("active settings: {active}{warnings}")
     }
 
     /// Reports each validation rule to `require`.
@@ -193,6 +229,14 @@ impl RealismSpec {
 
     /// Returns the server variables that implement these settings.
     pub fn parameters(&self) -> BTreeMap<String, String> {
+        self.effective_settings()
+            .into_iter()
+            .map(|setting| (setting.parameter.to_owned(), setting.value))
+            .collect()
+    }
+
+    /// Returns the settings that are set explicitly or by the preset.
+    fn effective_settings(&self) -> Vec<EffectiveSetting> {
         let preset = match self.preset {
             Some(Preset::Aurora) => RealismSpec::aurora_preset(),
             None => RealismSpec::default(),
@@ -203,15 +247,22 @@ impl RealismSpec {
             (min, max) => (min.or(max), max.or(min)),
         };
         let class = self.instance_class.as_ref().or(preset.instance_class.as_ref());
-        let single_master_values = [
-            self.stale_endpoint_seconds.or(preset.stale_endpoint_seconds),
-            self.replica_lag_milliseconds.or(preset.replica_lag_milliseconds),
-            min,
-            max,
+        let numbers = [
+            ("staleEndpointSeconds", self.stale_endpoint_seconds.or(preset.stale_endpoint_seconds)),
+            ("replicaLagMilliseconds", self.replica_lag_milliseconds.or(preset.replica_lag_milliseconds)),
+            ("minFailoverSeconds", min),
+            ("maxFailoverSeconds", max),
         ];
-        let connections = ("max_connections", class.and_then(|class| max_connections(class)));
-        let numbers = SINGLE_MASTER_PARAMETERS.into_iter().zip(single_master_values).chain([connections]);
-        numbers.filter_map(|(name, value)| Some((name.to_owned(), value?.to_string()))).collect()
+        let numbers =
+            numbers.into_iter().zip(SINGLE_MASTER_PARAMETERS).filter_map(|((field, number), parameter)| {
+                let value = number?.to_string();
+                Some(EffectiveSetting { assignment: format!("{field}={value}"), parameter, value })
+            });
+        let class = class.and_then(|class| {
+            let (assignment, value) = (format!("instanceClass={class}"), max_connections(class)?.to_string());
+            Some(EffectiveSetting { assignment, parameter: CONNECTIONS_PARAMETER, value })
+        });
+        numbers.chain(class).collect()
     }
 }
 
@@ -295,7 +346,23 @@ mod tests {
     }
 
     #[test]
+    fn summary_uses_the_accepted_names_and_reports_overridden_settings() {
+        let aurora = RealismSpec::of_words(["aurora"]).expect("valid");
+        let delays = "active settings: staleEndpointSeconds=20 replicaLagMilliseconds=20 minFailoverSeconds=6 maxFailoverSeconds=16";
+        assert_eq!(
+            RealismSpec::describe(aurora.as_ref()),
+            format!("{delays} instanceClass=db.t4g.medium (max_connections is 90)")
+        );
+        let parameters = [("max_connections".to_owned(), "200".to_owned())].into();
+        let text = RealismSpec::describe_with_parameters(aurora.as_ref(), &parameters);
+        let warning = "Warning: instanceClass=db.t4g.medium has no effect, because the parameter max_connections is set to 200.";
+        assert!(text.starts_with(&format!("{delays}\n{warning}")), "{text}");
+    }
+
+    #[test]
     fn invalid_arguments_are_rejected() {
+        let error = RealismSpec::of_words(["staleEndpointSeconds=10s"]).expect_err("it has a unit");
+        assert_eq!(error, r#"staleEndpointSeconds must be an integer without a unit, not "10s""#);
         assert_eq!(RealismSpec::of_words(["off"]), Ok(None));
         for wrong in [&["of"][..], &["lag=3"], &["off", "aurora"], &[], &["replicaLagMilliseconds=much"]] {
             assert!(RealismSpec::of_words(wrong.iter().copied()).is_err(), "{wrong:?}");

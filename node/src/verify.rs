@@ -44,8 +44,26 @@ pub(crate) struct VerifyArgs {
     store: ObjectStoreArgs,
 }
 
-/// A description of what a check verified, or of why it failed.
-type CheckResult = Result<String, String>;
+/// The reason why a check failed.
+#[derive(Debug, thiserror::Error)]
+enum CheckError {
+    #[error("{0}")]
+    CorruptFile(FileFault),
+    #[error("no point in time can be restored yet")]
+    NoRestorePoint,
+    /// The backup cannot be read or restored.
+    #[error(transparent)]
+    Unreadable(Box<dyn std::error::Error>),
+}
+
+impl CheckError {
+    fn unreadable(error: impl std::error::Error + 'static) -> CheckError {
+        CheckError::Unreadable(Box::new(error))
+    }
+}
+
+/// A description of what a check verified, or the reason why it failed.
+type CheckResult = Result<String, CheckError>;
 
 #[derive(Default)]
 struct VerifyReport {
@@ -58,16 +76,18 @@ impl VerifyReport {
         self.checks += 1;
         self.failures += usize::from(verdict.is_err());
         let word = if verdict.is_ok() { "ok" } else { "FAILED" };
-        let (Ok(text) | Err(text)) = verdict;
+        let text = verdict.unwrap_or_else(|error| error_chain(&error));
         // A closed pipe must not leave the temporary files behind.
         let _ = writeln!(io::stdout(), "{word:<7}{subject}: {text}");
     }
 
     /// Prints one line per fault, or the `intact` message if there are none.
-    fn add_faults(&mut self, subject: &str, faults: Result<Vec<FileFault>, String>, intact: String) {
+    fn add_faults(&mut self, subject: &str, faults: Result<Vec<FileFault>, CheckError>, intact: String) {
         match faults {
             Ok(faults) if faults.is_empty() => self.add(subject, Ok(intact)),
-            Ok(faults) => faults.iter().for_each(|fault| self.add(subject, Err(fault.to_string()))),
+            Ok(faults) => {
+                faults.into_iter().for_each(|fault| self.add(subject, Err(CheckError::CorruptFile(fault))))
+            }
             Err(reason) => self.add(subject, Err(reason)),
         }
     }
@@ -88,7 +108,7 @@ pub(crate) async fn run(args: VerifyArgs) -> Result<(), RoleError> {
         report.add(&format!("snapshot {}", name.display()), restore_snapshot(&snapshots.join(name), &work));
     }
     if is_selected(BackupPart::Archive) && args.dir.exists() {
-        let faults = Archive::new(&args.dir).verify().map_err(text);
+        let faults = Archive::new(&args.dir).verify().map_err(CheckError::unreadable);
         report.add_faults("archive", faults, "every file is intact".to_owned());
         report.add("archive", restore_archive(&args.dir, &work));
     }
@@ -129,10 +149,6 @@ fn lock_work_dir(work: &Path) -> Result<File, RoleError> {
     Ok(lock)
 }
 
-fn text(error: impl std::error::Error) -> String {
-    error_chain(&error)
-}
-
 fn snapshot_names(dir: &Path) -> Result<Vec<PathBuf>, RoleError> {
     let entries = fs::read_dir(dir).map_err(|source| RoleError::File { path: dir.to_owned(), source })?;
     let names = entries.flatten().map(|entry| PathBuf::from(entry.file_name()));
@@ -144,7 +160,7 @@ fn snapshot_names(dir: &Path) -> Result<Vec<PathBuf>, RoleError> {
 /// Opens a base backup as a storage node would, and reads all its rows.
 fn read_all_rows(backup: &BaseBackup, work: &Path) -> CheckResult {
     let mut keys = 0_u64;
-    read_rows(backup, &work.join("rows"), |_, _| keys += 1).map_err(text)?;
+    read_rows(backup, &work.join("rows"), |_, _| keys += 1).map_err(CheckError::unreadable)?;
     Ok(format!(
         "restored {} and read {keys} rows and index entries",
         RestorePoint(backup.manifest().created_at_ms)
@@ -154,7 +170,7 @@ fn read_all_rows(backup: &BaseBackup, work: &Path) -> CheckResult {
 /// Runs a check that needs an empty directory for a base backup.
 fn with_scratch_dir(work: &Path, check: impl FnOnce(&Path) -> CheckResult) -> CheckResult {
     let dir = work.join("seed");
-    fs::create_dir(&dir).map_err(text)?;
+    fs::create_dir(&dir).map_err(CheckError::unreadable)?;
     let verdict = check(&dir);
     let _ = fs::remove_dir_all(&dir);
     verdict
@@ -163,33 +179,37 @@ fn with_scratch_dir(work: &Path, check: impl FnOnce(&Path) -> CheckResult) -> Ch
 fn restore_snapshot(path: &Path, work: &Path) -> CheckResult {
     with_scratch_dir(work, |dir| {
         let backup = if path.is_file() { BaseBackup::unpack(path, dir) } else { BaseBackup::open(path) };
-        read_all_rows(&backup.map_err(text)?, work)
+        read_all_rows(&backup.map_err(CheckError::unreadable)?, work)
     })
 }
 
 fn restore_point_in_time(archive: &Path, restore_point: RestorePoint, work: &Path) -> CheckResult {
     with_scratch_dir(work, |dir| {
-        rebuild(archive, restore_point, dir).map_err(text)?;
-        read_all_rows(&BaseBackup::open(dir).map_err(text)?, work)
+        rebuild(archive, restore_point, dir).map_err(CheckError::unreadable)?;
+        read_all_rows(&BaseBackup::open(dir).map_err(CheckError::unreadable)?, work)
     })
 }
 
 fn restore_archive(archive: &Path, work: &Path) -> CheckResult {
-    let latest =
-        Archive::new(archive).restorable_ranges().map_err(text)?.into_iter().map(|(_, last)| last).max();
-    restore_point_in_time(archive, latest.ok_or("no point in time can be restored yet")?, work)
+    let latest = Archive::new(archive)
+        .restorable_ranges()
+        .map_err(CheckError::unreadable)?
+        .into_iter()
+        .map(|(_, last)| last)
+        .max();
+    restore_point_in_time(archive, latest.ok_or(CheckError::NoRestorePoint)?, work)
 }
 
 async fn verify_store(args: &VerifyArgs, work: &Path, report: &mut VerifyReport) {
     let bucket = match args.store.bucket(&args.cluster) {
         Ok(Some(bucket)) => bucket,
         Ok(None) => return,
-        Err(error) => return report.add("store", Err(text(error))),
+        Err(error) => return report.add("store", Err(CheckError::unreadable(error))),
     };
     let (subject, volume) = (format!("store {}", bucket.url()), args.volume.as_deref());
     let found = match audit(&bucket, volume, work).await {
         Ok(found) => found,
-        Err(error) => return report.add(&subject, Err(text(error))),
+        Err(error) => return report.add(&subject, Err(CheckError::unreadable(error))),
     };
     if found.objects > 0 {
         let snapshots = found.snapshots.iter().map(|name| format!("\n         snapshot {name}"));
@@ -198,7 +218,7 @@ async fn verify_store(args: &VerifyArgs, work: &Path, report: &mut VerifyReport)
         report.add_faults(&subject, Ok(found.faults), intact);
     }
     let archive = work.join("archive");
-    let fetched = fetch(&bucket, &args.cluster, volume, None, &archive).await.map_err(text);
+    let fetched = fetch(&bucket, &args.cluster, volume, None, &archive).await.map_err(CheckError::unreadable);
     report.add(
         &subject,
         fetched.and_then(|fetched| restore_point_in_time(&archive, fetched.restore_point, work)),

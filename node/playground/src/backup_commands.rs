@@ -22,7 +22,9 @@ use crate::snapshots::{self, SnapshotDir, SnapshotError, SnapshotReport, format_
 use crate::status::shell_quote;
 
 /// Copies only the live rows of the base backup in `from` to a new base backup in the empty directory `into`.
-pub type ExportFn = fn(from: &Path, into: &Path) -> Result<(), String>;
+pub type ExportFn = fn(from: &Path, into: &Path) -> Result<(), ExportError>;
+/// The error of the storage layer, which this crate does not depend on.
+pub type ExportError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Words after `snapshot` that are more likely meant as a subcommand than as a name.
 const RESERVED_NAMES: [&str; 2] = ["list", "ls"];
@@ -74,7 +76,7 @@ fn export_to_file(
     }
     let (_, hidden) = snapshot_dir.reserve_name(None, ".export")?;
     let dir = snapshot_dir.dir().join(&hidden);
-    let packed = export(backup.dir(), &dir).map_err(PlaygroundError::Rejected).and_then(|()| {
+    let packed = export(backup.dir(), &dir).map_err(PlaygroundError::Export).and_then(|()| {
         let live = BaseBackup::open(&dir).map_err(SnapshotError::from)?;
         snapshots::write_snapshot_file(&live, path)?;
         Ok(format_size(live.manifest().total_bytes()))

@@ -82,8 +82,8 @@ pub struct ContainerArgs {
 pub enum ContainerError {
     #[error(transparent)]
     Setting(#[from] SettingError),
-    #[error("{0}")]
-    Option(String),
+    #[error("invalid option {name}: {reason}")]
+    InvalidOption { name: String, reason: String },
     #[error("cannot run {program}")]
     Command { program: String, source: std::io::Error },
     #[error("cannot change the owner of {path:?} to user {user}")]
@@ -116,7 +116,7 @@ pub fn run(args: &ContainerArgs, check: ParameterCheck) -> Result<(), Playground
         tracing::warn!("{warning}");
     }
     let port = options::port(&raw_options).unwrap_or(args.port);
-    let options = ServerOptions::from_raw(raw_options, check).map_err(ContainerError::Option)?;
+    let options = ServerOptions::from_raw(raw_options, check)?;
     if !options.ignored.is_empty() {
         tracing::warn!(options = options.ignored.join(", "), "ignoring options that have no effect");
     }

@@ -7,10 +7,20 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use crate::endpoints::{self, EndpointKind};
-use crate::ports;
+use crate::ports::{self, PortsError};
 use crate::routes::Routes;
 
 pub(crate) const MAX_CUSTOM_ENDPOINTS: u8 = 20;
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CustomEndpointError {
+    #[error("a cluster can have at most {MAX_CUSTOM_ENDPOINTS} custom endpoints")]
+    TooMany,
+    #[error(transparent)]
+    Listen(#[from] PortsError),
+    #[error("cannot start a custom endpoint")]
+    Start(#[source] std::io::Error),
+}
 
 /// The definition of a custom endpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,7 +63,7 @@ impl CustomEndpoints {
         desired: Vec<CustomEndpointSpec>,
         now: &Routes,
         address: impl Fn(u8) -> SocketAddr,
-    ) -> Result<(), String> {
+    ) -> Result<(), CustomEndpointError> {
         // Dropping an endpoint's sender stops its thread.
         self.0.retain(|active| desired.iter().any(|spec| spec.name == active.spec.name));
         for spec in desired {
@@ -65,13 +75,11 @@ impl CustomEndpoints {
             }
             let free = |at: &SocketAddr| self.0.iter().all(|active| active.address != *at);
             let address = (0..MAX_CUSTOM_ENDPOINTS).map(&address).find(free);
-            let address = address.ok_or_else(|| {
-                format!("a cluster can have at most {MAX_CUSTOM_ENDPOINTS} custom endpoints")
-            })?;
-            let listener = ports::listen(address).map_err(|error| error.to_string())?;
+            let address = address.ok_or(CustomEndpointError::TooMany)?;
+            let listener = ports::listen(address)?;
             let (sender, routes) = watch::channel(routes);
             endpoints::start(vec![(listener, EndpointKind::Reader(<_>::default()))], &routes)
-                .map_err(|error| format!("cannot start a custom endpoint: {error}"))?;
+                .map_err(CustomEndpointError::Start)?;
             self.0.push(ActiveCustomEndpoint { spec, address, routes: sender });
         }
         Ok(())

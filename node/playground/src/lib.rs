@@ -56,7 +56,7 @@ mod web_console;
 use std::path::PathBuf;
 
 pub use args::PlaygroundArgs;
-pub use backup_commands::ExportFn;
+pub use backup_commands::{ExportError, ExportFn};
 pub use container::{ContainerArgs, ContainerError, ParameterCheck, ParameterError, run as run_container};
 
 use args::{PlaygroundCommand, ProcessTargetArgs};
@@ -97,6 +97,8 @@ pub enum PlaygroundError {
         "the instances exit at startup, so the cluster was stopped. Last lines of the log of {instance}:\n{log}"
     )]
     InstancesCrashed { instance: String, log: String },
+    #[error("cannot export the snapshot")]
+    Export(#[source] ExportError),
     #[error("cannot read the archive")]
     Archive(#[source] ArchiveError),
     #[error("cannot {action}")]
@@ -138,7 +140,9 @@ impl PlaygroundError {
                 | SnapshotError::FileExists(_),
             )
             | PlaygroundError::Ports(_)
-            | PlaygroundError::Container(ContainerError::Setting(_) | ContainerError::Option(_)) => 2,
+            | PlaygroundError::Container(ContainerError::Setting(_) | ContainerError::InvalidOption { .. }) => {
+                2
+            }
             PlaygroundError::Layout(_)
             | PlaygroundError::Snapshot(_)
             | PlaygroundError::Container(_)
@@ -148,11 +152,20 @@ impl PlaygroundError {
             | PlaygroundError::Connect(_)
             | PlaygroundError::InstancesCrashed { .. }
             | PlaygroundError::Archive(_)
+            | PlaygroundError::Export(_)
             | PlaygroundError::System { .. }
             | PlaygroundError::Rejected(_)
             | PlaygroundError::BackgroundExited { .. }
             | PlaygroundError::NotReady { .. } => 1,
         }
+    }
+}
+
+/// Formats an error with all its causes.
+pub(crate) fn error_chain(error: &dyn std::error::Error) -> String {
+    match error.source() {
+        Some(source) => format!("{error}: {}", error_chain(source)),
+        None => error.to_string(),
     }
 }
 

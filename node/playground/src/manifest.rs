@@ -8,6 +8,7 @@ use crds::manifest::{self, AuroraClusterManifest, ManifestMetadata};
 use crds::validate::{SpecError, ValidatedCluster, validate, validate_change};
 use node_base_backup::BackupManifest;
 
+use crate::commands::print_notice;
 use crate::container::{ParameterCheck, ParameterError};
 use crate::data_dir::{DataDir, PlaygroundRecord, command_hint};
 
@@ -93,7 +94,15 @@ pub(crate) fn is_standard_input(path: &Path) -> bool {
 }
 
 fn parse(path: &Path, text: &str) -> Result<AuroraClusterManifest, ManifestError> {
-    manifest::parse(text).map_err(|errors| ManifestError::Invalid { path: path.to_path_buf(), errors })
+    let (manifest, other_kinds) = manifest::parse_among_other_objects(text)
+        .map_err(|errors| ManifestError::Invalid { path: path.to_path_buf(), errors })?;
+    for kind in other_kinds {
+        print_notice(&format!(
+            "Warning: the {kind} in {} is ignored, because the playground reads only the AuroraCluster.",
+            path.display()
+        ));
+    }
+    Ok(manifest)
 }
 
 /// Returns the manifest stored in a snapshot, or the default.

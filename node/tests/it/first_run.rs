@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -62,6 +63,19 @@ fn snapshot_commands_do_not_mistake_a_format_or_a_verb_for_a_name() {
     assert_eq!(json(&["snapshot", "--output", "json"])["name"], "snapshot-1");
     let listing = json(&["snapshots", "-o", "json"]);
     assert!(members(&listing, "snapshots").map(|snapshot| &snapshot["name"]).eq(["snapshot-1"]), "{listing}");
+}
+
+#[test]
+fn first_scheduled_snapshot_follows_the_start_and_overridden_realism_is_reported() {
+    let extra_spec =
+        "  parameters: {max_connections: 50}\n  backup:\n    snapshots: {schedule: '0 3 * * *'}\n";
+    let cluster = PlaygroundFixture::up(&TestManifest { extra_spec, ..TestManifest::small() }, &[]);
+    let printed = cluster.playground(&["realism", "aurora"]);
+    assert!(printed.contains("because the parameter max_connections is set to 50"), "{printed}");
+    assert!(cluster.playground(&["resume", "it-0"]).contains("it-0 is not paused"));
+    // The regular check of the schedule comes after 20 s.
+    let listed = || cluster.playground(&["snapshots"]).starts_with("NAME").then_some(());
+    assert!(poll(Duration::from_secs(15), listed).is_some());
 }
 
 /// A home directory for playgrounds without `--data-dir`.

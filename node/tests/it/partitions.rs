@@ -29,7 +29,7 @@ fn read_until_closed(mut connection: Conn, stop: &mpsc::Receiver<()>) -> Instant
 }
 
 fn check_writer_partition(more: &[&str]) {
-    let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &["--cuttable"]);
+    let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &["--partitionable"]);
     create_table(&mut cluster.connect("cluster"));
     let writer = cluster.writer();
     let load = WriteLoad::start(cluster.address("cluster"), 1);
@@ -41,7 +41,7 @@ fn check_writer_partition(more: &[&str]) {
     let reader = std::thread::spawn(move || read_until_closed(old, &stopped));
 
     let partitioned_at = Instant::now();
-    cluster.playground(&[&["cut", &writer], more].concat());
+    cluster.playground(&[&["partition", &writer], more].concat());
     assert!(cluster.status()["cuts"].as_array().is_some_and(|cuts| cuts.len() >= 6), "{}", cluster.status());
     cluster.wait_for_another_writer(&writer);
     load.wait_for_writes(50);
@@ -75,12 +75,12 @@ fn one_way_partitioned_writer_stops_reading_and_is_replaced() {
 
 #[test]
 fn partitioned_storage_node_catches_up_and_rejoins_the_quorum() {
-    let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &["--cuttable"]);
+    let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &["--partitionable"]);
     create_table(&mut cluster.connect("cluster"));
     let nodes: Vec<String> = members(&cluster.status(), "storage").map(name_of).collect();
     let load = WriteLoad::start(cluster.address("cluster"), 1);
     load.wait_for_writes(50);
-    cluster.playground(&["cut", &nodes[0]]);
+    cluster.playground(&["partition", &nodes[0]]);
     load.wait_for_writes(300);
     cluster.playground(&["heal", &nodes[0]]);
     cluster.wait_until_ready();
@@ -106,10 +106,10 @@ fn partitioned_storage_node_catches_up_and_rejoins_the_quorum() {
 }
 
 #[test]
-fn partition_without_cuttable_flag_fails_with_a_hint() {
+fn partition_without_partitionable_flag_fails_with_a_hint() {
     let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
-    let refused = cluster.try_playground(&["cut", "it-0"]);
+    let refused = cluster.try_playground(&["partition", "it-0"]);
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(!refused.status.success() && said.contains("up --cuttable"), "{said}");
+    assert!(!refused.status.success() && said.contains("up --partitionable"), "{said}");
     assert_eq!(cluster.status()["cuts"], Value::Null);
 }

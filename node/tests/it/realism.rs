@@ -71,7 +71,7 @@ fn failover_time_replica_lag_and_limits_can_be_changed_at_runtime() {
     );
     let wanted = ["replicaLagMilliseconds=700", "minFailoverSeconds=3", "instanceClass=db.t3.small"];
     let said = cluster.playground(&[&["realism"], &wanted[..]].concat());
-    assert!(said.contains("borealis_max_failover_seconds = 3"), "{said}");
+    assert!(said.contains("maxFailoverSeconds=3"), "{said}");
     assert_eq!(cluster.playground(&["realism"]), said);
 
     let (old, replica) = (cluster.writer(), cluster.replica());

@@ -22,6 +22,8 @@ pub(super) fn realism(
         let patch = RealismSpec::patch(settings.as_ref()).to_string();
         kubectl.run(&["patch", "auroraclusters.borealis.dev", name, "--type=merge", "--patch", &patch])?;
     }
-    print_line(&format!("{name}: {}", RealismSpec::describe(settings.as_ref())));
+    let parameters = cluster.spec.parameters.iter().map(|(name, value)| (name.clone(), value.to_string()));
+    let summary = RealismSpec::describe_with_parameters(settings.as_ref(), &parameters.collect());
+    print_line(&format!("{name}: {summary}"));
     Ok(ExitCode::SUCCESS)
 }

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use super::ContainerError;
+
 /// The reason why a parameter cannot be set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ParameterError {
@@ -111,7 +113,10 @@ pub(crate) fn port(all: &[RawOption]) -> Option<u16> {
 
 impl ServerOptions {
     /// Validates raw options. Later options override earlier ones.
-    pub(crate) fn from_raw(all: Vec<RawOption>, check: ParameterCheck) -> Result<ServerOptions, String> {
+    pub(crate) fn from_raw(
+        all: Vec<RawOption>,
+        check: ParameterCheck,
+    ) -> Result<ServerOptions, ContainerError> {
         let mut options = ServerOptions::default();
         let effective = [port(&all).map(|_| "port"), last_value(&all, "datadir").map(|_| "datadir")];
         for (name, value) in all {
@@ -138,7 +143,9 @@ impl ServerOptions {
                         break;
                     }
                     Err(ParameterError::Unknown) => {}
-                    Err(ParameterError::InvalidValue(reason)) => return Err(reason),
+                    Err(ParameterError::InvalidValue(reason)) => {
+                        return Err(ContainerError::InvalidOption { name: name.to_owned(), reason });
+                    }
                 }
             }
             if !recognized {
@@ -224,6 +231,7 @@ mod tests {
     #[test]
     fn invalid_value_is_rejected() {
         let refused = ServerOptions::from_raw(vec![("max_connections".into(), Some("many".into()))], check);
-        assert_eq!(refused, Err("max_connections is no number".to_owned()));
+        let error = refused.expect_err("not a number").to_string();
+        assert_eq!(error, "invalid option max_connections: max_connections is no number");
     }
 }

@@ -22,6 +22,7 @@ use tracing::{error, info, warn};
 
 use super::{Supervisor, SupervisorEvent, restore};
 use crate::control::{ControlResponse, ProcessAction, ReplyTo};
+use crate::error_chain;
 use crate::object_store;
 use crate::ports::loopback;
 use crate::process;
@@ -255,11 +256,14 @@ impl Supervisor {
                     BaseBackup::open(&backup_path).is_ok_and(|backup| backup.manifest().volume == volume);
                 match is_same_volume && std::fs::rename(&backup_path, &destination).is_ok() {
                     true => Ok(()),
-                    false => snapshot_dir.remove(&name).map_err(|error| error.to_string()),
+                    false => Ok(snapshot_dir.remove(&name)?),
                 }
             });
-            if let Err(reason) = placed {
-                warn!(reason, "failed to create a base backup for the archive; retrying");
+            if let Err(error) = placed {
+                warn!(
+                    error = error_chain(&error),
+                    "failed to create a base backup for the archive; retrying"
+                );
                 time::sleep(RETRY_DELAY).await;
             }
             let _ = events.send(SupervisorEvent::Archive(ArchiverEvent::BaseBackupFinished));
@@ -311,6 +315,7 @@ impl Supervisor {
                 }
                 format!("{name} was not running; it stays down until you start it")
             }
+            ProcessAction::Resume if was_running && !archiver.paused => format!("{name} is not paused"),
             ProcessAction::Pause | ProcessAction::Resume if was_running => {
                 archiver.paused = action == ProcessAction::Pause;
                 archiver.signal(&[if archiver.paused { Signal::STOP } else { Signal::CONT }]);

@@ -22,10 +22,7 @@ impl Supervisor {
         let mut manifest =
             manifest::parse(&self.setup.manifest).expect("the manifest was validated at startup");
         if words.is_empty() {
-            return self.respond(
-                reply_to,
-                ControlResponse::Success(RealismSpec::describe(manifest.spec.realism.as_ref())),
-            );
+            return self.respond(reply_to, ControlResponse::Success(self.describe_realism(&manifest)));
         }
         let before = manifest.spec.realism.clone();
         let validation = RealismSpec::of_words(words.iter().map(String::as_str)).and_then(|realism| {
@@ -39,7 +36,7 @@ impl Supervisor {
         if let Err(error) = self.persist_realism(&manifest, before.as_ref()) {
             return self.respond(reply_to, ControlResponse::Rejected(error.to_string()));
         }
-        let text = RealismSpec::describe(manifest.spec.realism.as_ref());
+        let text = self.describe_realism(&manifest);
         let requests =
             self.build_settings_requests(|member| member.running().is_some_and(|running| !running.paused));
         self.response_tasks.spawn(async move {
@@ -58,6 +55,10 @@ impl Supervisor {
             };
             reply_to.send(response).await;
         });
+    }
+
+    fn describe_realism(&self, manifest: &AuroraClusterManifest) -> String {
+        RealismSpec::describe_with_parameters(manifest.spec.realism.as_ref(), &self.setup.cluster.parameters)
     }
 
     /// Saves the realism settings for instances that start later, for snapshots, and for the next `up`

@@ -13,6 +13,7 @@ use super::Supervisor;
 use crate::control::{ControlResponse, ReplyTo};
 use crate::custom_endpoints::{CustomEndpointSpec, MAX_CUSTOM_ENDPOINTS};
 use crate::data_dir::{LayoutError, PlaygroundRecord};
+use crate::error_chain;
 use crate::managed_process::{LifecycleState, NodeProcess, StopReason};
 use crate::manifest;
 use crate::ports;
@@ -278,7 +279,7 @@ impl Supervisor {
                 self.publish_state();
                 ControlResponse::Success("custom endpoints updated".into())
             }
-            Err(error) => ControlResponse::Rejected(error),
+            Err(error) => ControlResponse::Rejected(error_chain(&error)),
         }
     }
 }

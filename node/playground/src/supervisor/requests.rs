@@ -2,7 +2,6 @@
 
 use std::io::ErrorKind;
 
-use crds::cluster::Mode;
 use crds::names::Component;
 use node_api::client::{ClientError, NodeClient};
 use node_api::{StepDownRequest, basic_authorization};
@@ -11,6 +10,7 @@ use tracing::info;
 
 use super::Supervisor;
 use crate::control::{ControlRequest, ControlResponse, ProcessAction, ReplyTo};
+use crate::failover::check_switchover;
 use crate::fault_proxy::{PartitionError, ProxyNetwork};
 use crate::managed_process::{LifecycleState, RunningProcess, StopReason};
 use crate::process;
@@ -67,12 +67,15 @@ impl Supervisor {
                 let peer = other.as_deref().unwrap_or("all other nodes");
                 Ok(match one_way {
                     true => format!("traffic from {name} to {peer} is blocked"),
-                    false => format!("{name} is cut off from {peer}"),
+                    false => format!("{name} is partitioned from {peer}"),
                 })
             }),
             ControlRequest::Heal { name, other } => self.change_partitions(|network| {
                 let healed = network.heal(name.as_deref(), other.as_deref())?;
-                Ok(format!("healed {healed} link directions; {} still blocked", network.partitions().len()))
+                Ok(format!(
+                    "unblocked {healed} one-way links between nodes; {} remain blocked",
+                    network.partitions().len()
+                ))
             }),
             ControlRequest::Snapshot { name, hidden } => return self.snapshot(name, hidden, reply_to),
             ControlRequest::Restore { name, label, force } => {
@@ -93,9 +96,9 @@ impl Supervisor {
     ) -> ControlResponse {
         let Some(network) = &mut self.setup.network else {
             let [down, up] =
-                ["down --keep-data", "up --cuttable"].map(|words| self.setup.layout.command_hint(words));
+                ["down --keep-data", "up --partitionable"].map(|words| self.setup.layout.command_hint(words));
             return ControlResponse::Rejected(format!(
-                "network partitions require --cuttable: run {down}, then {up}"
+                "network partitions require --partitionable: run {down}, then {up}"
             ));
         };
         match change(network) {
@@ -185,27 +188,15 @@ impl Supervisor {
 
     /// Asks the writer to step down for a switchover, as the operator does.
     pub(super) fn fail_over(&mut self, to: Option<String>, reply_to: ReplyTo) {
-        let writer = self.setup.routes.borrow().writer.as_ref().map(|writer| writer.name.clone());
+        let writer = match check_switchover(&self.report(), to.as_deref()) {
+            Ok(writer) => writer.name.clone(),
+            Err(error) => return self.respond(reply_to, ControlResponse::Rejected(error.to_string())),
+        };
         let instances = self.setup.processes.iter().filter(|member| member.component == Component::Instance);
         let ready_instances: Vec<_> = instances
             .filter(|member| member.process_state() == ProcessState::Ready)
             .map(|member| (member.name.clone(), member.http_address()))
             .collect();
-        let refusal = match (&writer, &to) {
-            _ if self.setup.cluster.mode == Mode::MultiMaster => {
-                "cannot fail over: in multi-master mode every instance is a writer"
-            }
-            (None, _) => "cannot fail over: the cluster currently has no writer",
-            (_, Some(_)) if to == writer => "cannot fail over: that instance is already the writer",
-            (_, Some(to)) if !ready_instances.iter().any(|(name, _)| name == to) => {
-                "cannot fail over: the target is not a ready replica; `status` lists the instances"
-            }
-            _ if ready_instances.len() < 2 => "cannot fail over: no replica is ready",
-            _ => "",
-        };
-        let (Some(writer), "") = (writer, refusal) else {
-            return self.respond(reply_to, ControlResponse::Rejected(refusal.into()));
-        };
         let Credentials { user, password, .. } = &self.setup.credentials;
         let login = basic_authorization(user.as_bytes(), password.as_bytes());
         let request = StepDownRequest { to, epoch: None };
@@ -240,6 +231,9 @@ impl Supervisor {
         let Some(running) = member.running_mut() else {
             return ControlResponse::Rejected(format!("{name} is not running: start it first"));
         };
+        if !paused && !running.paused {
+            return ControlResponse::Success(format!("{name} is not paused"));
+        }
         let (signal, done) = if paused { (Signal::STOP, "paused") } else { (Signal::CONT, "resumed") };
         if !process::send_signal(&mut running.child, signal) {
             return ControlResponse::Rejected(format!("{name} has just exited"));

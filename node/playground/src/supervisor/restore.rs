@@ -5,25 +5,78 @@
 //! again afterwards, and network partitions are healed.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crds::names::Component;
 use node_api::client::{ClientError, NodeClient};
 use node_api::{BaseBackupRequest, NodeStatus};
-use node_base_backup::BaseBackup;
+use node_base_backup::{BaseBackup, BaseBackupError};
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinError;
 use tracing::warn;
 
 use super::{Supervisor, SupervisorEvent};
 use crate::control::{ControlRequest, ControlResponse, ProcessAction, ReplyTo};
 use crate::data_dir::DataDir;
+use crate::error_chain;
 use crate::managed_process::LifecycleState;
 use crate::snapshots::{MAX_UNDO_SNAPSHOTS, SnapshotDir, SnapshotError};
 use crate::status::ProcessState;
 
 /// Timeout for a storage node to create a snapshot.
 const SNAPSHOT_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CreateSnapshotError {
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
+    #[error(
+        "no storage node is ready: see {}, and start stopped ones with {}",
+        .0.command_hint("status"),
+        .0.command_hint("start NAME")
+    )]
+    NoReadyNode(DataDir),
+    /// Every ready storage node failed, for these reasons.
+    #[error("{}", .0.join("; "))]
+    AllNodesFailed(Vec<String>),
+}
+
+#[derive(Debug, thiserror::Error)]
+enum NodeSnapshotError {
+    #[error("{reason}")]
+    Rejected { reason: String },
+    #[error("the request failed: {0}")]
+    Request(ClientError),
+    #[error(transparent)]
+    Verification(#[from] BaseBackupError),
+    #[error(transparent)]
+    Task(#[from] JoinError),
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ReplaceDisksError {
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
+    #[error("cannot save the current state as a snapshot ({}). Pass --force to restore without saving it", error_chain(.0))]
+    UndoSnapshot(CreateSnapshotError),
+    #[error(transparent)]
+    Task(#[from] JoinError),
+}
+
+#[derive(Debug, thiserror::Error)]
+enum RestoreError {
+    #[error("the restore failed and the cluster is unchanged")]
+    Unchanged(#[from] ReplaceDisksError),
+    #[error(
+        "restored the cluster to {label}, but it is not ready after {seconds} s: see {status_command}. {undo_message}"
+    )]
+    NotReady { label: String, seconds: u64, status_command: String, undo_message: String },
+}
+
+fn to_response(result: Result<String, impl std::error::Error>) -> ControlResponse {
+    result.map_or_else(|error| ControlResponse::Rejected(error_chain(&error)), ControlResponse::Success)
+}
 
 /// The inputs needed to create a snapshot.
 #[derive(Clone)]
@@ -67,7 +120,7 @@ impl Supervisor {
         self.response_tasks.spawn(async move {
             let default_prefix = if hidden { ".clone" } else { "snapshot" };
             let result = create_snapshot(&source, name.as_deref(), default_prefix).await;
-            reply_to.send(result.map_or_else(ControlResponse::Rejected, ControlResponse::Success)).await;
+            reply_to.send(to_response(result)).await;
         });
     }
 
@@ -92,7 +145,7 @@ impl Supervisor {
         };
         self.response_tasks.spawn(async move {
             let restored = job.restore(&name, &label, force).await;
-            reply_to.send(restored.map_or_else(ControlResponse::Rejected, ControlResponse::Success)).await;
+            reply_to.send(to_response(restored)).await;
         });
     }
 }
@@ -102,13 +155,12 @@ pub(super) async fn create_snapshot(
     source: &SnapshotSource,
     name: Option<&str>,
     default_prefix: &str,
-) -> Result<String, String> {
+) -> Result<String, CreateSnapshotError> {
     let snapshot_dir = SnapshotDir::new(&source.layout);
-    let text = |error: SnapshotError| error_chain(&error);
-    let (name, hidden) = snapshot_dir.reserve_name(name, default_prefix).map_err(text)?;
+    let (name, hidden) = snapshot_dir.reserve_name(name, default_prefix)?;
     let result = create_in_staging(source, &snapshot_dir, &hidden)
         .await
-        .and_then(|()| snapshot_dir.commit(&hidden, &name).map_err(text));
+        .and_then(|()| Ok(snapshot_dir.commit(&hidden, &name)?));
     if result.is_err() {
         // Release the reserved name. The next start removes whatever cannot be removed now.
         let _ = snapshot_dir.remove(&hidden);
@@ -120,51 +172,49 @@ async fn create_in_staging(
     source: &SnapshotSource,
     snapshot_dir: &SnapshotDir,
     hidden: &str,
-) -> Result<(), String> {
+) -> Result<(), CreateSnapshotError> {
     let dir = snapshot_dir.dir().join(hidden);
     let mut reasons = Vec::new();
     for (node, address) in &source.nodes {
-        snapshot_dir.clear_staging(hidden).map_err(|error| error_chain(&error))?;
-        let client = NodeClient::new(*address).with_timeout(SNAPSHOT_REQUEST_TIMEOUT);
-        let result = match client.create_base_backup(&BaseBackupRequest { into: hidden.to_owned() }).await {
-            Ok(()) => verify_and_attach_manifest(dir.clone(), source.manifest.clone()).await,
-            Err(ClientError::Rejected { body, .. }) => Err(body),
-            Err(error) => Err(format!("the request failed: {error}")),
+        snapshot_dir.clear_staging(hidden)?;
+        let Err(error) = create_on_node(*address, &dir, hidden, source.manifest.clone()).await else {
+            return Ok(());
         };
-        let Err(reason) = result else { return Ok(()) };
         // Report the node's paths: the snapshot's files are hard links to them and will be gone when the user
         // reads the error.
         let rows = |dir: &Path| dir.join("rows").display().to_string();
-        let reason = reason.replace(&rows(&dir), &rows(&source.layout.storage_dir(node)));
+        let reason = error_chain(&error).replace(&rows(&dir), &rows(&source.layout.storage_dir(node)));
         warn!(node, reason, "storage node failed to create a snapshot");
         reasons.push(format!("{node} failed to create a snapshot: {reason}"));
     }
     reasons.extend(source.refusal.clone());
-    if reasons.is_empty() {
-        let (status, start) =
-            (source.layout.command_hint("status"), source.layout.command_hint("start NAME"));
-        reasons.push(format!("no storage node is ready: see {status}, and start stopped ones with {start}"));
-    }
-    Err(reasons.join("; "))
+    Err(match reasons.is_empty() {
+        true => CreateSnapshotError::NoReadyNode(source.layout.clone()),
+        false => CreateSnapshotError::AllNodesFailed(reasons),
+    })
 }
 
-/// Verifies a new snapshot and stores the manifest in it. Every file is read, because the checksums date from
-/// when the tables were written.
-async fn verify_and_attach_manifest(dir: PathBuf, manifest: String) -> Result<(), String> {
+/// Has one storage node write a base backup to the staging directory, verifies it, and stores the manifest in
+/// it. Every file is read, because the checksums date from when the tables were written.
+async fn create_on_node(
+    address: SocketAddr,
+    dir: &Path,
+    staging_name: &str,
+    manifest: String,
+) -> Result<(), NodeSnapshotError> {
+    let client = NodeClient::new(address).with_timeout(SNAPSHOT_REQUEST_TIMEOUT);
+    match client.create_base_backup(&BaseBackupRequest { into: staging_name.to_owned() }).await {
+        Ok(()) => {}
+        Err(ClientError::Rejected { body, .. }) => return Err(NodeSnapshotError::Rejected { reason: body }),
+        Err(error) => return Err(NodeSnapshotError::Request(error)),
+    }
+    let dir = dir.to_owned();
     let verified = tokio::task::spawn_blocking(move || {
         let mut backup = BaseBackup::open(&dir)?;
         backup.verify()?;
         backup.set_cluster_manifest(manifest)
     });
-    verified.await.map_err(|error| error.to_string())?.map_err(|error| error_chain(&error))
-}
-
-/// Formats an error with all its causes.
-fn error_chain(error: &dyn std::error::Error) -> String {
-    match error.source() {
-        Some(source) => format!("{error}: {}", error_chain(source)),
-        None => error.to_string(),
-    }
+    Ok(verified.await??)
 }
 
 /// An in-place restore from a snapshot.
@@ -183,7 +233,7 @@ struct RestoreJob {
 
 impl RestoreJob {
     /// Runs the restore and returns the message for the user.
-    async fn restore(&self, name: &str, label: &str, force: bool) -> Result<String, String> {
+    async fn restore(&self, name: &str, label: &str, force: bool) -> Result<String, RestoreError> {
         let began = Instant::now();
         let replaced = self.stop_and_replace_disks(name, force).await;
         match replaced {
@@ -197,9 +247,7 @@ impl RestoreJob {
         self.apply_to_all(ProcessAction::Start, &self.archive).await;
         // Accept control requests again now, because a cluster that fails to come up may need them.
         let _ = self.events.send(SupervisorEvent::RestoreFinished);
-        let undo_message = match replaced
-            .map_err(|reason| format!("the restore failed and the cluster is unchanged: {reason}"))?
-        {
+        let undo_message = match replaced? {
             Some(before) => self.rotate_undo_snapshots(&before, name),
             None => "The previous state could not be saved.".to_owned(),
         };
@@ -207,10 +255,14 @@ impl RestoreJob {
             .await
             .is_err()
         {
-            let (seconds, status) = (self.timeout.as_secs(), self.source.layout.command_hint("status"));
-            return Err(format!(
-                "restored the cluster to {label}, but it is not ready after {seconds} s: see {status}. {undo_message}"
-            ));
+            let (seconds, status_command) =
+                (self.timeout.as_secs(), self.source.layout.command_hint("status"));
+            return Err(RestoreError::NotReady {
+                label: label.to_owned(),
+                seconds,
+                status_command,
+                undo_message,
+            });
         }
         Ok(format!(
             "Restored the cluster to {label} in {:.1} s. {undo_message}",
@@ -236,18 +288,18 @@ impl RestoreJob {
 
     /// Stops all processes and replaces the storage nodes' disks. Returns the name of the snapshot of the
     /// previous state, if one was saved.
-    async fn stop_and_replace_disks(&self, name: &str, force: bool) -> Result<Option<String>, String> {
+    async fn stop_and_replace_disks(
+        &self,
+        name: &str,
+        force: bool,
+    ) -> Result<Option<String>, ReplaceDisksError> {
         let snapshot_dir = SnapshotDir::new(&self.source.layout);
-        let backup = snapshot_dir.find(name).map_err(|error| error_chain(&error))?;
+        let backup = snapshot_dir.find(name)?;
         self.apply_to_all(ProcessAction::Stop, &self.instances).await;
         // The instances are stopped, so the undo snapshot contains every write.
-        let undo = snapshot_dir.next_undo_name().map_err(|error| error_chain(&error))?;
+        let undo = snapshot_dir.next_undo_name()?;
         let before = match create_snapshot(&self.source, Some(&undo), "").await {
-            Err(reason) if !force => {
-                return Err(format!(
-                    "cannot save the current state as a snapshot ({reason}). Pass --force to restore without saving it"
-                ));
-            }
+            Err(error) if !force => return Err(ReplaceDisksError::UndoSnapshot(error)),
             before => before.ok(),
         };
         // Stop the archive process before the storage nodes, so that it records the last changes and they
@@ -256,7 +308,7 @@ impl RestoreJob {
         self.apply_to_all(ProcessAction::Stop, &self.storage).await;
         let (layout, names) = (self.source.layout.clone(), self.storage.clone());
         let replaced = tokio::task::spawn_blocking(move || layout.replace_disks(&backup, &names)).await;
-        replaced.map_err(|error| error.to_string())?.map_err(|error| error_chain(&error))?;
+        replaced??;
         Ok(before)
     }
 

@@ -6,15 +6,21 @@ use jiff::Timestamp;
 use tracing::{info, warn};
 
 use super::{Supervisor, SupervisorEvent, restore};
+use crate::error_chain;
 use crate::snapshots::SnapshotDir;
 
 /// Interval between checks of the snapshot schedule.
 const CHECK_INTERVAL: Duration = Duration::from_secs(20);
+/// Interval while the cluster starts, so that the first snapshot is created as soon as it is ready.
+const STARTUP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Supervisor {
     /// Creates and deletes the snapshots that are due, and schedules the next check.
     pub(super) fn run_snapshot_schedule(&mut self) {
         let Some(schedule) = self.setup.cluster.snapshots.clone() else { return };
+        if !self.announced && self.started.elapsed() < CHECK_INTERVAL {
+            return self.schedule_event(STARTUP_CHECK_INTERVAL, SupervisorEvent::ScheduleDue);
+        }
         let (source, events) = (self.snapshot_source(), self.events.clone());
         if self.restoring || self.is_data_dir_moved() || !source.has_ready_node() {
             return self.schedule_event(CHECK_INTERVAL, SupervisorEvent::ScheduleDue);
@@ -28,7 +34,9 @@ impl Supervisor {
                     if let Some(name) = due.make {
                         match restore::create_snapshot(&source, Some(&name), "").await {
                             Ok(name) => info!(name, "created scheduled snapshot"),
-                            Err(reason) => warn!(reason, "failed to create scheduled snapshot"),
+                            Err(error) => {
+                                warn!(error = error_chain(&error), "failed to create scheduled snapshot")
+                            }
                         }
                     }
                     for name in due.remove {
