@@ -93,9 +93,10 @@ impl ProxyNetwork {
     /// Starts a proxy from every node to every storage node, on a thread that runs until the network is
     /// dropped. The operating system picks the ports, which is safe because the listeners outlive the nodes'
     /// processes.
-    pub(crate) fn start(members: &[NodeProcess]) -> io::Result<(ProxyNetwork, JoinHandle<()>)> {
+    pub(crate) fn start(processes: &[NodeProcess]) -> io::Result<(ProxyNetwork, JoinHandle<()>)> {
         let (mut links, mut listeners) = (Vec::new(), Vec::new());
-        let with_component = |part| members.iter().filter(move |member| member.component == part);
+        let with_component =
+            |part| processes.iter().filter(move |node_process| node_process.component == part);
         for from in with_component(Component::Instance).chain(with_component(Component::Storage)) {
             for to in with_component(Component::Storage).filter(|to| to.name != from.name) {
                 let listener = TcpListener::bind(loopback(0))?;
@@ -283,8 +284,8 @@ mod tests {
         let instance = |name: &str| NodeProcess::new(Component::Instance, 0, name.into(), loopback(0), 0);
         let storage =
             |name: &str| NodeProcess::new(Component::Storage, 0, name.into(), start_echo_server(), 0);
-        let members = [storage("s-0"), storage("s-1"), instance("it-0"), instance("it-1")];
-        ProxyNetwork::start(&members).expect("ports").0
+        let processes = [storage("s-0"), storage("s-1"), instance("it-0"), instance("it-1")];
+        ProxyNetwork::start(&processes).expect("ports").0
     }
 
     fn connect(network: &ProxyNetwork, from: &str, to: &str) -> StdStream {
@@ -356,8 +357,7 @@ mod tests {
     #[test]
     fn invalid_partition_error_lists_valid_nodes() {
         let mut network = network();
-        let error =
-            network.partition("it-7", None, PartitionKind::Silent, false).expect_err("no such member");
+        let error = network.partition("it-7", None, PartitionKind::Silent, false).expect_err("no such node");
         assert!(error.to_string().contains("Valid names: it-0, it-1"), "{error}");
         let error =
             network.partition("it-0", Some("it-1"), PartitionKind::Silent, false).expect_err("no link");

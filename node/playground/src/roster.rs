@@ -26,12 +26,12 @@ impl RosterEntry {
     /// Creates the state for the instance's process, not yet started. It listens on `address`, and clients
     /// connect to `public`.
     pub(crate) fn into_process(self, address: SocketAddr, public: SocketAddr, http: u16) -> NodeProcess {
-        let member = NodeProcess::new(Component::Instance, self.number, self.name, address, http);
-        NodeProcess { client_address: public, tier: self.tier, ..member }
+        let node_process = NodeProcess::new(Component::Instance, self.number, self.name, address, http);
+        NodeProcess { client_address: public, tier: self.tier, ..node_process }
     }
 
-    pub(crate) fn from_process(member: &NodeProcess) -> RosterEntry {
-        RosterEntry { number: member.number, name: member.name.clone(), tier: member.tier }
+    pub(crate) fn from_process(node_process: &NodeProcess) -> RosterEntry {
+        RosterEntry { number: node_process.number, name: node_process.name.clone(), tier: node_process.tier }
     }
 }
 

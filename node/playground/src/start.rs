@@ -133,7 +133,7 @@ impl ReservedCluster {
             previous_record,
             dir_lock,
             block,
-            address_plan: AddressPlan { endpoints, instance_addresses, processes: members },
+            address_plan: AddressPlan { endpoints, instance_addresses, processes },
             console,
             from_snapshot,
             archive_port,
@@ -145,7 +145,7 @@ impl ReservedCluster {
         names.extend(
             args.bind.filter(|ip| !ip.is_unspecified() && !ip.is_loopback()).as_ref().map(IpAddr::to_string),
         );
-        let instances = members.iter().filter(|member| member.component == Component::Instance);
+        let instances = processes.iter().filter(|node_process| node_process.component == Component::Instance);
         let changed = args.file.is_none()
             && previous_record.as_ref().is_some_and(|previous_record| previous_record.roster.is_some());
         let same_names = previous_record.is_some_and(|previous_record| {
@@ -172,7 +172,7 @@ impl ReservedCluster {
         let mut threads = Vec::new();
         let mut network = None;
         if args.partitionable {
-            let (links, thread) = ProxyNetwork::start(&members)
+            let (links, thread) = ProxyNetwork::start(&processes)
                 .map_err(system_error("start the network proxies for --partitionable"))?;
             network = Some(links);
             threads.push(thread);
@@ -193,7 +193,7 @@ impl ReservedCluster {
             binary: process::current_binary().map_err(system_error("locate the borealis-node binary"))?,
             endpoints,
             instance_addresses,
-            processes: members,
+            processes,
             from_snapshot,
             custom_endpoints: CustomEndpoints::default(),
             port_block: block,
@@ -232,8 +232,9 @@ impl PreparedCluster {
 
     /// Returns each instance's name and its direct local address, which bypasses the endpoints.
     pub(crate) fn instances(&self) -> Vec<(String, SocketAddr)> {
-        let instances = self.setup.processes.iter().filter(|member| member.component == Component::Instance);
-        instances.map(|member| (member.name.clone(), member.address)).collect()
+        let instances =
+            self.setup.processes.iter().filter(|node_process| node_process.component == Component::Instance);
+        instances.map(|node_process| (node_process.name.clone(), node_process.address)).collect()
     }
 
     /// Sets how long the instances, and then the storage nodes, may take to shut down before they are killed.

@@ -122,7 +122,8 @@ pub(crate) fn cluster_view(setup: &ClusterSetup) -> ClusterView {
     let EndpointTargets { cluster, reader } = routes.targets();
     let endpoints = setup.endpoints.iter().zip(["cluster", "reader"]).zip([cluster, reader]);
     let endpoints = endpoints.map(|((address, name), targets)| (name.to_owned(), address, targets));
-    let instances = setup.processes.iter().filter(|member| member.component == Component::Instance);
+    let instances =
+        setup.processes.iter().filter(|node_process| node_process.component == Component::Instance);
     let instances = instances.map(|one| (one.name.clone(), &one.client_address, vec![one.name.clone()]));
     let endpoint = |(name, address, targets): (String, &std::net::SocketAddr, Vec<String>)| EndpointView {
         name,
@@ -130,13 +131,13 @@ pub(crate) fn cluster_view(setup: &ClusterSetup) -> ClusterView {
         port: address.port(),
         targets,
     };
-    let members = setup.processes.iter().map(|member| NodeView {
-        name: member.name.clone(),
-        zone: member.zone(),
-        state: member.process_state(),
-        status: member.running().and_then(|running| running.status.clone()),
-        instance: member.component == Component::Instance,
-        http: member.http_address(),
+    let processes = setup.processes.iter().map(|node_process| NodeView {
+        name: node_process.name.clone(),
+        zone: node_process.zone(),
+        state: node_process.process_state(),
+        status: node_process.running().and_then(|running| running.status.clone()),
+        instance: node_process.component == Component::Instance,
+        http: node_process.http_address(),
     });
     let cuts = setup.network.as_ref().map(crate::fault_proxy::ProxyNetwork::partitions).unwrap_or_default();
     let mut actions = Vec::new();
@@ -153,7 +154,7 @@ pub(crate) fn cluster_view(setup: &ClusterSetup) -> ClusterView {
         mode,
         writer: routes.writer.as_ref().map(|writer| writer.name.clone()),
         endpoints: endpoints.chain(instances).map(endpoint).collect(),
-        nodes: members.collect(),
+        nodes: processes.collect(),
         partitions: cuts.into_iter().map(|cut| NetworkPartition { from: cut.from, to: cut.to }).collect(),
         actions,
     }

@@ -115,12 +115,12 @@ impl ArchiverProcess {
 /// Builds the command line of the archive process.
 fn command(setup: &ClusterSetup, archiver: &ArchiverProcess) -> Command {
     let (layout, cluster) = (&setup.layout, &setup.cluster);
-    let storage = setup.processes.iter().filter(|member| member.component == Component::Storage);
+    let storage = setup.processes.iter().filter(|node_process| node_process.component == Component::Storage);
     let archive = ArchiveCommand {
         node: NodeOptions {
             cluster: cluster.name.to_string(),
             mode: cluster.mode,
-            storage_addresses: storage.map(|member| member.address.to_string()).collect(),
+            storage_addresses: storage.map(|node_process| node_process.address.to_string()).collect(),
             http: archiver.http,
             zone: None,
             tls: setup.node_tls_options(Component::Instance),

@@ -137,26 +137,27 @@ impl Supervisor {
         // In single-master mode, report only the routed instance as the writer. The last status of a dead or
         // paused instance could otherwise show a second one.
         let writer = self.setup.routes.borrow().writer.as_ref().map(|backend| backend.name.clone());
-        for member in &self.setup.processes {
-            let (name, state) = (member.name.clone(), member.process_state());
-            let pid = member.running().map(|running| running.child.id());
-            match member.component {
+        for node_process in &self.setup.processes {
+            let (name, state) = (node_process.name.clone(), node_process.process_state());
+            let pid = node_process.running().map(|running| running.child.id());
+            match node_process.component {
                 Component::Instance => {
                     let is_writer = mode == Mode::MultiMaster || writer.as_ref() == Some(&name);
                     let role = if is_writer { Role::Writer } else { Role::Reader };
                     let (EndpointAddress { host, port }, http) =
-                        (address(&member.client_address), member.http_port);
-                    let (zone, tier) = (member.zone(), member.tier);
+                        (address(&node_process.client_address), node_process.http_port);
+                    let (zone, tier) = (node_process.zone(), node_process.tier);
                     let instance = InstanceReport { name, role, state, host, port, http, pid, zone, tier };
                     report.instances.push(instance);
-                    report.ineffective_parameters.extend(member.ineffective_parameters());
+                    report.ineffective_parameters.extend(node_process.ineffective_parameters());
                 }
                 Component::Storage => {
-                    let write_error = match member.running().and_then(|running| running.status.as_ref()) {
+                    let write_error = match node_process.running().and_then(|running| running.status.as_ref())
+                    {
                         Some(NodeStatus::Storage(status)) => status.refusing.clone(),
                         _ => None,
                     };
-                    let (zone, http) = (member.zone(), Some(member.http_port));
+                    let (zone, http) = (node_process.zone(), Some(node_process.http_port));
                     report.storage.push(StorageReport { name, zone, state, pid, http, write_error });
                 }
             }
@@ -166,12 +167,13 @@ impl Supervisor {
 
     /// Returns the endpoints' DNS names and addresses, in display order.
     fn host_entries(&self) -> Vec<HostEntry> {
-        let ClusterSetup { args, cluster, endpoints, processes: members, .. } = &self.setup;
+        let ClusterSetup { args, cluster, endpoints, processes, .. } = &self.setup;
         let Some(domain) = &args.domain else { return Vec::new() };
         let endpoints = endpoints.iter().zip(domain.cluster_endpoint_names(&cluster.name));
-        let instances = members.iter().filter(|member| member.component == Component::Instance);
-        let instances =
-            instances.map(|member| (&member.client_address, domain.instance_endpoint_name(&member.name)));
+        let instances = processes.iter().filter(|node_process| node_process.component == Component::Instance);
+        let instances = instances.map(|node_process| {
+            (&node_process.client_address, domain.instance_endpoint_name(&node_process.name))
+        });
         let host =
             |(address, name): (&SocketAddr, String)| HostEntry { address: address.ip().to_string(), name };
         let custom_endpoints: Vec<_> = self.setup.custom_endpoints.addresses().collect();
@@ -182,15 +184,15 @@ impl Supervisor {
 }
 
 /// Returns the running instances that endpoints can route to.
-fn observe_instances(members: &[NodeProcess]) -> Vec<ObservedInstance<'_>> {
-    let observed = members.iter().filter_map(|member| {
-        let running = member.running()?;
+fn observe_instances(processes: &[NodeProcess]) -> Vec<ObservedInstance<'_>> {
+    let observed = processes.iter().filter_map(|node_process| {
+        let running = node_process.running()?;
         let handoff = running.handoff.clone()?;
         let status = match &running.status {
             Some(NodeStatus::Instance(status)) => Some(status),
             Some(NodeStatus::Storage(_) | NodeStatus::Archive(_)) | None => None,
         };
-        let backend = RouteTarget { name: member.name.clone(), handoff };
+        let backend = RouteTarget { name: node_process.name.clone(), handoff };
         Some(ObservedInstance { backend, paused: running.paused, status })
     });
     observed.collect()

@@ -37,8 +37,9 @@ impl Supervisor {
             return self.respond(reply_to, ControlResponse::Rejected(error.to_string()));
         }
         let text = self.describe_realism(&manifest);
-        let requests =
-            self.build_settings_requests(|member| member.running().is_some_and(|running| !running.paused));
+        let requests = self.build_settings_requests(|node_process| {
+            node_process.running().is_some_and(|running| !running.paused)
+        });
         self.response_tasks.spawn(async move {
             let mut unreachable = Vec::new();
             for request in requests {

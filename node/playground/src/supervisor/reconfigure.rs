@@ -48,24 +48,24 @@ impl Supervisor {
     }
 
     fn instances(&self) -> impl Iterator<Item = &NodeProcess> {
-        self.setup.processes.iter().filter(|member| member.component == Component::Instance)
+        self.setup.processes.iter().filter(|node_process| node_process.component == Component::Instance)
     }
 
     /// Returns the ports that are assigned, even if nothing is listening on them right now.
     pub(super) fn used_ports(&self) -> Vec<u16> {
-        let members = self.setup.processes.iter();
-        members
-            .flat_map(|member| [member.http_port, member.address.port()])
+        let processes = self.setup.processes.iter();
+        processes
+            .flat_map(|node_process| [node_process.http_port, node_process.address.port()])
             .chain(self.setup.endpoints.iter().chain(&self.setup.instance_addresses).map(SocketAddr::port))
             .chain(self.setup.archive_port)
             .collect()
     }
 
     pub(super) fn add_instance(&mut self, name: String, tier: u8) -> ControlResponse {
-        if self.setup.processes.iter().any(|member| member.name == name) {
+        if self.setup.processes.iter().any(|node_process| node_process.name == name) {
             return ControlResponse::Rejected(format!("a process named {name} already exists"));
         }
-        let taken: BTreeSet<u16> = self.instances().map(|member| member.number).collect();
+        let taken: BTreeSet<u16> = self.instances().map(|node_process| node_process.number).collect();
         let Some(number) = (0..INSTANCES_MAX).find(|number| !taken.contains(number)) else {
             return ControlResponse::Rejected(format!(
                 "a cluster can have at most {INSTANCES_MAX} instances"
@@ -101,18 +101,20 @@ impl Supervisor {
     /// Stops an instance in order to remove it. Returns its index if the caller must wait for it to exit, or
     /// else the response to send.
     pub(super) fn remove_instance(&mut self, name: &str) -> Result<usize, ControlResponse> {
-        let found = |member: &NodeProcess| member.component == Component::Instance && member.name == name;
+        let found = |node_process: &NodeProcess| {
+            node_process.component == Component::Instance && node_process.name == name
+        };
         let Some(index) = self.setup.processes.iter().position(found) else {
             return Err(ControlResponse::Rejected(format!("instance {name} not found")));
         };
-        let member = &mut self.setup.processes[index];
-        match member.running_mut() {
+        let node_process = &mut self.setup.processes[index];
+        match node_process.running_mut() {
             Some(running) => {
                 running.terminate(StopReason::Removed);
                 Ok(index)
             }
             None => {
-                member.state = LifecycleState::Terminated(StopReason::Removed);
+                node_process.state = LifecycleState::Terminated(StopReason::Removed);
                 self.drop_removed_instances();
                 Err(ControlResponse::Success(format!("removed instance {name}")))
             }
@@ -121,9 +123,9 @@ impl Supervisor {
 
     pub(super) fn drop_removed_instances(&mut self) {
         let before = self.setup.processes.len();
-        self.setup
-            .processes
-            .retain(|member| !matches!(member.state, LifecycleState::Terminated(StopReason::Removed)));
+        self.setup.processes.retain(|node_process| {
+            !matches!(node_process.state, LifecycleState::Terminated(StopReason::Removed))
+        });
         if self.setup.processes.len() < before {
             // The instance is removed even if the change cannot be persisted.
             if let ControlResponse::Rejected(error) = self.persist_configuration(String::new()) {
@@ -174,10 +176,11 @@ impl Supervisor {
             self.setup.cluster.parameters = parameters;
             self.setup.pending_restart = at_restart;
         }
-        for member in &mut self.setup.processes {
-            member.tier = tiers.get(&member.name).copied().unwrap_or(member.tier);
+        for node_process in &mut self.setup.processes {
+            node_process.tier = tiers.get(&node_process.name).copied().unwrap_or(node_process.tier);
         }
-        let requests = self.build_settings_requests(|member| member.process_state() == ProcessState::Ready);
+        let requests =
+            self.build_settings_requests(|node_process| node_process.process_state() == ProcessState::Ready);
         let mut waiting = self.parameters_pending_restart();
         let written = self.persist_configuration(String::new());
         self.publish_state();
@@ -210,28 +213,29 @@ impl Supervisor {
     ) -> Vec<SettingsRequest> {
         let Credentials { user, password, .. } = &self.setup.credentials;
         let login = basic_authorization(user.as_bytes(), password.as_bytes());
-        let parameters_by_instance = self.instances().filter(|member| include(member)).map(|member| {
-            let mut parameters = self.setup.cluster.parameters.clone();
-            for name in self.setup.pending_restart.iter().filter(|_| member.running().is_some()) {
-                match member.running().and_then(|running| running.applied_parameters.get(name)) {
-                    Some(value) => parameters.insert(name.clone(), value.clone()),
-                    None => parameters.remove(name),
-                };
-            }
-            (member.name.clone(), parameters)
-        });
+        let parameters_by_instance =
+            self.instances().filter(|node_process| include(node_process)).map(|node_process| {
+                let mut parameters = self.setup.cluster.parameters.clone();
+                for name in self.setup.pending_restart.iter().filter(|_| node_process.running().is_some()) {
+                    match node_process.running().and_then(|running| running.applied_parameters.get(name)) {
+                        Some(value) => parameters.insert(name.clone(), value.clone()),
+                        None => parameters.remove(name),
+                    };
+                }
+                (node_process.name.clone(), parameters)
+            });
         let parameters_by_instance: BTreeMap<String, BTreeMap<String, String>> =
             parameters_by_instance.collect();
         let mut requests = Vec::new();
-        for member in &mut self.setup.processes {
-            let Some(parameters) = parameters_by_instance.get(&member.name) else { continue };
-            if let Some(running) = member.running_mut() {
+        for node_process in &mut self.setup.processes {
+            let Some(parameters) = parameters_by_instance.get(&node_process.name) else { continue };
+            if let Some(running) = node_process.running_mut() {
                 running.applied_parameters.clone_from(parameters);
             }
-            let settings = InstanceSettings { parameters: parameters.clone(), tier: member.tier };
+            let settings = InstanceSettings { parameters: parameters.clone(), tier: node_process.tier };
             requests.push(SettingsRequest {
-                instance: member.name.clone(),
-                address: member.http_address(),
+                instance: node_process.name.clone(),
+                address: node_process.http_address(),
                 authorization: login.clone(),
                 settings,
             });

@@ -124,15 +124,15 @@ impl Supervisor {
     }
 
     fn start_by_command(&mut self, index: usize) -> ControlResponse {
-        let member = &mut self.setup.processes[index];
-        let name = member.name.clone();
-        match member.running() {
+        let node_process = &mut self.setup.processes[index];
+        let name = node_process.name.clone();
+        match node_process.running() {
             Some(RunningProcess { stop_reason: Some(_), .. }) => ControlResponse::Rejected(format!(
                 "{name} is still shutting down: start it after it has exited"
             )),
             Some(_) => ControlResponse::Success(format!("{name} is already running")),
             None => {
-                member.crashes = 0;
+                node_process.crashes = 0;
                 match self.start_process(index) {
                     true => ControlResponse::Success(format!("{name} started")),
                     false => {
@@ -144,27 +144,27 @@ impl Supervisor {
     }
 
     fn stop_by_command(&mut self, index: usize, stop_reason: StopReason) -> Option<ControlResponse> {
-        let member = &mut self.setup.processes[index];
-        if let Some(running) = member.running_mut() {
+        let node_process = &mut self.setup.processes[index];
+        if let Some(running) = node_process.running_mut() {
             running.terminate(stop_reason);
             return None;
         }
         // Cancel the pending restart of a crashed process.
-        member.state = LifecycleState::Terminated(stop_reason);
-        let text = format!("{} was not running; it stays down until you start it", member.name);
+        node_process.state = LifecycleState::Terminated(stop_reason);
+        let text = format!("{} was not running; it stays down until you start it", node_process.name);
         self.publish_state();
         Some(ControlResponse::Success(text))
     }
 
     fn lose_disk(&mut self, index: usize) -> Option<ControlResponse> {
-        let member = &mut self.setup.processes[index];
-        if member.component != Component::Storage {
+        let node_process = &mut self.setup.processes[index];
+        if node_process.component != Component::Storage {
             return Some(ControlResponse::Rejected(format!(
                 "{} is not a storage node: only a storage node can lose its disk",
-                member.name
+                node_process.name
             )));
         }
-        match member.running_mut() {
+        match node_process.running_mut() {
             Some(running) => {
                 running.terminate(StopReason::DiskErased);
                 None
@@ -192,10 +192,11 @@ impl Supervisor {
             Ok(writer) => writer.name.clone(),
             Err(error) => return self.respond(reply_to, ControlResponse::Rejected(error.to_string())),
         };
-        let instances = self.setup.processes.iter().filter(|member| member.component == Component::Instance);
+        let instances =
+            self.setup.processes.iter().filter(|node_process| node_process.component == Component::Instance);
         let ready_instances: Vec<_> = instances
-            .filter(|member| member.process_state() == ProcessState::Ready)
-            .map(|member| (member.name.clone(), member.http_address()))
+            .filter(|node_process| node_process.process_state() == ProcessState::Ready)
+            .map(|node_process| (node_process.name.clone(), node_process.http_address()))
             .collect();
         let Credentials { user, password, .. } = &self.setup.credentials;
         let login = basic_authorization(user.as_bytes(), password.as_bytes());
@@ -226,9 +227,9 @@ impl Supervisor {
     }
 
     fn set_paused(&mut self, index: usize, paused: bool) -> ControlResponse {
-        let member = &mut self.setup.processes[index];
-        let name = member.name.clone();
-        let Some(running) = member.running_mut() else {
+        let node_process = &mut self.setup.processes[index];
+        let name = node_process.name.clone();
+        let Some(running) = node_process.running_mut() else {
             return ControlResponse::Rejected(format!("{name} is not running: start it first"));
         };
         if !paused && !running.paused {

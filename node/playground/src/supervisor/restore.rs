@@ -101,17 +101,20 @@ impl SnapshotSource {
 impl Supervisor {
     /// Collects the inputs for a snapshot from the cluster's current state.
     pub(super) fn snapshot_source(&self) -> SnapshotSource {
-        let storage = self.setup.processes.iter().filter(|member| member.component == Component::Storage);
-        let refusal = storage.clone().find_map(|member| match &member.running()?.status {
+        let storage =
+            self.setup.processes.iter().filter(|node_process| node_process.component == Component::Storage);
+        let refusal = storage.clone().find_map(|node_process| match &node_process.running()?.status {
             Some(NodeStatus::Storage(status)) => status.refusing.clone(),
             _ => None,
         });
-        let ready = storage.filter(|member| member.process_state() == ProcessState::Ready);
+        let ready = storage.filter(|node_process| node_process.process_state() == ProcessState::Ready);
         SnapshotSource {
             layout: self.setup.layout.clone(),
             manifest: self.setup.manifest.clone(),
             refusal,
-            nodes: ready.map(|member| (member.name.clone(), member.http_address())).collect(),
+            nodes: ready
+                .map(|node_process| (node_process.name.clone(), node_process.http_address()))
+                .collect(),
         }
     }
 
@@ -126,16 +129,16 @@ impl Supervisor {
 
     pub(super) fn restore(&mut self, name: String, label: String, force: bool, reply_to: ReplyTo) {
         self.restoring = true;
-        let members = &self.setup.processes;
+        let processes = &self.setup.processes;
         let names =
-            |part| members.iter().filter(|one| one.component == part).map(|one| one.name.clone()).collect();
+            |part| processes.iter().filter(|one| one.component == part).map(|one| one.name.clone()).collect();
         let archive = self.archiver.iter().filter(|one| one.is_running()).map(|one| one.name().to_owned());
         let job = RestoreJob {
             source: self.snapshot_source(),
             instances: names(Component::Instance),
             storage: names(Component::Storage),
             archive: archive.collect(),
-            running: members
+            running: processes
                 .iter()
                 .filter(|one| !matches!(one.state, LifecycleState::Terminated(_)))
                 .map(|one| one.name.clone())
