@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use futures::future::join_all;
 use node_api::client::NodeClient;
 use node_api::{Conflict, NodeStatus};
@@ -41,7 +41,7 @@ impl RecentConflicts {
     /// Fetches new conflicts and returns whether there were any. `login` is the value of the `Authorization`
     /// header.
     pub(crate) async fn poll_instances(&mut self, cluster: &ClusterView, login: &str) -> bool {
-        if cluster.mode == Mode::SingleMaster {
+        if cluster.mode == ClusterMode::SingleMaster {
             return false;
         }
         let serving = cluster.nodes.iter().filter(|one| one.instance && one.state == NodeState::Ready);

@@ -217,7 +217,7 @@ fn failure_cause(cluster: &ClusterView, writer: &str) -> Option<FailoverCause> {
 
 #[cfg(test)]
 mod tests {
-    use crds::cluster::Mode;
+    use crds::cluster::ClusterMode;
     use node_api::Takeover;
 
     use super::*;
@@ -239,7 +239,7 @@ mod tests {
         let leads_to = writer.into_iter().map(str::to_owned).collect();
         ClusterView {
             name: "shop".into(),
-            mode: Mode::SingleMaster,
+            mode: ClusterMode::SingleMaster,
             writer: writer.map(str::to_owned),
             endpoints: vec![EndpointView {
                 name: "cluster".into(),

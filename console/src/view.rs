@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use node_api::NodeStatus;
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ClusterView {
     pub name: String,
-    pub mode: Mode,
+    pub mode: ClusterMode,
     /// The writer, in single-master mode. The cluster endpoint may not point to it yet.
     pub writer: Option<String>,
     pub endpoints: Vec<EndpointView>,

@@ -10,7 +10,7 @@ use node_api::command::BucketOptions;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::manifest::Shape;
+use crate::manifest::FieldShape;
 use crate::rules;
 use crate::snapshots::{self, Schedule, SnapshotsSpec};
 use crate::validate::is_subdomain;
@@ -23,7 +23,7 @@ pub struct BackupSpec {
     /// Object storage to which the cluster's change log and snapshots are continuously backed up. Restore
     /// from it with spec.bootstrap.store. The Backup condition reports its state.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub store: Option<StoreSpec>,
+    pub store: Option<ObjectStoreSpec>,
     /// Retention period for point-in-time recovery from object storage, in days, from 1d to 365d. Defaults to
     /// 7d.
     #[serde(default = "default_retention")]
@@ -56,7 +56,7 @@ fn default_retention() -> String {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase")]
-pub struct StoreSpec {
+pub struct ObjectStoreSpec {
     /// The Amazon S3 or S3-compatible bucket that stores the backups.
     pub s3: S3Spec,
 }
@@ -85,23 +85,23 @@ pub struct S3Spec {
 }
 
 /// The fields that a manifest may set in `spec.backup`.
-pub(crate) const SHAPE: Shape = Shape::Object(&[
-    ("store", Shape::Object(&[("s3", S3_SHAPE)])),
-    ("retention", Shape::Any),
+pub(crate) const SHAPE: FieldShape = FieldShape::Object(&[
+    ("store", FieldShape::Object(&[("s3", S3_SHAPE)])),
+    ("retention", FieldShape::Any),
     ("snapshots", snapshots::SHAPE),
-    ("volumeSnapshots", Shape::Object(&[("className", Shape::Any)])),
+    ("volumeSnapshots", FieldShape::Object(&[("className", FieldShape::Any)])),
 ]);
-pub(crate) const S3_SHAPE: Shape = Shape::Object(&[
-    ("bucket", Shape::Any),
-    ("prefix", Shape::Any),
-    ("endpoint", Shape::Any),
-    ("region", Shape::Any),
-    ("secretName", Shape::Any),
+pub(crate) const S3_SHAPE: FieldShape = FieldShape::Object(&[
+    ("bucket", FieldShape::Any),
+    ("prefix", FieldShape::Any),
+    ("endpoint", FieldShape::Any),
+    ("region", FieldShape::Any),
+    ("secretName", FieldShape::Any),
 ]);
 
 /// The validated configuration of a backup to object storage.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Backup {
+pub struct ObjectStoreBackup {
     /// The bucket that stores the backup.
     pub s3: S3Spec,
     /// Minimum retention period for point-in-time recovery.
@@ -110,7 +110,7 @@ pub struct Backup {
 
 /// A backup location that `verify --only` can select.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BackupPart {
+pub enum BackupLocation {
     /// The named snapshots on the cluster's own disk.
     Snapshots,
     /// The archived change log on the cluster's own disk.
@@ -119,23 +119,23 @@ pub enum BackupPart {
     Store,
 }
 
-impl BackupPart {
+impl BackupLocation {
     /// Returns the value that selects this location on the command line.
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
-            BackupPart::Snapshots => "snapshots",
-            BackupPart::Archive => "archive",
-            BackupPart::Store => "store",
+            BackupLocation::Snapshots => "snapshots",
+            BackupLocation::Archive => "archive",
+            BackupLocation::Store => "store",
         }
     }
 }
 
-impl FromStr for BackupPart {
+impl FromStr for BackupLocation {
     type Err = &'static str;
 
-    fn from_str(word: &str) -> Result<BackupPart, Self::Err> {
-        let mut all = [BackupPart::Snapshots, BackupPart::Archive, BackupPart::Store].into_iter();
-        all.find(|part| part.word() == word).ok_or("must be snapshots, archive or store")
+    fn from_str(word: &str) -> Result<BackupLocation, Self::Err> {
+        let mut all = [BackupLocation::Snapshots, BackupLocation::Archive, BackupLocation::Store].into_iter();
+        all.find(|part| part.as_str() == word).ok_or("must be snapshots, archive or store")
     }
 }
 
@@ -144,7 +144,7 @@ impl BackupSpec {
     pub(crate) fn validate(
         &self,
         require: &mut impl FnMut(bool, &str, &str),
-    ) -> (Option<Backup>, Option<Schedule>) {
+    ) -> (Option<ObjectStoreBackup>, Option<Schedule>) {
         let BackupSpec { store, retention, snapshots, volume_snapshots } = self;
         let any = store.is_some() || snapshots.is_some() || volume_snapshots.is_some();
         require(any, "spec.backup", rules::BACKUP);
@@ -158,7 +158,7 @@ impl BackupSpec {
         let days = parse_retention_days(retention);
         require(days.is_some(), "spec.backup.retention", rules::RETENTION);
         let retention = Duration::from_secs(days.unwrap_or_default() * 86_400);
-        let backup = store.as_ref().map(|store| Backup { s3: store.s3.clone(), retention });
+        let backup = store.as_ref().map(|store| ObjectStoreBackup { s3: store.s3.clone(), retention });
         (backup, snapshots.as_ref().and_then(|snapshots| snapshots.validate(require)))
     }
 }
@@ -205,3 +205,7 @@ fn parse_retention_days(text: &str) -> Option<u64> {
         .ok()
         .filter(|parse_retention_days| (1..=365).contains(parse_retention_days) && !digits.starts_with('0'))
 }
+
+// The names under which earlier releases exported these items.
+#[doc(hidden)]
+pub use self::{BackupLocation as BackupPart, ObjectStoreBackup as Backup, ObjectStoreSpec as StoreSpec};

@@ -6,10 +6,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::backup::{S3_SHAPE, S3Spec};
-use crate::manifest::Shape;
+use crate::manifest::FieldShape;
 use crate::names::ClusterName;
 use crate::rules;
-use crate::snapshots::is_name;
+use crate::snapshots::is_valid_name;
 use crate::validate::is_subdomain;
 
 /// Source of a new cluster's initial data. Exactly one field must be set. Cannot be changed after creation.
@@ -24,11 +24,11 @@ pub struct BootstrapSpec {
     /// Restores a snapshot of another cluster in the same namespace. The source cluster's mode and its
     /// numbers of instances and storage nodes may differ.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub snapshot: Option<FromSnapshot>,
+    pub snapshot: Option<SnapshotSource>,
     /// Restores a backup from object storage, for example of a cluster that lost its disks or that ran
     /// elsewhere.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub store: Option<FromStore>,
+    pub store: Option<ObjectStoreSource>,
     /// Name of a VolumeSnapshot in the same namespace to restore. It must have been created through
     /// spec.backup.volumeSnapshots. The source cluster's mode and its numbers of instances and storage nodes
     /// may differ.
@@ -53,7 +53,7 @@ pub struct PointInTime {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase")]
-pub struct FromSnapshot {
+pub struct SnapshotSource {
     /// Name of the AuroraCluster that has the snapshot. It must be in the same namespace.
     pub cluster: String,
     /// Name of the snapshot to restore, as listed in the source cluster's status.snapshots.
@@ -68,7 +68,7 @@ pub struct FromSnapshot {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
-pub struct FromStore {
+pub struct ObjectStoreSource {
     /// Name of the cluster that wrote the backup. Defaults to the name of this cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
@@ -89,25 +89,32 @@ pub struct FromStore {
 }
 
 /// The fields that a manifest may set in `spec.bootstrap`.
-pub(crate) const SHAPE: Shape = Shape::Object(&[
-    ("pointInTime", Shape::Object(&[("cluster", Shape::Any), ("time", Shape::Any)])),
-    ("snapshot", Shape::Object(&[("cluster", Shape::Any), ("name", Shape::Any), ("time", Shape::Any)])),
+pub(crate) const SHAPE: FieldShape = FieldShape::Object(&[
+    ("pointInTime", FieldShape::Object(&[("cluster", FieldShape::Any), ("time", FieldShape::Any)])),
+    (
+        "snapshot",
+        FieldShape::Object(&[
+            ("cluster", FieldShape::Any),
+            ("name", FieldShape::Any),
+            ("time", FieldShape::Any),
+        ]),
+    ),
     (
         "store",
-        Shape::Object(&[
-            ("cluster", Shape::Any),
-            ("time", Shape::Any),
-            ("snapshot", Shape::Any),
-            ("volume", Shape::Any),
+        FieldShape::Object(&[
+            ("cluster", FieldShape::Any),
+            ("time", FieldShape::Any),
+            ("snapshot", FieldShape::Any),
+            ("volume", FieldShape::Any),
             ("s3", S3_SHAPE),
         ]),
     ),
-    ("volumeSnapshot", Shape::Any),
+    ("volumeSnapshot", FieldShape::Any),
 ]);
 
 /// The source cluster from which a new cluster is bootstrapped.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Origin {
+pub struct SourceCluster {
     /// Name of the source cluster.
     pub cluster: String,
     /// The snapshot to restore; `None` for a point-in-time restore.
@@ -118,16 +125,16 @@ pub struct Origin {
 
 /// A bootstrap source other than a running cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Source {
+pub enum RecoverySource {
     /// A backup in object storage.
-    Store(Recovery),
+    Store(ObjectStoreRestore),
     /// The VolumeSnapshot with this name.
     Volume(String),
 }
 
 /// A validated request to restore from object storage.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Recovery {
+pub struct ObjectStoreRestore {
     /// Name of the cluster that wrote the backup.
     pub cluster: String,
     /// Target time in milliseconds since the Unix epoch; `None` for the latest restorable time.
@@ -151,36 +158,39 @@ impl BootstrapSpec {
         store.iter().for_each(|store| store.validate(require));
         let named = volume_snapshot.as_deref().is_none_or(is_subdomain);
         require(named, "spec.bootstrap.volumeSnapshot", rules::VOLUME_SNAPSHOT_NAME);
-        if let Some(FromSnapshot { name, .. }) = snapshot {
-            require(is_name(name), "spec.bootstrap.snapshot.name", rules::SNAPSHOT_NAME);
+        if let Some(SnapshotSource { name, .. }) = snapshot {
+            require(is_valid_name(name), "spec.bootstrap.snapshot.name", rules::SNAPSHOT_NAME);
         }
-        let Some(Origin { cluster, snapshot, time }) = self.origin() else { return };
+        let Some(SourceCluster { cluster, snapshot, time }) = self.origin() else { return };
         let at = match snapshot {
             Some(_) => "spec.bootstrap.snapshot",
             None => "spec.bootstrap.pointInTime",
         };
-        require(ClusterName::is_well_formed(&cluster), at, rules::BOOTSTRAP_CLUSTER);
+        require(ClusterName::is_valid(&cluster), at, rules::BOOTSTRAP_CLUSTER);
         require(time.as_deref().is_none_or(is_utc_timestamp), at, rules::BOOTSTRAP_TIME);
     }
 
     /// Returns the source cluster, if the bootstrap source is a cluster in the same namespace.
-    pub(crate) fn origin(&self) -> Option<Origin> {
+    pub(crate) fn origin(&self) -> Option<SourceCluster> {
         match (&self.point_in_time, &self.snapshot) {
             (Some(PointInTime { cluster, time }), _) => {
-                Some(Origin { cluster: cluster.clone(), snapshot: None, time: time.clone() })
+                Some(SourceCluster { cluster: cluster.clone(), snapshot: None, time: time.clone() })
             }
-            (None, Some(FromSnapshot { cluster, name, time })) => {
-                Some(Origin { cluster: cluster.clone(), snapshot: Some(name.clone()), time: time.clone() })
-            }
+            (None, Some(SnapshotSource { cluster, name, time })) => Some(SourceCluster {
+                cluster: cluster.clone(),
+                snapshot: Some(name.clone()),
+                time: time.clone(),
+            }),
             (None, None) => None,
         }
     }
 
     /// Returns the backup or VolumeSnapshot from which cluster `name` is restored. `backup_bucket` is the
     /// default bucket.
-    pub(crate) fn source(&self, name: &str, backup_bucket: Option<&S3Spec>) -> Option<Source> {
-        let store = self.store.as_ref().map(|store| Source::Store(store.to_recovery(name, backup_bucket)));
-        store.or_else(|| self.volume_snapshot.clone().map(Source::Volume))
+    pub(crate) fn source(&self, name: &str, backup_bucket: Option<&S3Spec>) -> Option<RecoverySource> {
+        let store =
+            self.store.as_ref().map(|store| RecoverySource::Store(store.to_recovery(name, backup_bucket)));
+        store.or_else(|| self.volume_snapshot.clone().map(RecoverySource::Volume))
     }
 
     /// Returns whether an update to `other` is allowed: it must be equal, or only fill in a time that was
@@ -199,26 +209,22 @@ impl BootstrapSpec {
     }
 }
 
-impl FromStore {
+impl ObjectStoreSource {
     fn validate(&self, require: &mut impl FnMut(bool, &str, &str)) {
-        let FromStore { cluster, time, snapshot, volume, s3 } = self;
+        let ObjectStoreSource { cluster, time, snapshot, volume, s3 } = self;
         let at = "spec.bootstrap.store";
-        require(
-            cluster.as_deref().is_none_or(ClusterName::is_well_formed),
-            at,
-            rules::BOOTSTRAP_STORE_CLUSTER,
-        );
+        require(cluster.as_deref().is_none_or(ClusterName::is_valid), at, rules::BOOTSTRAP_STORE_CLUSTER);
         require(time.as_deref().is_none_or(is_utc_timestamp), at, rules::BOOTSTRAP_TIME);
-        require(snapshot.as_deref().is_none_or(is_name), at, rules::SNAPSHOT_NAME);
+        require(snapshot.as_deref().is_none_or(is_valid_name), at, rules::SNAPSHOT_NAME);
         require(snapshot.is_none() || time.is_none(), at, rules::BOOTSTRAP_TIME_OR_SNAPSHOT);
         require(volume.as_deref().is_none_or(is_volume_id), at, rules::BOOTSTRAP_VOLUME);
         s3.iter().for_each(|s3| s3.validate("spec.bootstrap.store.s3", require));
     }
 
     /// Resolves the defaults: `name` for the cluster and `backup_bucket` for the bucket.
-    fn to_recovery(&self, name: &str, backup_bucket: Option<&S3Spec>) -> Recovery {
+    fn to_recovery(&self, name: &str, backup_bucket: Option<&S3Spec>) -> ObjectStoreRestore {
         let target_time = self.time.as_ref().and_then(|time| time.parse::<Timestamp>().ok());
-        Recovery {
+        ObjectStoreRestore {
             cluster: self.cluster.clone().unwrap_or_else(|| name.to_owned()),
             moment: target_time.and_then(|target_time| u64::try_from(target_time.as_millisecond()).ok()),
             snapshot: self.snapshot.clone(),
@@ -241,6 +247,13 @@ fn is_utc_timestamp(text: &str) -> bool {
     };
     fraction.is_some_and(|rest| rest.is_empty() || is_fraction(rest))
 }
+
+// The names under which earlier releases exported these items.
+#[doc(hidden)]
+pub use self::{
+    ObjectStoreRestore as Recovery, ObjectStoreSource as FromStore, RecoverySource as Source,
+    SnapshotSource as FromSnapshot, SourceCluster as Origin,
+};
 
 #[cfg(test)]
 mod tests {
@@ -271,7 +284,7 @@ mod tests {
         assert!(!said.can_change_to(&open) && !open.can_change_to(&from("other", None)));
         let snapshot = |name: &str, time: Option<&str>| {
             let time = time.map(str::to_owned);
-            let snapshot = FromSnapshot { cluster: "shop".to_owned(), name: name.to_owned(), time };
+            let snapshot = SnapshotSource { cluster: "shop".to_owned(), name: name.to_owned(), time };
             BootstrapSpec { snapshot: Some(snapshot), ..Default::default() }
         };
         let monday = snapshot("monday", None);

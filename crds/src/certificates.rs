@@ -11,7 +11,7 @@ pub type CertificateError = rcgen::Error;
 /// A cluster's private CA certificate and the server certificate that all its instances present, in PEM
 /// format.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Certificates {
+pub struct ServerCertificates {
     /// The CA certificate that clients trust (`ca.crt`). Its private key is discarded, so it cannot sign
     /// further certificates.
     pub authority: String,
@@ -26,7 +26,7 @@ pub struct Certificates {
 /// # Errors
 ///
 /// Fails if a name is invalid.
-pub fn issue(cluster: &str, names: Vec<String>) -> Result<Certificates, CertificateError> {
+pub fn issue(cluster: &str, names: Vec<String>) -> Result<ServerCertificates, CertificateError> {
     let mut authority = CertificateParams::default();
     authority.distinguished_name.push(DnType::CommonName, format!("Borealis cluster {cluster}"));
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -40,5 +40,9 @@ pub fn issue(cluster: &str, names: Vec<String>) -> Result<Certificates, Certific
     server.use_authority_key_identifier_extension = true;
     let key = KeyPair::generate()?;
     let certificate = server.signed_by(&key, &issuer)?.pem();
-    Ok(Certificates { authority: ca_pem, certificate, key: key.serialize_pem() })
+    Ok(ServerCertificates { authority: ca_pem, certificate, key: key.serialize_pem() })
 }
+
+// The names under which earlier releases exported these items.
+#[doc(hidden)]
+pub use self::ServerCertificates as Certificates;

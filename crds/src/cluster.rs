@@ -17,7 +17,7 @@ use crate::realism::RealismSpec;
 use crate::scheduling::{Affinity, LocalReference, TopologySpreadConstraint};
 use crate::tls::TlsSpec;
 
-pub use node_api::ClusterMode as Mode;
+pub use node_api::ClusterMode;
 
 /// API group of the resource.
 pub const GROUP: &str = "borealis.dev";
@@ -74,7 +74,7 @@ pub struct AuroraClusterSpec {
     /// Write topology of the cluster. With SingleMaster (the default), one instance is the writer, and the
     /// others are read replicas that are promoted if it fails. With MultiMaster, every instance accepts reads
     /// and writes, and applications connect to instance endpoints. Cannot be changed after creation.
-    pub mode: Mode,
+    pub mode: ClusterMode,
     /// Container image for the cluster's pods. If unset, the operator fills it in: with its own image for a
     /// new cluster, or with the running image for an existing one. Changing it starts a rolling upgrade in
     /// which the writer is replaced last.
@@ -118,7 +118,7 @@ pub struct AuroraClusterSpec {
     pub credentials: CredentialsSpec,
     /// MySQL server variables for all instances, such as max_connections; at most 128. Most changes apply
     /// without a restart; the others cause a rolling restart.
-    pub parameters: BTreeMap<String, IntOrText>,
+    pub parameters: BTreeMap<String, IntOrString>,
     /// Simulates Amazon Aurora's DNS delay, replica lag, failover time and connection limit, so that you can
     /// test applications against them. Disabled by default.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -142,7 +142,7 @@ pub struct AuroraClusterSpec {
 impl Default for AuroraClusterSpec {
     fn default() -> AuroraClusterSpec {
         AuroraClusterSpec {
-            mode: Mode::default(),
+            mode: ClusterMode::default(),
             image: None,
             maintenance: MaintenanceSpec::default(),
             hibernated: false,
@@ -168,7 +168,7 @@ impl Default for AuroraClusterSpec {
 
 impl AuroraClusterSpec {
     /// Returns whether the cluster archives its change log, which backtrack and backups require.
-    pub fn goes_back(&self) -> bool {
+    pub fn has_archive(&self) -> bool {
         self.backup.is_some() || self.backtrack_window.as_ref().is_some_and(|window| window != "0")
     }
 }
@@ -291,10 +291,10 @@ pub struct PodTemplate {
 #[serde(rename_all = "camelCase", default)]
 pub struct Resources {
     /// Minimum compute resources reserved for the container, by resource name, such as cpu or memory.
-    pub requests: BTreeMap<String, IntOrText>,
+    pub requests: BTreeMap<String, IntOrString>,
     /// Maximum compute resources that the container may use, by resource name, such as cpu or memory. By
     /// default there are no limits.
-    pub limits: BTreeMap<String, IntOrText>,
+    pub limits: BTreeMap<String, IntOrString>,
 }
 
 /// A toleration allows the pods to be scheduled on Kubernetes nodes with a matching taint.
@@ -323,46 +323,46 @@ pub struct Toleration {
 /// An integer or a string, such as `200` or `"200"`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
-pub enum IntOrText {
+pub enum IntOrString {
     /// An unquoted integer.
     Int(i64),
     /// A string value.
     Text(String),
 }
 
-impl<'de> Deserialize<'de> for IntOrText {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<IntOrText, D::Error> {
-        deserializer.deserialize_any(IntOrTextVisitor)
+impl<'de> Deserialize<'de> for IntOrString {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<IntOrString, D::Error> {
+        deserializer.deserialize_any(IntOrStringVisitor)
     }
 }
 
 /// Replaces the derived deserializer, whose error does not say which values are allowed.
-struct IntOrTextVisitor;
+struct IntOrStringVisitor;
 
-impl serde::de::Visitor<'_> for IntOrTextVisitor {
-    type Value = IntOrText;
+impl serde::de::Visitor<'_> for IntOrStringVisitor {
+    type Value = IntOrString;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an integer or a string")
     }
 
-    fn visit_str<E: serde::de::Error>(self, value: &str) -> Result<IntOrText, E> {
-        Ok(IntOrText::Text(value.to_owned()))
+    fn visit_str<E: serde::de::Error>(self, value: &str) -> Result<IntOrString, E> {
+        Ok(IntOrString::Text(value.to_owned()))
     }
 
-    fn visit_i64<E: serde::de::Error>(self, value: i64) -> Result<IntOrText, E> {
-        Ok(IntOrText::Int(value))
+    fn visit_i64<E: serde::de::Error>(self, value: i64) -> Result<IntOrString, E> {
+        Ok(IntOrString::Int(value))
     }
 
-    fn visit_u64<E: serde::de::Error>(self, value: u64) -> Result<IntOrText, E> {
-        i64::try_from(value).map(IntOrText::Int).map_err(|_| needs_quotes(value))
+    fn visit_u64<E: serde::de::Error>(self, value: u64) -> Result<IntOrString, E> {
+        i64::try_from(value).map(IntOrString::Int).map_err(|_| needs_quotes(value))
     }
 
-    fn visit_f64<E: serde::de::Error>(self, value: f64) -> Result<IntOrText, E> {
+    fn visit_f64<E: serde::de::Error>(self, value: f64) -> Result<IntOrString, E> {
         Err(needs_quotes(value))
     }
 
-    fn visit_bool<E: serde::de::Error>(self, value: bool) -> Result<IntOrText, E> {
+    fn visit_bool<E: serde::de::Error>(self, value: bool) -> Result<IntOrString, E> {
         Err(needs_quotes(value))
     }
 }
@@ -371,17 +371,17 @@ fn needs_quotes<E: serde::de::Error>(value: impl fmt::Display) -> E {
     E::custom(format_args!("the value must be quoted, as \"{value}\""))
 }
 
-impl fmt::Display for IntOrText {
+impl fmt::Display for IntOrString {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            IntOrText::Int(number) => number.fmt(f),
-            IntOrText::Text(text) => text.fmt(f),
+            IntOrString::Int(number) => number.fmt(f),
+            IntOrString::Text(text) => text.fmt(f),
         }
     }
 }
 
 #[cfg(feature = "k8s")]
-impl JsonSchema for IntOrText {
+impl JsonSchema for IntOrString {
     fn schema_name() -> std::borrow::Cow<'static, str> {
         "IntOrText".into()
     }
@@ -392,3 +392,7 @@ impl JsonSchema for IntOrText {
         schemars::json_schema!({ "x-kubernetes-int-or-string": true })
     }
 }
+
+// The names under which earlier releases exported these items.
+#[doc(hidden)]
+pub use self::{ClusterMode as Mode, IntOrString as IntOrText};

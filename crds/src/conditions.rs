@@ -35,7 +35,7 @@ pub enum ConditionType {
 
 /// The reason for a condition's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Reason {
+pub enum ConditionReason {
     /// The cluster matches its spec.
     AsSpecified,
     /// Instances are still starting.
@@ -197,4 +197,8 @@ macro_rules! display_as_variant {
         }
     )*};
 }
-display_as_variant!(ConditionType, Reason, Phase, EventReason);
+display_as_variant!(ConditionType, ConditionReason, Phase, EventReason);
+
+// The names under which earlier releases exported these items.
+#[doc(hidden)]
+pub use self::ConditionReason as Reason;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::Mode;
-use crate::manifest::Shape;
+use crate::cluster::ClusterMode;
+use crate::manifest::FieldShape;
 use crate::names::is_dns_label;
 use crate::rules;
 
@@ -30,10 +30,10 @@ pub struct EndpointSpec {
 }
 
 /// The fields that a manifest may set in `spec.endpoints`.
-pub(crate) const SHAPE: Shape = Shape::Map(&Shape::Object(&[
-    ("instances", Shape::Any),
-    ("except", Shape::Any),
-    ("onlyReaders", Shape::Any),
+pub(crate) const SHAPE: FieldShape = FieldShape::Map(&FieldShape::Object(&[
+    ("instances", FieldShape::Any),
+    ("except", FieldShape::Any),
+    ("onlyReaders", FieldShape::Any),
 ]));
 
 /// A validated custom endpoint.
@@ -49,7 +49,7 @@ pub struct CustomEndpoint {
 
 impl CustomEndpoint {
     /// Returns whether the endpoint includes the instance with this ordinal. `writes` is true for the writer.
-    pub fn has(&self, ordinal: u16, writes: bool) -> bool {
+    pub fn includes(&self, ordinal: u16, writes: bool) -> bool {
         self.ordinals.contains(&ordinal) != self.except && !(writes && self.only_readers)
     }
 }
@@ -58,7 +58,7 @@ impl CustomEndpoint {
 pub(crate) fn validate_endpoints(
     all: &BTreeMap<String, EndpointSpec>,
     cluster: &str,
-    mode: Mode,
+    mode: ClusterMode,
     ordinal_of: impl Fn(&str) -> Option<u16>,
     require: &mut impl FnMut(bool, &str, &str),
 ) -> Vec<CustomEndpoint> {
@@ -70,7 +70,7 @@ pub(crate) fn validate_endpoints(
     let mut checked = Vec::new();
     for (name, EndpointSpec { instances, except, only_readers }) in all {
         require(instances.is_none() || except.is_none(), at, rules::ENDPOINT_INSTANCES_OR_EXCEPT);
-        require(!only_readers || mode == Mode::SingleMaster, at, rules::ENDPOINT_MODE);
+        require(!only_readers || mode == ClusterMode::SingleMaster, at, rules::ENDPOINT_MODE);
         let named = || instances.iter().chain(except).flatten();
         require(named().all(|one| ordinal_of(one).is_some()), at, rules::ENDPOINT_INSTANCES);
         checked.push(CustomEndpoint {

@@ -12,12 +12,12 @@ pub mod conditions;
 pub mod endpoints;
 pub mod maintenance;
 pub mod manifest;
-pub mod moments;
 pub mod names;
 pub mod node_api;
-pub mod peers;
+pub mod node_tls;
 pub mod quantity;
 pub mod realism;
+mod released_names;
 #[cfg(feature = "k8s")]
 pub mod resource;
 pub mod rules;
@@ -25,5 +25,10 @@ pub mod scheduling;
 pub mod snapshots;
 #[cfg(feature = "k8s")]
 pub mod status;
+pub mod target_time;
 pub mod tls;
 pub mod validate;
+
+// The names under which earlier releases exported these modules.
+#[doc(hidden)]
+pub use self::{node_tls as peers, target_time as moments};

@@ -5,17 +5,17 @@ const WEEK_MINUTES: u16 = 7 * 24 * 60;
 
 /// A weekly time range in UTC. If its end is before its start, it wraps into the next week.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Window {
+pub struct MaintenanceWindow {
     /// Start of the window, in minutes since Monday 00:00.
     from: u16,
     until: u16,
 }
 
-impl Window {
+impl MaintenanceWindow {
     /// Parses a window such as `sun:03:00-sun:04:00`.
-    pub fn parse(text: &str) -> Option<Window> {
+    pub fn parse(text: &str) -> Option<MaintenanceWindow> {
         let (from, until) = text.split_once('-')?;
-        Some(Window { from: parse_minute_of_week(from)?, until: parse_minute_of_week(until)? })
+        Some(MaintenanceWindow { from: parse_minute_of_week(from)?, until: parse_minute_of_week(until)? })
     }
 
     /// Returns whether a time, in seconds since the Unix epoch, falls within the window.
@@ -43,6 +43,10 @@ fn parse_minute_of_week(text: &str) -> Option<u16> {
     parts.next().is_none().then_some((day * 24 + hour) * 60 + minute)
 }
 
+// The names under which earlier releases exported these items.
+#[doc(hidden)]
+pub use self::MaintenanceWindow as Window;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -52,7 +56,7 @@ mod tests {
 
     #[test]
     fn window_bounds_have_minute_precision() {
-        let window = Window::parse("sun:03:00-sun:04:30").expect("it is a window");
+        let window = MaintenanceWindow::parse("sun:03:00-sun:04:30").expect("it is a window");
         let at = |hour: i64, parse_minute_of_week: i64, second: i64| {
             window.contains(SUNDAY + (hour * 60 + parse_minute_of_week) * 60 + second)
         };
@@ -64,7 +68,7 @@ mod tests {
 
     #[test]
     fn window_can_wrap_into_next_week() {
-        let window = Window::parse("sun:23:00-mon:01:00").expect("it is a window");
+        let window = MaintenanceWindow::parse("sun:23:00-mon:01:00").expect("it is a window");
         let at = |hour: i64| window.contains(SUNDAY + hour * 3600);
         assert_eq!([at(22), at(23), at(24), at(25)], [false, true, true, false]);
     }
@@ -72,7 +76,7 @@ mod tests {
     #[test]
     fn malformed_window_is_rejected() {
         for text in ["", "sun:03:00", "sun:24:00-mon:01:00", "sun:3:00-sun:4:00", "Sun:03:00-Sun:04:00"] {
-            assert_eq!(Window::parse(text), None, "{text}");
+            assert_eq!(MaintenanceWindow::parse(text), None, "{text}");
         }
     }
 }

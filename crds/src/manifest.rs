@@ -44,64 +44,64 @@ pub struct ManifestMetadata {
 
 /// The structure of a manifest field, used to detect unknown fields.
 #[derive(Clone, Copy, Debug)]
-pub enum Shape {
+pub enum FieldShape {
     /// A value whose contents are not checked for unknown fields.
     Any,
     /// An object with exactly these allowed fields.
-    Object(&'static [(&'static str, Shape)]),
+    Object(&'static [(&'static str, FieldShape)]),
     /// A map with arbitrary keys and values of this shape.
-    Map(&'static Shape),
+    Map(&'static FieldShape),
     /// A list of values of this shape.
-    List(&'static Shape),
+    List(&'static FieldShape),
 }
 
-const POD_TEMPLATE_SHAPE: Shape = Shape::Object(&[
-    ("resources", Shape::Object(&[("requests", Shape::Any), ("limits", Shape::Any)])),
-    ("nodeSelector", Shape::Any),
-    ("tolerations", Shape::List(&TOLERATION_SHAPE)),
+const POD_TEMPLATE_SHAPE: FieldShape = FieldShape::Object(&[
+    ("resources", FieldShape::Object(&[("requests", FieldShape::Any), ("limits", FieldShape::Any)])),
+    ("nodeSelector", FieldShape::Any),
+    ("tolerations", FieldShape::List(&TOLERATION_SHAPE)),
     ("affinity", Affinity::SHAPE),
     ("topologySpreadConstraints", Vec::<TopologySpreadConstraint>::SHAPE),
-    ("priorityClassName", Shape::Any),
+    ("priorityClassName", FieldShape::Any),
     ("imagePullSecrets", Vec::<LocalReference>::SHAPE),
-    ("serviceAccountName", Shape::Any),
-    ("labels", Shape::Any),
-    ("annotations", Shape::Any),
+    ("serviceAccountName", FieldShape::Any),
+    ("labels", FieldShape::Any),
+    ("annotations", FieldShape::Any),
 ]);
-const TOLERATION_SHAPE: Shape = Shape::Object(&[
-    ("key", Shape::Any),
-    ("operator", Shape::Any),
-    ("value", Shape::Any),
-    ("effect", Shape::Any),
-    ("tolerationSeconds", Shape::Any),
+const TOLERATION_SHAPE: FieldShape = FieldShape::Object(&[
+    ("key", FieldShape::Any),
+    ("operator", FieldShape::Any),
+    ("value", FieldShape::Any),
+    ("effect", FieldShape::Any),
+    ("tolerationSeconds", FieldShape::Any),
 ]);
 
 /// The fields that a manifest may set in `spec`.
-pub const SPEC: Shape = Shape::Object(&[
-    ("mode", Shape::Any),
-    ("image", Shape::Any),
-    ("maintenance", Shape::Object(&[("window", Shape::Any), ("autoUpgrade", Shape::Any)])),
-    ("hibernated", Shape::Any),
-    ("deletionProtection", Shape::Any),
-    ("backtrackWindow", Shape::Any),
+pub const SPEC: FieldShape = FieldShape::Object(&[
+    ("mode", FieldShape::Any),
+    ("image", FieldShape::Any),
+    ("maintenance", FieldShape::Object(&[("window", FieldShape::Any), ("autoUpgrade", FieldShape::Any)])),
+    ("hibernated", FieldShape::Any),
+    ("deletionProtection", FieldShape::Any),
+    ("backtrackWindow", FieldShape::Any),
     ("bootstrap", crate::bootstrap::SHAPE),
     ("backup", crate::backup::SHAPE),
-    ("instances", Shape::Any),
-    ("promotionTiers", Shape::Any),
+    ("instances", FieldShape::Any),
+    ("promotionTiers", FieldShape::Any),
     (
         "storage",
-        Shape::Object(&[
-            ("nodes", Shape::Any),
-            ("size", Shape::Any),
-            ("storageClassName", Shape::Any),
-            ("archiveSize", Shape::Any),
+        FieldShape::Object(&[
+            ("nodes", FieldShape::Any),
+            ("size", FieldShape::Any),
+            ("storageClassName", FieldShape::Any),
+            ("archiveSize", FieldShape::Any),
         ]),
     ),
-    ("database", Shape::Any),
-    ("credentials", Shape::Object(&[("secretName", Shape::Any)])),
-    ("parameters", Shape::Any),
+    ("database", FieldShape::Any),
+    ("credentials", FieldShape::Object(&[("secretName", FieldShape::Any)])),
+    ("parameters", FieldShape::Any),
     ("realism", crate::realism::SHAPE),
-    ("tls", Shape::Object(&[("mode", Shape::Any), ("betweenNodes", Shape::Any)])),
-    ("service", Shape::Object(&[("type", Shape::Any), ("annotations", Shape::Any)])),
+    ("tls", FieldShape::Object(&[("mode", FieldShape::Any), ("betweenNodes", FieldShape::Any)])),
+    ("service", FieldShape::Object(&[("type", FieldShape::Any), ("annotations", FieldShape::Any)])),
     ("endpoints", crate::endpoints::SHAPE),
     ("instanceTemplate", POD_TEMPLATE_SHAPE),
     ("storageTemplate", POD_TEMPLATE_SHAPE),
@@ -109,12 +109,12 @@ pub const SPEC: Shape = Shape::Object(&[
 
 /// The top-level fields of a manifest. Metadata is not checked, because Kubernetes defines more fields than
 /// this crate knows. `status` is ignored, so that the output of `kubectl get -o yaml` is accepted.
-const MANIFEST_SHAPE: Shape = Shape::Object(&[
-    ("apiVersion", Shape::Any),
-    ("kind", Shape::Any),
-    ("metadata", Shape::Any),
+const MANIFEST_SHAPE: FieldShape = FieldShape::Object(&[
+    ("apiVersion", FieldShape::Any),
+    ("kind", FieldShape::Any),
+    ("metadata", FieldShape::Any),
     ("spec", SPEC),
-    ("status", Shape::Any),
+    ("status", FieldShape::Any),
 ]);
 
 /// Parses a manifest. Use [`crate::validate::validate`] to check its values.
@@ -177,9 +177,9 @@ fn parse_cluster(text: &str, objects: &[(usize, Value)]) -> Result<AuroraCluster
         .map_err(|error| vec![SpecError::new("manifest", error.to_string())])
 }
 
-fn find_unknown_fields(value: &Value, shape: Shape, path: &str, unknown: &mut Vec<SpecError>) {
+fn find_unknown_fields(value: &Value, shape: FieldShape, path: &str, unknown: &mut Vec<SpecError>) {
     match (shape, value) {
-        (Shape::Object(fields), Value::Mapping(mapping)) => {
+        (FieldShape::Object(fields), Value::Mapping(mapping)) => {
             for (key, inner) in mapping {
                 let key = key.as_str().unwrap_or("(non-string key)");
                 let path = if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
@@ -189,24 +189,24 @@ fn find_unknown_fields(value: &Value, shape: Shape, path: &str, unknown: &mut Ve
                 }
             }
         }
-        (Shape::Map(inner), Value::Mapping(mapping)) => {
+        (FieldShape::Map(inner), Value::Mapping(mapping)) => {
             for (key, value) in mapping {
                 let key = key.as_str().unwrap_or("(non-string key)");
                 find_unknown_fields(value, *inner, &format!("{path}.{key}"), unknown);
             }
         }
-        (Shape::List(inner), Value::Sequence(items)) => {
+        (FieldShape::List(inner), Value::Sequence(items)) => {
             for (index, item) in items.iter().enumerate() {
                 find_unknown_fields(item, *inner, &format!("{path}[{index}]"), unknown);
             }
         }
         // Values of the wrong type are reported later, by deserialization.
-        (Shape::Any | Shape::Object(_) | Shape::Map(_) | Shape::List(_), _) => {}
+        (FieldShape::Any | FieldShape::Object(_) | FieldShape::Map(_) | FieldShape::List(_), _) => {}
     }
 }
 
 /// Suggests the allowed field that is most like `key`, or lists all allowed fields if none is similar.
-fn unknown_field_message(key: &str, fields: &[(&str, Shape)]) -> String {
+fn unknown_field_message(key: &str, fields: &[(&str, FieldShape)]) -> String {
     let names: Vec<&str> = fields.iter().map(|(name, _)| *name).collect();
     let closest = names.iter().map(|name| (edit_distance(key, name), name)).min();
     match closest.filter(|(distance, _)| *distance <= (key.len() / 2).min(2)) {
@@ -228,6 +228,10 @@ fn edit_distance(left: &str, right: &str) -> usize {
     }
     row[right.len()]
 }
+
+// The names under which earlier releases exported these items.
+#[doc(hidden)]
+pub use self::FieldShape as Shape;
 
 #[cfg(test)]
 mod tests {

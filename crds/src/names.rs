@@ -71,12 +71,12 @@ pub struct ClusterName(String);
 impl ClusterName {
     /// Returns the cluster name, or `None` if it is invalid.
     pub fn new(name: &str) -> Option<ClusterName> {
-        ClusterName::is_well_formed(name).then(|| ClusterName(name.to_owned()))
+        ClusterName::is_valid(name).then(|| ClusterName(name.to_owned()))
     }
 
     /// Returns whether `name` has 1 to 40 lowercase letters, digits or `-`, starts with a letter, and does
     /// not end with `-`.
-    pub fn is_well_formed(name: &str) -> bool {
+    pub fn is_valid(name: &str) -> bool {
         name.len() <= NAME_LENGTH_MAX && is_dns_label(name)
     }
 
@@ -102,12 +102,12 @@ impl ClusterName {
     }
     /// Returns the name of the archive's StatefulSet. It differs from the Service's name, which could also be
     /// the name of another cluster's StatefulSet.
-    pub fn archive_set(&self) -> String {
+    pub fn archive_stateful_set(&self) -> String {
         format!("{self}-storage-log")
     }
     /// Returns the name of the archive pod's PVC.
     pub fn archive_claim(&self) -> String {
-        format!("data-{}-0", self.archive_set())
+        format!("data-{}-0", self.archive_stateful_set())
     }
     /// Returns the labels that select the archive pod.
     pub fn archive_selector(&self) -> BTreeMap<String, String> {
@@ -177,7 +177,7 @@ mod tests {
         }
         let longest = ClusterName::new(&"a".repeat(40)).expect("40 letters are allowed");
         assert!(longest.storage_node(5).len() + 11 <= 63, "a StatefulSet adds its hash to a label");
-        assert!(longest.archive_set().len() + 11 <= 63);
+        assert!(longest.archive_stateful_set().len() + 11 <= 63);
         assert!(longest.reader_endpoint().len() <= 63);
     }
 

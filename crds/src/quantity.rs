@@ -2,7 +2,7 @@
 
 /// Converts a quantity to base units, such as bytes, rounding up. Returns `None` if it is invalid or uses a
 /// notation that is uncommon for memory and volumes.
-pub fn units(quantity: &str) -> Option<u128> {
+pub fn parse_quantity(quantity: &str) -> Option<u128> {
     let split = quantity.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(quantity.len());
     let (number, unit) = quantity.split_at(split);
     let unit: u128 = match unit {
@@ -25,13 +25,17 @@ pub fn units(quantity: &str) -> Option<u128> {
     Some(number.checked_mul(unit)?.div_ceil(scale))
 }
 
+// The names under which earlier releases exported these items.
+#[doc(hidden)]
+pub use self::parse_quantity as units;
+
 #[cfg(test)]
 mod tests {
-    use super::units;
+    use super::parse_quantity;
 
     #[test]
     fn quantities_are_parsed_in_common_units() {
-        let amounts = ["10Gi", "1.5Ki", "2G", "1073741824", "0.5", "x", "", "1e3"].map(units);
+        let amounts = ["10Gi", "1.5Ki", "2G", "1073741824", "0.5", "x", "", "1e3"].map(parse_quantity);
         let gibibyte = Some(1 << 30);
         assert_eq!(
             amounts,

@@ -9,8 +9,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::cluster::Mode;
-use crate::manifest::Shape;
+use crate::cluster::ClusterMode;
+use crate::manifest::FieldShape;
 use crate::rules;
 
 /// Simulates Amazon Aurora's DNS delay, replica lag, failover time and connection limit. Unset fields are not
@@ -59,14 +59,14 @@ pub enum Preset {
 }
 
 /// The fields that a manifest may set in `spec.realism`.
-pub(crate) const SHAPE: Shape = Shape::Object(FIELDS);
-const FIELDS: &[(&str, Shape)] = &[
-    ("preset", Shape::Any),
-    ("staleEndpointSeconds", Shape::Any),
-    ("replicaLagMilliseconds", Shape::Any),
-    ("minFailoverSeconds", Shape::Any),
-    ("maxFailoverSeconds", Shape::Any),
-    ("instanceClass", Shape::Any),
+pub(crate) const SHAPE: FieldShape = FieldShape::Object(FIELDS);
+const FIELDS: &[(&str, FieldShape)] = &[
+    ("preset", FieldShape::Any),
+    ("staleEndpointSeconds", FieldShape::Any),
+    ("replicaLagMilliseconds", FieldShape::Any),
+    ("minFailoverSeconds", FieldShape::Any),
+    ("maxFailoverSeconds", FieldShape::Any),
+    ("instanceClass", FieldShape::Any),
 ];
 
 /// The server variables for failovers and replicas, which apply only in single-master mode.
@@ -113,7 +113,7 @@ impl RealismSpec {
     ///
     /// Returns a message if an argument is malformed. Value ranges are checked later, when the cluster is
     /// validated.
-    pub fn of_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<Option<RealismSpec>, String> {
+    pub fn parse_args<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<Option<RealismSpec>, String> {
         let (mut fields, mut off) = (Map::new(), false);
         for word in words {
             let (name, value) = match word.split_once('=') {
@@ -164,7 +164,7 @@ impl RealismSpec {
         json!({ "spec": { "realism": all } })
     }
 
-    /// Returns a one-line summary of the active settings, in the form that [`RealismSpec::of_words`] accepts.
+    /// Returns a one-line summary of the active settings, in the form that [`RealismSpec::parse_args`] accepts.
     pub fn describe(realism: Option<&RealismSpec>) -> String {
         RealismSpec::describe_with_parameters(realism, &BTreeMap::new())
     }
@@ -195,7 +195,7 @@ impl RealismSpec {
     }
 
     /// Reports each validation rule to `require`.
-    pub(crate) fn validate(&self, mode: Mode, mut require: impl FnMut(bool, &str, &str)) {
+    pub(crate) fn validate(&self, mode: ClusterMode, mut require: impl FnMut(bool, &str, &str)) {
         // Destructured exhaustively, so that a new field must be handled here.
         let RealismSpec {
             preset,
@@ -224,7 +224,7 @@ impl RealismSpec {
         let single_master_values =
             [stale_endpoint_seconds, replica_lag_milliseconds, min_failover_seconds, max_failover_seconds];
         let replicas = preset.is_some() || single_master_values.iter().any(|field| field.is_some());
-        require(mode == Mode::SingleMaster || !replicas, "spec.realism", rules::REALISM_MODE);
+        require(mode == ClusterMode::SingleMaster || !replicas, "spec.realism", rules::REALISM_MODE);
     }
 
     /// Returns the server variables that implement these settings.
@@ -267,7 +267,7 @@ impl RealismSpec {
 }
 
 /// Returns the longest simulated failover delay that these server variables allow.
-pub fn slowest_failover(parameters: &BTreeMap<String, String>) -> Duration {
+pub fn max_failover_delay(parameters: &BTreeMap<String, String>) -> Duration {
     let seconds = |name| parameters.get(name).and_then(|value| value.parse().ok()).unwrap_or(0);
     let bounds = ["borealis_min_failover_seconds", "borealis_max_failover_seconds"].map(seconds);
     Duration::from_secs(bounds.into_iter().max().unwrap_or(0))
@@ -304,6 +304,10 @@ pub fn max_connections(class: &str) -> Option<i32> {
     }
 }
 
+// The names under which earlier releases exported these items.
+#[doc(hidden)]
+pub use self::max_failover_delay as slowest_failover;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -332,7 +336,7 @@ mod tests {
 
     #[test]
     fn explicit_fields_override_preset() {
-        let parsed = RealismSpec::of_words(["aurora", "staleEndpointSeconds=10", "maxFailoverSeconds=3"]);
+        let parsed = RealismSpec::parse_args(["aurora", "staleEndpointSeconds=10", "maxFailoverSeconds=3"]);
         let parameters = parsed.expect("it is right").expect("it is something").parameters();
         let expected = [
             ("borealis_max_failover_seconds", "3"),
@@ -347,7 +351,7 @@ mod tests {
 
     #[test]
     fn summary_uses_the_accepted_names_and_reports_overridden_settings() {
-        let aurora = RealismSpec::of_words(["aurora"]).expect("valid");
+        let aurora = RealismSpec::parse_args(["aurora"]).expect("valid");
         let delays = "active settings: staleEndpointSeconds=20 replicaLagMilliseconds=20 minFailoverSeconds=6 maxFailoverSeconds=16";
         assert_eq!(
             RealismSpec::describe(aurora.as_ref()),
@@ -361,11 +365,11 @@ mod tests {
 
     #[test]
     fn invalid_arguments_are_rejected() {
-        let error = RealismSpec::of_words(["staleEndpointSeconds=10s"]).expect_err("it has a unit");
+        let error = RealismSpec::parse_args(["staleEndpointSeconds=10s"]).expect_err("it has a unit");
         assert_eq!(error, r#"staleEndpointSeconds must be an integer without a unit, not "10s""#);
-        assert_eq!(RealismSpec::of_words(["off"]), Ok(None));
+        assert_eq!(RealismSpec::parse_args(["off"]), Ok(None));
         for wrong in [&["of"][..], &["lag=3"], &["off", "aurora"], &[], &["replicaLagMilliseconds=much"]] {
-            assert!(RealismSpec::of_words(wrong.iter().copied()).is_err(), "{wrong:?}");
+            assert!(RealismSpec::parse_args(wrong.iter().copied()).is_err(), "{wrong:?}");
         }
     }
 }

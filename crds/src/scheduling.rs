@@ -6,24 +6,24 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::manifest::Shape;
+use crate::manifest::FieldShape;
 
 /// A type that declares which fields a manifest may set in it.
 pub(crate) trait HasShape {
-    const SHAPE: Shape;
+    const SHAPE: FieldShape;
 }
 
 impl HasShape for String {
-    const SHAPE: Shape = Shape::Any;
+    const SHAPE: FieldShape = FieldShape::Any;
 }
 impl HasShape for i32 {
-    const SHAPE: Shape = Shape::Any;
+    const SHAPE: FieldShape = FieldShape::Any;
 }
 impl HasShape for BTreeMap<String, String> {
-    const SHAPE: Shape = Shape::Any;
+    const SHAPE: FieldShape = FieldShape::Any;
 }
 impl HasShape for Vec<String> {
-    const SHAPE: Shape = Shape::Any;
+    const SHAPE: FieldShape = FieldShape::Any;
 }
 
 /// Defines structs whose fields are all optional, each with its name in a manifest.
@@ -37,10 +37,10 @@ macro_rules! as_in_kubernetes {
             $($(#[$doc])* #[serde(rename = $json, skip_serializing_if = "Option::is_none")] pub $field: Option<$type>,)*
         }
         impl HasShape for $name {
-            const SHAPE: Shape = Shape::Object(&[$(($json, <$type as HasShape>::SHAPE)),*]);
+            const SHAPE: FieldShape = FieldShape::Object(&[$(($json, <$type as HasShape>::SHAPE)),*]);
         }
         impl HasShape for Vec<$name> {
-            const SHAPE: Shape = Shape::List(&<$name as HasShape>::SHAPE);
+            const SHAPE: FieldShape = FieldShape::List(&<$name as HasShape>::SHAPE);
         }
     )*};
 }

@@ -10,7 +10,7 @@ use jiff::tz::TimeZone;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::manifest::Shape;
+use crate::manifest::FieldShape;
 use crate::rules;
 
 /// Maximum length of a snapshot name, in characters.
@@ -39,7 +39,8 @@ fn default_keep() -> i32 {
 }
 
 /// The fields that a manifest may set in `spec.backup.snapshots`.
-pub(crate) const SHAPE: Shape = Shape::Object(&[("schedule", Shape::Any), ("keep", Shape::Any)]);
+pub(crate) const SHAPE: FieldShape =
+    FieldShape::Object(&[("schedule", FieldShape::Any), ("keep", FieldShape::Any)]);
 
 /// A validated snapshot schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +51,7 @@ pub struct Schedule {
 
 /// The snapshots that a schedule needs to create and delete now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Due {
+pub struct DueSnapshots {
     /// Name of the snapshot to create.
     pub make: Option<String>,
     /// Names of the expired snapshots to delete.
@@ -59,7 +60,7 @@ pub struct Due {
 
 /// Returns whether `name` is a valid snapshot name: up to 63 letters, digits, dots, hyphens and underscores,
 /// starting with a letter or digit.
-pub fn is_name(name: &str) -> bool {
+pub fn is_valid_name(name: &str) -> bool {
     name.len() <= NAME_CHARS_MAX
         && name.starts_with(|first: char| first.is_ascii_alphanumeric())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
@@ -108,7 +109,7 @@ fn next_occurrence(schedule: &str, last: Timestamp) -> Option<Timestamp> {
 
 impl Schedule {
     /// Returns which snapshots to create and delete, given the names of the existing ones.
-    pub fn due<'a>(&self, names: impl IntoIterator<Item = &'a str>, now: Timestamp) -> Due {
+    pub fn due<'a>(&self, names: impl IntoIterator<Item = &'a str>, now: Timestamp) -> DueSnapshots {
         let scheduled = names.into_iter().filter_map(|name| Some((scheduled_at(name)?, name)));
         let mut scheduled: Vec<(Timestamp, &str)> = scheduled.collect();
         scheduled.sort_unstable();
@@ -118,12 +119,16 @@ impl Schedule {
             next_occurrence(&self.times, last).is_some_and(|occurrence| occurrence <= now)
         });
         let surplus = scheduled.len().saturating_sub(self.keep);
-        Due {
+        DueSnapshots {
             make: due.then(|| scheduled_name(now)),
             remove: scheduled[..surplus].iter().map(|(_, name)| (*name).to_owned()).collect(),
         }
     }
 }
+
+// The names under which earlier releases exported these items.
+#[doc(hidden)]
+pub use self::{DueSnapshots as Due, is_valid_name as is_name};
 
 #[cfg(test)]
 mod tests {
@@ -180,7 +185,7 @@ mod tests {
             ("a b", false),
         ] {
             assert_eq!(
-                (is_name(name), matches_cel_rule(rules::SNAPSHOT_NAME, name)),
+                (is_valid_name(name), matches_cel_rule(rules::SNAPSHOT_NAME, name)),
                 (right, right),
                 "{name}"
             );
@@ -191,7 +196,8 @@ mod tests {
     fn schedule_creates_due_snapshots_and_prunes_only_its_own() {
         let schedule = Schedule { times: "0 3 * * *".to_owned(), keep: 2 };
         let due = |names: &[&str], now: &str| {
-            let Due { make, remove } = schedule.due(names.iter().copied(), now.parse().expect("a time"));
+            let DueSnapshots { make, remove } =
+                schedule.due(names.iter().copied(), now.parse().expect("a time"));
             (make.unwrap_or_default(), remove.join(" "))
         };
         let own = ["scheduled-2026-12-22-03-00", "scheduled-2026-12-23-03-00", "scheduled-2026-12-24-03-00"];

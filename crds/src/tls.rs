@@ -4,7 +4,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use node_api::NodeTlsMode as BetweenNodes;
+pub use node_api::NodeTlsMode;
 
 /// TLS settings for client connections and for connections between the cluster's pods.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -16,7 +16,7 @@ pub struct TlsSpec {
     pub mode: TlsMode,
     /// Mutual TLS between the cluster's pods: Required, Preferred or Disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub between_nodes: Option<BetweenNodes>,
+    pub between_nodes: Option<NodeTlsMode>,
 }
 
 /// Whether clients are required to use TLS.
@@ -28,3 +28,7 @@ pub enum TlsMode {
     #[default]
     Disabled,
 }
+
+// The names under which earlier releases exported these items.
+#[doc(hidden)]
+pub use self::NodeTlsMode as BetweenNodes;

@@ -7,21 +7,21 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use crate::backup::{Backup, VolumeSnapshotsSpec};
-use crate::bootstrap::{BootstrapSpec, Origin, Source};
+use crate::backup::{ObjectStoreBackup, VolumeSnapshotsSpec};
+use crate::bootstrap::{BootstrapSpec, RecoverySource, SourceCluster};
 use crate::cluster::{
-    API_VERSION, AuroraClusterSpec, CredentialsSpec, IntOrText, KIND, MaintenanceSpec, Mode, PodTemplate,
-    ServiceSpec, StorageSpec,
+    API_VERSION, AuroraClusterSpec, ClusterMode, CredentialsSpec, IntOrString, KIND, MaintenanceSpec,
+    PodTemplate, ServiceSpec, StorageSpec,
 };
 use crate::endpoints::{self, CustomEndpoint};
-use crate::maintenance::Window;
+use crate::maintenance::MaintenanceWindow;
 use crate::manifest::AuroraClusterManifest;
 use crate::names::ClusterName;
-use crate::quantity::units;
+use crate::quantity::parse_quantity;
 use crate::realism::{RealismSpec, SINGLE_MASTER_PARAMETERS};
 use crate::rules;
 use crate::snapshots::Schedule;
-use crate::tls::{BetweenNodes, TlsMode, TlsSpec};
+use crate::tls::{NodeTlsMode, TlsMode, TlsSpec};
 
 /// A validation error in a manifest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -60,11 +60,11 @@ pub struct ValidatedCluster {
     /// The cluster's name, from `metadata.name`.
     pub name: ClusterName,
     /// Single-master or multi-master.
-    pub mode: Mode,
+    pub mode: ClusterMode,
     /// The pods' image, if the spec sets one.
     pub image: Option<String>,
     /// The maintenance window for automatic upgrades; `None` if they are disabled.
-    pub auto_upgrade: Option<Window>,
+    pub auto_upgrade: Option<MaintenanceWindow>,
     /// Whether all pods should be stopped.
     pub hibernated: bool,
     /// Whether the API server should reject deletion of the resource.
@@ -72,11 +72,11 @@ pub struct ValidatedCluster {
     /// The backtrack window; `None` if the spec does not set one.
     pub backtrack_window: Option<Duration>,
     /// The source cluster, if this cluster is bootstrapped from another one.
-    pub begins_from: Option<Origin>,
+    pub begins_from: Option<SourceCluster>,
     /// The backup or VolumeSnapshot, if this cluster is bootstrapped from one.
-    pub recovers: Option<Source>,
+    pub recovers: Option<RecoverySource>,
     /// The backup to object storage, if configured.
-    pub backup: Option<Backup>,
+    pub backup: Option<ObjectStoreBackup>,
     /// The schedule for automatic snapshots, if configured.
     pub snapshots: Option<Schedule>,
     /// The settings for VolumeSnapshots, if they are enabled.
@@ -98,7 +98,7 @@ pub struct ValidatedCluster {
     /// The server variables as strings, including those derived from [`crate::realism`].
     pub parameters: BTreeMap<String, String>,
     /// The TLS mode between nodes, if the spec sets one.
-    pub between_nodes: Option<BetweenNodes>,
+    pub between_nodes: Option<NodeTlsMode>,
     /// Settings for the endpoint Services.
     pub service: ServiceSpec,
     /// The validated custom endpoints.
@@ -115,7 +115,7 @@ const DEFAULT_BACKUP_WINDOW: Duration = Duration::from_hours(24);
 
 impl ValidatedCluster {
     /// Returns the effective backtrack window, or `None` if the cluster has no archive.
-    pub fn window(&self) -> Option<Duration> {
+    pub fn effective_backtrack_window(&self) -> Option<Duration> {
         let requested = self.backtrack_window.filter(|window| !window.is_zero());
         let has_backups =
             self.backup.is_some() || self.snapshots.is_some() || self.volume_snapshots.is_some();
@@ -193,7 +193,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         }
     };
     // The checks that depend on the name are skipped if it is invalid, so that one mistake gives one error.
-    let valid_name = Some(name).filter(|name| ClusterName::is_well_formed(name));
+    let valid_name = Some(name).filter(|name| ClusterName::is_valid(name));
     require(valid_name.is_some(), "metadata.name", rules::NAME);
     require(valid_name.is_none_or(|name| !name.ends_with("-storage")), "metadata.name", rules::NAME_SUFFIX);
     require((1..=rules::INSTANCES_MAX).contains(instances), "spec.instances", rules::INSTANCES);
@@ -213,11 +213,11 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
     bootstrap.iter().for_each(|bootstrap| bootstrap.validate(&mut require));
     let volume_snapshots = backup.as_ref().and_then(|backup| backup.volume_snapshots.clone());
     let (backup, snapshots) = backup.as_ref().map(|backup| backup.validate(&mut require)).unwrap_or_default();
-    let parsed = window.as_deref().and_then(Window::parse);
+    let parsed = window.as_deref().and_then(MaintenanceWindow::parse);
     require(window.is_some() == parsed.is_some(), "spec.maintenance.window", rules::WINDOW);
     require(!auto_upgrade || window.is_some(), "spec.maintenance", rules::AUTO_UPGRADE);
     realism.iter().for_each(|realism| realism.validate(*mode, &mut require));
-    let single = matches!(mode, Mode::SingleMaster);
+    let single = matches!(mode, ClusterMode::SingleMaster);
     let has_single_master_parameters =
         parameters.keys().any(|name| SINGLE_MASTER_PARAMETERS.contains(&name.as_str()));
     require(single || !has_single_master_parameters, "spec.parameters", rules::REALISM_MODE);
@@ -290,7 +290,7 @@ pub fn validate_change(old: &AuroraClusterSpec, new: &AuroraClusterSpec) -> Resu
         (old.mode == new.mode, "spec.mode", rules::MODE_IMMUTABLE),
         (old.storage.nodes == new.storage.nodes, "spec.storage.nodes", rules::STORAGE_NODES_IMMUTABLE),
         (
-            units(&old.storage.size) <= units(&new.storage.size),
+            parse_quantity(&old.storage.size) <= parse_quantity(&new.storage.size),
             "spec.storage.size",
             rules::STORAGE_SIZE_NO_SHRINK,
         ),
@@ -301,7 +301,7 @@ pub fn validate_change(old: &AuroraClusterSpec, new: &AuroraClusterSpec) -> Resu
         ),
         (
             old.storage.archive_size == new.storage.archive_size
-                || [old, new].iter().any(|spec| !spec.goes_back()),
+                || [old, new].iter().any(|spec| !spec.has_archive()),
             "spec.storage.archiveSize",
             rules::ARCHIVE_SIZE_IMMUTABLE,
         ),
@@ -328,7 +328,7 @@ pub fn validate_change(old: &AuroraClusterSpec, new: &AuroraClusterSpec) -> Resu
 fn effective_parameters(
     realism: Option<&RealismSpec>,
     is_bootstrapped: bool,
-    explicit: &BTreeMap<String, IntOrText>,
+    explicit: &BTreeMap<String, IntOrString>,
 ) -> BTreeMap<String, String> {
     let mut all = realism.map(RealismSpec::parameters).unwrap_or_default();
     all.extend(is_bootstrapped.then(|| ("event_scheduler".to_owned(), "OFF".to_owned())));

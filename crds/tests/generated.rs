@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crds::manifest::{SPEC, Shape, parse};
+use crds::manifest::{FieldShape, SPEC, parse};
 use crds::resource::definition;
 use crds::validate::validate;
 use serde_json::Value;
@@ -57,14 +57,14 @@ fn field_table_matches_crd_schema() {
     assert_same_fields("spec", SPEC, &schema()["properties"]["spec"]);
 }
 
-fn assert_same_fields(path: &str, shape: Shape, schema: &Value) {
+fn assert_same_fields(path: &str, shape: FieldShape, schema: &Value) {
     match shape {
-        Shape::Any => assert!(schema.get("properties").is_none(), "{path} has fields of its own"),
-        Shape::Map(inner) => {
+        FieldShape::Any => assert!(schema.get("properties").is_none(), "{path} has fields of its own"),
+        FieldShape::Map(inner) => {
             assert_same_fields(&format!("{path}.*"), *inner, &schema["additionalProperties"])
         }
-        Shape::List(inner) => assert_same_fields(&format!("{path}[]"), *inner, &schema["items"]),
-        Shape::Object(fields) => {
+        FieldShape::List(inner) => assert_same_fields(&format!("{path}[]"), *inner, &schema["items"]),
+        FieldShape::Object(fields) => {
             let properties =
                 schema["properties"].as_object().unwrap_or_else(|| panic!("{path} has no fields"));
             let mut known: Vec<&str> = fields.iter().map(|(name, _)| *name).collect();

@@ -34,8 +34,8 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), RoleError> {
         name: config.name.clone(),
         ordinal: config.ordinal,
         mode: match mode {
-            ClusterMode::SingleMaster => crds::cluster::Mode::SingleMaster,
-            ClusterMode::MultiMaster => crds::cluster::Mode::MultiMaster,
+            ClusterMode::SingleMaster => crds::cluster::ClusterMode::SingleMaster,
+            ClusterMode::MultiMaster => crds::cluster::ClusterMode::MultiMaster,
         },
         zone: config.zone.clone(),
         between_nodes: role::peer_tls_mode(certificates.as_ref()),

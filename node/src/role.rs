@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crds::names::Component;
-use crds::peers::peer_name;
-use crds::tls::BetweenNodes;
+use crds::node_tls::peer_name;
+use crds::tls::NodeTlsMode;
 use node_api::NodeStatus;
 use node_core::quorum::ClusterMode;
 use node_playground::ParameterError;
@@ -73,9 +73,8 @@ pub(crate) fn load_peer_certificates(
 }
 
 /// Returns the mutual TLS mode to report in the node's status.
-pub(crate) fn peer_tls_mode(certificates: Option<&Arc<Certificates>>) -> Option<BetweenNodes> {
-    certificates
-        .map(|loaded| if loaded.required() { BetweenNodes::Required } else { BetweenNodes::Preferred })
+pub(crate) fn peer_tls_mode(certificates: Option<&Arc<Certificates>>) -> Option<NodeTlsMode> {
+    certificates.map(|loaded| if loaded.required() { NodeTlsMode::Required } else { NodeTlsMode::Preferred })
 }
 
 /// Checks that a parameter exists and accepts the value.

@@ -7,7 +7,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use crds::backup::BackupPart;
+use crds::backup::BackupLocation;
 use node_archive::{Archive, FileFault, RestorePoint};
 use node_base_backup::BaseBackup;
 use node_object_store::{audit, fetch};
@@ -36,7 +36,7 @@ pub(crate) struct VerifyArgs {
     snapshot: Option<PathBuf>,
     /// Verify only one kind of backup: snapshots, archive or store.
     #[arg(long, value_name = "PART")]
-    only: Option<BackupPart>,
+    only: Option<BackupLocation>,
     /// Verify only this volume in the object store.
     #[arg(long, value_name = "ID")]
     volume: Option<String>,
@@ -101,18 +101,18 @@ pub(crate) async fn run(args: VerifyArgs) -> Result<(), RoleError> {
     let mut report = VerifyReport::default();
     let names = match &args.snapshot {
         Some(name) => vec![name.clone()],
-        None if is_selected(BackupPart::Snapshots) => snapshot_names(&snapshots)?,
+        None if is_selected(BackupLocation::Snapshots) => snapshot_names(&snapshots)?,
         None => Vec::new(),
     };
     for name in names {
         report.add(&format!("snapshot {}", name.display()), restore_snapshot(&snapshots.join(name), &work));
     }
-    if is_selected(BackupPart::Archive) && args.dir.exists() {
+    if is_selected(BackupLocation::Archive) && args.dir.exists() {
         let faults = Archive::new(&args.dir).verify().map_err(CheckError::unreadable);
         report.add_faults("archive", faults, "every file is intact".to_owned());
         report.add("archive", restore_archive(&args.dir, &work));
     }
-    if is_selected(BackupPart::Store) {
+    if is_selected(BackupLocation::Store) {
         verify_store(&args, &work, &mut report).await;
     }
     let _ = fs::remove_dir_all(&work);

@@ -248,7 +248,7 @@ async fn run_action(
             }
         }
         ConsoleAction::Realism { to } => {
-            let realism = RealismSpec::of_words(to.split_whitespace()).map_err(ActionError::Rejected)?;
+            let realism = RealismSpec::parse_args(to.split_whitespace()).map_err(ActionError::Rejected)?;
             let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
             match clusters
                 .patch(&at.name, &PatchParams::default(), &Patch::Merge(RealismSpec::patch(realism.as_ref())))

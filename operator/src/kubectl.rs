@@ -21,7 +21,7 @@ use std::process::ExitCode;
 
 use clap::CommandFactory;
 use clap_complete::Shell;
-use crds::moments::shown;
+use crds::target_time::format_unix_ms;
 
 use args::{PluginArgs, PluginCommand};
 use client::Kubectl;
@@ -39,7 +39,7 @@ pub(crate) fn run() -> ExitCode {
         PluginCommand::Status { output, .. } => status::status(&kubectl, cluster, output),
         PluginCommand::Failover { instance } => status::fail_over(&kubectl, cluster, instance.as_deref()),
         PluginCommand::Backtrack { to, snapshot, .. } => {
-            let time = || shown(to.expect("the parser requires a time or a snapshot").milliseconds());
+            let time = || format_unix_ms(to.expect("the parser requires a time or a snapshot").to_unix_ms());
             restore::backtrack(&kubectl, cluster, &snapshot.unwrap_or_else(time))
         }
         PluginCommand::Clone { name, at, snapshot, .. } => {

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crds::cluster::{API_VERSION, KIND, Mode};
+use crds::cluster::{API_VERSION, ClusterMode, KIND};
 use crds::conditions::EventReason;
 use crds::names::{ClusterName, Component, LABEL_COMPONENT, LABEL_EPOCH};
 use futures::StreamExt;
@@ -270,7 +270,7 @@ fn compute_desired_endpoint(
                     .labels
                     .get(LABEL_COMPONENT)
                     .is_some_and(|component| component == Component::Instance.label())
-        }) && instance.live_status().is_some_and(|status| status.mode == Mode::SingleMaster)
+        }) && instance.live_status().is_some_and(|status| status.mode == ClusterMode::SingleMaster)
     });
     let (writer, epoch) = newest_writer(own)?;
     // To simulate stale DNS (`spec.realism`), leave the endpoint unchanged until the writer's delay has

@@ -16,7 +16,7 @@ fn validation_errors(spec: &str) -> String {
 #[test]
 fn empty_spec_defaults_to_single_master_with_three_instances() {
     let cluster = shop("{}").expect("everything has a default");
-    assert_eq!((cluster.mode, cluster.instances, cluster.storage_nodes), (Mode::SingleMaster, 3, 6));
+    assert_eq!((cluster.mode, cluster.instances, cluster.storage_nodes), (ClusterMode::SingleMaster, 3, 6));
     assert_eq!((cluster.secret_name.as_str(), cluster.database.as_str()), ("shop-admin", "app"));
 }
 
@@ -127,7 +127,7 @@ fn backup_requires_bucket_and_defaults_to_seven_days() {
 #[test]
 fn bootstrap_store_defaults_to_backup_bucket() {
     let recovers = |spec: &str| match shop(spec).expect("it is allowed").recovers {
-        Some(Source::Store(recovery)) => recovery,
+        Some(RecoverySource::Store(recovery)) => recovery,
         other => panic!("{other:?}"),
     };
     let own = "backup: {store: {s3: {bucket: own}}}";
@@ -150,8 +150,8 @@ fn bootstrap_store_defaults_to_backup_bucket() {
 fn volume_snapshot_bootstrap_and_backup_are_validated() {
     let cluster = shop("{bootstrap: {volumeSnapshot: shop-monday}, backup: {volumeSnapshots: {}}}")
         .expect("it is allowed");
-    assert_eq!(cluster.recovers, Some(Source::Volume("shop-monday".to_owned())));
-    assert!(cluster.window().is_some(), "snapshots are made of it");
+    assert_eq!(cluster.recovers, Some(RecoverySource::Volume("shop-monday".to_owned())));
+    assert!(cluster.effective_backtrack_window().is_some(), "snapshots are made of it");
     for wrong in ["{volumeSnapshot: Shop}", "{volumeSnapshot: shop, store: {}}"] {
         assert!(shop(&format!("{{bootstrap: {wrong}}}")).is_err(), "{wrong}");
     }
@@ -205,7 +205,7 @@ fn invalid_mode_error_lists_valid_modes() {
 #[test]
 fn mode_change_and_volume_shrink_are_rejected() {
     let old = AuroraClusterSpec::default();
-    let mut new = AuroraClusterSpec { mode: Mode::MultiMaster, ..old.clone() };
+    let mut new = AuroraClusterSpec { mode: ClusterMode::MultiMaster, ..old.clone() };
     new.storage.size = "10G".to_owned();
     let errors = validate_change(&old, &new).expect_err("neither may change");
     assert_eq!(
@@ -223,7 +223,7 @@ fn custom_endpoints_include_or_exclude_listed_instances() {
     let all = shop(spec).expect("it is allowed").endpoints;
     let leads = |name: &str| {
         let one = all.iter().find(|one| one.name == name).expect("there is one");
-        [(0, true), (1, false), (2, false)].map(|(ordinal, writes)| one.has(ordinal, writes))
+        [(0, true), (1, false), (2, false)].map(|(ordinal, writes)| one.includes(ordinal, writes))
     };
     assert_eq!(
         ["some", "others", "all", "none"].map(leads),

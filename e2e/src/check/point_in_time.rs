@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use consistency_checker::bank::{FinalBalances, Transfer};
 use consistency_checker::{Anomaly, Micros};
-use crds::moments::shown;
+use crds::target_time::format_unix_ms;
 
 use self::verify::{BacktrackWorkload, SECOND, TIME_INDEX_LAG_MAX};
 use super::clients::bank;
@@ -120,7 +120,7 @@ fn restore_at_random_times(
 ) -> Result<Vec<RestoredState>, CheckError> {
     let begun = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as Micros
         - context.now();
-    let time = |target_time| shown((begun + target_time) / 1_000);
+    let time = |target_time| format_unix_ms((begun + target_time) / 1_000);
     // The tables may not exist yet at earlier times.
     let first = context.now() + TIME_INDEX_LAG_MAX;
     let outage = inject_faults(cluster, context).map_err(CheckError::Cluster)?;

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
-use crds::moments::When;
+use crds::target_time::TargetTime;
 
 use crate::domain::Domain;
 use crate::object_store::RestoreFromStoreArgs;
@@ -288,10 +288,10 @@ pub(crate) struct LogsArgs {
 pub(crate) struct BacktrackArgs {
     /// How far to rewind, such as 90s, 5m or 1h30m.
     #[arg(value_name = "AGO", required_unless_present = "to")]
-    pub(crate) ago: Option<When>,
+    pub(crate) ago: Option<TargetTime>,
     /// Point in time to rewind to, such as 2026-12-24T08:30:00Z.
     #[arg(long, value_name = "TIME", conflicts_with = "ago")]
-    pub(crate) to: Option<When>,
+    pub(crate) to: Option<TargetTime>,
     #[command(flatten)]
     pub(crate) options: RestoreOptions,
 }
@@ -314,7 +314,7 @@ pub(crate) struct CloneArgs {
     pub(crate) snapshot: Option<String>,
     /// Clone from this point in time: 2026-12-24T08:30:00Z, or 5m for five minutes ago.
     #[arg(long, value_name = "TIME", conflicts_with = "snapshot")]
-    pub(crate) at: Option<When>,
+    pub(crate) at: Option<TargetTime>,
     /// Manifest for the clone. Its mode, instances and number of storage nodes may differ from the source's.
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,

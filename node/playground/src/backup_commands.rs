@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
-use crds::moments::When;
+use crds::target_time::TargetTime;
 use crds::validate::ValidatedCluster;
 use node_archive::Archive;
 use node_base_backup::BaseBackup;
@@ -218,7 +218,7 @@ pub(crate) fn backtrack(layout: &DataDir, args: &BacktrackArgs) -> Result<(), Pl
 /// Rebuilds a snapshot of the point in time from the archive and restores the running cluster from it.
 pub(crate) fn backtrack_to(
     layout: &DataDir,
-    when: When,
+    when: TargetTime,
     force: bool,
 ) -> Result<ControlResponse, PlaygroundError> {
     let (name, restore_point) = point_in_time::rebuild_snapshot(layout, when)?;

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 
 use crate::PlaygroundError;
 use crate::args::ConnectArgs;
@@ -49,8 +49,8 @@ pub(crate) fn connect(layout: &DataDir, args: &ConnectArgs) -> Result<(), Playgr
 fn find_endpoint(report: &StatusReport, name: Option<&str>) -> Result<EndpointAddress, ConnectError> {
     let name = match (name, report.mode) {
         (Some(name), _) => name,
-        (None, Mode::SingleMaster) => "cluster",
-        (None, Mode::MultiMaster) => {
+        (None, ClusterMode::SingleMaster) => "cluster",
+        (None, ClusterMode::MultiMaster) => {
             &report.ready_instances().next().ok_or(ConnectError::NoReadyInstance)?.name
         }
     };
@@ -110,7 +110,7 @@ mod tests {
             [None, Some("reader"), Some("shop-2")].map(|name| port(&report, name)),
             [3306, 3307, 3310]
         );
-        (report.mode, report.cluster, report.reader) = (Mode::MultiMaster, None, None);
+        (report.mode, report.cluster, report.reader) = (ClusterMode::MultiMaster, None, None);
         report.instances[0].state = ProcessState::Dead;
         assert_eq!(port(&report, None), 3309);
         let error = find_endpoint(&report, Some("reader")).expect_err("there is none").to_string();

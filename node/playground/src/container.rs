@@ -20,7 +20,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use clap::Args;
-use crds::cluster::{IntOrText, Mode};
+use crds::cluster::{ClusterMode, IntOrString};
 use crds::manifest::AuroraClusterManifest;
 
 use self::first_start::Initializer;
@@ -235,8 +235,8 @@ fn build_manifest(
     }
     if let Some(mode) = get("BOREALIS_MODE")? {
         spec.mode = match mode.to_ascii_lowercase().replace(['-', '_'], "").as_str() {
-            "singlemaster" => Mode::SingleMaster,
-            "multimaster" => Mode::MultiMaster,
+            "singlemaster" => ClusterMode::SingleMaster,
+            "multimaster" => ClusterMode::MultiMaster,
             _ => Err(invalid_setting("BOREALIS_MODE", EXPECTED_MODE, mode))?,
         };
     }
@@ -252,7 +252,7 @@ fn build_manifest(
             spec.database.clone_from(name);
         }
     }
-    let overrides = options.parameters.into_iter().map(|(name, value)| (name, IntOrText::Text(value)));
+    let overrides = options.parameters.into_iter().map(|(name, value)| (name, IntOrString::Text(value)));
     spec.parameters.extend(overrides);
     Ok((manifest, path.unwrap_or(origin)))
 }

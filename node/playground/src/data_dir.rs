@@ -28,7 +28,7 @@ use std::time::SystemTime;
 use crds::certificates::{self, CertificateError};
 use crds::cluster::AuroraClusterSpec;
 use crds::names::Component;
-use crds::peers::Authorities;
+use crds::node_tls::CertificateAuthorities;
 use node_base_backup::BaseBackup;
 use serde::{Deserialize, Serialize};
 
@@ -435,12 +435,12 @@ impl DataDir {
     /// valid.
     pub(crate) fn issue_peer_certificates(&self, cluster: &str) -> Result<(), LayoutError> {
         let now = SystemTime::now();
-        let authorities = Authorities::new(cluster, now).map_err(LayoutError::Certificate)?;
+        let authorities = CertificateAuthorities::new(cluster, now).map_err(LayoutError::Certificate)?;
         for component in [Component::Storage, Component::Instance] {
             let issued = authorities.issue(cluster, component, now).map_err(LayoutError::Certificate)?;
             write_certificates(
                 &self.peer_dir(component),
-                [authorities.believed(), issued.certificate, issued.key],
+                [authorities.trust_bundle(), issued.certificate, issued.key],
             )?;
         }
         Ok(())

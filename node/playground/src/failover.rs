@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use crds::cluster::Mode;
-use crds::realism::slowest_failover;
+use crds::cluster::ClusterMode;
+use crds::realism::max_failover_delay;
 
 use crate::PlaygroundError;
 use crate::commands::{fetch_status, print_line, send_request, wait_for_status_change};
@@ -36,7 +36,7 @@ pub(crate) fn check_switchover<'a>(
     report: &'a StatusReport,
     target: Option<&str>,
 ) -> Result<&'a InstanceReport, FailoverError> {
-    if report.mode == Mode::MultiMaster {
+    if report.mode == ClusterMode::MultiMaster {
         return Err(FailoverError::MultiMaster);
     }
     let writer = report.writer().ok_or(FailoverError::NoWriter)?;
@@ -115,7 +115,7 @@ fn election_obstacle(report: &StatusReport, old_writer: &InstanceReport) -> Opti
 
 fn simulated_failover_time(layout: &DataDir) -> Result<Duration, PlaygroundError> {
     let (manifest, origin) = manifest::read(None, layout.record()?.as_ref())?;
-    Ok(slowest_failover(&manifest::validate_for_playground(manifest, origin)?.cluster.parameters))
+    Ok(max_failover_delay(&manifest::validate_for_playground(manifest, origin)?.cluster.parameters))
 }
 
 fn format_duration(duration: Duration) -> String {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crds::cluster::{AuroraClusterSpec, IntOrText};
+use crds::cluster::{AuroraClusterSpec, IntOrString};
 use crds::manifest::{self, AuroraClusterManifest, ManifestMetadata};
 use crds::validate::{SpecError, ValidatedCluster, validate, validate_change};
 use node_base_backup::BackupManifest;
@@ -50,8 +50,8 @@ fn format_errors(errors: &[SpecError]) -> String {
 /// Converts server variables to their representation in a manifest.
 pub(crate) fn to_spec_parameters<'a>(
     parameters: impl IntoIterator<Item = (&'a String, &'a String)>,
-) -> BTreeMap<String, IntOrText> {
-    parameters.into_iter().map(|(name, value)| (name.clone(), IntOrText::Text(value.clone()))).collect()
+) -> BTreeMap<String, IntOrString> {
+    parameters.into_iter().map(|(name, value)| (name.clone(), IntOrString::Text(value.clone()))).collect()
 }
 
 /// A validated manifest that the playground can run.

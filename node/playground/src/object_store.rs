@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use clap::Args;
-use crds::backup::Backup;
-use crds::moments::When;
+use crds::backup::ObjectStoreBackup;
+use crds::target_time::TargetTime;
 use crds::validate::ValidatedCluster;
 use node_api::command::{BackupOwnership, RecoverCommand, RecoverSource};
 use node_archive::RestorePoint;
@@ -33,7 +33,7 @@ pub(crate) struct RestoreFromStoreArgs {
     pub(crate) from_store: bool,
     /// Restore to this point in time: 2026-12-24T08:30:00Z, or 5m for five minutes ago.
     #[arg(long, value_name = "TIME", requires = "from_store")]
-    pub(crate) at: Option<When>,
+    pub(crate) at: Option<TargetTime>,
     /// Restore this snapshot from the object store.
     #[arg(long, value_name = "NAME", requires = "from_store", conflicts_with = "at")]
     pub(crate) snapshot: Option<String>,
@@ -109,7 +109,7 @@ pub(crate) fn bootstrap_from_object_store(
 
 fn recover(
     args: &RestoreFromStoreArgs,
-    backup: &Backup,
+    backup: &ObjectStoreBackup,
     cluster: &str,
     into: &Path,
 ) -> Result<RestorePoint, PlaygroundError> {
@@ -124,7 +124,7 @@ fn recover(
         restore_id: None,
         source: RecoverSource::Bucket {
             bucket: backup.s3.bucket_options(args.store_keys.clone()),
-            target_time: args.at.map(|at| at.milliseconds()),
+            target_time: args.at.map(|at| at.to_unix_ms()),
             volume: args.volume.clone(),
         },
         snapshot: args.snapshot.clone(),

@@ -3,7 +3,7 @@
 
 use std::process::{Command, Stdio};
 
-use crds::moments::When;
+use crds::target_time::TargetTime;
 use node_api::command::RebuildCommand;
 use node_archive::{Archive, ArchiveError, RestorePoint};
 use node_base_backup::BaseBackup;
@@ -36,8 +36,11 @@ pub(crate) fn describe_restorable_ranges(layout: &DataDir) -> Result<Option<Stri
 }
 
 /// Returns the latest restore point at or before the given time.
-pub(crate) fn find_restore_point(layout: &DataDir, when: When) -> Result<RestorePoint, PlaygroundError> {
-    let target_time = RestorePoint(when.milliseconds());
+pub(crate) fn find_restore_point(
+    layout: &DataDir,
+    when: TargetTime,
+) -> Result<RestorePoint, PlaygroundError> {
+    let target_time = RestorePoint(when.to_unix_ms());
     match Archive::new(&layout.archive_dir()).find(target_time) {
         Ok(found) => Ok(found.time_entry.requested_at),
         Err(ArchiveError::NotCovered { before, after }) => {
@@ -51,7 +54,7 @@ pub(crate) fn find_restore_point(layout: &DataDir, when: When) -> Result<Restore
 /// Rebuilds a snapshot of a point in time, named after that time. Returns the name and the restore point.
 pub(crate) fn rebuild_snapshot(
     layout: &DataDir,
-    when: When,
+    when: TargetTime,
 ) -> Result<(String, RestorePoint), PlaygroundError> {
     let (archive, restore_point) = (layout.archive_dir(), find_restore_point(layout, when)?);
     let snapshot_dir = SnapshotDir::new(layout);

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 
 use crate::PlaygroundError;
 use crate::commands::{fetch_status, print_line, send_request};
@@ -48,8 +48,8 @@ pub(crate) fn find_writer(report: &StatusReport) -> Result<&InstanceReport, Targ
     report.writer().ok_or_else(|| {
         let instances = report.instances.iter().map(|instance| instance.name.clone()).collect();
         match report.mode {
-            Mode::MultiMaster => TargetError::SeveralWriters { instances },
-            Mode::SingleMaster => TargetError::NoWriter { instances },
+            ClusterMode::MultiMaster => TargetError::SeveralWriters { instances },
+            ClusterMode::SingleMaster => TargetError::NoWriter { instances },
         }
     })
 }
@@ -87,7 +87,7 @@ fn resolve<'a>(
 
 fn valid_targets(report: &StatusReport) -> Vec<String> {
     let zones: std::collections::BTreeSet<_> = processes(report).filter_map(|process| process.zone).collect();
-    let writer = (report.mode == Mode::SingleMaster).then_some(WRITER);
+    let writer = (report.mode == ClusterMode::SingleMaster).then_some(WRITER);
     let names = processes(report).map(|process| process.name);
     writer.into_iter().chain(names).chain(zones).map(str::to_owned).collect()
 }
@@ -163,7 +163,7 @@ mod tests {
         assert!(
             error(&report, ProcessAction::LoseDisk, "zone-1 shop-1").starts_with("shop-1 is not a storage")
         );
-        report.mode = Mode::MultiMaster;
+        report.mode = ClusterMode::MultiMaster;
         assert!(
             error(&report, ProcessAction::Kill, "writer").ends_with("one of them: shop-0, shop-1, shop-2")
         );

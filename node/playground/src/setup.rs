@@ -8,7 +8,7 @@ use std::process::{Child, Command};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use crds::names::Component;
 use crds::validate::ValidatedCluster;
 use node_api::command::{
@@ -83,8 +83,8 @@ pub(crate) fn allocate_addresses(
     block: &mut PortBlock,
 ) -> Result<AddressPlan, PortsError> {
     let endpoints = match cluster.mode {
-        Mode::SingleMaster => 2,
-        Mode::MultiMaster => 0,
+        ClusterMode::SingleMaster => 2,
+        ClusterMode::MultiMaster => 0,
     };
     let needed = instances.iter().map(|instance| instance.number + 1).max().unwrap_or(1);
     let mut mysql = match args.uses_shared_port() {

@@ -12,7 +12,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crds::snapshots::is_name;
+use crds::snapshots::is_valid_name;
 use node_base_backup::{BackupManifest, BaseBackup, BaseBackupError};
 use serde::Serialize;
 
@@ -114,7 +114,7 @@ impl SnapshotDir {
             entries => entries.map_err(LayoutError::io("read", &self.dir))?,
         };
         let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-        Ok(names.filter(|name| is_name(name)).collect())
+        Ok(names.filter(|name| is_valid_name(name)).collect())
     }
     /// Returns all snapshots, oldest first. A corrupt snapshot is listed with `None`.
     pub(crate) fn list(&self) -> Result<Vec<(String, Option<BaseBackup>)>, SnapshotError> {
@@ -127,7 +127,7 @@ impl SnapshotDir {
     }
     /// Opens the named snapshot.
     pub(crate) fn find(&self, name: &str) -> Result<BaseBackup, SnapshotError> {
-        if !is_name(name) || !self.dir.join(name).exists() {
+        if !is_valid_name(name) || !self.dir.join(name).exists() {
             let others = self.list()?.into_iter().map(|(name, _)| name).collect();
             return Err(SnapshotError::NotFound { name: name.to_owned(), others });
         }
@@ -140,7 +140,7 @@ impl SnapshotDir {
         requested: Option<&str>,
         default_prefix: &str,
     ) -> Result<(String, String), SnapshotError> {
-        if let Some(name) = requested.filter(|name| !is_name(name)) {
+        if let Some(name) = requested.filter(|name| !is_valid_name(name)) {
             return Err(SnapshotError::InvalidName(name.to_owned()));
         }
         fs::create_dir_all(&self.dir).map_err(LayoutError::io("create", &self.dir))?;

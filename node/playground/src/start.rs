@@ -5,7 +5,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use crds::names::Component;
-use crds::tls::BetweenNodes;
+use crds::tls::NodeTlsMode;
 use tokio::sync::watch;
 
 use crate::PlaygroundError;
@@ -92,7 +92,8 @@ impl ReservedCluster {
         let address_plan = setup::allocate_addresses(&accepted.cluster, instances, args, &mut block)?;
         let console = SocketAddr::new(args.bind_ip(), args.console.map_or_else(|| block.next_port(), Ok)?);
         let console = ports::listen(console)?;
-        let archive_port = accepted.cluster.window().is_some().then(|| block.next_port()).transpose()?;
+        let archive_port =
+            accepted.cluster.effective_backtrack_window().is_some().then(|| block.next_port()).transpose()?;
         if bootstraps && !args.supervise {
             if previous_record.is_some() {
                 return Err(LayoutError::ClusterExists { path: layout.root().to_path_buf() }.into());
@@ -152,7 +153,7 @@ impl ReservedCluster {
             previous_record.domain == domain && previous_record.bind == args.bind
         });
         layout.ensure_server_certificates(cluster.name.as_str(), names, same_names)?;
-        if cluster.between_nodes.is_some_and(|mode| mode != BetweenNodes::Disabled) {
+        if cluster.between_nodes.is_some_and(|mode| mode != NodeTlsMode::Disabled) {
             layout.issue_peer_certificates(cluster.name.as_str())?;
         }
         SnapshotDir::new(&layout).remove_incomplete();

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 pub(crate) use console::view::NodeState as ProcessState;
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use node_api::{ObjectStoreStatus, Role};
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +16,7 @@ use crate::fault_proxy::PartitionKind;
 /// The status of a playground. Scripts rely on its JSON format, so fields may only be added.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct StatusReport {
-    pub(crate) mode: Mode,
+    pub(crate) mode: ClusterMode,
     /// Cluster endpoint; none in multi-master mode.
     pub(crate) cluster: Option<EndpointAddress>,
     /// Reader endpoint; none in multi-master mode.
@@ -153,7 +153,7 @@ impl StatusReport {
     pub(crate) fn writer(&self) -> Option<&InstanceReport> {
         self.instances
             .iter()
-            .find(|instance| self.mode == Mode::SingleMaster && instance.role == Role::Writer)
+            .find(|instance| self.mode == ClusterMode::SingleMaster && instance.role == Role::Writer)
     }
 
     pub(crate) fn ready_instances(&self) -> impl Iterator<Item = &InstanceReport> {
@@ -168,8 +168,9 @@ impl StatusReport {
 
     pub(crate) fn is_ready(&self) -> bool {
         let writes = |instance: &InstanceReport| instance.role == Role::Writer;
-        let writer =
-            self.mode == Mode::MultiMaster || self.instances.is_empty() || self.instances.iter().any(writes);
+        let writer = self.mode == ClusterMode::MultiMaster
+            || self.instances.is_empty()
+            || self.instances.iter().any(writes);
         writer && self.unready_processes().is_empty()
     }
 
@@ -331,7 +332,7 @@ pub(crate) mod tests {
     fn report() -> StatusReport {
         let address = |port| Some(EndpointAddress { host: "127.0.0.1".into(), port });
         StatusReport {
-            mode: Mode::SingleMaster,
+            mode: ClusterMode::SingleMaster,
             cluster: address(3306),
             reader: address(3307),
             credentials: Credentials { user: "admin".into(), password: "x".into(), database: "app".into() },

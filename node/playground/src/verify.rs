@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use clap::Args;
-use crds::backup::BackupPart;
+use crds::backup::BackupLocation;
 
 use crate::commands::system_error;
 use crate::data_dir::DataDir;
@@ -19,7 +19,7 @@ pub(crate) struct VerifyArgs {
     snapshot: Option<String>,
     /// Verify only one kind of backup: snapshots, archive or store.
     #[arg(long, value_name = "PART")]
-    only: Option<BackupPart>,
+    only: Option<BackupLocation>,
     /// Manifest that names the object store. Default: the manifest of the cluster in the data directory.
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     file: Option<PathBuf>,
@@ -42,7 +42,7 @@ pub(crate) fn verify(layout: &DataDir, args: &VerifyArgs) -> Result<(), Playgrou
     if let Some(snapshot) = &args.snapshot {
         command.arg("--snapshot").arg(locate_snapshot(layout, snapshot)?);
     }
-    command.args(args.only.iter().flat_map(|only| ["--only", only.word()]));
+    command.args(args.only.iter().flat_map(|only| ["--only", only.as_str()]));
     command.args(args.volume.iter().flat_map(|volume| ["--volume", volume]));
     command.args(
         cluster.backup.iter().flat_map(|backup| backup.s3.bucket_options(args.store_keys.clone()).build()),

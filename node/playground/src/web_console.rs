@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ::console::view::{ClusterView, ConsoleAction, EndpointView, NetworkPartition, NodeView};
 use ::console::{ActionError, ActionFuture, ConsoleConfig, ConsoleLogin};
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use crds::names::Component;
 use tokio::sync::{oneshot, watch};
 
@@ -144,7 +144,7 @@ pub(crate) fn cluster_view(setup: &ClusterSetup) -> ClusterView {
     if !setup.console.read_only {
         actions.extend(["kill", "stop", "start", "pause", "resume", "lose_disk"]);
         actions.extend(setup.network.iter().flat_map(|_| ["cut", "heal"]));
-        actions.extend((mode == Mode::SingleMaster).then_some("fail_over"));
+        actions.extend((mode == ClusterMode::SingleMaster).then_some("fail_over"));
         actions.extend(["realism", "snapshot", "restore", "backtrack", "keep_moments"]);
         // A clone listens on loopback only, so remote users could not reach it.
         actions.extend(setup.args.bind.is_none().then_some("clone"));

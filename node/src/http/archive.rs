@@ -11,7 +11,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use crds::snapshots::is_name;
+use crds::snapshots::is_valid_name;
 use node_api::{RestorePointRequest, SnapshotRequest, basic_authorization};
 use node_archive::RestorePoint;
 use node_storage::{ArchiveCommand, ArchiveRequest, error_chain};
@@ -88,7 +88,7 @@ pub(super) async fn manage_snapshot(
         return unauthorized();
     }
     match serde_json::from_slice(&body) {
-        Ok(SnapshotRequest { name, .. }) if !is_name(&name) => bad_request("invalid snapshot name"),
+        Ok(SnapshotRequest { name, .. }) if !is_valid_name(&name) => bad_request("invalid snapshot name"),
         Ok(SnapshotRequest { name, remove: false }) => {
             archive.submit(ArchiveCommand::CreateSnapshot(name)).await
         }

@@ -2,7 +2,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
 use crds::names::Component;
-use crds::peers::{Authorities, peer_name};
+use crds::node_tls::{CertificateAuthorities, peer_name};
 use node_api::{InstanceSettings, Role, SettingsStatus, basic_authorization};
 use node_instance::server::ParameterUpdate;
 use node_storage::certificates::CertificateNames;
@@ -262,9 +262,10 @@ fn dynamic_settings_apply_without_a_restart() {
 #[test]
 fn same_port_serves_https_with_certificates() {
     let (dir, now) = (tempfile::tempdir().expect("a directory"), std::time::SystemTime::now());
-    let authorities = Authorities::new("shop", now).expect("an authority");
+    let authorities = CertificateAuthorities::new("shop", now).expect("an authority");
     let made = authorities.issue("shop", Component::Instance, now).expect("a certificate");
-    let files = [("tls.crt", made.certificate), ("tls.key", made.key), ("ca.crt", authorities.believed())];
+    let files =
+        [("tls.crt", made.certificate), ("tls.key", made.key), ("ca.crt", authorities.trust_bundle())];
     for (file, text) in files {
         std::fs::write(dir.path().join(file), text).expect("a file");
     }

@@ -6,7 +6,7 @@ use std::process::{Child, Stdio};
 use std::time::SystemTime;
 
 use crds::names::Component;
-use crds::peers::Authorities;
+use crds::node_tls::CertificateAuthorities;
 use mysql::prelude::Queryable;
 
 use crate::harness::{
@@ -104,7 +104,7 @@ fn ca_rotation_needs_no_restart_and_does_not_interrupt_writes() {
     let parts = [Component::Storage, Component::Instance];
     let old = std::fs::read_to_string(dir(&cluster, parts[0]).join("ca.crt")).expect("a certificate");
     let now = SystemTime::now();
-    let new = Authorities::new("it", now).expect("an authority");
+    let new = CertificateAuthorities::new("it", now).expect("an authority");
     let write = |component, file: &str, text: &str| {
         std::fs::write(dir(&cluster, component).join(file), text).expect("the file can be written");
     };
@@ -121,7 +121,7 @@ fn ca_rotation_needs_no_restart_and_does_not_interrupt_writes() {
         });
         connected.expect("the replica is one of the cluster");
     };
-    parts.iter().for_each(|component| write(*component, "ca.crt", &format!("{old}{}", new.believed())));
+    parts.iter().for_each(|component| write(*component, "ca.crt", &format!("{old}{}", new.trust_bundle())));
     restart_replica();
     for component in parts {
         let issued = new.issue("it", component, now).expect("a certificate");
@@ -129,6 +129,6 @@ fn ca_rotation_needs_no_restart_and_does_not_interrupt_writes() {
         write(component, "tls.key", &issued.key);
     }
     restart_replica();
-    parts.iter().for_each(|component| write(*component, "ca.crt", &new.believed()));
+    parts.iter().for_each(|component| write(*component, "ca.crt", &new.trust_bundle()));
     restart_replica();
 }

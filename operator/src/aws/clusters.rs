@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use crds::bootstrap::{BootstrapSpec, FromSnapshot, PointInTime};
-use crds::cluster::{AuroraCluster, AuroraClusterSpec, Mode};
-use crds::moments::shown;
+use crds::bootstrap::{BootstrapSpec, PointInTime, SnapshotSource};
+use crds::cluster::{AuroraCluster, AuroraClusterSpec, ClusterMode};
 use crds::names::{
     ANNOTATION_BACKTRACK_TO, ANNOTATION_FAILOVER_TO, ANNOTATION_PAUSED, ClusterName, LABEL_INSTANCE,
 };
+use crds::target_time::format_unix_ms;
 use crds::validate::{ValidatedCluster, validate_spec};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
@@ -278,12 +278,12 @@ impl KubernetesPlatform {
                 (resource, point_in_time_bootstrap(cluster, None))
             }
             RestoreSource::PointInTime(cluster, time) => {
-                let time = shown(u64::try_from(time.as_millisecond()).unwrap_or_default());
+                let time = format_unix_ms(u64::try_from(time.as_millisecond()).unwrap_or_default());
                 (self.get_resource(cluster)?, point_in_time_bootstrap(cluster, Some(time)))
             }
             RestoreSource::DbSnapshot(identifier) => {
                 let (resource, name) = self.find_snapshot(identifier)?;
-                let snapshot = FromSnapshot { cluster: resource.name_any(), name, time: None };
+                let snapshot = SnapshotSource { cluster: resource.name_any(), name, time: None };
                 (resource, BootstrapSpec { snapshot: Some(snapshot), ..BootstrapSpec::default() })
             }
         };
@@ -376,7 +376,7 @@ impl Platform for KubernetesPlatform {
                 (self.template.clone(), AdminCredentials { user: new.user.clone(), password })
             }
         };
-        spec.mode = if new.multi_master { Mode::MultiMaster } else { Mode::SingleMaster };
+        spec.mode = if new.multi_master { ClusterMode::MultiMaster } else { ClusterMode::SingleMaster };
         // As in RDS, a new cluster has no instances.
         (spec.instances, spec.hibernated) = (1, true);
         spec.database = new.database.clone().unwrap_or(spec.database);
@@ -452,7 +452,7 @@ impl Platform for KubernetesPlatform {
     fn fail_over(&self, cluster: &str, to: Option<&str>) -> PlatformResult {
         let build_patch = |current: &AuroraCluster| {
             let instance_map = instance_map_of(current)?;
-            if current.spec.mode == Mode::MultiMaster {
+            if current.spec.mode == ClusterMode::MultiMaster {
                 return Err(PlatformError::Unsupported(
                     "a multi-master cluster cannot fail over, because every instance is a writer".to_owned(),
                 ));
@@ -475,7 +475,7 @@ impl Platform for KubernetesPlatform {
             let earliest: Option<Timestamp> = earliest.and_then(|time| time.parse().ok());
             match earliest {
                 Some(earliest) if earliest <= to => {
-                    let to = shown(u64::try_from(to.as_millisecond()).unwrap_or_default());
+                    let to = format_unix_ms(u64::try_from(to.as_millisecond()).unwrap_or_default());
                     Ok(request_patch(current, ANNOTATION_BACKTRACK_TO, &to))
                 }
                 Some(earliest) => Err(PlatformError::TimeNotRestorable(format!(
@@ -497,7 +497,7 @@ impl Platform for KubernetesPlatform {
     ) -> PlatformResult<Vec<String>> {
         if !tiers.is_empty() {
             let changed = |current: &AuroraCluster| {
-                if current.spec.mode == Mode::MultiMaster {
+                if current.spec.mode == ClusterMode::MultiMaster {
                     return Err(PlatformError::Unsupported("promotion tiers do not apply to a multi-master cluster, because every instance is a writer".to_owned()));
                 }
                 let mut instance_map = instance_map_of(current)?;

@@ -5,7 +5,7 @@
 //! instance is deleted, the last instance takes over its pod. An instance whose identifier equals a pod name
 //! gets that pod as soon as it exists.
 
-use crds::cluster::{AuroraCluster, Mode};
+use crds::cluster::{AuroraCluster, ClusterMode};
 use crds::names::ClusterName;
 use crds::rules::INSTANCES_MAX;
 use kube::ResourceExt;
@@ -140,7 +140,7 @@ impl InstanceMap {
         if !moved.is_empty() {
             spec["endpoints"] = moved.into();
         }
-        if current.spec.mode == Mode::SingleMaster {
+        if current.spec.mode == ClusterMode::SingleMaster {
             let before = current.spec.promotion_tiers.keys().map(|pod| (pod.clone(), Value::Null));
             let tiers = self.pods().filter(|(_, instance)| instance.tier != DEFAULT_TIER);
             let tiers = tiers.map(|(pod, instance)| (pod, instance.tier.into()));

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crds::cluster::{AuroraCluster, IntOrText};
+use crds::cluster::{AuroraCluster, IntOrString};
 use kube::ResourceExt;
 use node_aws::platform::ClusterParameters;
 use serde_json::{Map, Value, json};
@@ -68,8 +68,8 @@ pub(super) fn rollback_patch(before: &AuroraCluster, current: &AuroraCluster) ->
 }
 
 /// Converts parameter values to the type used in the spec.
-pub(super) fn to_spec_parameters(values: &BTreeMap<String, String>) -> BTreeMap<String, IntOrText> {
-    values.iter().map(|(name, value)| (name.clone(), IntOrText::Text(value.clone()))).collect()
+pub(super) fn to_spec_parameters(values: &BTreeMap<String, String>) -> BTreeMap<String, IntOrString> {
+    values.iter().map(|(name, value)| (name.clone(), IntOrString::Text(value.clone()))).collect()
 }
 
 #[cfg(test)]
@@ -87,7 +87,7 @@ mod tests {
     fn only_changed_pending_reboot_parameters_are_deferred() {
         let mut resource = AuroraCluster::new("shop", Default::default());
         resource.spec.parameters =
-            [("a".to_owned(), IntOrText::Int(1)), ("b".to_owned(), IntOrText::Int(1))].into();
+            [("a".to_owned(), IntOrString::Int(1)), ("b".to_owned(), IntOrString::Int(1))].into();
         let (current, waiting) =
             parameters_patch(&resource, &desired(&[("a", "1"), ("c", "2"), ("d", "3")], &["a", "c"]), true);
         assert_eq!(current["spec"]["parameters"], json!({ "a": "1", "b": null, "d": "3" }));

@@ -4,10 +4,10 @@
 //! within its cluster. Scheduled snapshots appear as automated snapshots with RDS-style identifiers, such as
 //! `rds:shop-2026-12-24-03-00`, and are managed by the schedule.
 
-use crds::bootstrap::{BootstrapSpec, FromSnapshot, PointInTime};
+use crds::bootstrap::{BootstrapSpec, PointInTime, SnapshotSource};
 use crds::cluster::AuroraCluster;
 use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
-use crds::snapshots::{is_name, scheduled_at};
+use crds::snapshots::{is_valid_name, scheduled_at};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use node_aws::platform::{AUTOMATED_SNAPSHOT_PREFIX, DbSnapshot, PlatformError, PlatformResult};
@@ -22,7 +22,7 @@ const DEFAULT_BACKTRACK_WINDOW: &str = "24h";
 
 /// Returns a merge patch that enables the cluster's archive; the patch is empty if it is already enabled.
 pub(super) fn enable_archive_patch(resource: &AuroraCluster) -> Value {
-    if resource.spec.goes_back() {
+    if resource.spec.has_archive() {
         json!({})
     } else {
         json!({ "spec": { "backtrackWindow": DEFAULT_BACKTRACK_WINDOW } })
@@ -50,7 +50,7 @@ fn has_snapshot(resource: &AuroraCluster, name: &str) -> bool {
 
 /// Returns the requested snapshot that the operator has not created yet.
 fn pending_snapshot(resource: &AuroraCluster) -> Option<&str> {
-    let possible = |name: &&str| is_name(name) && scheduled_at(name).is_none();
+    let possible = |name: &&str| is_valid_name(name) && scheduled_at(name).is_none();
     requested_name(resource, ANNOTATION_SNAPSHOT)
         .filter(possible)
         .filter(|name| created_snapshot(resource) != Some(*name) && !has_snapshot(resource, name))
@@ -92,7 +92,7 @@ fn find_dependent_cluster<'a>(
     snapshot: Option<&str>,
 ) -> Option<&'a AuroraCluster> {
     let depends_on_source = |one: &&AuroraCluster| match &one.spec.bootstrap {
-        Some(BootstrapSpec { snapshot: Some(FromSnapshot { cluster: from, name, .. }), .. }) => {
+        Some(BootstrapSpec { snapshot: Some(SnapshotSource { cluster: from, name, .. }), .. }) => {
             from == cluster && snapshot.is_none_or(|snapshot| snapshot == name)
         }
         Some(BootstrapSpec { point_in_time: Some(PointInTime { cluster: from, .. }), .. }) => {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use crds::cluster::{AuroraCluster, Mode};
+use crds::cluster::{AuroraCluster, ClusterMode};
 use crds::names::{ANNOTATION_BACKTRACK_TO, ClusterName};
 use crds::status::{AuroraClusterStatus, BacktrackStage};
 use k8s_openapi::jiff::Timestamp;
@@ -85,7 +85,7 @@ fn describe_cluster(
     let has_served = instance_map.pods().any(|(pod, _)| view_state.served.contains_key(&pod));
     let state = cluster_state(resource, &status, instance_map, has_served);
     let cluster_name = ClusterName::new(&name).expect("InstanceMap has validated the cluster name");
-    let single = resource.spec.mode == Mode::SingleMaster;
+    let single = resource.spec.mode == ClusterMode::SingleMaster;
     let endpoint = |service: String| single.then(|| ClusterName::host(&service, namespace));
     let time = |text: &Option<String>| text.as_ref()?.parse::<Timestamp>().ok();
     let backtrack = backtrack_progress(view_state.backtracks.get(&name).copied(), resource, &status);

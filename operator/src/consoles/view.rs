@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use console::view::{ClusterView, EndpointView, NodeState, NodeView};
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use crds::names::{ClusterName, Component, LABEL_COMPONENT};
 use node_api::{HTTP_PORT, MYSQL_PORT, NodeStatus, Role};
 
@@ -16,14 +16,14 @@ use crate::node_status::ObservedNode;
 /// Builds the console's view of one cluster.
 pub(super) struct ClusterViewer {
     at: ClusterRef,
-    mode: Mode,
+    mode: ClusterMode,
     read_only: bool,
     /// Every storage node observed so far. Their number cannot change, so one without a pod is shown as dead.
     storage: BTreeSet<String>,
 }
 
 impl ClusterViewer {
-    pub(super) fn new(at: ClusterRef, mode: Mode, read_only: bool) -> ClusterViewer {
+    pub(super) fn new(at: ClusterRef, mode: ClusterMode, read_only: bool) -> ClusterViewer {
         ClusterViewer { at, mode, read_only, storage: BTreeSet::new() }
     }
 
@@ -63,7 +63,7 @@ impl ClusterViewer {
             targets,
         };
         let mut endpoints = Vec::new();
-        if let (Mode::SingleMaster, Some(cluster)) = (*mode, &cluster) {
+        if let (ClusterMode::SingleMaster, Some(cluster)) = (*mode, &cluster) {
             let writer = published_writer(children, cluster);
             let readers =
                 members.iter().filter(|one| is_ready_as(one, Role::Reader)).map(|one| one.name.clone());
@@ -78,7 +78,7 @@ impl ClusterViewer {
         let mut actions = Vec::new();
         if !self.read_only {
             actions.extend(["kill", "stop"]);
-            actions.extend((*mode == Mode::SingleMaster).then_some("fail_over"));
+            actions.extend((*mode == ClusterMode::SingleMaster).then_some("fail_over"));
             actions.push("realism");
         }
         let writer = endpoints.iter().find(|one| one.name == "cluster").and_then(|one| one.targets.first());
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
     use crate::controller::plan::tests::observed_cluster;
 
-    fn view_for_roles(roles: &str, mode: Mode, published_writer: &str) -> ClusterView {
+    fn view_for_roles(roles: &str, mode: ClusterMode, published_writer: &str) -> ClusterView {
         let observed = observed_cluster(roles);
         let child = |kind, name: &str| ChildRef { kind, name: name.to_owned() };
         let mut children: BTreeMap<_, _> = observed
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn view_shows_endpoints_as_published() {
-        let cluster = view_for_roles("rWx-", Mode::SingleMaster, "shop-1 10.0.0.2");
+        let cluster = view_for_roles("rWx-", ClusterMode::SingleMaster, "shop-1 10.0.0.2");
         let states: Vec<NodeState> = cluster.nodes.iter().map(|node_view| node_view.state).collect();
         assert_eq!(states, [NodeState::Ready, NodeState::Ready, NodeState::Unready, NodeState::Dead]);
         assert_eq!(
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn multi_master_view_has_only_instance_endpoints() {
-        let cluster = view_for_roles("WW", Mode::MultiMaster, "");
+        let cluster = view_for_roles("WW", ClusterMode::MultiMaster, "");
         let names: Vec<&str> = cluster.endpoints.iter().map(|endpoint| endpoint.name.as_str()).collect();
         assert_eq!(names, ["shop-0", "shop-1"]);
         assert_eq!(cluster.actions, ["kill", "stop", "realism"]);

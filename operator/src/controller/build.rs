@@ -22,7 +22,7 @@ pub(crate) mod workload;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use crds::names::ClusterName;
 use crds::status::BacktrackStage;
 use crds::validate::ValidatedCluster;
@@ -151,7 +151,7 @@ pub(crate) fn desired_objects(
         disruption_budget::storage_budget(desired, owner),
         disruption_budget::instance_budget(desired, owner),
     ];
-    if desired.mode == Mode::SingleMaster {
+    if desired.mode == ClusterMode::SingleMaster {
         objects.push(service::selectorless_service(desired, owner, desired.name.cluster_endpoint()));
         objects.push(service::selectorless_service(desired, owner, desired.name.reader_endpoint()));
     }

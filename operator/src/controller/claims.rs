@@ -63,10 +63,10 @@ pub(super) async fn observe(
     desired: &ValidatedCluster,
     observed: &mut ObservedCluster,
 ) -> Result<(), ObserveError> {
-    let has_archive = desired.window().is_some();
+    let has_archive = desired.effective_backtrack_window().is_some();
     let has_set = |name| observed.children.contains_key(&ChildRef { kind: ChildKind::StatefulSet, name });
     let is_steady = has_set(desired.name.storage())
-        && (!has_archive || has_set(desired.name.archive_set()))
+        && (!has_archive || has_set(desired.name.archive_stateful_set()))
         && backtrack::required_backtrack(observed).is_none();
     if is_steady && observed.cache.claims_listed_at.is_some_and(|listed| listed.elapsed() < LIST_INTERVAL) {
         return Ok(());

@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use crds::names::Component;
-use crds::peers::{Authorities, peer_name};
-use crds::tls::BetweenNodes;
+use crds::node_tls::{CertificateAuthorities, peer_name};
+use crds::tls::NodeTlsMode;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
@@ -68,7 +68,8 @@ pub(super) async fn observe(
         return Ok(false);
     }
     let text = secret.as_ref().and_then(|secret| secret.data.as_ref()?.get(AUTHORITIES_KEY));
-    let authorities: Option<Authorities> = text.and_then(|text| serde_json::from_slice(&text.0).ok());
+    let authorities: Option<CertificateAuthorities> =
+        text.and_then(|text| serde_json::from_slice(&text.0).ok());
     let existing = ExistingTlsSecrets { authorities: secret.is_some(), certificates: existing.is_some() };
     observed.new_peer_certificates =
         Some((PeerCertificates::new(&desired.name, authorities, observed.now)?, existing));
@@ -87,7 +88,7 @@ pub(super) async fn load_tls_trust(
     desired: &ValidatedCluster,
 ) -> Result<Option<TlsTrust>, ObserveError> {
     let mode = desired.between_nodes.unwrap_or_default();
-    if mode == BetweenNodes::Disabled {
+    if mode == NodeTlsMode::Disabled {
         return Ok(None);
     }
     let name = certificates_secret_name(&at.name);
@@ -95,7 +96,7 @@ pub(super) async fn load_tls_trust(
     let secret = secrets.get(&name).await;
     let secret = secret.map_err(|source| ObserveError::Secret { name, source: Box::new(source) })?;
     let trust_bundle = secret.data.unwrap_or_default().remove(TRUST_BUNDLE_KEY).unwrap_or_default();
-    let required = mode == BetweenNodes::Required;
+    let required = mode == NodeTlsMode::Required;
     Ok(Some(TlsTrust {
         trust_bundle: trust_bundle.0,
         server_name: peer_name(&at.name, Component::Instance),

@@ -7,13 +7,13 @@ mod workloads;
 use std::collections::BTreeMap;
 
 use crds::certificates::CertificateError;
-use crds::cluster::{AuroraCluster, Mode};
+use crds::cluster::{AuroraCluster, ClusterMode};
 use crds::names::{
     ANNOTATION_BACKTRACK_TO, ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_FAILOVER_TO, ANNOTATION_PAUSED,
     ANNOTATION_SNAPSHOT, Component, LABEL_COMPONENT,
 };
 use crds::status::AuroraClusterStatus;
-use crds::tls::BetweenNodes;
+use crds::tls::NodeTlsMode;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
@@ -117,7 +117,7 @@ pub(crate) struct ObservedCluster {
     /// New node certificates, if the current ones are missing or due for renewal.
     pub(crate) new_peer_certificates: Option<(PeerCertificates, ExistingTlsSecrets)>,
     /// The value of `spec.tls.betweenNodes`.
-    pub(crate) specified_between_nodes: Option<BetweenNodes>,
+    pub(crate) specified_between_nodes: Option<NodeTlsMode>,
     /// Whether the credentials Secret changed within the last few seconds.
     pub(crate) secret_changed: bool,
     /// The storage volumes, unless they are known to match the spec.
@@ -160,7 +160,7 @@ pub(crate) struct ObservedSourceCluster {
     pub(crate) exists: bool,
     /// Whether the source cluster archives its change log.
     pub(crate) has_archive: bool,
-    pub(crate) between_nodes: BetweenNodes,
+    pub(crate) between_nodes: NodeTlsMode,
     /// The status of the source cluster's archive, if it has reported one.
     pub(crate) archive_status: Option<ArchiveStatus>,
 }
@@ -229,7 +229,7 @@ impl ObservedCluster {
     /// Returns the reachable writer with the newest epoch, and that epoch. Always `None` in multi-master
     /// mode.
     pub(crate) fn writer(&self, desired: &ValidatedCluster) -> Option<(&ObservedInstance, u64)> {
-        if desired.mode == Mode::MultiMaster {
+        if desired.mode == ClusterMode::MultiMaster {
             return None;
         }
         newest_writer(self.instances.iter())
@@ -337,7 +337,7 @@ pub(super) async fn observe_running_state(
         instances,
         storage: storage_nodes,
         archive: pods
-            .get(&format!("{}-0", desired.name.archive_set()))
+            .get(&format!("{}-0", desired.name.archive_stateful_set()))
             .map(|pod| ObservedArchive { node: context.nodes.get(&pod.uid), pod: pod.clone() }),
         children,
         applied: state.applied,

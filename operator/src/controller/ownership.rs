@@ -1,7 +1,7 @@
 //! The operator changes only objects that belong to the cluster. Before a plan is applied, each object that it writes and that
 //! the watches do not show as owned is looked up, and the steps that would touch another owner's object are dropped.
 
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use crds::names::{APPLICATION, LABEL_INSTANCE, LABEL_MANAGED_BY, LABEL_NAME, OPERATOR};
 use crds::validate::ValidatedCluster;
 use futures::future::try_join_all;
@@ -60,7 +60,7 @@ fn unverified_targets(
     plan: &ReconcilePlan,
 ) -> Vec<ChildRef> {
     // The publisher writes the cluster endpoint's EndpointSlice, but cannot report a conflict itself.
-    let published = (desired.mode == Mode::SingleMaster)
+    let published = (desired.mode == ClusterMode::SingleMaster)
         .then(|| ChildRef { kind: ChildKind::EndpointSlice, name: desired.name.cluster_endpoint() });
     let mut all: Vec<ChildRef> = plan.steps.iter().flat_map(step_targets).chain(published).collect();
     all.retain(|child| !observed.owns(child));

@@ -1,7 +1,7 @@
 //! Resolves a validated spec against the observed state: fills in the values that the operator chooses, and
 //! accounts for a bootstrap or backtrack in progress. It does no I/O and modifies neither input.
 
-use crds::tls::BetweenNodes;
+use crds::tls::NodeTlsMode;
 use crds::validate::ValidatedCluster;
 
 use super::build::PinnedState;
@@ -53,7 +53,7 @@ pub(super) fn uses_node_tls(
     observed: &ObservedCluster,
     operator_image: &str,
 ) -> bool {
-    with_defaults(spec, observed, operator_image).between_nodes != Some(BetweenNodes::Disabled)
+    with_defaults(spec, observed, operator_image).between_nodes != Some(NodeTlsMode::Disabled)
 }
 
 /// Returns a copy of the spec with the image and the TLS mode that the operator chooses.
@@ -81,7 +81,7 @@ mod tests {
     fn existing_cluster_keeps_its_image_and_tls_mode() {
         let desired = resolve(&shop(|_| {}), &observed_cluster("Wrr"), "example.org/borealis:9");
         assert_eq!(desired.spec.image.as_deref(), Some(IMAGE));
-        assert_eq!(desired.spec.between_nodes, Some(BetweenNodes::Disabled));
+        assert_eq!(desired.spec.between_nodes, Some(NodeTlsMode::Disabled));
     }
 
     #[test]

@@ -22,7 +22,7 @@ pub(super) async fn observe(
     desired: &ValidatedCluster,
     observed: &mut ObservedCluster,
 ) -> Result<(), ObserveError> {
-    let Some(bootstrap::Origin { cluster, .. }) = &desired.begins_from else { return Ok(()) };
+    let Some(bootstrap::SourceCluster { cluster, .. }) = &desired.begins_from else { return Ok(()) };
     if status::bootstrap::is_bootstrapped(observed) {
         return Ok(());
     }
@@ -39,7 +39,7 @@ pub(super) async fn observe(
     });
     observed.source_cluster = Some(ObservedSourceCluster {
         exists: found.is_some(),
-        has_archive: found.as_ref().is_some_and(|found| found.spec.goes_back()),
+        has_archive: found.as_ref().is_some_and(|found| found.spec.has_archive()),
         between_nodes: found.and_then(|found| found.spec.tls.between_nodes).unwrap_or_default(),
         archive_status,
     });

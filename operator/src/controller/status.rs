@@ -13,8 +13,8 @@ mod volumes;
 
 use std::collections::BTreeMap;
 
-use crds::cluster::{API_VERSION, AuroraCluster, KIND, Mode};
-use crds::conditions::{ConditionType, EventReason, Phase, Reason};
+use crds::cluster::{API_VERSION, AuroraCluster, ClusterMode, KIND};
+use crds::conditions::{ConditionReason, ConditionType, EventReason, Phase};
 use crds::names::{ANNOTATION_PAUSED, ClusterName, Component};
 use crds::status::{
     AuroraClusterStatus, Condition, EndpointsStatus, FailoverSummary, InstanceSummary, StorageNodeSummary,
@@ -71,8 +71,8 @@ pub(crate) fn next_status(
         voting,
         quorum,
         has_writer: match desired.mode {
-            Mode::SingleMaster => writer.is_some(),
-            Mode::MultiMaster => observed.instances.iter().any(ObservedInstance::accepts_writes),
+            ClusterMode::SingleMaster => writer.is_some(),
+            ClusterMode::MultiMaster => observed.instances.iter().any(ObservedInstance::accepts_writes),
         },
     };
     let was_ready = was_ready(old) || restarts_degraded(observed);
@@ -108,7 +108,7 @@ pub(crate) fn next_status(
     conditions.extend(ineffective.map(|draft| draft.into_condition(old, observed.generation, observed.now)));
     let (earliest_restorable_time, latest_restorable_time) = backtrack::restorable_times(desired, observed);
     // A backtrack reuses earlier epochs, so forget the writer and its epoch.
-    let keeps_writer = desired.mode == Mode::SingleMaster && active_backtrack(observed).is_none();
+    let keeps_writer = desired.mode == ClusterMode::SingleMaster && active_backtrack(observed).is_none();
     AuroraClusterStatus {
         observed_generation: observed.generation,
         phase: hibernation::phase(desired, observed).unwrap_or_else(|| health.phase(was_ready)).to_string(),
@@ -167,8 +167,8 @@ pub(crate) fn invalid_spec_status(
     let generation = cluster.metadata.generation.unwrap_or_default();
     let draft_for = |kind, state, reason| ConditionDraft { kind, state, reason, message: message.to_owned() };
     let drafts = [
-        draft_for(ConditionType::Ready, false, Reason::InvalidSpec),
-        draft_for(ConditionType::Degraded, true, Reason::InvalidSpec),
+        draft_for(ConditionType::Ready, false, ConditionReason::InvalidSpec),
+        draft_for(ConditionType::Degraded, true, ConditionReason::InvalidSpec),
     ];
     let mut conditions: Vec<Condition> =
         drafts.into_iter().map(|draft| draft.into_condition(&old, generation, now)).collect();
@@ -228,21 +228,21 @@ impl ClusterHealth {
     }
 
     /// Returns a reason and a message for each way in which the cluster falls short of its spec.
-    fn describe_problems(&self, unhealthy: &[&str]) -> Vec<(Reason, String)> {
+    fn describe_problems(&self, unhealthy: &[&str]) -> Vec<(ConditionReason, String)> {
         let mut problems = Vec::new();
         if self.voting < self.storage {
             let mut text = format!("{} of {} storage nodes are healthy", self.voting, self.storage);
             if !unhealthy.is_empty() {
                 text = format!("{text} (unavailable: {})", unhealthy.join(", "));
             }
-            problems.push((Reason::StorageUnavailable, text));
+            problems.push((ConditionReason::StorageUnavailable, text));
         }
         if !self.has_writer {
-            problems.push((Reason::NoWriter, "no instance accepts writes".to_owned()));
+            problems.push((ConditionReason::NoWriter, "no instance accepts writes".to_owned()));
         }
         if self.ready < self.instances {
             let text = format!("{} of {} instances are ready", self.ready, self.instances);
-            problems.push((Reason::InstancesUnavailable, text));
+            problems.push((ConditionReason::InstancesUnavailable, text));
         }
         problems
     }
@@ -253,10 +253,10 @@ impl ClusterHealth {
         let problems = self.describe_problems(&unhealthy.map(|node| node.name.as_str()).collect::<Vec<_>>());
         let text = problems.iter().map(|(_, text)| text.as_str()).collect::<Vec<_>>().join("; ");
         let all_ready = "all instances are ready and all storage nodes are healthy".to_owned();
-        let first_reason = problems.first().map_or(Reason::AsSpecified, |(reason, _)| *reason);
+        let first_reason = problems.first().map_or(ConditionReason::AsSpecified, |(reason, _)| *reason);
         let starting = match first_reason {
-            Reason::StorageUnavailable => Reason::StorageStarting,
-            _ => Reason::InstancesStarting,
+            ConditionReason::StorageUnavailable => ConditionReason::StorageStarting,
+            _ => ConditionReason::InstancesStarting,
         };
         let is_complete = self.is_complete();
         let reason_if_missing = if was_ready { first_reason } else { starting };
@@ -264,13 +264,17 @@ impl ClusterHealth {
             ConditionDraft {
                 kind: ConditionType::Ready,
                 state: is_complete,
-                reason: if is_complete { Reason::AsSpecified } else { reason_if_missing },
+                reason: if is_complete { ConditionReason::AsSpecified } else { reason_if_missing },
                 message: if is_complete { all_ready.clone() } else { text.clone() },
             },
             ConditionDraft {
                 kind: ConditionType::WriterAvailable,
                 state: self.has_writer,
-                reason: if self.has_writer { Reason::WriterServing } else { Reason::NoWriter },
+                reason: if self.has_writer {
+                    ConditionReason::WriterServing
+                } else {
+                    ConditionReason::NoWriter
+                },
                 message: if self.has_writer {
                     "a writer is accepting writes"
                 } else {
@@ -281,19 +285,27 @@ impl ClusterHealth {
             ConditionDraft {
                 kind: ConditionType::StorageQuorum,
                 state: self.quorum,
-                reason: if self.quorum { Reason::QuorumReached } else { Reason::QuorumLost },
+                reason: if self.quorum {
+                    ConditionReason::QuorumReached
+                } else {
+                    ConditionReason::QuorumLost
+                },
                 message: format!("{} of {} storage nodes are healthy", self.voting, self.storage),
             },
             ConditionDraft {
                 kind: ConditionType::Progressing,
                 state: !is_complete,
-                reason: if is_complete { Reason::AsSpecified } else { starting },
+                reason: if is_complete { ConditionReason::AsSpecified } else { starting },
                 message: if is_complete { all_ready.clone() } else { text.clone() },
             },
             ConditionDraft {
                 kind: ConditionType::Degraded,
                 state: was_ready && !is_complete,
-                reason: if was_ready && !is_complete { first_reason } else { Reason::NothingMissing },
+                reason: if was_ready && !is_complete {
+                    first_reason
+                } else {
+                    ConditionReason::NothingMissing
+                },
                 message: if was_ready && !is_complete {
                     text
                 } else {
@@ -313,11 +325,14 @@ fn updating_condition(
         None if !refused.is_empty() => {
             let each = refused.iter().map(|(name, cause)| format!("{name}: {cause}"));
             let each = each.collect::<Vec<_>>().join("; ");
-            (Reason::ParametersRefused, format!("these parameters were rejected and are not applied: {each}"))
+            (
+                ConditionReason::ParametersRefused,
+                format!("these parameters were rejected and are not applied: {each}"),
+            )
         }
-        None => (Reason::UpToDate, "all pods are up to date".to_owned()),
+        None => (ConditionReason::UpToDate, "all pods are up to date".to_owned()),
         Some(RolloutProgress { updated, pods, message: now, stalled }) => {
-            let reason = if *stalled { Reason::Stalled } else { Reason::Replacing };
+            let reason = if *stalled { ConditionReason::Stalled } else { ConditionReason::Replacing };
             (reason, format!("{updated} of {pods} pods are up to date; {now}"))
         }
     };
@@ -328,14 +343,14 @@ fn paused_condition() -> ConditionDraft {
     let message = format!(
         "reconciliation is paused by the annotation {ANNOTATION_PAUSED}; only endpoints are still updated"
     );
-    ConditionDraft { kind: ConditionType::Updating, state: false, reason: Reason::Paused, message }
+    ConditionDraft { kind: ConditionType::Updating, state: false, reason: ConditionReason::Paused, message }
 }
 
 /// A condition without its transition time and observed generation.
 struct ConditionDraft {
     kind: ConditionType,
     state: bool,
-    reason: Reason,
+    reason: ConditionReason,
     message: String,
 }
 
@@ -367,7 +382,7 @@ fn epoch_to_i64(epoch: u64) -> i64 {
 
 fn endpoints(desired: &ValidatedCluster, namespace: &str) -> EndpointsStatus {
     let address = |service: &str| format!("{}:{MYSQL_PORT}", ClusterName::host(service, namespace));
-    let single = desired.mode == Mode::SingleMaster;
+    let single = desired.mode == ClusterMode::SingleMaster;
     let names = (0..desired.instances).map(|ordinal| desired.name.instance(ordinal));
     EndpointsStatus {
         cluster: single.then(|| address(&desired.name.cluster_endpoint())),
@@ -517,7 +532,8 @@ fn emit_rollout_events(
     emit: &mut impl FnMut(EventType, EventReason, String),
 ) {
     let [before, now] = [old, new].map(|status| find_condition(status, ConditionType::Updating));
-    let [stalled, refused] = [Reason::Stalled, Reason::ParametersRefused].map(|reason| reason.to_string());
+    let [stalled, refused] =
+        [ConditionReason::Stalled, ConditionReason::ParametersRefused].map(|reason| reason.to_string());
     if now.reason == refused && before.message != now.message {
         emit(EventType::Warning, EventReason::ParametersRefused, now.message.clone());
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crds::bootstrap::Source;
+use crds::bootstrap::RecoverySource;
 use crds::names::ANNOTATION_SNAPSHOT;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -142,7 +142,8 @@ pub(super) async fn observe_source(
     desired: &ValidatedCluster,
     observed: &mut ObservedCluster,
 ) -> Result<(), ObserveError> {
-    let Some(Source::Volume(name)) = desired.recovers.as_ref().filter(|_| !is_bootstrapped(observed)) else {
+    let Some(RecoverySource::Volume(name)) = desired.recovers.as_ref().filter(|_| !is_bootstrapped(observed))
+    else {
         return Ok(());
     };
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &at.namespace);

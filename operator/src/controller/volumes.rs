@@ -4,7 +4,7 @@
 //! operator starts.
 
 use crds::names::Component;
-use crds::quantity::units;
+use crds::quantity::parse_quantity;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -54,7 +54,7 @@ pub(crate) struct ClaimSize {
 
 /// Returns whether the quantity `size` is less than `than`.
 pub(crate) fn is_smaller(size: &str, than: &str) -> bool {
-    units(size) < units(than)
+    parse_quantity(size) < parse_quantity(than)
 }
 
 impl ClaimSize {
@@ -89,7 +89,7 @@ impl ObservedVolumes {
     /// Returns the largest size that any PVC requests. A request can never be lowered.
     pub(crate) fn largest_request(&self) -> Option<String> {
         let requested = self.claims.iter().map(|claim| &claim.requested);
-        requested.max_by_key(|size| units(size)).cloned()
+        requested.max_by_key(|size| parse_quantity(size)).cloned()
     }
 
     /// Returns the PVCs that are too small and whose request has not been raised yet.

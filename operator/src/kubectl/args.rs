@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
-use crds::moments::When;
+use crds::target_time::TargetTime;
 
 use super::{faults, verify};
 
@@ -88,7 +88,7 @@ pub(super) enum PluginCommand {
         second: Option<String>,
         /// Time to backtrack to, in UTC, such as 2026-12-24T08:30:00Z.
         #[arg(long, value_name = "TIME", conflicts_with = "snapshot")]
-        to: Option<When>,
+        to: Option<TargetTime>,
         /// Name of the snapshot to backtrack to.
         #[arg(long, value_name = "NAME")]
         snapshot: Option<String>,
@@ -103,7 +103,7 @@ pub(super) enum PluginCommand {
         /// Point in time to clone: a duration before now, such as 5m, or a UTC time, such as
         /// 2026-12-24T08:30:00Z. Defaults to now.
         #[arg(long, value_name = "TIME", conflicts_with = "snapshot")]
-        at: Option<When>,
+        at: Option<TargetTime>,
         /// Name of the source cluster's snapshot to clone.
         #[arg(long, value_name = "NAME")]
         snapshot: Option<String>,

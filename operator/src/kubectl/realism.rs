@@ -18,7 +18,7 @@ pub(super) fn realism(
     let mut settings = cluster.spec.realism.clone();
     if !args.is_empty() {
         settings =
-            RealismSpec::of_words(args.iter().map(String::as_str)).map_err(PluginError::InvalidRealism)?;
+            RealismSpec::parse_args(args.iter().map(String::as_str)).map_err(PluginError::InvalidRealism)?;
         let patch = RealismSpec::patch(settings.as_ref()).to_string();
         kubectl.run(&["patch", "auroraclusters.borealis.dev", name, "--type=merge", "--patch", &patch])?;
     }

@@ -5,12 +5,12 @@ use std::io::Write;
 use std::process::{ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
-use crds::bootstrap::{BootstrapSpec, FromSnapshot, PointInTime};
+use crds::bootstrap::{BootstrapSpec, PointInTime, SnapshotSource};
 use crds::cluster::{API_VERSION, AuroraCluster, AuroraClusterSpec, KIND};
 use crds::conditions::Phase;
-use crds::moments::{When, shown};
 use crds::names::ANNOTATION_BACKTRACK_TO;
 use crds::status::AuroraClusterStatus;
+use crds::target_time::{TargetTime, format_unix_ms};
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -92,18 +92,19 @@ pub(super) fn clone_cluster(
     kubectl: &Kubectl,
     source: Option<&str>,
     name: &str,
-    at: Option<When>,
+    at: Option<TargetTime>,
     snapshot: Option<String>,
 ) -> Result<ExitCode, PluginError> {
     let source = kubectl.resolve_cluster(source, None)?;
-    let (cluster, time) = (cluster_name(&source).to_owned(), at.map(|at| shown(at.milliseconds())));
+    let (cluster, time) = (cluster_name(&source).to_owned(), at.map(|at| format_unix_ms(at.to_unix_ms())));
     let bootstrap = match snapshot {
         None => {
             BootstrapSpec { point_in_time: Some(PointInTime { cluster, time }), ..BootstrapSpec::default() }
         }
-        Some(name) => {
-            BootstrapSpec { snapshot: Some(FromSnapshot { cluster, name, time }), ..BootstrapSpec::default() }
-        }
+        Some(name) => BootstrapSpec {
+            snapshot: Some(SnapshotSource { cluster, name, time }),
+            ..BootstrapSpec::default()
+        },
     };
     let spec = clone_spec(&source.spec, bootstrap);
     let manifest =

@@ -4,10 +4,10 @@ use std::process::ExitCode;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use crds::cluster::{AuroraCluster, Mode};
-use crds::conditions::Reason;
+use crds::cluster::{AuroraCluster, ClusterMode};
+use crds::conditions::ConditionReason;
 use crds::names::ANNOTATION_FAILOVER_TO;
-use crds::realism::{RealismSpec, slowest_failover};
+use crds::realism::{RealismSpec, max_failover_delay};
 use serde_json::{Value, json};
 
 use super::args::OutputFormat;
@@ -64,18 +64,19 @@ fn describe(cluster: &AuroraCluster) -> String {
             cluster_name(cluster)
         );
     };
-    let single = cluster.spec.mode == Mode::SingleMaster;
+    let single = cluster.spec.mode == ClusterMode::SingleMaster;
     let mode = if single { "single-master" } else { "multi-master" };
     let mut lines = vec![format!("{}: {}, {mode}", cluster_name(cluster), status.phase)];
     let missing = status.conditions.iter().find(|one| one.condition_type == "Ready" && one.status != "True");
     lines.extend(missing.map(|missing| format!("  not ready: {}", missing.message)));
     let true_condition =
         |kind: &str| status.conditions.iter().find(|one| one.condition_type == kind && one.status == "True");
-    let with_reason = |reason: Reason| status.conditions.iter().find(|one| one.reason == reason.to_string());
+    let with_reason =
+        |reason: ConditionReason| status.conditions.iter().find(|one| one.reason == reason.to_string());
     let notices = [
         ("updating", true_condition("Updating")),
-        ("paused", with_reason(Reason::Paused)),
-        ("not protected", with_reason(Reason::Unprotected)),
+        ("paused", with_reason(ConditionReason::Paused)),
+        ("not protected", with_reason(ConditionReason::Unprotected)),
         ("volumes", true_condition("Resizing")),
         ("warning", true_condition("ParametersIneffective")),
     ];
@@ -139,7 +140,7 @@ pub(super) fn fail_over(
 ) -> Result<ExitCode, PluginError> {
     let cluster = kubectl.resolve_cluster(name, to)?;
     let name = cluster_name(&cluster);
-    if cluster.spec.mode == Mode::MultiMaster {
+    if cluster.spec.mode == ClusterMode::MultiMaster {
         return Err(PluginError::MultiMasterFailover { name: name.to_owned() });
     }
     let before = cluster.status.clone().unwrap_or_default();
@@ -155,7 +156,7 @@ pub(super) fn fail_over(
     kubectl.run(&["annotate", "--overwrite", resource[0], resource[1], &request])?;
     let started_at = Instant::now();
     let parameters = cluster.spec.realism.as_ref().map(RealismSpec::parameters).unwrap_or_default();
-    let timeout = FAILOVER_TIMEOUT + slowest_failover(&parameters);
+    let timeout = FAILOVER_TIMEOUT + max_failover_delay(&parameters);
     while started_at.elapsed() < timeout {
         let now: AuroraCluster = kubectl.get_json(&["get", resource[0], resource[1]])?;
         let status = now.status.unwrap_or_default();

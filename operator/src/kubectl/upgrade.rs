@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use crds::cluster::AuroraCluster;
-use crds::conditions::{ConditionType, Reason};
+use crds::conditions::{ConditionReason, ConditionType};
 use crds::status::{AuroraClusterStatus, Condition};
 use serde_json::json;
 
@@ -53,7 +53,7 @@ fn watch_rollout(kubectl: &Kubectl, name: &str) -> Result<ExitCode, PluginError>
                     print_line(&format!("  {}", condition.message));
                     last_message = condition.message.clone();
                 }
-                if condition.reason == Reason::Stalled.to_string() {
+                if condition.reason == ConditionReason::Stalled.to_string() {
                     return Err(PluginError::UpgradeStalled { cause: condition.message.clone() });
                 }
             }

@@ -4,7 +4,7 @@
 use std::process::{ExitCode, Stdio};
 
 use clap::Args;
-use crds::backup::BackupPart;
+use crds::backup::BackupLocation;
 use crds::names::{ARCHIVE, ClusterName};
 use serde_json::Value;
 
@@ -32,7 +32,7 @@ pub(super) struct VerifyArgs {
     snapshot: Option<String>,
     /// Verify only one backup location: snapshots, archive or store (object storage). Defaults to all.
     #[arg(long, value_name = "LOCATION")]
-    only: Option<BackupPart>,
+    only: Option<BackupLocation>,
     /// ID of the cluster volume to verify. Needed only if several clusters with the same name have written to
     /// the object storage location.
     #[arg(long, value_name = "ID")]
@@ -47,7 +47,7 @@ pub(super) fn verify(
     let cluster = kubectl.resolve_cluster(cluster, None)?;
     let name = cluster_name(&cluster);
     let no_archive = || PluginError::NoArchive { name: name.to_string() };
-    let pod = format!("{}-0", ClusterName::new(name).ok_or_else(no_archive)?.archive_set());
+    let pod = format!("{}-0", ClusterName::new(name).ok_or_else(no_archive)?.archive_stateful_set());
     let found = kubectl.run(&["get", "pod", &pod, "--ignore-not-found", "-o", "json"])?;
     let command =
         serde_json::from_str(&found).ok().and_then(|pod| command(&pod, args)).ok_or_else(no_archive)?;
@@ -69,7 +69,7 @@ fn command(pod: &Value, args: &VerifyArgs) -> Option<Vec<String>> {
     let mut argv = vec![*archive.first()?, "--log", "warn", "verify"];
     argv.extend(archive.windows(2).filter(|pair| SHARED_OPTIONS.contains(&pair[0])).flatten());
     argv.extend(args.snapshot.iter().flat_map(|snapshot| ["--snapshot", snapshot]));
-    argv.extend(args.only.iter().flat_map(|only| ["--only", only.word()]));
+    argv.extend(args.only.iter().flat_map(|only| ["--only", only.as_str()]));
     argv.extend(args.volume.iter().flat_map(|volume| ["--volume", volume]));
     Some(argv.into_iter().map(str::to_owned).collect())
 }
@@ -85,7 +85,7 @@ mod tests {
         let archive = "borealis-node archive --cluster shop --mode single-master --dir /data/archive --window-seconds 60 \
                        --store-bucket own --store-keys /etc/borealis/store --store-retention-seconds 9";
         let containers = json!([{ "name": "sidecar" }, { "name": ARCHIVE, "command": archive.split(' ').collect::<Vec<_>>() }]);
-        let args = VerifyArgs { name: None, snapshot: None, only: Some(BackupPart::Store), volume: None };
+        let args = VerifyArgs { name: None, snapshot: None, only: Some(BackupLocation::Store), volume: None };
         assert_eq!(
             command(&json!({ "spec": { "containers": containers } }), &args)
                 .expect("it has an archive")

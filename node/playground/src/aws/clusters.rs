@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use crds::manifest::AuroraClusterManifest;
 use node_aws::platform::{NewCluster, PlatformError, PlatformResult, ResourceState};
 
@@ -232,7 +232,7 @@ impl PlaygroundPlatform {
         let (mut manifest, _) = manifest::read(None, None).map_err(PlatformError::backend)?;
         manifest.metadata.name.clone_from(&new.name);
         let spec = &mut manifest.spec;
-        spec.mode = if new.multi_master { Mode::MultiMaster } else { Mode::SingleMaster };
+        spec.mode = if new.multi_master { ClusterMode::MultiMaster } else { ClusterMode::SingleMaster };
         spec.promotion_tiers.clear();
         spec.instances = 1;
         if let Some(database) = &new.database {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 
-use crds::cluster::Mode;
-use crds::moments::When;
+use crds::cluster::ClusterMode;
+use crds::target_time::TargetTime;
 use jiff::Timestamp;
 use node_api::Role;
 use node_aws::platform::{
@@ -96,7 +96,7 @@ impl Platform for PlaygroundPlatform {
                 Box::new(move || {
                     let snapshot = match target_time {
                         Some(target_time) => {
-                            point_in_time::rebuild_snapshot(&source.layout, When::At(target_time))
+                            point_in_time::rebuild_snapshot(&source.layout, TargetTime::At(target_time))
                                 .map_err(PlatformError::backend)?
                                 .0
                         }
@@ -192,10 +192,12 @@ impl Platform for PlaygroundPlatform {
 
     fn backtrack(&self, cluster: &str, to: Timestamp) -> PlatformResult {
         let runner = self.runner(cluster)?;
-        point_in_time::find_restore_point(&runner.layout, When::At(to)).map_err(|error| match error {
-            PlaygroundError::Rejected(reason) => PlatformError::TimeNotRestorable(reason),
-            error => PlatformError::backend(error),
-        })?;
+        point_in_time::find_restore_point(&runner.layout, TargetTime::At(to)).map_err(
+            |error| match error {
+                PlaygroundError::Rejected(reason) => PlatformError::TimeNotRestorable(reason),
+                error => PlatformError::backend(error),
+            },
+        )?;
         runner.observed().state = ResourceState::Backtracking;
         runner.enqueue(ClusterJob::Backtrack(to));
         Ok(())
@@ -372,8 +374,8 @@ fn to_db_cluster(runner: &ClusterRunner, in_container: bool) -> DbCluster {
         });
     }
     let multi_master = match (report, &record) {
-        (Some(StatusReport { mode, .. }), _) => *mode == Mode::MultiMaster,
-        (None, Some(record)) => record.spec.mode == Mode::MultiMaster,
+        (Some(StatusReport { mode, .. }), _) => *mode == ClusterMode::MultiMaster,
+        (None, Some(record)) => record.spec.mode == ClusterMode::MultiMaster,
         (None, None) => false,
     };
     let user = report.map(|report| report.credentials.user.clone());

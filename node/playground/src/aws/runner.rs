@@ -7,7 +7,7 @@ use std::process::{Child, Command, ExitStatus};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
-use crds::moments::When;
+use crds::target_time::TargetTime;
 use jiff::Timestamp;
 use node_aws::platform::{PlatformError, PlatformResult, ResourceState};
 use tracing::{error, warn};
@@ -252,7 +252,7 @@ impl JobWorker {
                     })
                 }
                 ClusterJob::Backtrack(to) => {
-                    let done = backtrack_to(&self.layout, When::At(to), false)
+                    let done = backtrack_to(&self.layout, TargetTime::At(to), false)
                         .map(drop)
                         .map_err(PlatformError::backend);
                     let mut observed = lock(&self.observed);

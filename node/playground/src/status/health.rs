@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use serde::Serialize;
 
 use super::{ProcessState, StatusReport};
@@ -92,7 +92,7 @@ impl StatusReport {
         if self.ready_instances().next().is_none() {
             return Some("no instance is ready".to_owned());
         }
-        if self.mode == Mode::MultiMaster {
+        if self.mode == ClusterMode::MultiMaster {
             return None;
         }
         let Some(writer) = self.writer().filter(|writer| writer.state == ProcessState::Ready) else {

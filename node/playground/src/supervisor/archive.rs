@@ -126,7 +126,7 @@ fn command(setup: &ClusterSetup, archiver: &ArchiverProcess) -> Command {
             tls: setup.node_tls_options(Component::Instance),
         },
         dir: layout.archive_dir(),
-        window: cluster.window().unwrap_or_default(),
+        window: cluster.effective_backtrack_window().unwrap_or_default(),
         listen: None,
         backup: cluster.backup.as_ref().map(|backup| BackupOptions {
             bucket: backup.s3.bucket_options(setup.args.store.store_keys.clone()),

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use crds::names::Component;
 use node_api::{NodeStatus, Role};
 use tracing::{info, warn};
@@ -126,7 +126,7 @@ impl Supervisor {
             custom_endpoints: Vec::new(),
             archive: self.archiver.as_ref().map(ArchiverProcess::report),
             ineffective_parameters: self.setup.args.ignored_options.iter().cloned().collect(),
-            targets: (mode == Mode::SingleMaster).then(|| self.setup.routes.borrow().targets()),
+            targets: (mode == ClusterMode::SingleMaster).then(|| self.setup.routes.borrow().targets()),
         };
         report.custom_endpoints.extend(
             self.setup.custom_endpoints.addresses().map(|(name, address)| HostEntry {
@@ -142,7 +142,7 @@ impl Supervisor {
             let pid = node_process.running().map(|running| running.child.id());
             match node_process.component {
                 Component::Instance => {
-                    let is_writer = mode == Mode::MultiMaster || writer.as_ref() == Some(&name);
+                    let is_writer = mode == ClusterMode::MultiMaster || writer.as_ref() == Some(&name);
                     let role = if is_writer { Role::Writer } else { Role::Reader };
                     let (EndpointAddress { host, port }, http) =
                         (address(&node_process.client_address), node_process.http_port);

@@ -25,7 +25,7 @@ impl Supervisor {
             return self.respond(reply_to, ControlResponse::Success(self.describe_realism(&manifest)));
         }
         let before = manifest.spec.realism.clone();
-        let validation = RealismSpec::of_words(words.iter().map(String::as_str)).and_then(|realism| {
+        let validation = RealismSpec::parse_args(words.iter().map(String::as_str)).and_then(|realism| {
             manifest.spec.realism = realism;
             let to_messages = |errors: Vec<_>| errors.iter().map(ToString::to_string).collect::<Vec<_>>();
             validate(&manifest).map(drop).map_err(|errors| to_messages(errors).join("\n"))

@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crds::bootstrap::Source;
+use crds::bootstrap::RecoverySource;
 use crds::names::{ARCHIVE, Component, LABEL_COMPONENT};
 use crds::validate::ValidatedCluster;
 use node_api::command::ArchiveCommand;
@@ -37,7 +37,7 @@ pub(super) fn objects(
     // A backtrack or restore in progress needs the archive, even if the spec no longer asks for one.
     let needed = (pinned.backtrack_stage.is_some() || pinned.restoring).then_some(MAX_BACKTRACK_WINDOW);
     desired
-        .window()
+        .effective_backtrack_window()
         .or(needed)
         .map(|window| vec![service(desired, owner), stateful_set(desired, owner, settings, pinned, window)])
         .unwrap_or_default()
@@ -58,7 +58,7 @@ fn stateful_set(
     window: Duration,
 ) -> DesiredObject {
     let size = pinned.workloads.archive_size.as_ref().unwrap_or(&desired.archive_size);
-    let mut metadata = owned_metadata(owner, &desired.name, &desired.name.archive_set(), &[]);
+    let mut metadata = owned_metadata(owner, &desired.name, &desired.name.archive_stateful_set(), &[]);
     metadata["annotations"] = json!({ ANNOTATION_SIZE: size });
     let claim = json!({ "metadata": { "name": "data" }, "spec": claim_spec(desired, size) });
     let spec = json!({
@@ -126,10 +126,10 @@ fn pod_template(
         object_store::mount_backup_credentials(&mut template["spec"], backup);
     }
     match desired.recovers.as_ref().filter(|_| pinned.restoring) {
-        Some(Source::Store(recovery)) => {
+        Some(RecoverySource::Store(recovery)) => {
             object_store::add_restore_container(&mut template["spec"], recovery, &owner.uid)
         }
-        Some(Source::Volume(_)) => {
+        Some(RecoverySource::Volume(_)) => {
             volume_snapshots::add_restore_container(&mut template["spec"], cluster, pinned, &owner.uid)
         }
         None => {}

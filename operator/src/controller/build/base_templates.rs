@@ -9,7 +9,7 @@
 //! overrides. Upgrading the operator therefore restarts no pods.
 
 use crds::names::Component;
-use crds::tls::BetweenNodes;
+use crds::tls::NodeTlsMode;
 use crds::validate::ValidatedCluster;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -117,7 +117,7 @@ pub(crate) fn pod_revision(desired: &ValidatedCluster, component: Component, ima
         Component::Instance => json!({ "pod": desired.instance_template, "secret": desired.secret_name }),
         Component::Storage => json!({ "pod": desired.storage_template }),
     };
-    overrides["betweenNodes"] = json!(desired.between_nodes.filter(|mode| *mode != BetweenNodes::Disabled));
+    overrides["betweenNodes"] = json!(desired.between_nodes.filter(|mode| *mode != NodeTlsMode::Disabled));
     let mut text = image.to_owned();
     write_canonical(&overrides, &mut text);
     format!("{:016x}", xxh3_64(text.as_bytes()))

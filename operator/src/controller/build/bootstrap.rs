@@ -3,7 +3,7 @@
 //! peers.
 
 use crds::names::ClusterName;
-use crds::tls::BetweenNodes;
+use crds::tls::NodeTlsMode;
 use node_api::ARCHIVE_PORT;
 use node_api::command::{BootstrapCommand, CommandLine, NodeTlsOptions};
 use serde_json::{Value, json};
@@ -25,7 +25,7 @@ pub(crate) const LABEL_VOLUME_FORMED: &str = "borealis.dev/volume-formed";
 pub(crate) struct DiskBootstrap {
     /// The cluster whose archive serves the restore point.
     pub(crate) cluster: ClusterName,
-    pub(crate) between_nodes: BetweenNodes,
+    pub(crate) between_nodes: NodeTlsMode,
     /// The target time, in milliseconds since the Unix epoch.
     pub(crate) target_time: u64,
     /// Unique name of this bootstrap. A disk applies each name only once.
@@ -132,7 +132,7 @@ mod tests {
         };
         let (plain, set) = pod(None);
         assert!(plain.init_containers.is_none());
-        let (begins, other) = pod(bootstrap(BetweenNodes::Required));
+        let (begins, other) = pod(bootstrap(NodeTlsMode::Required));
         let container = &begins.init_containers.expect("one more")[0];
         let command = container.command.clone().unwrap_or_default().join(" ");
         assert!(command.contains("--archive orders-archive:7500 --moment 7 --name orders@7"), "{command}");
@@ -140,7 +140,7 @@ mod tests {
         assert!(volumes.contains("orders-nodes-tls") && !volumes.contains("storage.key"), "{volumes}");
         let revision = |set: &Value| set["spec"]["template"]["metadata"]["annotations"].clone();
         assert_eq!(revision(&set), revision(&other), "no pod is replaced for it");
-        let open = pod(bootstrap(BetweenNodes::Disabled)).0.init_containers.expect("one more");
+        let open = pod(bootstrap(NodeTlsMode::Disabled)).0.init_containers.expect("one more");
         assert_eq!(open[0].volume_mounts.as_ref().map(Vec::len), Some(1));
     }
 }

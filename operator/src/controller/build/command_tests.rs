@@ -2,7 +2,7 @@
 //! change, even of the order, changes a template's hash.
 
 use crds::cluster::AuroraClusterSpec;
-use crds::tls::BetweenNodes;
+use crds::tls::NodeTlsMode;
 use serde_json::{Value, json};
 
 use super::bootstrap::DiskBootstrap;
@@ -69,7 +69,7 @@ fn bootstrap_command_lines_are_unchanged() {
                  --data-dir /data";
     let full = format!("{plain} --replace --peer-certificates /etc/borealis/origin --peer-tls preferred");
     for (between_nodes, replaces_data, expected) in
-        [(BetweenNodes::Disabled, false, plain), (BetweenNodes::Preferred, true, &full)]
+        [(NodeTlsMode::Disabled, false, plain), (NodeTlsMode::Preferred, true, &full)]
     {
         let bootstrap = DiskBootstrap {
             cluster: shop(|_| {}).name,

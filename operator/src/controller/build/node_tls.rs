@@ -5,8 +5,8 @@ use std::time::SystemTime;
 
 use crds::certificates::CertificateError;
 use crds::names::{ClusterName, Component};
-use crds::peers::{Authorities, Issued, RENEWAL_SECONDS};
-use crds::tls::BetweenNodes;
+use crds::node_tls::{CertificateAuthorities, IssuedCertificate, RENEWAL_SECONDS};
+use crds::tls::NodeTlsMode;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -40,9 +40,9 @@ pub(crate) fn ca_secret_name(cluster: &str) -> String {
 /// Newly issued node certificates and the CAs that signed them.
 #[derive(Clone, Debug)]
 pub(crate) struct PeerCertificates {
-    authorities: Authorities,
-    storage: Issued,
-    instance: Issued,
+    authorities: CertificateAuthorities,
+    storage: IssuedCertificate,
+    instance: IssuedCertificate,
     renew_after: Timestamp,
 }
 
@@ -50,13 +50,13 @@ impl PeerCertificates {
     /// Issues certificates with the existing CAs, or with a new CA if there are none.
     pub(crate) fn new(
         cluster: &ClusterName,
-        existing: Option<Authorities>,
+        existing: Option<CertificateAuthorities>,
         now: Timestamp,
     ) -> Result<PeerCertificates, CertificateError> {
         let (name, time) = (cluster.as_str(), SystemTime::from(now));
         let authorities = match existing {
-            Some(existing) => existing.renewed(name, time)?,
-            None => Authorities::new(name, time)?,
+            Some(existing) => existing.rotate(name, time)?,
+            None => CertificateAuthorities::new(name, time)?,
         };
         Ok(PeerCertificates {
             storage: authorities.issue(name, Component::Storage, time)?,
@@ -86,7 +86,7 @@ pub(crate) fn secrets(
     let mut secret_metadata = owned_metadata(owner, &desired.name, &name, &[]);
     secret_metadata["annotations"] = json!({ ANNOTATION_RENEW: renew_after.to_string() });
     let data = json!({
-        TRUST_BUNDLE_KEY: authorities.believed(),
+        TRUST_BUNDLE_KEY: authorities.trust_bundle(),
         "storage.crt": storage.certificate,
         "storage.key": storage.key,
         "instance.crt": instance.certificate,
@@ -98,7 +98,7 @@ pub(crate) fn secrets(
 /// Mounts the component's certificate into a pod, or removes it if TLS between nodes is disabled.
 pub(super) fn configure_pod(pod: &mut Value, desired: &ValidatedCluster, component: Component) {
     let mode = desired.between_nodes.unwrap_or_default();
-    let enabled = mode != BetweenNodes::Disabled;
+    let enabled = mode != NodeTlsMode::Disabled;
     let variables = [(ENV_CERTS_DIR, CERTS_DIR), (ENV_TLS_MODE, mode.argument())];
     let variables = variables.map(|(name, value)| json!({ "name": name, "value": value }));
     let mount = json!({ "name": CERTS_VOLUME, "mountPath": CERTS_DIR, "readOnly": true });
@@ -143,7 +143,7 @@ fn replace_named_items(list: &mut Value, names: &[&str], replacement: Option<&[V
 
 #[cfg(test)]
 mod tests {
-    use crds::tls::BetweenNodes::{Disabled, Required};
+    use crds::tls::NodeTlsMode::{Disabled, Required};
     use k8s_openapi::api::core::v1::PodSpec;
 
     use super::*;

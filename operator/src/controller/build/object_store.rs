@@ -1,8 +1,8 @@
 //! Configures the archive pod for object storage (`docs/rfcs/0014-object-stores.md`): continuous backup, and
 //! the restore that runs before the archive first starts.
 
-use crds::backup::{Backup, S3Spec};
-use crds::bootstrap::Recovery;
+use crds::backup::{ObjectStoreBackup, S3Spec};
+use crds::bootstrap::ObjectStoreRestore;
 use node_api::command::{BackupOptions, BackupOwnership, BucketOptions, RecoverCommand, RecoverSource};
 use serde_json::{Value, json};
 
@@ -40,13 +40,13 @@ pub(super) fn extend_json_array(list: &mut Value, more: Vec<Value>) {
 }
 
 /// Returns the archive's command-line options for the backup to object storage.
-pub(super) fn backup_options(backup: &Backup) -> BackupOptions {
+pub(super) fn backup_options(backup: &ObjectStoreBackup) -> BackupOptions {
     let bucket = bucket_access(&backup.s3, BACKUP_CREDENTIALS_VOLUME).options;
     BackupOptions { bucket, retention: backup.retention, ownership: BackupOwnership::WhenFree }
 }
 
 /// Mounts the credentials that [`backup_options`] refers to into the archive container.
-pub(super) fn mount_backup_credentials(pod: &mut Value, backup: &Backup) {
+pub(super) fn mount_backup_credentials(pod: &mut Value, backup: &ObjectStoreBackup) {
     let BucketAccess { mounts, volumes, .. } = bucket_access(&backup.s3, BACKUP_CREDENTIALS_VOLUME);
     let container = &mut pod["containers"][0];
     extend_json_array(&mut container["volumeMounts"], mounts);
@@ -55,8 +55,8 @@ pub(super) fn mount_backup_credentials(pod: &mut Value, backup: &Backup) {
 
 /// Adds the init container that restores a backup from object storage onto the archive's volume. `restore_id`
 /// distinguishes this cluster from earlier ones with the same name that may have used the volume.
-pub(super) fn add_restore_container(pod: &mut Value, recovery: &Recovery, restore_id: &str) {
-    let Recovery { cluster, moment: target_time, snapshot, volume, s3 } = recovery;
+pub(super) fn add_restore_container(pod: &mut Value, recovery: &ObjectStoreRestore, restore_id: &str) {
+    let ObjectStoreRestore { cluster, moment: target_time, snapshot, volume, s3 } = recovery;
     let Some(s3) = s3 else { return };
     let BucketAccess { options, mut mounts, volumes } = bucket_access(s3, "origin-store");
     let command = RecoverCommand {
@@ -87,7 +87,7 @@ mod tests {
                 r#"{"store":{"s3":{"bucket":"own","prefix":"eu","secretName":"keys"}},"retention":"2d"}"#,
             );
             let other = backup(r#"{"store":{"s3":{"bucket":"other","secretName":"old-keys"}}}"#);
-            let store = crds::bootstrap::FromStore {
+            let store = crds::bootstrap::ObjectStoreSource {
                 time: Some("1970-01-01T00:00:07Z".to_owned()),
                 s3: other.store.map(|store| store.s3),
                 ..Default::default()

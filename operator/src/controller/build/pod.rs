@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use crds::cluster::{IntOrText, PodTemplate, Resources};
+use crds::cluster::{IntOrString, PodTemplate, Resources};
 use crds::names::Component;
-use crds::quantity::units;
+use crds::quantity::parse_quantity;
 use crds::scheduling::{LabelSelector, TopologySpreadConstraint};
 use crds::validate::ValidatedCluster;
 use node_api::command::{
@@ -350,19 +350,19 @@ fn resource_requirements(overrides: &Resources, cpu: &str, memory: &str) -> Valu
     let mut requests = requests.clone();
     for (resource, amount) in [("cpu", cpu), ("memory", memory)] {
         if !limits.contains_key(resource) {
-            requests.entry(resource.to_owned()).or_insert_with(|| IntOrText::Text(amount.to_owned()));
+            requests.entry(resource.to_owned()).or_insert_with(|| IntOrString::Text(amount.to_owned()));
         }
     }
     json!({ "requests": to_quantity_strings(&requests), "limits": to_quantity_strings(limits) })
 }
 
-fn to_quantity_strings(amounts: &BTreeMap<String, IntOrText>) -> BTreeMap<&String, String> {
+fn to_quantity_strings(amounts: &BTreeMap<String, IntOrString>) -> BTreeMap<&String, String> {
     amounts.iter().map(|(resource, amount)| (resource, amount.to_string())).collect()
 }
 
 /// Returns an instance's cache size: half of its memory limit, or the default.
 fn cache_bytes(overrides: &Resources) -> u64 {
-    let limit = overrides.limits.get("memory").and_then(|limit| units(&limit.to_string()));
+    let limit = overrides.limits.get("memory").and_then(|limit| parse_quantity(&limit.to_string()));
     limit.and_then(|limit| u64::try_from(limit / 2).ok()).unwrap_or(DEFAULT_CACHE_BYTES)
 }
 
@@ -374,16 +374,16 @@ mod tests {
     fn cache_size_is_half_of_memory_limit() {
         let mut overrides = Resources::default();
         assert_eq!(cache_bytes(&overrides), DEFAULT_CACHE_BYTES);
-        overrides.limits.insert("memory".to_owned(), IntOrText::Text("1Gi".to_owned()));
+        overrides.limits.insert("memory".to_owned(), IntOrString::Text("1Gi".to_owned()));
         assert_eq!(cache_bytes(&overrides), 512 << 20);
-        overrides.limits.insert("memory".to_owned(), IntOrText::Int(1 << 30));
+        overrides.limits.insert("memory".to_owned(), IntOrString::Int(1 << 30));
         assert_eq!(cache_bytes(&overrides), 512 << 20);
     }
 
     #[test]
     fn limit_suppresses_default_request() {
         let mut overrides = Resources::default();
-        overrides.limits.insert("memory".to_owned(), IntOrText::Text("32Mi".to_owned()));
+        overrides.limits.insert("memory".to_owned(), IntOrString::Text("32Mi".to_owned()));
         let built = resource_requirements(&overrides, "20m", "64Mi");
         assert_eq!(built["requests"], json!({ "cpu": "20m" }));
     }

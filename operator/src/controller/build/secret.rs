@@ -1,8 +1,8 @@
 //! Builds the administrator's credentials Secret, which is created only if it does not exist.
 
-use crds::certificates::{self, CertificateError, Certificates};
+use crds::certificates::{self, CertificateError, ServerCertificates};
 use crds::cluster::AuroraCluster;
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use crds::names::ClusterName;
 use crds::rules::INSTANCES_MAX;
 use crds::validate::ValidatedCluster;
@@ -22,7 +22,7 @@ pub(crate) const DEFAULT_ADMIN_USER: &str = "admin";
 pub(crate) struct GeneratedCredentials {
     pub(crate) user: String,
     pub(crate) password: String,
-    pub(crate) certificates: Certificates,
+    pub(crate) certificates: ServerCertificates,
 }
 
 impl GeneratedCredentials {
@@ -67,8 +67,8 @@ pub(crate) fn credentials_secret(
 ) -> DesiredObject {
     let GeneratedCredentials { user, password, certificates } = credentials;
     let service = match desired.mode {
-        Mode::SingleMaster => desired.name.cluster_endpoint(),
-        Mode::MultiMaster => desired.name.instance(0),
+        ClusterMode::SingleMaster => desired.name.cluster_endpoint(),
+        ClusterMode::MultiMaster => desired.name.instance(0),
     };
     let host = ClusterName::host(&service, &owner.namespace);
     let database = &desired.database;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use crds::names::Component;
 use crds::validate::ValidatedCluster;
 use node_api::{HTTP_PORT, MYSQL_PORT, STORAGE_PORT};
@@ -81,7 +81,7 @@ pub(super) fn instance_service(
     ordinal: u16,
 ) -> DesiredObject {
     let name = desired.name.instance(ordinal);
-    if desired.mode == Mode::SingleMaster {
+    if desired.mode == ClusterMode::SingleMaster {
         return selectorless_service(desired, owner, name);
     }
     let mut selector = desired.name.selector(Component::Instance);

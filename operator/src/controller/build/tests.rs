@@ -1,7 +1,7 @@
 use std::net::Ipv4Addr;
 
-use crds::certificates::Certificates;
-use crds::cluster::{AuroraClusterSpec, IntOrText, PodTemplate};
+use crds::certificates::ServerCertificates;
+use crds::cluster::{AuroraClusterSpec, IntOrString, PodTemplate};
 use crds::validate::validate_spec;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret, Service};
@@ -42,7 +42,7 @@ fn all_objects(desired: &ValidatedCluster) -> Vec<DesiredObject> {
     let mut objects = desired_objects(desired, &owner(), &settings(), &PinnedState::default());
     objects.push(endpoint_slice(&desired.name, &owner(), "shop-cluster", &[backend], Some(3), false));
     let [authority, certificate, key] = ["ca", "crt", "key"].map(str::to_owned);
-    let certificates = Certificates { authority, certificate, key };
+    let certificates = ServerCertificates { authority, certificate, key };
     objects.push(credentials_secret(
         desired,
         &owner(),
@@ -85,7 +85,7 @@ fn assert_covers(path: &str, actual: &Value, expected: &Value) {
 fn objects_round_trip_through_kubernetes_types() {
     let desired = shop(|spec| {
         spec.storage.storage_class_name = Some("fast".to_owned());
-        spec.parameters.insert("max_connections".to_owned(), IntOrText::Int(200));
+        spec.parameters.insert("max_connections".to_owned(), IntOrString::Int(200));
         spec.instance_template.tolerations =
             vec![crds::cluster::Toleration { key: Some("db".to_owned()), ..Default::default() }];
         spec.instance_template.node_selector.insert("disk".to_owned(), "ssd".to_owned());
@@ -186,7 +186,7 @@ fn single_master_has_cluster_reader_and_instance_endpoints() {
 
 #[test]
 fn multi_master_has_instance_endpoints_only() {
-    let desired = shop(|spec| spec.mode = Mode::MultiMaster);
+    let desired = shop(|spec| spec.mode = ClusterMode::MultiMaster);
     assert_eq!(
         names(&desired, ChildKind::Service),
         ["shop-storage", "shop-instances", "shop-0", "shop-1", "shop-2"]
@@ -220,7 +220,7 @@ fn storage_nodes_get_peer_dns_names() {
 fn instances_get_parameters_and_password_file() {
     let desired = shop(|spec| {
         spec.storage.nodes = 3;
-        spec.parameters.insert("max_connections".to_owned(), IntOrText::Int(200));
+        spec.parameters.insert("max_connections".to_owned(), IntOrString::Int(200));
     });
     let command = command(&workload(&desired, "shop"));
     assert!(command.contains("--parameter max_connections=200"), "{command}");
@@ -240,11 +240,11 @@ fn promotion_tiers_are_passed_as_a_list() {
 
 #[test]
 fn scaling_does_not_change_pod_template() {
-    for mode in [Mode::SingleMaster, Mode::MultiMaster] {
+    for mode in [ClusterMode::SingleMaster, ClusterMode::MultiMaster] {
         let template = |instances| {
             let desired = shop(|spec| {
                 (spec.mode, spec.instances) = (mode, instances);
-                if mode == Mode::SingleMaster {
+                if mode == ClusterMode::SingleMaster {
                     spec.promotion_tiers.insert("shop-2".to_owned(), 0);
                 }
             });

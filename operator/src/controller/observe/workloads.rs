@@ -46,7 +46,7 @@ pub(super) async fn observe(
 }
 
 fn archive_size(desired: &ValidatedCluster, children: &BTreeMap<ChildRef, ObservedChild>) -> Option<String> {
-    let set = ChildRef { kind: ChildKind::StatefulSet, name: desired.name.archive_set() };
+    let set = ChildRef { kind: ChildKind::StatefulSet, name: desired.name.archive_stateful_set() };
     children.get(&set)?.annotations.get(ANNOTATION_SIZE).cloned()
 }
 

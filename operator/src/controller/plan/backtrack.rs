@@ -89,7 +89,7 @@ fn start_backtrack(
     observed: &ObservedCluster,
     to: &str,
 ) -> Result<RequestedBacktrack, BacktrackError> {
-    desired.window().ok_or(BacktrackError::NotEnabled)?;
+    desired.effective_backtrack_window().ok_or(BacktrackError::NotEnabled)?;
     if desired.hibernated {
         return Err(BacktrackError::Hibernated);
     }

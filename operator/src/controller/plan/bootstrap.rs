@@ -1,7 +1,7 @@
 //! Plans the bootstrap of a new cluster from another cluster, a backup or a VolumeSnapshot. The restore point
 //! is fixed before any storage node is created.
 
-use crds::bootstrap::{Origin, Recovery, Source};
+use crds::bootstrap::{ObjectStoreRestore, RecoverySource, SourceCluster};
 use crds::names::ClusterName;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -35,20 +35,25 @@ pub(crate) enum BootstrapState {
 
 /// Returns the state of a restore from object storage or a VolumeSnapshot. The archive restores the data
 /// first, then serves it to the storage nodes as it would for a clone.
-fn restore_state(desired: &ValidatedCluster, observed: &ObservedCluster, source: &Source) -> BootstrapState {
+fn restore_state(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    source: &RecoverySource,
+) -> BootstrapState {
     let wait = |cause: &str| BootstrapState::Wait(cause.to_owned());
     match (restored_time(observed), source, &observed.source_volume_snapshot) {
-        (None, Source::Store(Recovery { s3: None, .. }), _) => {
+        (None, RecoverySource::Store(ObjectStoreRestore { s3: None, .. }), _) => {
             wait("no bucket to restore from: set spec.bootstrap.store.s3 or spec.backup.store.s3")
         }
-        (None, Source::Store(_), _) | (None, Source::Volume(_), Some(SourceVolumeSnapshot::Restored(_))) => {
+        (None, RecoverySource::Store(_), _)
+        | (None, RecoverySource::Volume(_), Some(SourceVolumeSnapshot::Restored(_))) => {
             BootstrapState::RestoreArchive
         }
-        (None, Source::Volume(from), Some(SourceVolumeSnapshot::Available(snapshot))) => {
+        (None, RecoverySource::Volume(from), Some(SourceVolumeSnapshot::Available(snapshot))) => {
             BootstrapState::CreateClaim { from: from.clone(), snapshot: snapshot.clone() }
         }
-        (None, Source::Volume(_), Some(SourceVolumeSnapshot::Unreadable(cause))) => wait(cause),
-        (None, Source::Volume(from), Some(SourceVolumeSnapshot::ClaimConflict) | None) => {
+        (None, RecoverySource::Volume(_), Some(SourceVolumeSnapshot::Unreadable(cause))) => wait(cause),
+        (None, RecoverySource::Volume(from), Some(SourceVolumeSnapshot::ClaimConflict) | None) => {
             BootstrapState::Wait(format!(
                 "PersistentVolumeClaim {} belongs to a previous cluster and was not restored from VolumeSnapshot {from}: delete it, or choose another cluster name",
                 desired.name.archive_claim()
@@ -79,7 +84,7 @@ pub(crate) fn bootstrap_state(desired: &ValidatedCluster, observed: &ObservedClu
     if let Some(source) = desired.recovers.as_ref().filter(|_| !is_bootstrapped(observed)) {
         return restore_state(desired, observed, source);
     }
-    let (Some(Origin { cluster, snapshot, time }), Some(origin)) =
+    let (Some(SourceCluster { cluster, snapshot, time }), Some(origin)) =
         (&desired.begins_from, &observed.source_cluster)
     else {
         return BootstrapState::NotNeeded;
@@ -176,7 +181,7 @@ impl BootstrapState {
 
 #[cfg(test)]
 mod tests {
-    use crds::bootstrap::{BootstrapSpec, FromSnapshot, PointInTime};
+    use crds::bootstrap::{BootstrapSpec, PointInTime, SnapshotSource};
     use node_api::{ArchiveStatus, NodeStatus, SnapshotStatus};
 
     use super::*;
@@ -228,7 +233,7 @@ mod tests {
     #[test]
     fn snapshot_clone_uses_snapshot_time() {
         let mut observed = observed_cluster("---");
-        let snapshot = FromSnapshot { cluster: "orders".to_owned(), name: "monday".to_owned(), time: None };
+        let snapshot = SnapshotSource { cluster: "orders".to_owned(), name: "monday".to_owned(), time: None };
         let desired = shop(|spec| {
             spec.bootstrap = Some(BootstrapSpec { snapshot: Some(snapshot), ..Default::default() })
         });

@@ -1,7 +1,7 @@
 //! Plans the EndpointSlices of the reader, instance and custom endpoints, and the pods' role labels. In
 //! multi-master mode the instance Services have selectors, so Kubernetes manages their slices.
 
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use crds::conditions::ConditionType;
 use crds::endpoints::CustomEndpoint;
 use crds::names::{LABEL_EPOCH, LABEL_ROLE};
@@ -30,8 +30,8 @@ struct PublishedWriter {
 
 pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
     match desired.mode {
-        Mode::SingleMaster => single_master_steps(desired, observed),
-        Mode::MultiMaster => {
+        ClusterMode::SingleMaster => single_master_steps(desired, observed),
+        ClusterMode::MultiMaster => {
             let mut steps = secondary_slice_steps(desired, observed, None);
             steps.extend(role_label_steps(observed, |_| Some(ROLE_WRITER)));
             steps
@@ -79,7 +79,7 @@ fn is_promotion_expected(observed: &ObservedCluster) -> bool {
 pub(super) fn managed_slice_names(desired: &ValidatedCluster) -> Vec<String> {
     let mut names: Vec<String> =
         desired.endpoints.iter().map(|custom| desired.name.custom_endpoint(&custom.name)).collect();
-    if desired.mode == Mode::SingleMaster {
+    if desired.mode == ClusterMode::SingleMaster {
         names.extend([desired.name.cluster_endpoint(), desired.name.reader_endpoint()]);
         names.extend((0..desired.instances).map(|ordinal| desired.name.instance(ordinal)));
     }
@@ -98,7 +98,7 @@ fn secondary_slice_steps(
         return vec![];
     }
     let mut steps = vec![];
-    if desired.mode == Mode::SingleMaster {
+    if desired.mode == ClusterMode::SingleMaster {
         let own = observed.instances.iter().filter(|instance| instance.ordinal < desired.instances);
         steps.extend(reader_slice(desired, observed, writer));
         steps.extend(own.filter_map(|instance| instance_slice(desired, observed, instance, writer)));
@@ -130,7 +130,9 @@ fn custom_slice(
 ) -> Option<PlanStep> {
     let chosen = observed.instances.iter().filter(|instance| {
         let writes = writer.is_some_and(|writer| writer.name == instance.name);
-        instance.ordinal < desired.instances && custom.has(instance.ordinal, writes) && instance.is_ready()
+        instance.ordinal < desired.instances
+            && custom.includes(instance.ordinal, writes)
+            && instance.is_ready()
     });
     let backends: Vec<EndpointBackend> =
         chosen.filter_map(|instance| EndpointBackend::from_pod(instance.pod.as_ref()?)).collect();

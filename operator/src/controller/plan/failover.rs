@@ -2,10 +2,10 @@
 //! to step down; the data plane elects the new one. If that does not happen by the deadline, the request is
 //! dropped.
 
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use crds::conditions::EventReason;
 use crds::names::ANNOTATION_FAILOVER_TO;
-use crds::realism::slowest_failover;
+use crds::realism::max_failover_delay;
 use crds::status::RequestedFailover;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -73,7 +73,7 @@ pub(super) fn plan_switchover(
     observed: &ObservedCluster,
     to: &str,
 ) -> Result<(Vec<PlanStep>, RequestedFailover), FailoverError> {
-    if desired.mode == Mode::MultiMaster {
+    if desired.mode == ClusterMode::MultiMaster {
         return Err(FailoverError::MultiMaster);
     }
     let (writer, epoch) = observed.writer(desired).ok_or(FailoverError::NoWriter)?;
@@ -102,7 +102,7 @@ pub(super) fn plan_switchover(
     let request = RequestedFailover {
         to: to.to_owned(),
         from_epoch: i64::try_from(epoch).unwrap_or(i64::MAX),
-        deadline: (observed.now + FAILOVER_TIMEOUT + slowest_failover(&desired.parameters)).to_string(),
+        deadline: (observed.now + FAILOVER_TIMEOUT + max_failover_delay(&desired.parameters)).to_string(),
     };
     let rest = observed.instances.iter().filter(|i| target.is_some() && i.name != writer.name);
     let others = rest.filter_map(|i| i.pod.as_ref()?.address).collect();

@@ -1,7 +1,7 @@
 //! Turns TLS between nodes on or off in a running cluster by passing through `Preferred`. A direct switch
 //! would split the nodes into two groups, neither of which could write.
 
-use crds::tls::BetweenNodes;
+use crds::tls::NodeTlsMode;
 use crds::validate::ValidatedCluster;
 use node_api::NodeStatus;
 use serde_json::json;
@@ -15,27 +15,27 @@ pub(crate) fn choose_mode(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     operator_image: &str,
-) -> BetweenNodes {
+) -> NodeTlsMode {
     // An image other than the operator's may not support TLS between nodes.
     let is_new_with_operator_image =
         observed.workloads.is_new_cluster() && desired.image.as_deref() == Some(operator_image);
     let target = target_mode(observed).unwrap_or(if is_new_with_operator_image {
-        BetweenNodes::Required
+        NodeTlsMode::Required
     } else {
-        BetweenNodes::Disabled
+        NodeTlsMode::Disabled
     });
     let opposite = match target {
-        BetweenNodes::Disabled => BetweenNodes::Required,
-        BetweenNodes::Preferred => return target,
-        BetweenNodes::Required => BetweenNodes::Disabled,
+        NodeTlsMode::Disabled => NodeTlsMode::Required,
+        NodeTlsMode::Preferred => return target,
+        NodeTlsMode::Required => NodeTlsMode::Disabled,
     };
-    if reported_modes(observed).any(|mode| mode == opposite) { BetweenNodes::Preferred } else { target }
+    if reported_modes(observed).any(|mode| mode == opposite) { NodeTlsMode::Preferred } else { target }
 }
 
 /// Returns the mode in the spec, or `Required` if the spec has none and some node already uses TLS.
-fn target_mode(observed: &ObservedCluster) -> Option<BetweenNodes> {
-    let encrypts = || reported_modes(observed).any(|mode| mode != BetweenNodes::Disabled);
-    observed.specified_between_nodes.or_else(|| encrypts().then_some(BetweenNodes::Required))
+fn target_mode(observed: &ObservedCluster) -> Option<NodeTlsMode> {
+    let encrypts = || reported_modes(observed).any(|mode| mode != NodeTlsMode::Disabled);
+    observed.specified_between_nodes.or_else(|| encrypts().then_some(NodeTlsMode::Required))
 }
 
 /// Writes the chosen mode to the spec if it has none. This happens before any object is created, because a
@@ -43,18 +43,18 @@ fn target_mode(observed: &ObservedCluster) -> Option<BetweenNodes> {
 pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<PlanStep> {
     let decided = desired.between_nodes.filter(|_| observed.specified_between_nodes.is_none())?;
     // `Preferred` was not requested here; it is only a step on the way to `Required`.
-    let target = if decided == BetweenNodes::Disabled { decided } else { BetweenNodes::Required };
+    let target = if decided == NodeTlsMode::Disabled { decided } else { NodeTlsMode::Required };
     Some(PlanStep::PatchSpec(json!({ "tls": { "betweenNodes": target } })))
 }
 
 /// Returns the TLS modes that the nodes report.
-fn reported_modes(observed: &ObservedCluster) -> impl Iterator<Item = BetweenNodes> {
+fn reported_modes(observed: &ObservedCluster) -> impl Iterator<Item = NodeTlsMode> {
     let instances = observed.instances.iter().filter(|one| one.pod.is_some()).map(|one| &one.node);
     let storage = observed.storage.iter().filter(|one| one.pod.is_some()).map(|one| &one.node);
     instances.chain(storage).filter_map(|node| node.status.as_ref()).map(|status| match status {
         NodeStatus::Instance(status) => status.between_nodes.unwrap_or_default(),
         NodeStatus::Storage(status) => status.between_nodes.unwrap_or_default(),
-        NodeStatus::Archive(_) => BetweenNodes::default(),
+        NodeStatus::Archive(_) => NodeTlsMode::default(),
     })
 }
 
@@ -64,7 +64,7 @@ mod tests {
     use crate::controller::build::ExistingWorkloads;
     use crate::controller::plan::tests::{IMAGE, default_spec, observed_cluster};
 
-    fn set_reported_mode(observed: &mut ObservedCluster, which: usize, mode: BetweenNodes) {
+    fn set_reported_mode(observed: &mut ObservedCluster, which: usize, mode: NodeTlsMode) {
         let node = match which.checked_sub(3) {
             None => &mut observed.instances[which].node,
             Some(storage) => &mut observed.storage[storage].node,
@@ -77,7 +77,7 @@ mod tests {
     }
 
     /// Simulates a rolling update to mode `to`, and returns the modes that the pods were created with.
-    fn roll_out(observed: &mut ObservedCluster, to: BetweenNodes) -> Vec<BetweenNodes> {
+    fn roll_out(observed: &mut ObservedCluster, to: NodeTlsMode) -> Vec<NodeTlsMode> {
         let desired = default_spec();
         observed.specified_between_nodes = Some(to);
         let mut chosen = Vec::new();
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn running_cluster_changes_tls_mode_through_preferred() {
-        use BetweenNodes::{Disabled, Preferred, Required};
+        use NodeTlsMode::{Disabled, Preferred, Required};
         let mut observed = observed_cluster("Wrr");
         assert_eq!(roll_out(&mut observed, Required), [Preferred, Required]);
         assert_eq!(roll_out(&mut observed, Preferred), [Preferred]);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     /// Returns the mode chosen for a cluster whose spec has none, and the step that writes it to the spec.
-    fn decide(observed: &ObservedCluster, operator_image: &str) -> (BetweenNodes, Option<PlanStep>) {
+    fn decide(observed: &ObservedCluster, operator_image: &str) -> (NodeTlsMode, Option<PlanStep>) {
         let mut desired = default_spec();
         let decided = choose_mode(&desired, observed, operator_image);
         desired.between_nodes = Some(decided);
@@ -119,23 +119,23 @@ mod tests {
     #[test]
     fn existing_cluster_keeps_mode_if_spec_is_unset() {
         let mut observed = observed_cluster("Wrr");
-        assert_eq!(decide(&observed, IMAGE), (BetweenNodes::Disabled, spec_patch("Disabled")));
-        set_reported_mode(&mut observed, 0, BetweenNodes::Required);
-        assert_eq!(decide(&observed, IMAGE), (BetweenNodes::Preferred, spec_patch("Required")));
-        (0..9).for_each(|pod| set_reported_mode(&mut observed, pod, BetweenNodes::Required));
-        assert_eq!(decide(&observed, IMAGE), (BetweenNodes::Required, spec_patch("Required")));
+        assert_eq!(decide(&observed, IMAGE), (NodeTlsMode::Disabled, spec_patch("Disabled")));
+        set_reported_mode(&mut observed, 0, NodeTlsMode::Required);
+        assert_eq!(decide(&observed, IMAGE), (NodeTlsMode::Preferred, spec_patch("Required")));
+        (0..9).for_each(|pod| set_reported_mode(&mut observed, pod, NodeTlsMode::Required));
+        assert_eq!(decide(&observed, IMAGE), (NodeTlsMode::Required, spec_patch("Required")));
     }
 
     #[test]
     fn new_cluster_requires_tls_unless_overridden_or_custom_image() {
         let mut observed = observed_cluster("---");
         observed.storage.iter_mut().for_each(|node| node.pod = None);
-        assert_eq!(decide(&observed, IMAGE), (BetweenNodes::Disabled, spec_patch("Disabled")), "it sleeps");
+        assert_eq!(decide(&observed, IMAGE), (NodeTlsMode::Disabled, spec_patch("Disabled")), "it sleeps");
         // The state before the first object is created.
         observed.workloads = ExistingWorkloads { no_instance_pods: true, ..ExistingWorkloads::default() };
-        assert_eq!(decide(&observed, IMAGE), (BetweenNodes::Required, spec_patch("Required")));
-        assert_eq!(decide(&observed, "another"), (BetweenNodes::Disabled, spec_patch("Disabled")));
-        observed.specified_between_nodes = Some(BetweenNodes::Disabled);
-        assert_eq!(decide(&observed, IMAGE), (BetweenNodes::Disabled, None));
+        assert_eq!(decide(&observed, IMAGE), (NodeTlsMode::Required, spec_patch("Required")));
+        assert_eq!(decide(&observed, "another"), (NodeTlsMode::Disabled, spec_patch("Disabled")));
+        observed.specified_between_nodes = Some(NodeTlsMode::Disabled);
+        assert_eq!(decide(&observed, IMAGE), (NodeTlsMode::Disabled, None));
     }
 }

@@ -7,7 +7,7 @@
 //! - An outdated pod that is unhealthy is replaced first. This costs no availability, and lets a corrected
 //!   image reach the pod that the wrong image broke.
 
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use crds::names::Component;
 use crds::status::RequestedFailover;
 use crds::validate::ValidatedCluster;
@@ -116,10 +116,10 @@ fn next_action<'a>(
     if failover_pending {
         return RolloutAction::Wait("waiting for the new writer".to_owned());
     }
-    if desired.mode == Mode::SingleMaster && observed.writer(desired).is_none() {
+    if desired.mode == ClusterMode::SingleMaster && observed.writer(desired).is_none() {
         return RolloutAction::Wait("waiting for a writer to be elected".to_owned());
     }
-    let needs_no_switchover = desired.mode == Mode::MultiMaster || desired.instances == 1;
+    let needs_no_switchover = desired.mode == ClusterMode::MultiMaster || desired.instances == 1;
     let mut outdated = members.iter().filter(replaceable);
     if let Some(pod) =
         outdated.find(|member| needs_no_switchover || !member.is_writer).and_then(|member| member.pod)

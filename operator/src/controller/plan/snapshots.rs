@@ -3,7 +3,7 @@
 //! data.
 
 use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
-use crds::snapshots::{Due, is_name, scheduled_at};
+use crds::snapshots::{DueSnapshots, is_valid_name, scheduled_at};
 use crds::validate::ValidatedCluster;
 use node_api::SnapshotStatus;
 
@@ -32,7 +32,7 @@ pub(crate) enum SnapshotNameError {
 /// Returns the snapshot name in the annotation, or an error if the name is invalid.
 pub(crate) fn requested_snapshot(observed: &ObservedCluster) -> Option<Result<&str, SnapshotNameError>> {
     let name = observed.snapshot.as_deref().filter(|name| !name.is_empty())?;
-    Some(match (is_name(name), scheduled_at(name)) {
+    Some(match (is_valid_name(name), scheduled_at(name)) {
         (false, _) => Err(SnapshotNameError::Invalid(name.to_owned())),
         (true, Some(_)) => Err(SnapshotNameError::Reserved(name.to_owned())),
         (true, None) => Ok(name),
@@ -63,7 +63,7 @@ pub(crate) fn snapshots_to_create(desired: &ValidatedCluster, observed: &Observe
     pending_snapshot(observed).into_iter().chain(scheduled_changes(desired, observed).make).collect()
 }
 
-fn scheduled_changes(desired: &ValidatedCluster, observed: &ObservedCluster) -> Due {
+fn scheduled_changes(desired: &ValidatedCluster, observed: &ObservedCluster) -> DueSnapshots {
     let names = archived_snapshots(observed).unwrap_or_default().iter().map(|one| one.name.as_str());
     desired.snapshots.as_ref().map(|schedule| schedule.due(names, observed.now)).unwrap_or_default()
 }
@@ -75,7 +75,7 @@ pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
     if observed.status.requested_backtrack.is_some() {
         return vec![];
     }
-    let Due { make, remove } = scheduled_changes(desired, observed);
+    let DueSnapshots { make, remove } = scheduled_changes(desired, observed);
     let should_delete = |one: &&SnapshotStatus| {
         observed.delete_snapshot.as_ref() == Some(&one.name) || remove.contains(&one.name)
     };
@@ -265,7 +265,7 @@ pub(crate) mod tests {
             let backup = json!({ "snapshots": { "schedule": "0 3 * * *", "keep": 1 } });
             spec.backup = Some(serde_json::from_value::<BackupSpec>(backup).expect("it is one"));
         });
-        assert!(desired.window().is_some(), "the history is needed for them");
+        assert!(desired.effective_backtrack_window().is_some(), "the history is needed for them");
         assert_eq!(
             summarize_steps(&desired, &cluster_with_snapshots(Some(&["monday"]))),
             "+scheduled-2023-11-14-22-13"

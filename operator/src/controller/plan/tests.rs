@@ -1,4 +1,4 @@
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use crds::names::{Component, LABEL_EPOCH, LABEL_ROLE};
 use crds::status::{AuroraClusterStatus, Condition};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -291,7 +291,7 @@ fn custom_endpoints_contain_their_ready_instances() {
         assert!(steps_summary.contains(&expected.to_owned()), "{expected}: {steps_summary:?}");
     }
     (desired.mode, desired.endpoints) =
-        (Mode::MultiMaster, with(serde_json::json!({ "web": { "except": ["shop-1"] } })));
+        (ClusterMode::MultiMaster, with(serde_json::json!({ "web": { "except": ["shop-1"] } })));
     let steps_summary = summary(&plan(&desired, &observed_cluster("WWW"), vec![]).steps);
     assert_eq!(steps_summary[0], "apply shop-custom-web shop-0,shop-2");
 }
@@ -299,7 +299,7 @@ fn custom_endpoints_contain_their_ready_instances() {
 #[test]
 fn multi_master_publishes_nothing_and_labels_every_instance_a_writer() {
     let mut desired = default_spec();
-    desired.mode = Mode::MultiMaster;
+    desired.mode = ClusterMode::MultiMaster;
     let steps_summary = summary(&plan(&desired, &observed_cluster("WWW"), vec![]).steps);
     assert_eq!(steps_summary, ["label shop-0 writer", "label shop-1 writer", "label shop-2 writer"]);
 }

@@ -1,6 +1,6 @@
 //! Computes the `Backtrack` condition and the restorable time range.
 
-use crds::conditions::{ConditionType, Reason};
+use crds::conditions::{ConditionReason, ConditionType};
 use crds::status::AuroraClusterStatus;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -16,28 +16,29 @@ const MAX_GAPS_LISTED: usize = 5;
 
 /// Returns the `Backtrack` condition, if the cluster has a backtrack window.
 pub(super) fn condition(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<ConditionDraft> {
-    desired.window()?;
+    desired.effective_backtrack_window()?;
     let (reason, message) = reason_and_message(observed);
-    let state = matches!(reason, Reason::Recording | Reason::HistoryMissing);
+    let state = matches!(reason, ConditionReason::Recording | ConditionReason::HistoryMissing);
     Some(ConditionDraft { kind: ConditionType::Backtrack, state, reason, message })
 }
 
-fn reason_and_message(observed: &ObservedCluster) -> (Reason, String) {
-    let failure = |cause: &str| (Reason::ArchiveTrouble, format!("writes are not being archived: {cause}"));
+fn reason_and_message(observed: &ObservedCluster) -> (ConditionReason, String) {
+    let failure =
+        |cause: &str| (ConditionReason::ArchiveTrouble, format!("writes are not being archived: {cause}"));
     let Some(archive) = &observed.archive else { return failure("the archive pod does not exist yet") };
     let Some(archive_status) = archive.live_status() else {
         return failure(archive.pod.failure.as_deref().unwrap_or("the archive is not responding yet"));
     };
     if let Some(cause) = &archive_status.trouble {
-        return (Reason::ArchiveTrouble, cause.clone());
+        return (ConditionReason::ArchiveTrouble, cause.clone());
     }
     match archive_status.restorable.as_slice() {
         _ if !archive_status.ready => failure("the archive is not receiving changes from any storage node"),
-        [] => (Reason::RecordingStarts, "the archive is taking its first base backup".to_owned()),
+        [] => (ConditionReason::RecordingStarts, "the archive is taking its first base backup".to_owned()),
         [_] => {
             let text =
                 "the cluster can be backtracked to any time since status.earliestRestorableTime".to_owned();
-            (Reason::Recording, text)
+            (ConditionReason::Recording, text)
         }
         spans => {
             let gaps = spans
@@ -46,7 +47,7 @@ fn reason_and_message(observed: &ObservedCluster) -> (Reason, String) {
             let earlier = gaps.len().saturating_sub(MAX_GAPS_LISTED);
             let count = (earlier > 0).then(|| format!("{earlier} earlier gaps"));
             let gaps = count.into_iter().chain(gaps.skip(earlier)).collect::<Vec<_>>().join(", ");
-            (Reason::HistoryMissing, format!("the restorable time range has gaps: {gaps}"))
+            (ConditionReason::HistoryMissing, format!("the restorable time range has gaps: {gaps}"))
         }
     }
 }
@@ -57,7 +58,7 @@ pub(super) fn restorable_times(
     observed: &ObservedCluster,
 ) -> (Option<String>, Option<String>) {
     let AuroraClusterStatus { earliest_restorable_time, latest_restorable_time, .. } = &observed.status;
-    if desired.window().is_none() {
+    if desired.effective_backtrack_window().is_none() {
         return (None, None);
     }
     let Some(archive_status) = observed.archive.as_ref().and_then(|archive| archive.live_status()) else {

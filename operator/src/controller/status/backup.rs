@@ -1,6 +1,6 @@
 //! Computes the `Backup` condition and the time range that can be restored from object storage.
 
-use crds::conditions::{ConditionType, Reason};
+use crds::conditions::{ConditionReason, ConditionType};
 use crds::status::BackupSummary;
 use crds::validate::ValidatedCluster;
 use node_api::ObjectStoreStatus;
@@ -18,25 +18,30 @@ pub(super) fn condition(desired: &ValidatedCluster, observed: &ObservedCluster) 
     let backup = desired.backup.as_ref()?;
     let (reason, message) = match backup_status(observed) {
         _ if backup.s3.secret_name.is_none() => (
-            Reason::StoreTrouble,
+            ConditionReason::StoreTrouble,
             "no credentials for object storage: set spec.backup.store.s3.secretName to a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
                 .to_owned(),
         ),
         None => {
             let pod = observed.archive.as_ref().and_then(|archive| archive.pod.failure.clone());
             let cause = pod.unwrap_or_else(|| "the archive is not responding yet".to_owned());
-            (Reason::StoreTrouble, format!("the backup to object storage is not running: {cause}"))
+            (ConditionReason::StoreTrouble, format!("the backup to object storage is not running: {cause}"))
         }
-        Some(ObjectStoreStatus { trouble: Some(cause), .. }) => (Reason::StoreTrouble, cause.clone()),
+        Some(ObjectStoreStatus { trouble: Some(cause), .. }) => (ConditionReason::StoreTrouble, cause.clone()),
         Some(ObjectStoreStatus { latest_restorable_time: None, .. }) => {
-            (Reason::StoringStarts, "uploading the first base backup to object storage".to_owned())
+            (ConditionReason::StoringStarts, "uploading the first base backup to object storage".to_owned())
         }
         Some(_) => {
             let text = "writes are backed up to object storage within about ten seconds".to_owned();
-            (Reason::Stored, text)
+            (ConditionReason::Stored, text)
         }
     };
-    Some(ConditionDraft { kind: ConditionType::Backup, state: reason == Reason::Stored, reason, message })
+    Some(ConditionDraft {
+        kind: ConditionType::Backup,
+        state: reason == ConditionReason::Stored,
+        reason,
+        message,
+    })
 }
 
 /// Returns the last reported time range that can be restored from object storage.

@@ -1,9 +1,9 @@
 //! Computes the `Bootstrapped` condition of a cluster that is restored from another cluster, a backup or a
 //! VolumeSnapshot.
 
-use crds::bootstrap::Source;
-use crds::conditions::{ConditionType, Reason};
-use crds::moments::shown;
+use crds::bootstrap::RecoverySource;
+use crds::conditions::{ConditionReason, ConditionType};
+use crds::target_time::format_unix_ms;
 use crds::validate::ValidatedCluster;
 
 use super::{ConditionDraft, find_condition};
@@ -20,7 +20,7 @@ pub(crate) fn is_bootstrapped(observed: &ObservedCluster) -> bool {
 /// Returns the point in time that the archive has restored.
 pub(super) fn bootstrap_time(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<String> {
     desired.recovers.as_ref()?;
-    restored_time(observed).map(shown)
+    restored_time(observed).map(format_unix_ms)
 }
 
 /// Returns the `Bootstrapped` condition, if the spec has a bootstrap source.
@@ -31,8 +31,10 @@ pub(super) fn bootstrapped_condition(
     let restored_at = bootstrap_time(desired, observed);
     let (from, time) = match (&desired.begins_from, &desired.recovers) {
         (Some(from), _) => (from.cluster.clone(), from.time.as_deref()),
-        (None, Some(Source::Store(recovery))) => (recovery.cluster.clone(), restored_at.as_deref()),
-        (None, Some(Source::Volume(name))) => (format!("VolumeSnapshot {name}"), restored_at.as_deref()),
+        (None, Some(RecoverySource::Store(recovery))) => (recovery.cluster.clone(), restored_at.as_deref()),
+        (None, Some(RecoverySource::Volume(name))) => {
+            (format!("VolumeSnapshot {name}"), restored_at.as_deref())
+        }
         (None, None) => return None,
     };
     let time = time.unwrap_or("the requested time");
@@ -44,24 +46,24 @@ pub(super) fn bootstrapped_condition(
     };
     let (reason, message) = match bootstrap_state(desired, observed) {
         _ if is_bootstrapped(observed) => {
-            (Reason::Begun, format!("the cluster was restored from {from} as of {time}"))
+            (ConditionReason::Begun, format!("the cluster was restored from {from} as of {time}"))
         }
-        BootstrapState::Wait(cause) => (Reason::Beginning, cause),
+        BootstrapState::Wait(cause) => (ConditionReason::Beginning, cause),
         BootstrapState::RestoreArchive | BootstrapState::CreateClaim { .. } => (
-            Reason::Beginning,
+            ConditionReason::Beginning,
             pod_failure().unwrap_or_else(|| match desired.recovers {
-                Some(Source::Volume(_)) => format!("restoring the archive's volume from {from}"),
+                Some(RecoverySource::Volume(_)) => format!("restoring the archive's volume from {from}"),
                 _ => format!("downloading the backup of {from} from object storage"),
             }),
         ),
         BootstrapState::NotNeeded
         | BootstrapState::InitializeDisks(_)
         | BootstrapState::PinTargetTime { .. } => (
-            Reason::Beginning,
+            ConditionReason::Beginning,
             pod_failure()
                 .unwrap_or_else(|| format!("the storage nodes are loading the data of {from} as of {time}")),
         ),
     };
-    let state = reason == Reason::Begun;
+    let state = reason == ConditionReason::Begun;
     Some(ConditionDraft { kind: ConditionType::Bootstrapped, state, reason, message })
 }

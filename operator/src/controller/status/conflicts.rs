@@ -1,6 +1,6 @@
 //! Reports name conflicts: objects of other owners that have names which the cluster needs.
 
-use crds::conditions::{ConditionType, EventReason, Reason};
+use crds::conditions::{ConditionReason, ConditionType, EventReason};
 use crds::status::{AuroraClusterStatus, Condition};
 use kube::runtime::events::EventType;
 
@@ -25,8 +25,12 @@ pub(super) fn override_conditions(
     );
     for (kind, state) in [(ConditionType::Ready, false), (ConditionType::Degraded, true)] {
         if let Some(old) = conditions.iter_mut().find(|one| one.condition_type == kind.to_string()) {
-            let draft =
-                ConditionDraft { kind, state, reason: Reason::NameConflict, message: message.clone() };
+            let draft = ConditionDraft {
+                kind,
+                state,
+                reason: ConditionReason::NameConflict,
+                message: message.clone(),
+            };
             *old = draft.into_condition(&observed.status, observed.generation, observed.now);
         }
     }
@@ -38,7 +42,7 @@ pub(super) fn emit_events(
     emit: &mut impl FnMut(EventType, EventReason, String),
 ) {
     let [before, now] = [old, new].map(|status| find_condition(status, ConditionType::Ready));
-    if now.reason == Reason::NameConflict.to_string() && before.message != now.message {
+    if now.reason == ConditionReason::NameConflict.to_string() && before.message != now.message {
         emit(EventType::Warning, EventReason::NameConflict, now.message);
     }
 }

@@ -1,6 +1,6 @@
 //! Computes the status of a cluster that is stopped on purpose, for hibernation or for a backtrack.
 
-use crds::conditions::{ConditionType, EventReason, Phase, Reason};
+use crds::conditions::{ConditionReason, ConditionType, EventReason, Phase};
 use crds::status::{AuroraClusterStatus, Condition};
 use crds::validate::ValidatedCluster;
 use kube::runtime::events::EventType;
@@ -27,14 +27,15 @@ pub(super) fn conditions(health: &ClusterHealth, observed: &ObservedCluster) -> 
     let stopped = all_pods_stopped(observed);
     let backtrack = active_backtrack(observed);
     let (reason, message) = match backtrack {
-        Some(request) => (Reason::Backtracking, progress_message(observed, request)),
+        Some(request) => (ConditionReason::Backtracking, progress_message(observed, request)),
         None if stopped => (
-            Reason::Hibernated,
+            ConditionReason::Hibernated,
             "the cluster is hibernated: all pods are stopped and the volumes are kept".to_owned(),
         ),
-        None => {
-            (Reason::Hibernated, "the cluster is hibernating: waiting for its pods to terminate".to_owned())
-        }
+        None => (
+            ConditionReason::Hibernated,
+            "the cluster is hibernating: waiting for its pods to terminate".to_owned(),
+        ),
     };
     let states = [
         (ConditionType::Ready, false),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crds::conditions::{ConditionType, EventReason, Reason};
+use crds::conditions::{ConditionReason, ConditionType, EventReason};
 use crds::status::AuroraClusterStatus;
 use crds::validate::ValidatedCluster;
 use kube::runtime::events::EventType;
@@ -30,7 +30,7 @@ pub(super) fn warning_condition(
     (!message.is_empty()).then_some(ConditionDraft {
         kind: CONDITION_TYPE,
         state: true,
-        reason: Reason::NoEffect,
+        reason: ConditionReason::NoEffect,
         message,
     })
 }

@@ -1,6 +1,6 @@
 //! Computes the `DeletionProtected` condition.
 
-use crds::conditions::{ConditionType, EventReason, Reason};
+use crds::conditions::{ConditionReason, ConditionType, EventReason};
 use crds::status::AuroraClusterStatus;
 use kube::runtime::events::EventType;
 
@@ -11,19 +11,19 @@ use crate::deletion_protection::ProtectionPolicyState;
 pub(super) fn protection_condition(policy: ProtectionPolicyState) -> ConditionDraft {
     let (reason, message) = match policy {
         ProtectionPolicyState::Installed => (
-            Reason::AsSpecified,
+            ConditionReason::AsSpecified,
             "deletion protection is active: the API server rejects deletion of this cluster",
         ),
         ProtectionPolicyState::NotInstalled => (
-            Reason::Unprotected,
+            ConditionReason::Unprotected,
             "this cluster can still be deleted: the ValidatingAdmissionPolicy from the operator's Helm chart is not installed",
         ),
         ProtectionPolicyState::Unsupported => (
-            Reason::Unprotected,
+            ConditionReason::Unprotected,
             "this cluster can still be deleted: deletionProtection needs Kubernetes 1.30 or later",
         ),
         ProtectionPolicyState::Unknown => (
-            Reason::ProtectionUnknown,
+            ConditionReason::ProtectionUnknown,
             "the operator cannot read the deletion protection policy; test the protection with `kubectl delete --dry-run=server`",
         ),
     };
@@ -43,7 +43,7 @@ pub(super) fn emit_events(
     emit: &mut impl FnMut(EventType, EventReason, String),
 ) {
     let [before, now] = [old, new].map(|status| find_condition(status, ConditionType::DeletionProtected));
-    if now.reason == Reason::Unprotected.to_string() && before.reason != now.reason {
+    if now.reason == ConditionReason::Unprotected.to_string() && before.reason != now.reason {
         emit(EventType::Warning, EventReason::Unprotected, now.message);
     }
 }

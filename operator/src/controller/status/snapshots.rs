@@ -1,8 +1,8 @@
 //! Computes `status.snapshots` and the `Snapshots` condition.
 
-use crds::conditions::{ConditionType, Reason};
-use crds::moments::shown;
+use crds::conditions::{ConditionReason, ConditionType};
 use crds::status::SnapshotSummary;
+use crds::target_time::format_unix_ms;
 use crds::validate::ValidatedCluster;
 use node_api::SnapshotStatus;
 
@@ -22,7 +22,7 @@ pub(super) fn snapshot_summaries(
     let Some(archived) = archived_snapshots(observed) else { return observed.status.snapshots.clone() };
     let summary = |one: &SnapshotStatus| SnapshotSummary {
         name: one.name.clone(),
-        time: shown(one.time),
+        time: format_unix_ms(one.time),
         size: format!("{}Mi", one.bytes.div_ceil(1 << 20)),
         volume_snapshot: ready_volume_snapshot(desired, observed, one),
     };
@@ -65,7 +65,12 @@ pub(super) fn condition(
         return None;
     }
     let (reason, message) = reason_and_message(desired, observed, outcome, count);
-    Some(ConditionDraft { kind: ConditionType::Snapshots, state: reason == Reason::Kept, reason, message })
+    Some(ConditionDraft {
+        kind: ConditionType::Snapshots,
+        state: reason == ConditionReason::Kept,
+        reason,
+        message,
+    })
 }
 
 fn reason_and_message(
@@ -73,10 +78,10 @@ fn reason_and_message(
     observed: &ObservedCluster,
     outcome: &ReconcileOutcome,
     count: usize,
-) -> (Reason, String) {
+) -> (ConditionReason, String) {
     let claim = desired.name.archive_claim();
-    let failure = |cause: String| (Reason::SnapshotTrouble, cause);
-    if desired.window().is_none() {
+    let failure = |cause: String| (ConditionReason::SnapshotTrouble, cause);
+    if desired.effective_backtrack_window().is_none() {
         return failure(format!(
             "snapshots require the archive: set spec.backtrackWindow or spec.backup. Existing snapshots remain on PersistentVolumeClaim {claim}"
         ));
@@ -85,7 +90,10 @@ fn reason_and_message(
         return failure(cause.to_string());
     }
     if desired.hibernated {
-        return (Reason::Hibernated, "snapshots cannot be taken while the cluster is hibernated".to_owned());
+        return (
+            ConditionReason::Hibernated,
+            "snapshots cannot be taken while the cluster is hibernated".to_owned(),
+        );
     }
     let Some(archive) = &observed.archive else {
         return failure("the archive pod does not exist yet".to_owned());
@@ -103,7 +111,7 @@ fn reason_and_message(
         return failure(cause.clone());
     }
     if let names @ [_, ..] = snapshots_to_create(desired, observed).as_slice() {
-        return (Reason::SnapshotInTheMaking, format!("creating snapshot {}", names.join(" and ")));
+        return (ConditionReason::SnapshotInTheMaking, format!("creating snapshot {}", names.join(" and ")));
     }
     let summary = format!("{count} snapshot(s) stored on PersistentVolumeClaim {claim}");
     if let Some(cause) =
@@ -118,14 +126,17 @@ fn reason_and_message(
         (Some((name, cause)), _) => {
             failure(format!("{summary}; failed to create the VolumeSnapshot for {name}: {cause}"))
         }
-        (None, Some((one, _))) => {
-            (Reason::SnapshotInTheMaking, format!("{summary}; creating the VolumeSnapshot for {}", one.name))
-        }
+        (None, Some((one, _))) => (
+            ConditionReason::SnapshotInTheMaking,
+            format!("{summary}; creating the VolumeSnapshot for {}", one.name),
+        ),
         (None, None) if observed.volume_snapshots.is_some() => (
-            Reason::Kept,
+            ConditionReason::Kept,
             format!("{summary} and as VolumeSnapshots; both are kept if the cluster is deleted"),
         ),
-        (None, None) => (Reason::Kept, format!("{summary}, which is kept if the cluster is deleted")),
+        (None, None) => {
+            (ConditionReason::Kept, format!("{summary}, which is kept if the cluster is deleted"))
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Computes the `Resizing` condition for the storage nodes' volumes.
 
-use crds::conditions::{ConditionType, EventReason, Reason};
+use crds::conditions::{ConditionReason, ConditionType, EventReason};
 use crds::status::AuroraClusterStatus;
 use crds::validate::ValidatedCluster;
 use kube::runtime::events::EventType;
@@ -18,22 +18,27 @@ pub(super) fn resizing_condition(
     let volumes = observed.volumes.as_ref().filter(|_| observed.cache.volumes.is_none());
     let size = &desired.storage_size;
     let (reason, message) = match volumes {
-        None => (Reason::AsSpecified, "all volumes have the requested size".to_owned()),
+        None => (ConditionReason::AsSpecified, "all volumes have the requested size".to_owned()),
         Some(volumes) => match outcome.expansion_error.as_ref().or(volumes.read_error.as_ref()) {
             Some(cause) => (
-                Reason::GrowthRefused,
+                ConditionReason::GrowthRefused,
                 format!("cannot expand the volumes to {size}; you can revert spec.storage.size: {cause}"),
             ),
             None => {
                 let expanded = volumes.claims.iter().filter(|claim| claim.is_large_enough(desired)).count();
                 (
-                    Reason::Growing,
+                    ConditionReason::Growing,
                     format!("{expanded} of {} volumes have been expanded to {size}", volumes.claims.len()),
                 )
             }
         },
     };
-    ConditionDraft { kind: ConditionType::Resizing, state: reason != Reason::AsSpecified, reason, message }
+    ConditionDraft {
+        kind: ConditionType::Resizing,
+        state: reason != ConditionReason::AsSpecified,
+        reason,
+        message,
+    }
 }
 
 /// Emits an event when a volume expansion is rejected or completes.
@@ -43,7 +48,8 @@ pub(super) fn emit_events(
     emit: &mut impl FnMut(EventType, EventReason, String),
 ) {
     let [before, now] = [old, new].map(|status| find_condition(status, ConditionType::Resizing));
-    let [refused, growing] = [Reason::GrowthRefused, Reason::Growing].map(|reason| reason.to_string());
+    let [refused, growing] =
+        [ConditionReason::GrowthRefused, ConditionReason::Growing].map(|reason| reason.to_string());
     if now.reason == refused && before.reason != refused {
         emit(EventType::Warning, EventReason::GrowthRefused, now.message);
     } else if before.reason == growing && now.status == "False" {

@@ -1,4 +1,4 @@
-use crds::cluster::Mode;
+use crds::cluster::ClusterMode;
 use node_api::{NodeStatus, Role};
 
 use super::*;
@@ -6,7 +6,7 @@ use crate::controller::build::tests::shop;
 use crate::controller::plan::tests::{observed_cluster, set_epoch};
 
 /// Returns a spec that upgrades the cluster from image 1 to image 2.
-fn upgrade(mode: Mode, instances: i32) -> ValidatedCluster {
+fn upgrade(mode: ClusterMode, instances: i32) -> ValidatedCluster {
     shop(|spec| {
         (spec.mode, spec.instances) = (mode, instances);
         spec.image = Some("example.org/borealis:2".to_owned());
@@ -83,14 +83,15 @@ const STORAGE: &str =
 
 #[test]
 fn rollout_order_is_storage_then_replicas_then_old_writer() {
-    let (actions, rollout) = run_rollout(&upgrade(Mode::SingleMaster, 3), &mut observed_cluster("rWr"));
+    let (actions, rollout) =
+        run_rollout(&upgrade(ClusterMode::SingleMaster, 3), &mut observed_cluster("rWr"));
     assert_eq!(actions, format!("{STORAGE} shop-2 shop-0 shop-0 writes shop-1"));
     assert_eq!(rollout, None);
 }
 
 #[test]
 fn switchover_waits_for_endpoint_changes_to_propagate() {
-    let (desired, mut observed) = (upgrade(Mode::SingleMaster, 2), observed_cluster("Wr"));
+    let (desired, mut observed) = (upgrade(ClusterMode::SingleMaster, 2), observed_cluster("Wr"));
     for pod in ["shop-1", "shop-storage-0"].into_iter().chain(STORAGE.split(' ')) {
         pod_of(&mut observed, pod).revision = Some(revision_for(&desired, pod));
     }
@@ -108,13 +109,13 @@ fn switchover_waits_for_endpoint_changes_to_propagate() {
 
 #[test]
 fn single_instance_is_replaced_without_switchover() {
-    let (actions, _) = run_rollout(&upgrade(Mode::SingleMaster, 1), &mut observed_cluster("W"));
+    let (actions, _) = run_rollout(&upgrade(ClusterMode::SingleMaster, 1), &mut observed_cluster("W"));
     assert_eq!(actions, format!("{STORAGE} shop-0"));
 }
 
 #[test]
 fn multi_master_instances_are_replaced_one_at_a_time() {
-    let (actions, _) = run_rollout(&upgrade(Mode::MultiMaster, 3), &mut observed_cluster("WWW"));
+    let (actions, _) = run_rollout(&upgrade(ClusterMode::MultiMaster, 3), &mut observed_cluster("WWW"));
     assert_eq!(actions, format!("{STORAGE} shop-2 shop-1 shop-0"));
 }
 
@@ -135,7 +136,7 @@ fn pods_from_older_operator_are_not_replaced() {
 
 #[test]
 fn no_pod_is_replaced_while_another_is_unavailable() {
-    let desired = upgrade(Mode::SingleMaster, 3);
+    let desired = upgrade(ClusterMode::SingleMaster, 3);
     let mut drained = observed_cluster("Wrr");
     drained.storage[1].pod = None;
     assert_eq!(run_rollout(&desired, &mut drained).0, "");
@@ -154,7 +155,7 @@ fn no_pod_is_replaced_while_another_is_unavailable() {
 
 #[test]
 fn failing_pod_stalls_rollout_until_image_is_fixed() {
-    let wrong = upgrade(Mode::SingleMaster, 3);
+    let wrong = upgrade(ClusterMode::SingleMaster, 3);
     let mut right = wrong.clone();
     right.image = Some("example.org/borealis:3".to_owned());
     let mut observed = observed_cluster("Wrr");
@@ -185,7 +186,7 @@ fn failing_pod_stalls_rollout_until_image_is_fixed() {
 
 #[test]
 fn next_storage_node_waits_for_instances_to_reconnect() {
-    let (desired, mut observed) = (upgrade(Mode::SingleMaster, 3), observed_cluster("Wrr"));
+    let (desired, mut observed) = (upgrade(ClusterMode::SingleMaster, 3), observed_cluster("Wrr"));
     observed.storage.truncate(3);
     let (started_at, ..) = steps(&desired, &observed, None);
     assert_eq!(simulate_steps(&desired, &mut observed, started_at), ["shop-storage-2"]);
@@ -208,7 +209,7 @@ fn next_storage_node_waits_for_instances_to_reconnect() {
 
 #[test]
 fn instances_without_connection_count_get_a_grace_period() {
-    let (desired, mut observed) = (upgrade(Mode::SingleMaster, 3), observed_cluster("Wrr"));
+    let (desired, mut observed) = (upgrade(ClusterMode::SingleMaster, 3), observed_cluster("Wrr"));
     let (started_at, ..) = steps(&desired, &observed, None);
     assert_eq!(simulate_steps(&desired, &mut observed, started_at), ["shop-storage-5"]);
     for (seconds, goes) in [(1, &[][..]), (3, &["shop-storage-4"])] {
@@ -222,7 +223,7 @@ fn instances_without_connection_count_get_a_grace_period() {
 #[test]
 fn rollback_replaces_only_updated_pods() {
     let mut observed = observed_cluster("Wrr");
-    let new = upgrade(Mode::SingleMaster, 3);
+    let new = upgrade(ClusterMode::SingleMaster, 3);
     let (started_at, ..) = steps(&new, &observed, None);
     simulate_steps(&new, &mut observed, started_at);
     assert_eq!(
@@ -248,7 +249,7 @@ fn unavailable_storage_node_does_not_start_rollout() {
 #[test]
 fn rollout_waits_for_failover_in_progress() {
     let mut observed = observed_cluster("Wrr");
-    let desired = upgrade(Mode::SingleMaster, 3);
+    let desired = upgrade(ClusterMode::SingleMaster, 3);
     for node in 0..6 {
         let name = format!("shop-storage-{node}");
         pod_of(&mut observed, &name).revision = Some(revision_for(&desired, &name));

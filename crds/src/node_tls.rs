@@ -1,7 +1,7 @@
 //! Certificates for mutual TLS between a cluster's nodes: the CAs that all nodes trust, and one certificate
 //! per component.
 //!
-//! A CA is rotated in steps. [`Authorities::renewed`] takes at most one step per day, so that every node sees
+//! A CA is rotated in steps. [`CertificateAuthorities::renewed`] takes at most one step per day, so that every node sees
 //! each step before the next:
 //!
 //! ```text
@@ -24,19 +24,21 @@ use crate::names::Component;
 
 const DAY_SECONDS: u64 = 24 * 3600;
 /// Validity period of a node certificate.
-pub const CERTIFICATE_SECONDS: u64 = 90 * DAY_SECONDS;
+pub const CERTIFICATE_VALIDITY_SECONDS: u64 = 90 * DAY_SECONDS;
 /// Age at which a node certificate is renewed.
 pub const RENEWAL_SECONDS: u64 = 60 * DAY_SECONDS;
 const CA_VALIDITY_SECONDS: u64 = 3 * 365 * DAY_SECONDS;
 /// How long before a CA expires its rotation starts.
-const CA_ROTATION_LEAD_SECONDS: u64 = 2 * CERTIFICATE_SECONDS;
+const CA_ROTATION_LEAD_SECONDS: u64 = 2 * CERTIFICATE_VALIDITY_SECONDS;
 /// Certificates are backdated by this much to tolerate clock skew.
 const CLOCK_SKEW_SECONDS: u64 = 3600;
 
-const _: () =
-    assert!(RENEWAL_SECONDS < CERTIFICATE_SECONDS, "a certificate must be renewed before it expires");
 const _: () = assert!(
-    CA_ROTATION_LEAD_SECONDS > RENEWAL_SECONDS + CERTIFICATE_SECONDS,
+    RENEWAL_SECONDS < CERTIFICATE_VALIDITY_SECONDS,
+    "a certificate must be renewed before it expires"
+);
+const _: () = assert!(
+    CA_ROTATION_LEAD_SECONDS > RENEWAL_SECONDS + CERTIFICATE_VALIDITY_SECONDS,
     "the last certificate that a CA signs must expire before the CA does"
 );
 
@@ -56,7 +58,7 @@ struct CertificateAuthority {
 
 /// A cluster's CAs and their private keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Authorities {
+pub struct CertificateAuthorities {
     signing: CertificateAuthority,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     next: Option<CertificateAuthority>,
@@ -68,22 +70,22 @@ pub struct Authorities {
 
 /// A certificate and its private key, in PEM format.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Issued {
+pub struct IssuedCertificate {
     /// The certificate (`tls.crt`).
     pub certificate: String,
     /// The private key (`tls.key`).
     pub key: String,
 }
 
-impl Authorities {
+impl CertificateAuthorities {
     /// Creates a cluster's first CA.
     ///
     /// # Errors
     ///
     /// Fails if the system's random number generator fails.
-    pub fn new(cluster: &str, now: SystemTime) -> Result<Authorities, CertificateError> {
+    pub fn new(cluster: &str, now: SystemTime) -> Result<CertificateAuthorities, CertificateError> {
         let (signing, changed) = (CertificateAuthority::new(cluster, now)?, unix_seconds(now));
-        Ok(Authorities { signing, next: None, former: None, changed })
+        Ok(CertificateAuthorities { signing, next: None, former: None, changed })
     }
 
     /// Advances the CA rotation by one step if one is due. Call it whenever the certificates are renewed.
@@ -91,10 +93,14 @@ impl Authorities {
     /// # Errors
     ///
     /// Fails if the system's random number generator fails.
-    pub fn renewed(mut self, cluster: &str, now: SystemTime) -> Result<Authorities, CertificateError> {
+    pub fn rotate(
+        mut self,
+        cluster: &str,
+        now: SystemTime,
+    ) -> Result<CertificateAuthorities, CertificateError> {
         let time = unix_seconds(now);
         if self.signing.expires <= time {
-            return Authorities::new(cluster, now);
+            return CertificateAuthorities::new(cluster, now);
         }
         if time < self.changed + DAY_SECONDS {
             return Ok(self);
@@ -112,7 +118,7 @@ impl Authorities {
     }
 
     /// Returns the trust bundle (`ca.crt`): all trusted CA certificates in PEM format.
-    pub fn believed(&self) -> String {
+    pub fn trust_bundle(&self) -> String {
         let all = [Some(&self.signing), self.next.as_ref(), self.former.as_ref()];
         all.into_iter().flatten().map(|authority| authority.certificate.as_str()).collect()
     }
@@ -127,7 +133,7 @@ impl Authorities {
         cluster: &str,
         component: Component,
         now: SystemTime,
-    ) -> Result<Issued, CertificateError> {
+    ) -> Result<IssuedCertificate, CertificateError> {
         let issuer = Issuer::new(ca_params(cluster), KeyPair::from_pem(&self.signing.key)?);
         let mut leaf_params = CertificateParams::new([peer_name(cluster, component)])?;
         leaf_params
@@ -138,9 +144,12 @@ impl Authorities {
         leaf_params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         leaf_params.use_authority_key_identifier_extension = true;
-        set_validity(&mut leaf_params, now, CERTIFICATE_SECONDS);
+        set_validity(&mut leaf_params, now, CERTIFICATE_VALIDITY_SECONDS);
         let key = KeyPair::generate()?;
-        Ok(Issued { certificate: leaf_params.signed_by(&key, &issuer)?.pem(), key: key.serialize_pem() })
+        Ok(IssuedCertificate {
+            certificate: leaf_params.signed_by(&key, &issuer)?.pem(),
+            key: key.serialize_pem(),
+        })
     }
 }
 
@@ -178,6 +187,13 @@ fn unix_seconds(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
+// The names under which earlier releases exported these items.
+#[doc(hidden)]
+pub use self::{
+    CERTIFICATE_VALIDITY_SECONDS as CERTIFICATE_SECONDS, CertificateAuthorities as Authorities,
+    IssuedCertificate as Issued,
+};
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -188,24 +204,27 @@ mod tests {
 
     #[test]
     fn ca_is_trusted_before_and_after_it_signs() {
-        let mut all = Authorities::new("shop", day(0)).expect("an authority");
+        let mut all = CertificateAuthorities::new("shop", day(0)).expect("an authority");
         let (first, mut signed, mut changes) = (all.signing.clone(), vec![], vec![]);
         // Renew every sixty days for seven years.
         for renewal in 1..43 {
             let now = day(60 * renewal);
-            let before = all.believed();
-            all = all.renewed("shop", now).expect("a renewal");
+            let before = all.trust_bundle();
+            all = all.rotate("shop", now).expect("a renewal");
             assert!(
                 before.contains(&all.signing.certificate),
                 "renewal {renewal}: the signing CA is not trusted yet"
             );
-            assert!(all.signing.expires >= unix_seconds(now) + CERTIFICATE_SECONDS, "renewal {renewal}");
-            signed.push((all.signing.certificate.clone(), unix_seconds(now) + CERTIFICATE_SECONDS));
+            assert!(
+                all.signing.expires >= unix_seconds(now) + CERTIFICATE_VALIDITY_SECONDS,
+                "renewal {renewal}"
+            );
+            signed.push((all.signing.certificate.clone(), unix_seconds(now) + CERTIFICATE_VALIDITY_SECONDS));
             // Nodes may still present the certificate from the previous renewal.
             if let Some((last, _)) = signed.iter().rev().nth(1) {
-                assert!(all.believed().contains(last), "renewal {renewal}");
+                assert!(all.trust_bundle().contains(last), "renewal {renewal}");
             }
-            changes.push(all.believed().matches("BEGIN").count());
+            changes.push(all.trust_bundle().matches("BEGIN").count());
         }
         assert_ne!(all.signing, first);
         assert_eq!(changes.iter().max(), Some(&2));
@@ -214,18 +233,18 @@ mod tests {
 
     #[test]
     fn rotation_steps_are_at_least_a_day_apart() {
-        let mut all = Authorities::new("shop", day(0)).expect("an authority");
+        let mut all = CertificateAuthorities::new("shop", day(0)).expect("an authority");
         for _ in 0..3 {
-            all = all.renewed("shop", day(1000)).expect("a renewal");
+            all = all.rotate("shop", day(1000)).expect("a renewal");
             assert!(all.next.is_some());
         }
-        assert!(all.renewed("shop", day(1001)).expect("a renewal").former.is_some());
+        assert!(all.rotate("shop", day(1001)).expect("a renewal").former.is_some());
     }
 
     #[test]
     fn expired_ca_is_replaced_immediately() {
-        let all = Authorities::new("shop", day(0)).expect("an authority");
-        let new = all.clone().renewed("shop", day(1200)).expect("a renewal");
+        let all = CertificateAuthorities::new("shop", day(0)).expect("an authority");
+        let new = all.clone().rotate("shop", day(1200)).expect("a renewal");
         assert!(new.signing != all.signing && new.next.is_none() && new.former.is_none());
     }
 }
