@@ -179,7 +179,12 @@ fn manifests_are_checked_without_starting_a_cluster() {
 }
 
 #[test]
-fn completion_script_knows_the_playground_commands() {
+fn bash_completes_the_options_of_a_playground_command() {
     let output = borealis_node().args(["completion", "bash"]).output().expect("the binary starts");
-    assert!(output.status.success() && text(&output.stdout).contains("--from-snapshot"));
+    let press_tab = r#"COMP_WORDS=(borealis-node playground up --from-sn) COMP_CWORD=3
+        function=$(complete -p borealis-node | sed 's/.*-F //; s/ .*//')
+        "$function" borealis-node --from-sn up; echo "${COMPREPLY[@]}""#;
+    let completed =
+        run_with_input(&mut Command::new("bash"), &format!("{}\n{press_tab}", text(&output.stdout)));
+    assert_eq!(text(&completed.stdout), "--from-snapshot\n", "{completed:?}");
 }
