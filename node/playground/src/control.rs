@@ -65,7 +65,8 @@ pub(crate) enum ControlRequest {
     /// Changes the realism settings, given as command-line words. With no words, reports the current
     /// settings.
     Realism(Vec<String>),
-    Cut {
+    #[serde(rename = "cut")]
+    Partition {
         name: String,
         /// The node to partition it from, or `None` for all its peers.
         other: Option<String>,

@@ -196,7 +196,12 @@ pub fn run(args: &PlaygroundArgs, check: ParameterCheck, export: ExportFn) -> Re
         PlaygroundCommand::Realism { settings } => send(ControlRequest::Realism(settings.clone())),
         PlaygroundCommand::Partition { name, peer, refuse, one_way } => {
             let kind = if *refuse { PartitionKind::Refusing } else { PartitionKind::Silent };
-            send(ControlRequest::Cut { name: name.clone(), other: peer.clone(), kind, one_way: *one_way })
+            send(ControlRequest::Partition {
+                name: name.clone(),
+                other: peer.clone(),
+                kind,
+                one_way: *one_way,
+            })
         }
         PlaygroundCommand::Heal { name, peer } => {
             send(ControlRequest::Heal { name: name.clone(), other: peer.clone() })

@@ -100,7 +100,7 @@ fn handler_for(action: ConsoleAction) -> ActionHandler {
         ConsoleAction::Pause { name } => ControlRequest::Process(ProcessAction::Pause, name),
         ConsoleAction::Resume { name } => ControlRequest::Process(ProcessAction::Resume, name),
         ConsoleAction::LoseDisk { name } => ControlRequest::Process(ProcessAction::LoseDisk, name),
-        ConsoleAction::Partition { name } => ControlRequest::Cut {
+        ConsoleAction::Partition { name } => ControlRequest::Partition {
             name,
             other: None,
             kind: crate::fault_proxy::PartitionKind::Silent,

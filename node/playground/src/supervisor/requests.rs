@@ -62,7 +62,7 @@ impl Supervisor {
             }
             ControlRequest::FailOver(to) => return self.fail_over(to, reply_to),
             ControlRequest::Realism(words) => return self.set_realism(&words, reply_to),
-            ControlRequest::Cut { name, other, kind, one_way } => self.change_partitions(|network| {
+            ControlRequest::Partition { name, other, kind, one_way } => self.change_partitions(|network| {
                 network.partition(&name, other.as_deref(), kind, one_way)?;
                 let peer = other.as_deref().unwrap_or("all other nodes");
                 Ok(match one_way {
