@@ -43,7 +43,7 @@ VAGUE_TYPE = re.compile(rf"\b(?:struct|enum|trait|type) ({'|'.join(VAGUE_TYPES)}
 RELEASED_FIELDS = {"moment", "seat", "seats"}
 # These files exist to keep the released names of `crds` working.
 COMPATIBILITY_FILES = {"crds/tests/released_api.rs"}
-EXEMPT = re.compile(r"""`[^`\n]*`|"[^"\s]*"|'[^'\s]*'|\{\w+(:[^}]*)?\}|--[\w-]+|\]\([^)\s]*\)""")
+EXEMPT = re.compile(r"""`[^`\n]*`|"[^"\s]*"|'[^'\s]*'|\{\w+(:[^}]*)?\}|--[\w-]+|[?&]\w+=|\]\([^)\s]*\)""")
 COMMENT_OR_STRING = re.compile(r"""//.*|'(?:[^'\\]|\\.)'|r(#+)"(?s:.*?)"\1|"(?:[^"\\]|\\(?s:.))*\"""")
 
 
@@ -57,7 +57,7 @@ def rust_words(source: str) -> str:
     source = re.sub(r"#\[doc\(hidden\)\]\s*pub use [^;]*;", blank, source)
 
     def split(code: str) -> str:
-        code = re.sub(rf"\b({'|'.join(RELEASED_FIELDS)})\b(?!\s*[(=])", " ", code)
+        code = re.sub(rf"\b({'|'.join(RELEASED_FIELDS)})\b(?!\(| = )", " ", code)
         return re.sub(r"_|(?<=[a-z])(?=[A-Z])", " ", code)
 
     parts, position = [], 0
