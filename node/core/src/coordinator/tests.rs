@@ -4,7 +4,7 @@ use super::*;
 use crate::fixtures::{quorum, up_to};
 use crate::ids::{BulkPayloadId, WriterSlot};
 use crate::membership::DiskGeneration;
-use crate::wire::{FencedTxn, Promise};
+use crate::wire::{FencedTxn, Promise, SettledOutcome, Vote};
 
 const FIRST: TxnId = TxnId { writer_slot: WriterSlot(0), epoch: Epoch(1), seq: Seq(1) };
 const SECOND: TxnId = TxnId { seq: Seq(2), ..FIRST };
