@@ -5,13 +5,14 @@ use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ledger::{self, LedgerEntry};
+use crate::unique_inserts::{self, LedgerEntry};
 use crate::{Anomaly, AnomalyKind, Micros};
 
 /// A transfer between two accounts. Each transfer also inserts a row that records it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Transfer {
-    /// The row that the transfer inserted, and the outcome of its transaction.
+    /// The row that records this transfer in the transfers table, and the outcome of the transfer's
+    /// transaction.
     pub entry: LedgerEntry,
 }
 
@@ -44,7 +45,7 @@ pub struct FinalBalances {
 }
 
 /// Checks the totals that clients read during the run, and the final balances.
-pub fn check(
+pub fn check_bank_history(
     initial: i64,
     transfers: &[Transfer],
     totals: &[BalanceRead],
@@ -65,7 +66,7 @@ pub fn check(
     }
     let entries: Vec<LedgerEntry> = transfers.iter().map(|transfer| transfer.entry.clone()).collect();
     let rows: Vec<u64> = end.transfers.iter().map(|(id, ..)| *id).collect();
-    anomalies.extend(ledger::check(&entries, &rows));
+    anomalies.extend(unique_inserts::check_inserted_rows(&entries, &rows));
     let mut expected_balances: HashMap<usize, i64> =
         (0..accounts).map(|account| (account, initial)).collect();
     for (_, from, to, amount) in &end.transfers {

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 /// The reason why one node of the graph must precede another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dependency {
-    /// Both transactions wrote the list, in this order.
+    /// Both transactions appended to the list with this ID, and the first one's element comes first.
     WriteWrite(u32),
     /// The second transaction read the first one's write to the list.
     WriteRead(u32),
@@ -18,23 +18,25 @@ pub(super) enum Dependency {
     Session,
     /// A transaction's reads precede its own commit.
     SameTransaction,
-    /// Under snapshot isolation, the version that a transaction overwrites must be in its snapshot.
+    /// The first transaction wrote the list version that the second one extended. Under snapshot isolation,
+    /// that version must be in the second transaction's snapshot.
     Unchanged(u32),
 }
 
-/// A directed graph of numbered nodes. The caller maps the numbers to snapshots and commits.
+/// A directed graph with numbered nodes. The caller keeps track of which transaction snapshot or commit each
+/// number represents.
 #[derive(Debug, Default)]
 pub(super) struct DependencyGraph {
     edges: Vec<Vec<(u32, Dependency)>>,
 }
 
 impl DependencyGraph {
-    pub(super) fn node(&mut self) -> u32 {
+    pub(super) fn add_node(&mut self) -> u32 {
         self.edges.push(Vec::new());
         u32::try_from(self.edges.len() - 1).expect("the number of nodes fits in u32")
     }
 
-    pub(super) fn edge(&mut self, from: u32, to: u32, dependency: Dependency) {
+    pub(super) fn add_edge(&mut self, from: u32, to: u32, dependency: Dependency) {
         if from != to {
             self.edges[from as usize].push((to, dependency));
         }
@@ -42,7 +44,7 @@ impl DependencyGraph {
 
     /// Returns one short cycle per strongly connected component, and at most `limit` cycles.
     pub(super) fn cycles(&self, limit: usize) -> Vec<Vec<(u32, Dependency)>> {
-        let components = self.components();
+        let components = self.strongly_connected_components();
         let mut component_ids = vec![u32::MAX; self.edges.len()];
         let cyclic_components: Vec<Vec<u32>> =
             components.into_iter().filter(|part| part.len() > 1).take(limit).collect();
@@ -57,7 +59,8 @@ impl DependencyGraph {
             .collect()
     }
 
-    /// Returns the shortest cycle found from a sample of the component's nodes.
+    /// Returns a short cycle in a strongly connected component: the shortest one through any of a limited
+    /// number of its nodes.
     fn short_cycle(&self, component: &[u32], number: u32, component_ids: &[u32]) -> Vec<(u32, Dependency)> {
         const START_NODES_MAX: usize = 64;
         let found = component
@@ -102,9 +105,9 @@ impl DependencyGraph {
         None
     }
 
-    /// Finds the strongly connected components with Tarjan's algorithm. It is iterative because histories are
-    /// long.
-    fn components(&self) -> Vec<Vec<u32>> {
+    /// Finds the strongly connected components with Tarjan's algorithm. The implementation is iterative,
+    /// because recursion could overflow the stack on a long transaction history.
+    fn strongly_connected_components(&self) -> Vec<Vec<u32>> {
         const UNVISITED: u32 = u32::MAX;
         let count = self.edges.len();
         let (mut index, mut low) = (vec![UNVISITED; count], vec![0_u32; count]);
@@ -162,10 +165,10 @@ mod tests {
     fn graph(edges: &[(u32, u32)]) -> DependencyGraph {
         let mut graph = DependencyGraph::default();
         for _ in 0..8 {
-            graph.node();
+            graph.add_node();
         }
         for (from, to) in edges {
-            graph.edge(*from, *to, Dependency::RealTime);
+            graph.add_edge(*from, *to, Dependency::RealTime);
         }
         graph
     }

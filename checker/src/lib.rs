@@ -10,16 +10,16 @@
 
 pub mod bank;
 mod graph;
-pub mod ledger;
 pub mod lists;
 #[cfg(test)]
 mod tests;
+pub mod unique_inserts;
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Time since the run began, in microseconds. All clients of a run share one clock.
+/// Time since the test run began, in microseconds. All clients of a test run share one clock.
 pub type Micros = u64;
 
 /// The outcome of a transaction as its client saw it.
@@ -47,7 +47,7 @@ pub struct Anomaly {
 pub enum AnomalyKind {
     /// An acknowledged write is missing.
     LostWrite,
-    /// A rejected write exists.
+    /// A write is present in the database although its transaction was rejected.
     RefusedPresent,
     /// A value exists that no client wrote.
     Garbage,
@@ -59,7 +59,7 @@ pub enum AnomalyKind {
     DirtyRead,
     /// A read saw only some of one transaction's appends to a list (G1b).
     IntermediateRead,
-    /// A transaction did not see its own writes, or saw them in the wrong position.
+    /// A transaction did not see its own appends, or saw them at the wrong position in the list.
     OwnWriteNotSeen,
     /// Writes of transactions are interleaved (G0).
     DirtyWrite,
@@ -71,7 +71,8 @@ pub enum AnomalyKind {
     ReadSkew,
     /// Two transactions overwrote the same version.
     LostUpdate,
-    /// Snapshots disagree about the order of two writes although they are required to agree.
+    /// Two read snapshots disagree about the order of two writes, although the consistency model requires
+    /// them to agree (long fork).
     LongFork,
     /// The result of a locking read had changed by the time its transaction committed.
     StaleLockingRead,

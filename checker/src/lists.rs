@@ -84,8 +84,8 @@ pub struct Transaction {
     pub ended: Micros,
     /// Outcome of the transaction as the client saw it.
     pub outcome: ClientOutcome,
-    /// If true, each read must show every commit that was acknowledged before its statement began. If false,
-    /// it must show only those acknowledged by the same instance.
+    /// If true, each read must show every commit that any instance acknowledged before the read's statement
+    /// began. If false, a read must show only the commits acknowledged by the instance that serves it.
     pub fresh: bool,
     /// Isolation level of the transaction.
     pub isolation: Isolation,
@@ -103,7 +103,8 @@ pub struct History {
     /// Whether all instances apply all writes in the same order, as in single-master mode.
     #[serde(rename = "one_order")]
     pub total_order: bool,
-    /// The transactions of each connection are in execution order; otherwise the order is arbitrary.
+    /// The transactions of all clients. Those of one connection are in execution order; those of different
+    /// connections are in arbitrary order.
     pub transactions: Vec<Transaction>,
     /// Contents of every list at the end of the run.
     #[serde(rename = "ends")]
@@ -115,10 +116,12 @@ struct HistoryIndex<'a> {
     history: &'a History,
     /// Maps each element to the transaction that appended it.
     writers: HashMap<u32, usize>,
-    /// Per transaction: whether it was acknowledged or its writes exist at the end.
+    /// Whether each transaction committed: either the commit was acknowledged, or the transaction's writes
+    /// are in the final lists.
     committed: Vec<bool>,
-    /// Per transaction and operation: how many elements of other transactions a read saw. `None` for an
-    /// append, and for a read that is already invalid in isolation.
+    /// The number of list elements that each read returned, excluding the reader's own appends, indexed by
+    /// transaction and operation. `None` for an append, and for a read that was already reported as an
+    /// anomaly.
     lengths: Vec<Vec<Option<usize>>>,
 }
 
@@ -166,7 +169,7 @@ impl<'a> HistoryIndex<'a> {
     }
 
     /// Returns the transaction that appended the element at this position of the list, if it committed.
-    fn writer_at(&self, list: u32, at: usize) -> Option<usize> {
+    fn appender_at(&self, list: u32, at: usize) -> Option<usize> {
         let writer = self.writers.get(self.final_list(list).get(at)?).copied()?;
         self.committed[writer].then_some(writer)
     }
@@ -217,7 +220,8 @@ impl<'a> HistoryIndex<'a> {
         }
     }
 
-    /// Checks each read of a transaction in isolation. Returns its entry for [`HistoryIndex::lengths`].
+    /// Checks each read of a transaction separately, without the dependency graph. Returns the number of
+    /// other transactions' elements that each read saw, for [`HistoryIndex::lengths`].
     fn check_reads(&self, number: usize, anomalies: &mut Vec<Anomaly>) -> Vec<Option<usize>> {
         let mut own: Vec<(u32, u32)> = Vec::new();
         let judge = |operation: &Operation| match &operation.action {
@@ -244,7 +248,8 @@ impl<'a> HistoryIndex<'a> {
         self.transaction(number).operations.iter().map(judge).collect()
     }
 
-    /// Checks the elements of other transactions that one read returned.
+    /// Checks the list elements that one read returned. `others` excludes the reading transaction's own
+    /// appends.
     fn check_read(&self, number: usize, list: u32, others: &[u32]) -> Option<Anomaly> {
         let found = |kind, summary: String, writer: Option<usize>| {
             let involved: Vec<usize> = [Some(number), writer].into_iter().flatten().collect();
@@ -260,8 +265,8 @@ impl<'a> HistoryIndex<'a> {
         }
         let end = self.final_list(list);
         if !end.starts_with(others) {
-            // Inspect single elements only on a mismatch. Errors that are also in the final list have been
-            // reported already.
+            // The read is not a prefix of the final list, so find the element that is wrong. A read that is a
+            // prefix needs no such check, because errors in the final list have already been reported.
             for (at, element) in others.iter().enumerate() {
                 let writer = self.writers.get(element).copied();
                 if others[..at].contains(element) {
@@ -326,8 +331,9 @@ impl Transaction {
             .filter(|operation| matches!(operation.action, ListAction::Read { locking: false, .. }))
     }
 
-    /// Returns the last append or locking read, whose result must still hold at the commit.
-    fn last_lock(&self) -> Option<&Operation> {
+    /// Returns the transaction's last operation that locks a list: an append or a locking read. The list must
+    /// not change between that operation and the commit.
+    fn last_locking_operation(&self) -> Option<&Operation> {
         self.operations.iter().rev().find(|operation| {
             matches!(operation.action, ListAction::Append { .. } | ListAction::Read { locking: true, .. })
         })

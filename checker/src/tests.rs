@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::bank::{self, BalanceRead, FinalBalances, Transfer};
-use super::ledger::{self, LedgerEntry};
 use super::lists::{self, History, Isolation, ListAction, Operation, Transaction};
+use super::unique_inserts::{self, LedgerEntry};
 use super::{AnomalyKind, ClientOutcome, Micros};
 
 /// Builds a transaction; every operation takes one tick.
@@ -499,8 +499,12 @@ fn ledger_detects_lost_rejected_duplicate_and_garbage_rows() {
         entry(2, ClientOutcome::Refused),
         entry(3, ClientOutcome::Unknown),
     ];
-    let kinds =
-        |rows: &[u64]| ledger::check(&entries, rows).into_iter().map(|found| found.kind).collect::<Vec<_>>();
+    let kinds = |rows: &[u64]| {
+        unique_inserts::check_inserted_rows(&entries, rows)
+            .into_iter()
+            .map(|found| found.kind)
+            .collect::<Vec<_>>()
+    };
     assert_eq!(kinds(&[1]), []);
     assert_eq!(kinds(&[1, 3]), []);
     assert_eq!(kinds(&[3]), [AnomalyKind::LostWrite]);
@@ -522,7 +526,10 @@ fn bank_detects_wrong_total_and_unexplained_balances() {
     };
     let kinds = |totals: &[BalanceRead], balances: &[i64], rows: &[(u64, usize, usize, i64)]| {
         let end = FinalBalances { balances: balances.to_vec(), transfers: rows.to_vec() };
-        bank::check(10, &transfers, totals, &end).into_iter().map(|found| found.kind).collect::<Vec<_>>()
+        bank::check_bank_history(10, &transfers, totals, &end)
+            .into_iter()
+            .map(|found| found.kind)
+            .collect::<Vec<_>>()
     };
     let row = (1, 0, 1, 4);
     assert_eq!(kinds(&[total(&[10, 10]), total(&[6, 14])], &[6, 14], &[row]), []);

@@ -1,4 +1,5 @@
-//! The result of an action that the host process runs for the console.
+//! The result and error types of console actions, such as killing a node. The process that hosts the console
+//! (the operator or the playground) runs the actions.
 
 use std::error::Error;
 use std::pin::Pin;
@@ -15,16 +16,16 @@ pub enum ActionError {
     Unsupported { platform: &'static str },
     #[error("the cluster has no instance or storage node named {0}")]
     UnknownNode(String),
-    /// The host process rejected the action with this explanation.
+    /// The operator or playground that hosts the console rejected the action with this explanation.
     #[error("{0}")]
     Rejected(String),
-    /// The host process could not run the action.
+    /// The operator or playground that hosts the console failed to run the action.
     #[error(transparent)]
     Failed(Box<dyn Error + Send + Sync>),
 }
 
 impl ActionError {
-    /// Wraps an error of the host process.
+    /// Wraps an error of the operator or playground that hosts the console.
     pub fn failed(error: impl Error + Send + Sync + 'static) -> ActionError {
         ActionError::Failed(Box::new(error))
     }

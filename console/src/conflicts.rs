@@ -17,8 +17,9 @@ const MAX_CONFLICTS: usize = 50;
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct RecentConflicts {
     last: VecDeque<ConflictEntry>,
-    /// Number of the last conflict fetched, by instance name and incarnation. Numbering restarts with each
-    /// incarnation.
+    /// Sequence number of the last conflict fetched from each instance, by instance name and the random ID of
+    /// its current process (incarnation). An instance numbers its conflicts from the start again after each
+    /// restart.
     #[serde(skip)]
     last_numbers: BTreeMap<(String, String), u64>,
 }
@@ -38,8 +39,8 @@ struct ConflictEntry {
 }
 
 impl RecentConflicts {
-    /// Fetches new conflicts and returns whether there were any. `login` is the value of the `Authorization`
-    /// header.
+    /// Fetches new write conflicts from the instances and returns whether there were any. `login` is the
+    /// value of the `Authorization` header.
     pub(crate) async fn poll_instances(&mut self, cluster: &ClusterView, login: &str) -> bool {
         if cluster.mode == ClusterMode::SingleMaster {
             return false;
@@ -79,8 +80,8 @@ impl RecentConflicts {
     }
 }
 
-/// Returns the name of the instance that holds a writer slot. In multi-master mode the slot is the instance's
-/// ordinal.
+/// Returns the name of the instance that writes under this writer slot number. In multi-master mode, the slot
+/// number is the instance's ordinal.
 fn find_instance_by_slot(cluster: &ClusterView, writer_slot: u16) -> Option<String> {
     let has = |status: &Option<NodeStatus>| matches!(status, Some(NodeStatus::Instance(one)) if one.ordinal == writer_slot);
     cluster.nodes.iter().find(|one| has(&one.status)).map(|one| one.name.clone())

@@ -11,10 +11,12 @@ use crate::view::{ClusterView, NodeState};
 
 /// Maximum number of failovers, and of state changes, that are retained.
 const MAX_ENTRIES: usize = 50;
-/// How long after a writer becomes unreachable the failover's cause may still be refined.
+/// How long after the writer becomes unreachable the recorded cause of the failover may still be replaced by
+/// a more specific one, such as a process exit.
 const CAUSE_WINDOW_MS: f64 = 1000.0;
 
-/// Payload of the `story` event: recent failovers and state changes, newest last.
+/// Recent failovers and node state changes, newest last. They are sent to the browser in the server-sent
+/// event named `story`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct FailoverTimeline {
     pub failovers: VecDeque<Failover>,
@@ -32,8 +34,8 @@ pub struct Failover {
     pub cause: FailoverCause,
     /// The new writer, once one has been promoted.
     pub to: Option<String>,
-    /// When the failure was detected. This field and the following ones are milliseconds after `at`, in the
-    /// order of the steps.
+    /// When the writer's failure was detected. This field and the following ones are the steps of the
+    /// failover in order, each in milliseconds after `at`.
     pub noticed: Option<f64>,
     #[serde(rename = "seat_taken")]
     pub writer_slot_taken: Option<f64>,
@@ -124,7 +126,8 @@ impl FailoverTracker {
             self.writer.clone_from(&cluster.writer);
             return;
         };
-        // A writer that exits first appears unreachable, so refine the cause.
+        // A writer whose process has exited may look merely unreachable at first. Replace that cause once a
+        // more specific one is known.
         if let Some(last_failover) = self
             .timeline
             .failovers

@@ -46,16 +46,18 @@ const FIRST_WRITE_POLL_BOUNDS: [Duration; 2] = [Duration::from_millis(2), Durati
 /// The data sources, credentials and location of a console.
 #[derive(Clone)]
 pub struct ConsoleConfig {
-    /// The current state of the cluster. The console stops when the sender is dropped.
+    /// The current state of the cluster. The console stops when this channel is closed.
     pub cluster: watch::Receiver<Arc<ClusterView>>,
     /// Runs an action on the cluster. `None` makes the console read-only.
     pub run_action: Option<Arc<dyn Fn(ConsoleAction) -> ActionFuture + Send + Sync>>,
-    /// Fetches the cluster's restore points. `None` if the host does not support restores.
+    /// Fetches the cluster's restore points. `None` if the process that hosts the console does not support
+    /// restores.
     pub restore_points: Option<restore_points::FetchRestorePoints>,
     /// Credentials for logging in to the console and for its SQL sessions. The password may change while the
     /// console runs.
     pub login: watch::Receiver<ConsoleLogin>,
-    /// Access key that replaces the login. It is part of the URL that is printed for the user.
+    /// Access key that authenticates a browser without a user name and password. It is part of the console
+    /// URL that is printed for the user.
     pub key: String,
     /// Name of the cookie that stores the access key. It must be unique among the consoles of a host, because
     /// browsers send cookies to every port.
@@ -64,7 +66,7 @@ pub struct ConsoleConfig {
     pub path: String,
 }
 
-/// Serves a console on a dedicated thread until the cluster's sender is dropped.
+/// Serves a console on a dedicated thread until the channel of cluster updates is closed.
 pub fn start(listener: TcpListener, console: ConsoleConfig) -> std::io::Result<JoinHandle<()>> {
     listener.set_nonblocking(true)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -82,8 +84,8 @@ async fn run(listener: TcpListener, console: ConsoleConfig) {
     }
 }
 
-/// Returns a console's routes, for embedding in a server, and the background task that must run alongside
-/// them. The task finishes when the cluster's sender is dropped.
+/// Returns a console's HTTP routes, for embedding in a server, and the background task that must run
+/// alongside them. The task finishes when the channel of cluster updates is closed.
 pub fn build_router(console: ConsoleConfig) -> (Router, impl Future<Output = ()> + Send + 'static) {
     let (timeline_tx, failover_timeline) = watch::channel(FailoverTimeline::default());
     let (metrics_tx, metrics) = watch::channel(MetricsSample::default());
@@ -112,13 +114,14 @@ fn now_ms() -> f64 {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs_f64() * 1000.0
 }
 
-/// Updates the failover timeline until the cluster's sender is dropped.
+/// Updates the failover timeline until the channel of cluster updates is closed.
 async fn track_failovers(
     mut cluster: watch::Receiver<Arc<ClusterView>>,
     failover_timeline: watch::Sender<FailoverTimeline>,
 ) {
     let mut tracker = FailoverTracker::default();
-    // Commit counters from before the new writer's first write.
+    // Metrics scraped during a failover. The new writer's first write is detected when its commit counter
+    // exceeds the value in this sample.
     let mut before = MetricsSample::default();
     loop {
         let observed = cluster.borrow_and_update().clone();
@@ -188,7 +191,8 @@ async fn poll_restore_points(
     ticks.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        // The server always holds one receiver; any others belong to browsers.
+        // Poll only while a browser is connected. The HTTP server always holds one receiver of this channel,
+        // and each browser holds another.
         if restore_points.receiver_count() > 1
             && let Some(latest) = fetch().await
         {
@@ -197,7 +201,8 @@ async fn poll_restore_points(
     }
 }
 
-/// Polls metrics and conflicts while a browser is connected, until the cluster's sender is dropped.
+/// Polls metrics and write conflicts while a browser is connected, until the channel of cluster updates is
+/// closed.
 async fn poll_metrics(
     cluster: watch::Receiver<Arc<ClusterView>>,
     login: watch::Receiver<ConsoleLogin>,
@@ -209,7 +214,8 @@ async fn poll_metrics(
     ticks.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
     while cluster.has_changed().is_ok() {
         ticks.tick().await;
-        // The server always holds one receiver; any others belong to browsers.
+        // Poll only while a browser is connected. The HTTP server always holds one receiver of this channel,
+        // and each browser holds another.
         if metrics.receiver_count() > 1 {
             let observed = cluster.borrow().clone();
             metrics.send_replace(metrics::scrape_cluster(now_ms(), &observed).await);

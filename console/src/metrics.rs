@@ -15,8 +15,8 @@ use crate::view::{ClusterView, NodeState};
 const SCRAPE_TIMEOUT: Duration = Duration::from_millis(400);
 const METRIC_PREFIX: &str = "borealis_node_";
 
-/// Payload of the `figures` event: metric values by node name. Metric names lack the `borealis_node_` prefix
-/// and the `_total` suffix.
+/// Metric values by node name, sent to the browser in the server-sent event named `figures`. Metric names
+/// omit the `borealis_node_` prefix and the `_total` suffix.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct MetricsSample {
     /// Time of the sample, in milliseconds since the Unix epoch.

@@ -1,5 +1,5 @@
-//! Payload of the `past` event: the times and snapshots to which the cluster can be restored. It is polled
-//! once a second while a browser is connected.
+//! The times and snapshots to which the cluster can be restored. They are polled once a second while a
+//! browser is connected, and sent to it in the server-sent event named `past`.
 
 use std::future::Future;
 use std::pin::Pin;

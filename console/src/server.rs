@@ -56,7 +56,8 @@ const LOGIN_PAGE: &str = include_str!("../web/login.html");
 const CSP_HEADER_VALUE: &str =
     "default-src 'self'; style-src 'self' 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'";
 
-/// The sources of the server-sent events, apart from the cluster state.
+/// The channels whose updates are sent to the browser as server-sent events, apart from the channel with the
+/// cluster state.
 pub(crate) struct EventSources {
     pub(crate) timeline: watch::Receiver<FailoverTimeline>,
     pub(crate) metrics: watch::Receiver<MetricsSample>,
@@ -74,9 +75,9 @@ pub(crate) fn router(console: ConsoleConfig, sources: EventSources) -> Router {
     let state = Arc::new(ConsoleState { console, sources, sessions: SqlSessions::default() });
     let mut app = Router::new()
         .route("/v1/cluster", get(cluster))
-        .route("/v1/account", get(account))
+        .route("/v1/account", get(get_admin_account))
         .route("/v1/events", get(events))
-        .route("/v1/writes/next", get(next_write))
+        .route("/v1/writes/next", get(get_next_write_trace))
         .route("/v1/actions", post(run_action))
         .route("/v1/sql", post(run_sql));
     for (path, kind, text) in STATIC_FILES {
@@ -180,8 +181,9 @@ async fn cluster(State(state): State<Arc<ConsoleState>>) -> Response {
     Json(&**state.console.cluster.borrow()).into_response()
 }
 
-/// Returns the administrator's user name and database for the page's `mysql` command, but never the password.
-async fn account(State(state): State<Arc<ConsoleState>>) -> Response {
+/// Returns the administrator's user name and the default database, which the web page shows in a sample
+/// `mysql` command line. The password is never returned.
+async fn get_admin_account(State(state): State<Arc<ConsoleState>>) -> Response {
     let login = state.console.login.borrow();
     Json(json!({ "user": login.user, "database": login.database })).into_response()
 }
@@ -205,7 +207,7 @@ fn sse_event(name: &str, data: &impl Serialize) -> Result<Event, Infallible> {
     Ok(Event::default().event(name).json_data(data).expect("event payloads serialize to JSON"))
 }
 
-async fn next_write(State(state): State<Arc<ConsoleState>>) -> Response {
+async fn get_next_write_trace(State(state): State<Arc<ConsoleState>>) -> Response {
     let cluster = state.console.cluster.borrow().clone();
     match write_trace::trace_next_write(&cluster).await {
         Some(trace) => Json(trace).into_response(),

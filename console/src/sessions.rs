@@ -1,5 +1,6 @@
-//! SQL sessions for the web page, so that the lessons see exactly what an application would see. Each session
-//! has its own thread, because the MySQL client blocks.
+//! SQL sessions for the console's interactive lessons. They use ordinary MySQL connections, so the web page
+//! shows exactly what an application would see. Each session has its own thread, because the MySQL client
+//! blocks.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -28,8 +29,8 @@ pub struct ConsoleLogin {
 }
 
 impl ConsoleLogin {
-    /// Derives the access key from the credentials, so that all operator replicas agree on it and a password
-    /// change invalidates it.
+    /// Derives the console's access key from the administrator's credentials, so that all operator replicas
+    /// compute the same key and a password change invalidates it.
     pub fn access_key(&self) -> String {
         let digest = Sha256::digest(format!("borealis console\0{}\0{}", self.user, self.password));
         digest.iter().map(|byte| format!("{byte:02x}")).collect()
@@ -124,7 +125,8 @@ impl SqlSessions {
                 .prefer_socket(false)
                 .tcp_connect_timeout(Some(CONNECT_TIMEOUT));
             let thread = std::thread::Builder::new().name("console-sql".into());
-            // Without a stored sender, the thread exits after this statement.
+            // For a session's last statement, the channel's sender is dropped instead of stored, so the
+            // thread exits after running the statement.
             if thread.spawn(move || run_session(options, receiver)).is_ok() && !statement.last {
                 open.insert(key, sender);
             }

@@ -55,7 +55,7 @@ pub struct NodeView {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeState {
-    /// The node is running but has not been ready yet.
+    /// The node is running but has not become ready since it started.
     Starting,
     /// The node is ready to serve.
     Ready,

@@ -1,4 +1,4 @@
-//! Traces one write from the instance that proposes it, through the storage nodes, to the other instances.
+//! Traces one write from the instance that executes it, through the storage nodes, to the other instances.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -140,7 +140,8 @@ impl FromStr for BackupLocation {
 }
 
 impl BackupSpec {
-    /// Reports each validation rule to `require`, as [`crate::validate`] does.
+    /// Validates `spec.backup`. Calls `require` for each rule with whether it holds, the field's path and the
+    /// error message.
     pub(crate) fn validate(
         &self,
         require: &mut impl FnMut(bool, &str, &str),
@@ -164,7 +165,8 @@ impl BackupSpec {
 }
 
 impl S3Spec {
-    /// Reports each validation rule to `require`. `at` is the path of this field in the manifest.
+    /// Validates the bucket settings, calling `require` with the result of each rule. `at` is the path of
+    /// these settings in the manifest.
     pub(crate) fn validate(&self, at: &str, require: &mut impl FnMut(bool, &str, &str)) {
         let S3Spec { bucket, prefix, endpoint, region: _, secret_name: _ } = self;
         require(is_bucket_name(bucket), &format!("{at}.bucket"), rules::BUCKET);
@@ -183,7 +185,8 @@ impl S3Spec {
         self.bucket_options(None).build().into_strings()
     }
 
-    /// Returns this bucket's part of a node's command line. `credentials` is the path of the access key.
+    /// Returns the `borealis-node` command-line options that select this bucket. `credentials` is the path of
+    /// the access key.
     pub fn bucket_options(&self, credentials: Option<PathBuf>) -> BucketOptions {
         let S3Spec { bucket, prefix, endpoint, region, secret_name: _ } = self.clone();
         BucketOptions { bucket, prefix, endpoint, region, credentials }
@@ -206,6 +209,6 @@ fn parse_retention_days(text: &str) -> Option<u64> {
         .filter(|parse_retention_days| (1..=365).contains(parse_retention_days) && !digits.starts_with('0'))
 }
 
-// The names under which earlier releases exported these items.
+// Aliases that keep the names from earlier releases available.
 #[doc(hidden)]
 pub use self::{BackupLocation as BackupPart, ObjectStoreBackup as Backup, ObjectStoreSpec as StoreSpec};

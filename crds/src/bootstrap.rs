@@ -141,14 +141,16 @@ pub struct ObjectStoreRestore {
     pub moment: Option<u64>,
     /// The snapshot to restore instead of a point in time.
     pub snapshot: Option<String>,
-    /// The volume ID, if the backup location has several volumes.
+    /// The ID of the cluster volume to restore. It is needed if several clusters with the same name have
+    /// written backups to the bucket.
     pub volume: Option<String>,
     /// The bucket, from `spec.bootstrap` or else from `spec.backup`.
     pub s3: Option<S3Spec>,
 }
 
 impl BootstrapSpec {
-    /// Reports each validation rule to `require`.
+    /// Validates `spec.bootstrap`. Calls `require` for each rule with whether it holds, the field's path and
+    /// the error message.
     pub(crate) fn validate(&self, require: &mut impl FnMut(bool, &str, &str)) {
         let BootstrapSpec { point_in_time, snapshot, store, volume_snapshot } = self;
         let is_set =
@@ -193,8 +195,8 @@ impl BootstrapSpec {
         store.or_else(|| self.volume_snapshot.clone().map(RecoverySource::Volume))
     }
 
-    /// Returns whether an update to `other` is allowed: it must be equal, or only fill in a time that was
-    /// unset.
+    /// Returns whether `spec.bootstrap` may be updated to `other`. The only allowed change is to fill in a
+    /// target time that was unset.
     pub(crate) fn can_change_to(&self, other: &BootstrapSpec) -> bool {
         let same = match (self.origin(), other.origin()) {
             (Some(one), Some(mut other)) => {
@@ -221,7 +223,8 @@ impl ObjectStoreSource {
         s3.iter().for_each(|s3| s3.validate("spec.bootstrap.store.s3", require));
     }
 
-    /// Resolves the defaults: `name` for the cluster and `backup_bucket` for the bucket.
+    /// Builds the restore request. If the spec omits the source cluster or the bucket, `name` and
+    /// `backup_bucket` are used.
     fn to_recovery(&self, name: &str, backup_bucket: Option<&S3Spec>) -> ObjectStoreRestore {
         let target_time = self.time.as_ref().and_then(|time| time.parse::<Timestamp>().ok());
         ObjectStoreRestore {

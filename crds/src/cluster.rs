@@ -336,7 +336,8 @@ impl<'de> Deserialize<'de> for IntOrString {
     }
 }
 
-/// Replaces the derived deserializer, whose error does not say which values are allowed.
+/// Deserializes an integer or a string. It is written by hand because the derived deserializer's error does
+/// not say which values are allowed.
 struct IntOrStringVisitor;
 
 impl serde::de::Visitor<'_> for IntOrStringVisitor {

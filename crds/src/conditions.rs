@@ -23,7 +23,7 @@ pub enum ConditionType {
     DeletionProtected,
     /// The cluster has received its initial data from `spec.bootstrap`.
     Bootstrapped,
-    /// The archive is recording, so the cluster can be backtracked.
+    /// The archive is recording the cluster's changes, so the cluster can be backtracked.
     Backtrack,
     /// The change log is being backed up to object storage.
     Backup,
@@ -84,13 +84,13 @@ pub enum ConditionReason {
     Begun,
     /// The bootstrap is still in progress.
     Beginning,
-    /// The archive is recording, and the restorable range has no gaps.
+    /// The archive is recording the cluster's changes, and the restorable time range has no gaps.
     Recording,
     /// The archive has no restore point yet.
     RecordingStarts,
     /// The restorable range has gaps.
     HistoryMissing,
-    /// The archive is not recording, or reports an error.
+    /// The archive is not recording the cluster's changes, or reports an error.
     ArchiveTrouble,
     /// The backup in object storage is up to date.
     Stored,
@@ -104,7 +104,8 @@ pub enum ConditionReason {
     SnapshotInTheMaking,
     /// A snapshot cannot be created.
     SnapshotTrouble,
-    /// An object that the cluster does not own has a name that the cluster needs.
+    /// A Kubernetes object that the operator needs to create already exists and does not belong to this
+    /// cluster.
     NameConflict,
     /// The instances have accepted parameters that do not take effect.
     NoEffect,
@@ -180,9 +181,10 @@ pub enum EventReason {
     Hibernated,
     /// Deletion protection was requested but is not enforced.
     Unprotected,
-    /// A manifest names a backtrack that an earlier manifest has already requested.
+    /// A reapplied manifest repeats a backtrack request that was already handled, so the request is ignored.
     BacktrackIgnored,
-    /// An object that the cluster does not own has a name that the cluster needs.
+    /// A Kubernetes object that the operator needs to create already exists and does not belong to this
+    /// cluster.
     NameConflict,
     /// The instances have accepted parameters that do not take effect.
     ParametersIneffective,

@@ -138,7 +138,8 @@ pub fn parse_among_other_objects(text: &str) -> Result<(AuroraClusterManifest, V
     let other_kind =
         |value: &Value| value.get("kind")?.as_str().filter(|kind| *kind != KIND).map(str::to_owned);
     let other_kinds: Vec<String> = objects.iter().filter_map(|(_, value)| other_kind(value)).collect();
-    // A single object of the wrong kind is kept, so that the error names its kind.
+    // Filter by kind only if there are several objects. A single object of the wrong kind is kept, so that
+    // the error message can name its kind.
     if objects.len() > 1 {
         objects.retain(|(_, value)| other_kind(value).is_none());
     }

@@ -15,21 +15,23 @@ pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
 pub const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 /// Label with an instance pod's role, `writer` or `reader`. It is absent while the role is unknown.
 pub const LABEL_ROLE: &str = "borealis.dev/role";
-/// Label of an EndpointSlice, and annotation of a Service, with the epoch of the writer that it points to.
+/// Key of the EndpointSlice label and Service annotation that record the epoch of the writer to which the
+/// endpoint routes. The epoch increases with every failover.
 pub const LABEL_EPOCH: &str = "borealis.dev/epoch";
 /// Annotation that requests a failover to the named instance. An empty value selects the instance by
 /// promotion tier.
 pub const ANNOTATION_FAILOVER_TO: &str = "borealis.dev/failover-to";
 /// Annotation that requests a backtrack to a time, such as 2026-12-24T08:30:00Z, or to a named snapshot.
 pub const ANNOTATION_BACKTRACK_TO: &str = "borealis.dev/backtrack-to";
-/// Annotation that requests a snapshot with this name. The snapshot is created once, and the annotation
-/// stays.
+/// Annotation that requests a snapshot with the given name. The operator creates the snapshot only once and
+/// does not remove the annotation.
 pub const ANNOTATION_SNAPSHOT: &str = "borealis.dev/snapshot";
 /// Annotation that requests the deletion of the named snapshot.
 pub const ANNOTATION_DELETE_SNAPSHOT: &str = "borealis.dev/delete-snapshot";
 /// Annotation that pauses reconciliation unless its value is `false`. Endpoints are still updated.
 pub const ANNOTATION_PAUSED: &str = "borealis.dev/paused";
-/// Value of [`LABEL_NAME`] and prefix of field managers.
+/// Value of the `app.kubernetes.io/name` label, and prefix of the field manager names used for server-side
+/// apply.
 pub const APPLICATION: &str = "borealis";
 /// Value of [`LABEL_MANAGED_BY`].
 pub const OPERATOR: &str = "borealis-operator";
@@ -100,8 +102,8 @@ impl ClusterName {
     pub fn archive(&self) -> String {
         format!("{self}-archive")
     }
-    /// Returns the name of the archive's StatefulSet. It differs from the Service's name, which could also be
-    /// the name of another cluster's StatefulSet.
+    /// Returns the name of the archive's StatefulSet. The name of the archive's Service (`NAME-archive`) is
+    /// not reused, because it would collide with the instance StatefulSet of a cluster called `NAME-archive`.
     pub fn archive_stateful_set(&self) -> String {
         format!("{self}-storage-log")
     }

@@ -167,7 +167,8 @@ impl CertificateAuthority {
     }
 }
 
-/// Returns the parameters that all CAs of a cluster share. Issued certificates identify their issuer by them.
+/// Returns the certificate parameters, such as the subject name, that all CAs of a cluster share. Issued
+/// certificates name their issuer by these parameters.
 fn ca_params(cluster: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, format!("Borealis nodes of {cluster}"));

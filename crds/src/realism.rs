@@ -89,8 +89,8 @@ struct EffectiveSetting {
 }
 
 const SECONDS_MAX: i32 = 600;
-/// Must stay below the time that a read waits for a replica; a replica with more lag would never become
-/// ready.
+/// Maximum simulated replica lag. It must stay below the time for which a read waits for a replica to catch
+/// up; a replica with more lag would never become ready.
 const LAG_MILLISECONDS_MAX: i32 = 10_000;
 
 impl RealismSpec {
@@ -169,8 +169,8 @@ impl RealismSpec {
         RealismSpec::describe_with_parameters(realism, &BTreeMap::new())
     }
 
-    /// Like [`RealismSpec::describe`], but a setting that one of the cluster's `parameters` overrides gets a
-    /// warning line and is left out of the summary.
+    /// Returns a one-line summary of the active realism settings. A setting that one of the cluster's
+    /// `parameters` overrides is left out of the summary and gets a warning line instead.
     pub fn describe_with_parameters(
         realism: Option<&RealismSpec>,
         parameters: &BTreeMap<String, String>,
@@ -194,7 +194,8 @@ impl RealismSpec {
         format!("active settings: {active}{warnings}")
     }
 
-    /// Reports each validation rule to `require`.
+    /// Validates `spec.realism`. Calls `require` for each rule with whether it holds, the field's path and
+    /// the error message.
     pub(crate) fn validate(&self, mode: ClusterMode, mut require: impl FnMut(bool, &str, &str)) {
         // Destructured exhaustively, so that a new field must be handled here.
         let RealismSpec {
@@ -243,7 +244,7 @@ impl RealismSpec {
         };
         let (min, max) = match (self.min_failover_seconds, self.max_failover_seconds) {
             (None, None) => (preset.min_failover_seconds, preset.max_failover_seconds),
-            // If only one bound is set, it is both the minimum and the maximum.
+            // If only one of the minimum and maximum failover times is set, it is used for both.
             (min, max) => (min.or(max), max.or(min)),
         };
         let class = self.instance_class.as_ref().or(preset.instance_class.as_ref());
@@ -298,7 +299,8 @@ pub fn max_connections(class: &str) -> Option<i32> {
     };
     match kind {
         b'r' => Some(1000 * thousands),
-        // The X classes have twice the memory of the R classes.
+        // Aurora's X instance classes have twice the memory of the R classes of the same size, and so allow
+        // more connections.
         b'x' if size != "24xlarge" => Some(1000 * (thousands + 1)),
         _ => None,
     }

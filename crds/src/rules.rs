@@ -62,9 +62,10 @@ pub const BOUNDS: &[(&[&str], &str, u64)] = &[
     (&["status", "storage", "size"], "maxLength", 64),
 ];
 
-/// Maximum length of a cluster name: a label's 63 bytes minus `-storage-` and a revision hash.
+/// Maximum length of a cluster name. A Kubernetes label value holds 63 bytes, and a storage pod's revision
+/// label adds `-storage-` and a hash to the name.
 pub const NAME_LENGTH_MAX: usize = 40;
-/// Maximum number of instances, which is limited by the AUTO_INCREMENT increment of 16.
+/// Maximum number of instances. Each needs its own AUTO_INCREMENT offset, and the increment is 16.
 pub const INSTANCES_MAX: i32 = 16;
 /// Maximum number of custom endpoints.
 pub const ENDPOINTS_MAX: usize = 20;
@@ -181,8 +182,8 @@ pub const RULES: &[Rule] = &[
         expression: "!has(self.spec.endpoints) || self.spec.endpoints.all(name, !has(self.spec.endpoints[name].except) || self.spec.endpoints[name].except.all(one, one.matches('-([0-9]|1[0-5])$') && one.substring(0, one.lastIndexOf('-')) == self.metadata.name))",
         message: ENDPOINT_INSTANCES,
     },
-    // Compare with the volume size in the status, or with the old spec if there is no status yet. This lets
-    // the user revert an expansion that the StorageClass rejected.
+    // Compare the new storage size with the volume size in the status, or with the old spec if there is no
+    // status yet. This lets the user revert an expansion that the StorageClass rejected.
     Rule {
         at: &[],
         expression: "!isQuantity(self.spec.storage.size) || self.spec.storage.size == oldSelf.spec.storage.size || quantity(self.spec.storage.size).compareTo(quantity(has(oldSelf.status) && has(oldSelf.status.storage.size) ? oldSelf.status.storage.size : oldSelf.spec.storage.size)) >= 0",

@@ -26,7 +26,8 @@ impl HasShape for Vec<String> {
     const SHAPE: FieldShape = FieldShape::Any;
 }
 
-/// Defines structs whose fields are all optional, each with its name in a manifest.
+/// Defines structs that mirror Kubernetes types. Every field is optional, and is declared together with the
+/// key that it has in a manifest.
 macro_rules! as_in_kubernetes {
     ($($(#[$about:meta])* $name:ident { $($(#[$doc:meta])* $json:literal $field:ident: $type:ty,)* })*) => {$(
         $(#[$about])*

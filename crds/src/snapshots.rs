@@ -78,7 +78,8 @@ fn scheduled_name(now: Timestamp) -> String {
 }
 
 impl SnapshotsSpec {
-    /// Reports each validation rule to `require`, as [`crate::validate`] does.
+    /// Validates `spec.backup.snapshots`. Calls `require` for each rule with whether it holds, the field's
+    /// path and the error message.
     pub(crate) fn validate(&self, require: &mut impl FnMut(bool, &str, &str)) -> Option<Schedule> {
         let SnapshotsSpec { schedule, keep } = self;
         let is_valid = is_cron_schedule(schedule);

@@ -33,8 +33,8 @@ pub struct SpecError {
 }
 
 impl fmt::Display for SpecError {
-    /// Writes the field and the message. If the message starts with the end of the field's path, as the
-    /// messages of the CEL rules do, the two are joined so that the field is named only once.
+    /// Writes the field's path and the error message. If the message itself starts with the field's name, as
+    /// the messages of the CEL rules do, the name is not repeated.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let SpecError { field, message } = self;
         let mut segment_starts = std::iter::once(0).chain(field.match_indices('.').map(|(dot, _)| dot + 1));
@@ -192,7 +192,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
             errors.push(SpecError::new(field, message));
         }
     };
-    // The checks that depend on the name are skipped if it is invalid, so that one mistake gives one error.
+    // If the cluster name is invalid, skip the checks that depend on it, so that one mistake gives one error.
     let valid_name = Some(name).filter(|name| ClusterName::is_valid(name));
     require(valid_name.is_some(), "metadata.name", rules::NAME);
     require(valid_name.is_none_or(|name| !name.ends_with("-storage")), "metadata.name", rules::NAME_SUFFIX);
@@ -363,7 +363,8 @@ fn is_size(size: &str) -> bool {
         && matches!(unit, "Ki" | "Mi" | "Gi" | "Ti" | "k" | "M" | "G" | "T")
 }
 
-/// Returns twice `size`: enough for at least two base backups and the change log between them.
+/// Returns the default size of the archive's volume: twice the storage `size`, which is enough for at least
+/// two base backups and the change log between them.
 fn default_archive_size(size: &str) -> String {
     let digits = size.bytes().take_while(u8::is_ascii_digit).count();
     let (number, unit) = size.split_at(digits);

@@ -35,7 +35,7 @@ use mysql::{Conn, OptsBuilder};
 const CLIENTS: u64 = 4;
 /// How long the load runs undisturbed before the fault.
 const BASELINE_DURATION: Duration = Duration::from_secs(2);
-/// A fault counts as over once each client has this many more acknowledged writes.
+/// The cluster counts as recovered from a fault once each client has this many more acknowledged writes.
 const WRITES_AFTER_RECOVERY: usize = 100;
 /// A client reconnects if a statement gets no response within this time.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -8,7 +8,7 @@ use futures::future::OptionFuture;
 use node_api::{NodeStatus, SnapshotStatus};
 use node_archive::RestorePoint;
 use node_object_store::UploadStatus;
-use node_storage::{ArchiveConfig, ArchiveStatus, Bootstrap, SnapshotInfo, StandaloneArchive};
+use node_storage::{ArchiveConfig, ArchiveStatus, DiskBootstrap, SnapshotInfo, StandaloneArchive};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 
@@ -52,8 +52,8 @@ pub(crate) async fn run(args: ArchiveArgs) -> Result<(), RoleError> {
     let work = async { tokio::join!(record, OptionFuture::from(copier)).0 };
     let to_node_status = move |now: &ArchiveStatus| {
         let store = copied.as_ref().map(|copied| copied.borrow().clone());
-        // Once the archive follows the cluster's own change log, bootstrap is over and the recovered time is
-        // no longer reported.
+        // The time to which the cluster was restored from an object store is reported only during bootstrap,
+        // which is over once the archive has subscribed to a storage node.
         let status = to_api_status(&name, now, recovered.filter(|_| !now.subscribed), store);
         let snapshots = manages_snapshots.then(|| now.snapshots.iter().map(to_snapshot_status).collect());
         NodeStatus::Archive(node_api::ArchiveStatus { snapshots, ..status })
@@ -75,7 +75,7 @@ fn listen_error(source: std::io::Error) -> RoleError {
 
 /// Bootstraps a storage node's disk from a point in time in an archive.
 pub(crate) async fn bootstrap(args: BootstrapArgs) -> Result<(), RoleError> {
-    let disk_bootstrap = Bootstrap {
+    let disk_bootstrap = DiskBootstrap {
         certificates: role::load_peer_certificates(&args.cluster, &args.peers)?,
         archive: args.archive,
         cluster: args.cluster,

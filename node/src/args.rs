@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
-use node_instance::server::TokenKeys;
+use node_instance::server::IamAccessKeys;
 use node_playground::{ContainerArgs, PlaygroundArgs};
 
 use crate::object_store::{ObjectStoreArgs, RecoverArgs};
@@ -304,7 +304,7 @@ pub(crate) struct InstanceArgs {
     /// AWSAuthenticationPlugin log in with a token signed by one of them. Set it in the environment, because
     /// other users can see command lines.
     #[arg(long, env = "BOREALIS_IAM_KEYS", default_value = "", hide = true, hide_env_values = true)]
-    pub(crate) iam_keys: TokenKeys,
+    pub(crate) iam_keys: IamAccessKeys,
     /// Directory with an additional access key, in the files AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. The
     /// key is used while the files exist.
     #[arg(long, value_name = "DIR", env = "BOREALIS_IAM_KEYS_DIR", hide = true)]

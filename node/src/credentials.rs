@@ -12,7 +12,7 @@ use tracing::info;
 use crate::args::InstanceArgs;
 use crate::role::read_text;
 
-/// Interval between reads of the files.
+/// How often the files with the administrator's name and password are read.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Paths of the files with the administrator's name and password.

@@ -1,4 +1,5 @@
-//! Exports a snapshot: the storage layer rewrites the rows, and the SQL layer decides which of them are live.
+//! Exports a snapshot without obsolete data. The storage layer rewrites the rows, and the SQL layer decides
+//! which of them are still in use.
 
 use std::path::Path;
 

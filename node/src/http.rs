@@ -46,14 +46,15 @@ const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(1);
 /// Asks the instance to step down as the writer. Returns false if it is not the writer.
 pub(crate) type StepDownFn = Arc<dyn Fn(StepDownRequest) -> bool + Send + Sync>;
 
-/// Waits for the next write and returns its trace.
+/// A callback that waits for the instance's next write and returns a trace of how it was committed.
 pub(crate) type NextWriteFn =
     Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Option<WriteTrace>> + Send>> + Send + Sync>;
 
-/// Returns when a write arrived at this instance, in milliseconds since the Unix epoch.
+/// A callback that returns when the write at a given log position arrived at this instance, in milliseconds
+/// since the Unix epoch.
 pub(crate) type ArrivalTimeFn = Arc<dyn Fn(&WriterSlotPosition) -> Option<f64> + Send + Sync>;
 
-/// Returns the conflicts after the one with the given number.
+/// A callback that lists the recent transaction conflicts whose sequence number is greater than its argument.
 pub(crate) type ListConflictsFn = Arc<dyn Fn(u64) -> Vec<Conflict> + Send + Sync>;
 
 /// Returns the role-specific metrics.
@@ -64,11 +65,11 @@ pub(crate) type MetricsFn = Arc<dyn Fn() -> Vec<Metric> + Send + Sync>;
 pub(crate) struct HttpState {
     pub(crate) status: watch::Receiver<NodeStatus>,
     pub(crate) role_metrics: MetricsFn,
-    /// Set only on instances.
+    /// The operations specific to database instances. `None` in other roles.
     pub(crate) instance: Option<InstanceApi>,
-    /// Set only on storage nodes that accept snapshot requests.
+    /// The base backup API. Set only on storage nodes that accept snapshot requests.
     pub(crate) base_backups: Option<Arc<BaseBackupApi>>,
-    /// Set only on archives that serve restores.
+    /// The restore and snapshot API. Set only on archives that serve restores.
     pub(crate) archive: Option<ArchiveApi>,
 }
 
@@ -91,7 +92,7 @@ pub(crate) struct InstanceApi {
     pub(crate) step_down: StepDownFn,
     /// The `Authorization` header that privileged requests currently require.
     pub(crate) authorization: watch::Receiver<String>,
-    /// Traces how the next write is decided.
+    /// Traces how the instance's next write is committed or aborted.
     pub(crate) next_write: NextWriteFn,
     /// Looks up when a write arrived, in milliseconds since the Unix epoch.
     pub(crate) arrival: ArrivalTimeFn,

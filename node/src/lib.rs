@@ -76,7 +76,8 @@ fn print_completion_script(shell: Shell) -> Result<(), RoleError> {
     // The generator panics on a write error, so it writes to memory.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Arguments::command(), "borealis-node", &mut script);
-    // The bash generator spells the hyphen in the binary's name in two ways, so its cases would never match.
+    // The generated bash script encodes the hyphen in the binary's name in two different ways, so its `case`
+    // patterns would never match. Make them the same.
     let script = String::from_utf8_lossy(&script).replace("borealis__subcmd__node", "borealis__node");
     match std::io::stdout().write_all(script.as_bytes()) {
         Err(source) if source.kind() != std::io::ErrorKind::BrokenPipe => {

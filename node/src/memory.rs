@@ -11,10 +11,12 @@ use libmimalloc_sys::{mi_collect, mi_option_set, mi_option_t};
 
 /// `mi_option_purge_delay` of mimalloc 3, which the bindings do not name.
 const PURGE_DELAY: mi_option_t = 15;
-/// A purge delay so long that other threads effectively never purge.
+/// A value for mimalloc's purge delay that is so long that other threads effectively never return memory to
+/// the operating system.
 const DISABLED_PURGE_DELAY_MS: c_long = 24 * 3_600_000;
 const PURGE_INTERVAL: Duration = Duration::from_secs(1);
-/// Under a container's memory limit, memory freed by one part of the process is soon needed by another.
+/// How often freed memory is returned to the operating system under a container's memory limit. It is short,
+/// because memory freed by one part of the process is soon needed by another.
 const PURGE_INTERVAL_IN_CONTAINER: Duration = Duration::from_millis(50);
 
 /// Starts the thread that returns freed memory to the operating system.

@@ -69,7 +69,7 @@ fn status_metrics(status: &NodeStatus) -> Vec<Metric> {
     let flag = |name, help, value| gauge(name, help, if value { 1.0 } else { 0.0 });
     match status {
         NodeStatus::Instance(instance) => {
-            // Epochs stay far below 2^53.
+            // The conversion to `f64` is exact, because epochs stay far below 2^53.
             let epoch = instance.epoch as f64;
             let mut metrics = vec![
                 flag("ready", "Whether the node is ready (1) or not (0).", instance.ready),

@@ -140,8 +140,8 @@ impl ObjectStoreArgs {
     }
 }
 
-/// Rebuilds a snapshot from the object store, or adopts one from a copied volume, and prints its point in
-/// time.
+/// Runs the `recover` command: rebuilds a snapshot from the object store, or takes one from a copy of another
+/// cluster's archive, and prints the snapshot's point in time.
 pub(crate) async fn recover(args: RecoverArgs) -> Result<(), RoleError> {
     let marker_file = args.into.with_added_extension("name");
     if let Some(name) = &args.restore_id {
@@ -175,8 +175,8 @@ pub(crate) async fn recover(args: RecoverArgs) -> Result<(), RoleError> {
     Ok(())
 }
 
-/// Keeps one snapshot of a copied archive and discards the rest. This runs only once, because afterwards the
-/// volume holds this cluster's own data.
+/// Keeps one snapshot from a copy of another cluster's archive and discards the rest of that copy. This runs
+/// only once, because afterwards the directory holds this cluster's own archive.
 fn adopt_copied_snapshot(
     copied: &Path,
     args: &RecoverArgs,

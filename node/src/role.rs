@@ -1,4 +1,5 @@
-//! Infrastructure shared by all roles: status publishing, the HTTP server, signals and graceful shutdown.
+//! Infrastructure shared by the instance, storage and archive roles: status publishing, the HTTP server,
+//! signals and graceful shutdown.
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -85,7 +86,7 @@ pub(crate) fn check_parameter(name: &str, value: &str) -> Result<(), ParameterEr
     })
 }
 
-/// Runs a role on this thread.
+/// Runs the main future of an instance, storage node or archive to completion on this thread.
 pub(crate) fn run(role: impl Future<Output = Result<(), RoleError>>) -> Result<(), RoleError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|source| RoleError::System { action: "start a runtime", source })?.block_on(role)

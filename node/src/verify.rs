@@ -116,8 +116,8 @@ pub(crate) async fn run(args: VerifyArgs) -> Result<(), RoleError> {
         verify_store(&args, &work, &mut report).await;
     }
     let _ = fs::remove_dir_all(&work);
-    // This succeeds only if the directory is empty. The default directory is left alone, because a running
-    // archive may be about to use it.
+    // Remove a custom snapshot directory, which succeeds only if it is empty. The default directory is left
+    // alone, because a running archive may be about to use it.
     let _ = args.snapshots.as_ref().map(fs::remove_dir);
     match report {
         VerifyReport { checks: 0, .. } => Err(RoleError::Role(

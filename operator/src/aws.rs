@@ -98,7 +98,8 @@ pub(crate) async fn run(
     let objects = KubernetesMetadataStore::new(client.clone(), &namespace, runtime.clone());
     let keys = objects.load_or_create_keys(&endpoint).await?;
     let clusters = KubernetesPlatform::new(client.clone(), &namespace, *template, runtime);
-    // List the clusters first; otherwise the service would treat all existing clusters as newly created.
+    // List the clusters before starting the RDS API service, which would otherwise treat all existing
+    // clusters as newly created.
     clusters.list_clusters().await?;
     let open = move || RdsService::open(Arc::new(clusters), objects, Some(keys));
     let service = Arc::new(run_blocking(open).await.map_err(AwsError::LoadMetadata)?);

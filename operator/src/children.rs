@@ -27,11 +27,12 @@ use crate::controller::build::base_templates::ANNOTATION_REVISION;
 use crate::controller::build::pod::parse_parameters;
 use crate::zones::LABEL_ZONE;
 
-/// An `AuroraCluster` as it is watched. The guard keeps one undeserializable resource from stalling the
-/// others.
+/// An `AuroraCluster` wrapped in a `DeserializeGuard`, so that one resource that cannot be deserialized does
+/// not stall the watch of all the others.
 pub(crate) type GuardedCluster = DeserializeGuard<AuroraCluster>;
 
-/// Timeout of each watch request. A connection that dies silently hides changes for little longer than this.
+/// Timeout of each watch request. If a connection dies silently, changes go unnoticed for only slightly
+/// longer than this.
 pub(crate) const WATCH_TIMEOUT_SECONDS: u32 = 20;
 
 /// The namespace and name of an `AuroraCluster`.
@@ -114,7 +115,8 @@ pub(crate) fn owner_uid(object: &impl ResourceExt, cluster: &str) -> Option<Stri
     object.owner_references().iter().find(controls).map(|owner| owner.uid.clone())
 }
 
-/// Identifies a version of an object. For kinds that have a generation, status updates do not change it.
+/// Identifies a version of a Kubernetes object. For kinds that have `metadata.generation`, status updates do
+/// not count as a new version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ObjectVersion {
     uid: String,
@@ -285,7 +287,7 @@ pub(crate) struct CacheWatcher<K, V> {
     pub(crate) selector: String,
     pub(crate) cache: Arc<ObjectCache<V>>,
     pub(crate) notifier: ChangeNotifier,
-    /// Becomes true once the first list is complete.
+    /// Becomes true once the watch has completed its initial listing of objects.
     pub(crate) listed: tokio::sync::watch::Sender<bool>,
 }
 

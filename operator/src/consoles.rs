@@ -192,7 +192,8 @@ fn open_console(
         run_action: (!read_only).then(|| Arc::new(handler) as _),
         key: login.access_key(),
         restore_points: None,
-        // The login never changes, because a changed Secret opens a new console.
+        // An open console's credentials never change, because a changed Secret causes a new console to be
+        // opened.
         login: watch::channel(login).1,
         cookie: format!("borealis-{}-{}", at.namespace, at.name),
         path: format!("/{}/{}/", at.namespace, at.name),

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use crate::children::{ChangeNotifier, ChildCache, ChildRef, ClusterRef, ObjectVersion, PodCache};
 use crate::controller::volume_snapshots::ObservedVolumeSnapshots;
-use crate::controller::volumes::VerifiedSizes;
+use crate::controller::volumes::CachedVolumeSizes;
 use crate::deletion_protection::ProtectionPolicyChecker;
 use crate::metrics::OperatorMetrics;
 use crate::node_status::NodeStatusWatcher;
@@ -75,7 +75,7 @@ pub(crate) struct ReconcileCache {
     /// When the node certificates were last found to be valid.
     pub(crate) certificates_checked_at: Option<Instant>,
     /// The volume sizes, if they matched the spec when last checked.
-    pub(crate) volumes: Option<VerifiedSizes>,
+    pub(crate) volumes: Option<CachedVolumeSizes>,
     /// The cluster's VolumeSnapshots, and when they were listed.
     pub(crate) volume_snapshots: Option<(ObservedVolumeSnapshots, Instant)>,
     /// When the PVCs were last listed and needed no change.

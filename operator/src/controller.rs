@@ -148,7 +148,8 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
     outcome.deferred_error.map_or(Ok(Action::requeue(delay)), |error| Err(error.into()))
 }
 
-/// Applies the steps of a plan that affect no object of another owner.
+/// Applies a reconciliation plan, skipping the steps that would modify objects that this cluster does not
+/// own.
 async fn apply_to_owned(
     context: &Context,
     at: &ClusterRef,
@@ -167,9 +168,9 @@ fn requeue_after(
     outcome: &ReconcileOutcome,
     status: &AuroraClusterStatus,
 ) -> Duration {
-    // Poll while an operation is in progress. No event signals that a replaced pod has caught up. Changes
-    // deferred during a failover, and the endpoints after storage regains its quorum, must not wait for the
-    // next event either.
+    // Poll while an operation is in progress, because no watch event signals that a replaced pod has caught
+    // up. Also poll during a failover or a loss of the storage quorum, so that deferred changes and endpoint
+    // updates are applied promptly afterwards.
     let transient_phases = [Phase::FailingOver, Phase::QuorumLost].map(|phase| phase.to_string());
     let in_progress = status.requested_failover.is_some()
         || status.requested_backtrack.is_some()
@@ -180,7 +181,8 @@ fn requeue_after(
     let snapshots_pending = plan::snapshots::has_pending_volume_snapshot(&desired.spec, observed);
     let expanding =
         observed.volumes.is_some() && observed.cache.volumes.is_none() && outcome.expansion_error.is_none();
-    // Objects of other owners are not watched, so conflicts need polling.
+    // Objects that the cluster does not own are not watched, so poll to see when a name conflict with one is
+    // resolved.
     let has_conflicts = !outcome.conflicts.is_empty();
     if outcome.stopped_early {
         RETRY_DELAY
@@ -221,7 +223,7 @@ async fn reconcile_invalid_spec(
         return Ok(Action::await_change());
     };
     if let Some(observed) = observe::observe_running_state(context, at, cluster, &desired).await? {
-        let plan = plan::endpoints(&desired, &observed);
+        let plan = plan::plan_endpoints_only(&desired, &observed);
         let outcome = apply_to_owned(context, at, &desired, &observed, plan).await?;
         context.save_state(at, &observed.owner.uid, outcome.applied, observed.cache, true);
     }

@@ -109,7 +109,10 @@ impl LeaderElection {
     /// # Errors
     ///
     /// Fails if the lease was lost or could not be renewed in time.
-    pub(crate) async fn keep_renewing(&mut self, stop: &CancellationToken) -> Result<(), ElectionError> {
+    pub(crate) async fn keep_renewing_lease(
+        &mut self,
+        stop: &CancellationToken,
+    ) -> Result<(), ElectionError> {
         let mut renewed = Instant::now();
         let mut ticks = tokio::time::interval(RENEW_INTERVAL);
         loop {

@@ -46,7 +46,9 @@ pub(crate) fn run() -> ExitCode {
             restore::clone_cluster(&kubectl, cluster, &name, at, snapshot)
         }
         PluginCommand::Snapshot { name, .. } => snapshots::create(&kubectl, cluster, &name),
-        PluginCommand::Snapshots { name: None, output, .. } => snapshots::list(&kubectl, cluster, output),
+        PluginCommand::Snapshots { name: None, output, .. } => {
+            snapshots::list_snapshots(&kubectl, cluster, output)
+        }
         PluginCommand::Snapshots { name: Some(name), .. } => snapshots::delete(&kubectl, cluster, &name),
         PluginCommand::Completion { shell } => {
             client::print_line(completion_script(shell).trim_end());
@@ -59,12 +61,12 @@ pub(crate) fn run() -> ExitCode {
             port_forward::connect(&kubectl, cluster, instance.as_deref(), &arguments)
         }
         PluginCommand::Break(fault) => faults::inject_fault(&kubectl, cluster, &fault),
-        PluginCommand::Realism { settings } => realism::realism(&kubectl, cluster, &settings),
+        PluginCommand::Realism { settings } => realism::run_realism(&kubectl, cluster, &settings),
         PluginCommand::Console { port, operator } => {
-            port_forward::console(&kubectl, cluster, port, &operator)
+            port_forward::open_console(&kubectl, cluster, port, &operator)
         }
         PluginCommand::Report { output, operator } => {
-            report::report(&kubectl, cluster, output.as_deref(), &operator)
+            report::write_report(&kubectl, cluster, output.as_deref(), &operator)
         }
     };
     match result {

@@ -36,7 +36,7 @@ use crate::context::{Context, OperatorSettings};
 use crate::election::LeaderElection;
 use crate::watches::ResourceWatches;
 
-/// Read timeout for requests to the API server. The publisher uses shorter timeouts.
+/// Read timeout for requests to the API server. Updates of the cluster endpoint use shorter timeouts.
 const API_READ_TIMEOUT: Duration = Duration::from_secs(30);
 const _: () = assert!(
     API_READ_TIMEOUT.as_secs() > WATCH_TIMEOUT_SECONDS as u64,
@@ -175,7 +175,8 @@ async fn run(arguments: RunArguments) -> Result<(), OperatorError> {
         any_address,
     };
     let context = Arc::new(Context::new(client.clone(), settings, metrics.clone()));
-    // Start the publisher before the watches, so that it misses no notification.
+    // Start the task that updates cluster endpoints before the watches, so that it misses no change
+    // notification.
     let publisher = tokio::spawn(publisher::run(context.clone(), stop.clone()));
     let mut watches = ResourceWatches::start(context.clone());
     let consoles = match console {
@@ -204,13 +205,15 @@ async fn connect() -> Result<Client, kube::Error> {
     Client::try_from(config)
 }
 
-/// Returns the wildcard address of the pods' IP family, which is that of the API server's Service.
+/// Returns the wildcard listen address (`0.0.0.0` or `::`) for the pods' IP family, which is taken from the
+/// API server's Service address.
 fn wildcard_address() -> IpAddr {
     let ipv6 = std::env::var("KUBERNETES_SERVICE_HOST").is_ok_and(|host| host.contains(':'));
     if ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }
 }
 
-/// Replaces a wildcard address with that of the pods' IP family, so that probes can reach it.
+/// If `address` is a wildcard address, replaces it with the wildcard of the pods' IP family, so that probes
+/// can reach the listener.
 fn listen_address(address: SocketAddr, any: IpAddr) -> SocketAddr {
     if address.ip().is_unspecified() { SocketAddr::new(any, address.port()) } else { address }
 }
@@ -235,9 +238,10 @@ async fn run_leader_loop(
         };
         let mut controller_task = std::pin::pin!(controller_task);
         let renewal = tokio::select! {
-            // On shutdown both futures finish, so poll the lease first.
+            // On shutdown, both the lease renewal and the controller finish. Poll the renewal first, so that
+            // the controller's exit is not reported as an error.
             biased;
-            renewal = lease.keep_renewing(stop) => renewal,
+            renewal = lease.keep_renewing_lease(stop) => renewal,
             () = &mut controller_task => return Err(OperatorError::Controller),
         };
         term.cancel();

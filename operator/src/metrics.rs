@@ -83,7 +83,7 @@ impl OperatorMetrics {
     }
 }
 
-/// See [`OperatorMetrics::time_reconcile`].
+/// A guard that records the duration of a reconciliation when it is dropped.
 pub(crate) struct ReconcileTimer<'a> {
     started: Instant,
     histogram: &'a Histogram,

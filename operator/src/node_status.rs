@@ -29,7 +29,8 @@ pub(crate) struct ObservedNode {
     pub(crate) reachable: bool,
     /// The last status that the node reported.
     pub(crate) status: Option<NodeStatus>,
-    /// For a storage node, its peers' newest positions when its current incarnation first reported.
+    /// For a storage node, the log positions that it must reach to count as caught up: the newest that its
+    /// peers had when its current process first reported a status.
     catch_up_target: Vec<WriterSlotPosition>,
     cluster: Option<ClusterRef>,
 }
@@ -53,7 +54,7 @@ impl ObservedNode {
     }
 }
 
-/// Returns the newest position of each writer slot that any storage node of the cluster has reported.
+/// Returns, for each writer slot, the newest log position that any storage node of the cluster has reported.
 fn newest_positions(
     observed: &HashMap<String, ObservedNode>,
     cluster: &ClusterRef,
@@ -72,7 +73,8 @@ fn newest_positions(
     newest
 }
 
-/// Returns the incarnation ID from a storage node's status.
+/// Returns the incarnation ID from a storage node's status, which changes whenever the node's process
+/// restarts.
 fn storage_incarnation(status: Option<&NodeStatus>) -> Option<&str> {
     match status {
         Some(NodeStatus::Storage(storage)) => Some(&storage.run),

@@ -54,8 +54,9 @@ struct DesiredEndpoint {
     epoch: u64,
 }
 
-/// The last endpoint verified as published, and the EndpointSlice's cached version at that time.
-type VerifiedEndpoint = (DesiredEndpoint, Option<ObjectVersion>);
+/// The writer that the cluster endpoint was last confirmed to point to, and the cached version of its
+/// EndpointSlice at that time.
+type LastPublishedEndpoint = (DesiredEndpoint, Option<ObjectVersion>);
 
 #[derive(Debug, thiserror::Error)]
 enum PublishError {
@@ -68,10 +69,10 @@ enum PublishError {
 /// Keeps all cluster endpoints up to date until `stop` is cancelled.
 pub(crate) async fn run(context: Arc<Context>, stop: CancellationToken) {
     let mut changes = context.notifier.subscribe();
-    let mut verified: HashMap<ClusterRef, VerifiedEndpoint> = HashMap::new();
+    let mut verified: HashMap<ClusterRef, LastPublishedEndpoint> = HashMap::new();
     // The clusters with a running publish task, and whether each has changed again since its task started.
     let mut busy: HashMap<ClusterRef, bool> = HashMap::new();
-    let mut tasks: JoinSet<(ClusterRef, Option<VerifiedEndpoint>)> = JoinSet::new();
+    let mut tasks: JoinSet<(ClusterRef, Option<LastPublishedEndpoint>)> = JoinSet::new();
     loop {
         let next = tokio::select! {
             () = stop.cancelled() => break,
@@ -104,8 +105,9 @@ pub(crate) async fn run(context: Arc<Context>, stop: CancellationToken) {
     tasks.shutdown().await;
 }
 
-/// Retries until the endpoint points to the newest writer that this replica knows, or to a newer one.
-async fn publish_with_retry(context: &Context, at: &ClusterRef) -> Option<VerifiedEndpoint> {
+/// Retries until the cluster endpoint points to the newest writer that this operator replica knows, or to an
+/// even newer one.
+async fn publish_with_retry(context: &Context, at: &ClusterRef) -> Option<LastPublishedEndpoint> {
     let (mut retry, mut api_timeout) = (RETRY_DELAY_MIN, API_TIMEOUT_MIN);
     loop {
         // Recompute on every attempt, because the writer may have changed.
@@ -132,7 +134,8 @@ async fn publish_with_retry(context: &Context, at: &ClusterRef) -> Option<Verifi
     }
 }
 
-/// Reads the EndpointSlice and updates that version if it is outdated. Returns false on a write conflict.
+/// Reads the cluster endpoint's EndpointSlice and, if it is outdated, points it at the desired writer.
+/// Returns false if the slice was modified concurrently.
 async fn try_publish(
     context: &Context,
     at: &ClusterRef,
@@ -162,7 +165,7 @@ async fn try_publish(
     };
     match written {
         Ok(_) => {
-            report_switch(context, desired).await;
+            report_writer_change(context, desired).await;
             Ok(true)
         }
         Err(PublishError::Kubernetes(error)) if matches!(&*error, kube::Error::Api(status) if status.code == 409) => {
@@ -180,7 +183,7 @@ async fn with_timeout<T>(
     answered.map_err(|error| PublishError::Kubernetes(Box::new(error)))
 }
 
-async fn report_switch(context: &Context, desired: &DesiredEndpoint) {
+async fn report_writer_change(context: &Context, desired: &DesiredEndpoint) {
     let DesiredEndpoint { owner, writer, epoch, .. } = desired;
     context.metrics.published_writers.inc();
     let (cluster, namespace, writer) = (&owner.name, &owner.namespace, &writer.pod.name);
@@ -209,7 +212,8 @@ fn is_outdated(existing: Option<&EndpointSlice>, desired: &DesiredEndpoint) -> b
         return false;
     }
     if !is_owned(existing, &desired.owner.name) {
-        // The controller reports the conflict.
+        // The slice belongs to another owner. Leave it unchanged; the controller reports the name conflict in
+        // the cluster's status.
         return false;
     }
     let epoch = existing.labels().get(LABEL_EPOCH).and_then(|epoch| epoch.parse::<u64>().ok()).unwrap_or(0);

@@ -17,22 +17,26 @@ use serde_json::Value;
 
 const ONE_SHOT_ANNOTATIONS: [&str; 4] =
     [ANNOTATION_BACKTRACK_TO, ANNOTATION_FAILOVER_TO, ANNOTATION_SNAPSHOT, ANNOTATION_DELETE_SNAPSHOT];
-/// Starts a suffix that distinguishes two requests with the same target, as in `before-v2#2`.
+/// Starts a suffix of an annotation value that distinguishes two requests with the same target, as in
+/// `before-v2#2`.
 const SUFFIX: char = '#';
-/// Longer values are recorded truncated. No valid target is this long.
+/// Annotation values longer than this are truncated when they are recorded in the status. No valid request
+/// target is this long.
 const RECORDED_CHARS_MAX: usize = 128;
 
 /// Client-side apply stores the whole manifest in this annotation.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
-/// The field manager of this annotation is Helm, whichever program embeds it.
+/// An annotation that only Helm sets. Its field manager is therefore Helm, even if another program embeds
+/// Helm under a different manager name.
 const HELM_RELEASE: &str = "meta.helm.sh/release-name";
 /// Field managers that write whole manifests without server-side apply.
 const MANIFEST_MANAGERS: [&str; 6] =
     ["kubectl-client-side-apply", "kubectl-create", "kubectl-replace", "helm", "argocd-controller", "kapp"];
-/// Field managers that change single fields.
+/// Field managers of the `kubectl` commands that change individual fields rather than apply a manifest.
 const COMMAND_MANAGERS: [&str; 3] = ["kubectl-annotate", "kubectl-patch", "kubectl-edit"];
 
-/// The one-shot annotations that a resource's manifest contains, with their values.
+/// The one-shot request annotations, such as a failover request, that a resource's manifest contains, with
+/// their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ManifestAnnotations {
     /// The annotations that are currently on the resource.
@@ -67,8 +71,8 @@ pub(crate) fn pending_request<'a>(cluster: &'a AuroraCluster, annotation: &str) 
     (!done).then(|| value.split_once(SUFFIX).map_or(value.as_str(), |(target, _)| target))
 }
 
-/// Returns the annotation value with which a command requests `target`. It has a suffix only if a manifest
-/// has used the plain value, which would be ignored.
+/// Returns the annotation value that a command must set to request `target`. If a manifest has already used
+/// the plain value, the operator would ignore it, so a suffix such as `#2` is added.
 pub(crate) fn unused_request_value(cluster: &AuroraCluster, annotation: &str, target: &str) -> String {
     let is_used = |value: &String| {
         is_recorded(cluster, annotation, value) || last_applied(cluster, annotation).as_ref() == Some(value)
@@ -78,7 +82,7 @@ pub(crate) fn unused_request_value(cluster: &AuroraCluster, annotation: &str, ta
     values.find(|value| !is_used(value)).unwrap_or_else(|| target.to_owned())
 }
 
-/// Returns the values from manifests that have been handled, oldest first.
+/// Returns the values of a request annotation that came from manifests and have been handled, oldest first.
 pub(crate) fn handled_values<'a>(status: &'a AuroraClusterStatus, annotation: &str) -> &'a [String] {
     status.handled_annotations.get(annotation).map_or(&[], Vec::as_slice)
 }

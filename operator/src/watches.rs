@@ -46,7 +46,7 @@ impl ResourceWatches {
     /// Waits until every required watch has completed its initial list.
     pub(crate) async fn wait_for_initial_sync(&mut self) {
         for synced in &mut self.initial_syncs {
-            // This fails only if the watch has stopped, which happens only on shutdown.
+            // Waiting fails only if the watch has stopped, which happens only on shutdown.
             let _ = synced.wait_for(|listed| *listed).await;
         }
     }

@@ -34,20 +34,22 @@ enum GraphNode {
     TimePoint,
 }
 
-/// The start or end of an operation, from which real-time edges are derived.
+/// The start or end of an operation. These events are used to order operations that did not overlap in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct TimelineEvent {
     /// The instance whose timeline the event belongs to, or `None` for the global timeline.
     instance: Option<usize>,
     at: Micros,
-    /// Starts sort before ends, so that two events with the same time are not ordered.
+    /// Whether this is the end of the operation. Starts sort before ends, so an operation that ends at the
+    /// exact time when another starts is not ordered before it.
     ended: bool,
     node: u32,
 }
 
 struct OrderGraph<'a> {
     index: &'a HistoryIndex<'a>,
-    /// The instance whose apply order this graph describes, or `None` for the global order.
+    /// The instance whose order of applying writes this graph describes, or `None` for the cluster-wide
+    /// order.
     site: Option<usize>,
     graph: DependencyGraph,
     nodes: Vec<GraphNode>,
@@ -66,7 +68,8 @@ pub(super) fn find_cycles(index: &HistoryIndex<'_>) -> Vec<Anomaly> {
     let mut found = Vec::new();
     for site in sites {
         for anomaly in OrderGraph::new(index, site).anomalies() {
-            // A cycle that consists only of commits appears in every graph.
+            // Skip duplicates: a cycle that consists only of commits is found again in the graph of every
+            // instance.
             if !found.contains(&anomaly) {
                 found.push(anomaly);
             }
@@ -99,12 +102,12 @@ impl<'a> OrderGraph<'a> {
 
     fn add_node(&mut self, node: GraphNode) -> u32 {
         self.nodes.push(node);
-        self.graph.node()
+        self.graph.add_node()
     }
 
     fn add_edge(&mut self, from: Option<u32>, to: Option<u32>, dependency: Dependency) {
         if let (Some(from), Some(to)) = (from, to) {
-            self.graph.edge(from, to, dependency);
+            self.graph.add_edge(from, to, dependency);
         }
     }
 
@@ -115,15 +118,16 @@ impl<'a> OrderGraph<'a> {
 
     /// Returns the commit node of the transaction that appended the element at this position of the list.
     fn commit_at(&self, list: u32, at: usize) -> Option<u32> {
-        self.commits[self.index.writer_at(list, at)?]
+        self.commits[self.index.appender_at(list, at)?]
     }
 
     /// Adds a commit node for the transaction if its commit affects other transactions.
     fn add_commit(&mut self, number: usize) -> Option<u32> {
         let transaction = self.index.transaction(number);
-        let last_lock = transaction.last_lock()?;
-        // A single writer holds its locks until the commit. With several writers, locks are only validated if
-        // the transaction writes.
+        let last_lock = transaction.last_locking_operation()?;
+        // In single-master mode, every transaction holds its locks until it commits. In multi-master mode,
+        // locks are checked against other instances only if the transaction writes, so a read-only
+        // transaction needs no commit node.
         if !self.index.committed[number] || !(transaction.has_writes() || self.index.history.total_order) {
             return None;
         }
@@ -202,8 +206,8 @@ impl<'a> OrderGraph<'a> {
             let last = length.checked_sub(1).and_then(|at| self.commit_at(*list, at));
             let next = self.commit_at(*list, length).filter(|next| Some(*next) != commit);
             self.add_edge(last, commit, Dependency::WriteRead(*list));
-            // The transaction's own append has already locked the list, so a later locking read adds no
-            // information.
+            // If the result contains the transaction's own append, that append had already locked the list,
+            // and the locking read adds no dependency.
             let locked = *locking && elements.len() == length;
             if locked && self.site.is_none() {
                 self.add_edge(commit, next, Dependency::ReadWrite(*list));
@@ -232,12 +236,13 @@ impl<'a> OrderGraph<'a> {
         let mut events = std::mem::take(&mut self.events);
         events.sort_unstable();
         for events in events.chunk_by(|one, other| one.instance == other.instance) {
-            // The time node of the latest start, and the following time node if an operation has ended since.
+            // `now` is the graph node for the time at which the latest operation started. `next` is the node
+            // for the following point in time, created once some operation has ended.
             let (mut now, mut next) = (None, None);
             for TimelineEvent { ended, node, .. } in events {
                 if *ended {
                     let next = *next.get_or_insert_with(|| self.add_node(GraphNode::TimePoint));
-                    self.graph.edge(*node, next, Dependency::RealTime);
+                    self.graph.add_edge(*node, next, Dependency::RealTime);
                     continue;
                 }
                 if next.is_some() {

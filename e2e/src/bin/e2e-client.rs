@@ -32,18 +32,21 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// Short, because a stale address may drop packets silently and the name should be resolved again soon.
+/// Timeout for connecting. It is short because a stale address may drop packets silently, and the host name
+/// should then be resolved again soon.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long to wait for the response to a statement.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Statement timeout of `watch`, which models an application that detects an unresponsive server before the
-/// cluster does.
+/// Statement timeout of the `watch` subcommand. It is short, to model an application that detects an
+/// unresponsive server before the cluster does.
 const WATCH_STATEMENT_TIMEOUT: Duration = Duration::from_secs(1);
-/// A longer gap between acknowledged writes is reported even if no write failed.
+/// A gap between acknowledged writes that exceeds this duration is reported as an outage even if no write
+/// failed.
 const STALL_THRESHOLD: Duration = Duration::from_millis(100);
-/// Interval between the writes of `watch`.
+/// Interval between the writes of the `watch` subcommand.
 const WATCH_WRITE_INTERVAL: Duration = Duration::from_millis(5);
-/// After this many writes, `load` prints `warm` to signal that faults may be injected.
+/// After this many writes, the `load` subcommand prints `warm` to tell the test script that it may inject
+/// faults.
 const WARM_UP_WRITES: usize = 200;
 const TABLE: &str = "borealis_e2e";
 
@@ -52,9 +55,9 @@ fn main() -> ExitCode {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let done = match arguments.as_slice() {
         ["ping", address] => ping(address),
-        ["setup", address] => setup(address),
+        ["setup", address] => recreate_table(address),
         ["load", address, seconds, first] => load(address, seconds, first),
-        ["check", address, count] => check(address, count),
+        ["check", address, count] => check_row_count(address, count),
         ["watch", address, first] => watch(address, first),
         _ => Err("usage: e2e-client ping|setup ADDRESS, load ADDRESS SECONDS FIRST, check ADDRESS COUNT, \
                       watch ADDRESS FIRST"
@@ -72,7 +75,7 @@ fn main() -> ExitCode {
 /// Prints one line of output, which the test scripts parse.
 fn report(line: &str) {
     use std::io::Write;
-    // A write error means that the reader has exited, so it can be ignored.
+    // Ignore write errors: they only mean that the script that reads the output has exited.
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
@@ -118,14 +121,14 @@ fn ping(address: &str) -> Result<()> {
     Ok(())
 }
 
-fn setup(address: &str) -> Result<()> {
+fn recreate_table(address: &str) -> Result<()> {
     let mut connection = connect_with_retry(address)?;
     connection.query_drop(format!("DROP TABLE IF EXISTS {TABLE}"))?;
     connection.query_drop(format!("CREATE TABLE {TABLE} (id BIGINT PRIMARY KEY, worker VARCHAR(64))"))?;
     Ok(())
 }
 
-fn check(address: &str, count: &str) -> Result<()> {
+fn check_row_count(address: &str, count: &str) -> Result<()> {
     let expected: i64 = count.parse()?;
     let rows: Option<i64> = connect(address)?.query_first(format!("SELECT COUNT(*) FROM {TABLE}"))?;
     let rows = rows.ok_or("COUNT returned no row")?;
@@ -189,8 +192,8 @@ fn write(
     while should_continue() {
         let iteration_start = Instant::now();
         let Some(open) = connection.as_mut() else {
-            // The connect timeout bounds this call. A refused connection fails at once, so wait before
-            // retrying.
+            // A connection attempt to an unresponsive server takes as long as the connect timeout. A refused
+            // one fails at once, so wait before retrying.
             connection = connect_with_timeout(address, options.timeout).ok();
             if connection.is_none() {
                 sleep_remainder(iteration_start, Duration::from_millis(5));

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::faults::{ClusterTopology, FaultAction, FaultKind, InjectedFault};
 
-/// Interval for polling a condition that has no notification.
+/// Interval between attempts while waiting for the cluster under test to reach some state.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// An operation on the cluster under test failed.
@@ -98,7 +98,7 @@ pub(crate) trait TestCluster: Sync {
 
 /// A cluster with an archive, which supports point-in-time recovery.
 pub(crate) trait RestorableCluster: TestCluster + Sized {
-    /// The most severe fault that can be injected into one of the cluster's storage nodes.
+    /// The most severe fault that this kind of cluster supports on a storage node.
     const STORAGE_FAULT: (FaultKind, FaultAction);
 
     /// Creates another cluster from this one's data at `time`, and waits until it is ready.
@@ -110,7 +110,7 @@ pub(crate) trait RestorableCluster: TestCluster + Sized {
     /// Backtracks the cluster in place to `time`, and waits until it is ready.
     fn backtrack(&self, time: &str) -> Result<(), ClusterError>;
 
-    /// Keeps the archiver unavailable while `action` runs.
+    /// Keeps the process that archives the cluster's changes unavailable while `action` runs.
     fn with_archive_down(&self, action: impl FnOnce()) -> Result<(), ClusterError>;
 }
 

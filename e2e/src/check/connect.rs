@@ -18,10 +18,10 @@ const LOCK_WAIT_SECONDS: u32 = 3;
 /// Delay after a failed connection attempt.
 const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 
-/// Errors which guarantee that the transaction was not applied: conflict or deadlock, lock wait timeout,
-/// read-only instance, duplicate key, and no quorum before the proposal.
+/// MySQL error codes that guarantee that the transaction was not applied: conflict or deadlock, lock wait
+/// timeout, read-only instance, duplicate key, and no storage quorum before the commit was attempted.
 const NOT_APPLIED_ERRORS: [u16; 5] = [1213, 1205, 1290, 1062, 1030];
-/// The server does not know whether a COMMIT took effect.
+/// The error code that the server returns when it does not know whether a COMMIT took effect.
 const OUTCOME_UNKNOWN_ERROR: u16 = 3024;
 
 /// Why a statement failed.
@@ -141,7 +141,7 @@ impl<'a> Connector<'a> {
         self.connection.as_mut()
     }
 
-    /// Closes the connection. The next one goes to the next instance if there are several.
+    /// Closes the connection. The next connection is opened to the next instance, if there are several.
     pub(crate) fn switch_endpoint(&mut self) {
         self.connection = None;
         self.next += 1;

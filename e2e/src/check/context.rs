@@ -71,7 +71,7 @@ impl RunContext {
         self.connections.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Counts a client's transaction and updates its stall time.
+    /// Counts the outcome of a client's transaction, and updates the client's longest time without a commit.
     pub(crate) fn record_outcome(&self, client: u32, outcome: ClientOutcome) {
         self.counts[outcome as usize].fetch_add(1, Ordering::Relaxed);
         if outcome == ClientOutcome::Committed {
@@ -87,7 +87,7 @@ impl RunContext {
             .map(|outcome| self.counts[outcome as usize].load(Ordering::Relaxed))
     }
 
-    /// Returns each client's longest time without a commit, including an ongoing stall.
+    /// Returns each client's longest time without a commit, including the time since its last commit.
     pub(crate) fn stalls(&self) -> Vec<Duration> {
         let now = self.now().min(self.finished.load(Ordering::Relaxed));
         let longest = |stall: &StallTracker| {
@@ -111,7 +111,8 @@ impl RunContext {
         self.errors_by_code.lock().expect("the mutex is not poisoned").clone()
     }
 
-    /// Records a consistency violation that was detected directly, outside the history checks.
+    /// Records a consistency violation that was detected during the test run, rather than by checking the
+    /// history afterwards.
     pub(crate) fn record_violation(&self, text: String) {
         self.violations.lock().expect("the mutex is not poisoned").push(text);
     }

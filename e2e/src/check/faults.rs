@@ -72,7 +72,8 @@ impl FaultKind {
         )
     }
 
-    /// Returns whether this fault may be combined with another: one on an instance and one on storage.
+    /// Returns whether this fault may be active together with another one. A combination always consists of
+    /// one instance fault and one storage fault.
     fn is_combinable(self) -> bool {
         !matches!(self, FaultKind::Quorum | FaultKind::All)
     }
@@ -176,7 +177,8 @@ impl FaultSchedule {
             FaultKind::PauseInstance | FaultKind::PauseStorage => FaultAction::Pause,
             FaultKind::LoseDisk => FaultAction::LoseDisk,
             FaultKind::CutInstance | FaultKind::CutPartly | FaultKind::CutStorage => cut,
-            // If no selected fault type pauses or partitions, these must not do so either.
+            // Zone and quorum faults may pause or partition nodes only if the user has also selected a fault
+            // type that does so. Otherwise they kill the nodes.
             FaultKind::Zone | FaultKind::Quorum
                 if !self.kinds.iter().any(|kind| kind.is_partition_or_pause()) =>
             {
@@ -238,7 +240,8 @@ impl FaultSchedule {
 }
 
 impl FaultKind {
-    /// Returns whether selecting this fault type implies that the target supports pauses and partitions.
+    /// Returns whether this fault type always pauses or partitions a process. If such a type is selected, the
+    /// cluster under test is known to support pauses and partitions.
     fn is_partition_or_pause(self) -> bool {
         matches!(
             self,

@@ -117,7 +117,8 @@ fn playground(args: &PlaygroundArgs) -> Result<bool, CheckError> {
         Some(node) => node.clone(),
         None => sibling_binary("borealis-node").map_err(CheckError::Cluster)?,
     };
-    // Delete disks of a user's existing playground only if that was requested explicitly.
+    // In a playground that the user started, inject disk loss only if the user selected that fault
+    // explicitly.
     let possible = FaultKind::value_variants().iter().copied();
     let possible: Vec<FaultKind> =
         possible.filter(|kind| args.data_dir.is_none() || *kind != FaultKind::LoseDisk).collect();

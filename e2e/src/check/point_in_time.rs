@@ -27,11 +27,12 @@ const TRANSACTION_INTERVAL: Duration = Duration::from_millis(4);
 /// Quiet time between two faults.
 const FAULT_INTERVAL: Duration = Duration::from_secs(8);
 const ARCHIVE_OUTAGE: Duration = Duration::from_secs(60);
-/// Times this soon after an archiver outage may have no nearby time index entry.
+/// Extra time after an outage of the archive in which no target time is chosen, because the archive may not
+/// have recorded a restore point yet.
 const OUTAGE_MARGIN: Micros = 10 * SECOND;
 /// Number of transactions that must commit before a backtrack, and again after it.
 const COMMITS_AROUND_BACKTRACK: u64 = 100;
-/// How long to wait for those transactions to commit.
+/// How long to wait for the required number of commits before and after a backtrack.
 const COMMITS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A target time, and the data of the cluster that was restored to it.
@@ -46,8 +47,9 @@ pub(super) fn run(cluster: &impl RestorableCluster, seed: u64, count: u32) -> Re
     print_line(&format!("seed {seed}: {count} restore points"));
     let endpoints = cluster.endpoints().map_err(CheckError::Cluster)?;
     tables::create_tables(&endpoints)?;
-    let (restored, transfers) =
-        under_load(&endpoints, seed, 0..CLIENTS, |context| restore_at_random_times(cluster, context, count));
+    let (restored, transfers) = run_under_load(&endpoints, seed, 0..CLIENTS, |context| {
+        restore_at_random_times(cluster, context, count)
+    });
     let (mut clean, mut oldest) = (true, 0);
     for (RestoredState { target_time, time, state }, number) in restored?.into_iter().zip(1..) {
         let then = verify::outcomes_at(&transfers, target_time, &state);
@@ -59,10 +61,12 @@ pub(super) fn run(cluster: &impl RestorableCluster, seed: u64, count: u32) -> Re
             state.transfers.len()
         );
         clean &= report(&format!("{what} in a restored cluster"), &verify::check_restored(&then, &state));
-        // Transfer IDs are derived from client IDs, so each round needs new clients.
+        // Transfer IDs are derived from client IDs, so each backtrack needs new client IDs to keep the
+        // transfer IDs unique.
         let clients = number * CLIENTS..(number + 1) * CLIENTS;
-        let (during, later) =
-            under_load(&endpoints, seed, clients, |context| backtrack_under_load(cluster, context, &time));
+        let (during, later) = run_under_load(&endpoints, seed, clients, |context| {
+            backtrack_under_load(cluster, context, &time)
+        });
         let interrupted =
             BacktrackWorkload { during: during.map_err(CheckError::Cluster)?, transfers: later };
         let anomalies = verify::check_backtracked(
@@ -89,7 +93,7 @@ fn report(what: &str, anomalies: &[Anomaly]) -> bool {
 }
 
 /// Runs `work` while clients transfer money. Returns its result and each client's transfers.
-fn under_load<T>(
+fn run_under_load<T>(
     endpoints: &ClusterEndpoints,
     seed: u64,
     clients: Range<u32>,
@@ -121,14 +125,14 @@ fn restore_at_random_times(
     let begun = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as Micros
         - context.now();
     let time = |target_time| format_unix_ms((begun + target_time) / 1_000);
-    // The tables may not exist yet at earlier times.
+    // The earliest target time. A cluster restored to an earlier time might not have the workload tables yet.
     let first = context.now() + TIME_INDEX_LAG_MAX;
     let outage = inject_faults(cluster, context).map_err(CheckError::Cluster)?;
     let last = context.now();
     expect_backtrack_rejected(cluster, &time(outage.start.midpoint(outage.end)))
         .map_err(CheckError::Cluster)?;
     let mut random = Random::new(context.seed, CLIENTS.into());
-    // Every third target time is after the archiver has recovered.
+    // One in three target times is after the archive's outage; the others are before it.
     let times = [first..outage.start, outage.end..last, first..outage.start];
     let target_times = times.iter().cycle().map(|time| random.between(time.start, time.end));
     let restore_at_random_times = |(number, target_time)| {
@@ -142,7 +146,8 @@ fn restore_at_random_times(
     (0..count).zip(target_times).map(restore_at_random_times).collect()
 }
 
-/// Injects the faults. Returns the time range for which the archive has no time index entries.
+/// Injects faults into a storage node, the writer and the archive. Returns the time range that cannot be
+/// restored because the archive was down.
 fn inject_faults<C: RestorableCluster>(
     cluster: &C,
     context: &RunContext,
@@ -174,7 +179,7 @@ fn inject_faults<C: RestorableCluster>(
     Ok(outage)
 }
 
-/// Checks that a backtrack to a time within a gap of the archive is rejected.
+/// Checks that a backtrack is rejected if its target time lies in a period that the archive did not record.
 fn expect_backtrack_rejected(cluster: &impl RestorableCluster, time: &str) -> Result<(), ClusterError> {
     match cluster.backtrack(time) {
         Err(ClusterError::Command { stderr, .. }) if stderr.contains("the nearest restore points are") => {

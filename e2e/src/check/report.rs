@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use consistency_checker::ledger::{self, LedgerEntry};
 use consistency_checker::lists::{self, History, Transaction};
+use consistency_checker::unique_inserts::{self, LedgerEntry};
 use consistency_checker::{Anomaly, AnomalyKind, bank};
 
 use super::clients::bank::{BankHistory, INITIAL_BALANCE};
@@ -48,12 +48,12 @@ pub(crate) fn check_histories(
         }
     }
     let mut anomalies = lists::check(&history);
-    anomalies.extend(bank::check(INITIAL_BALANCE, &transfers, &totals, &end.bank()));
-    anomalies.extend(ledger::check(&entries, &end.ledger));
+    anomalies.extend(bank::check_bank_history(INITIAL_BALANCE, &transfers, &totals, &end.bank()));
+    anomalies.extend(unique_inserts::check_inserted_rows(&entries, &end.ledger));
     (history, anomalies)
 }
 
-/// Saves a history for `e2e-check history`.
+/// Saves a list-append history to a file, so that `e2e-check history` can check it again.
 pub(crate) fn write_history(history: &History, path: &Path) -> Result<(), CheckError> {
     let bytes = serde_json::to_vec(history).expect("a history of plain values serialises");
     std::fs::write(path, bytes).map_err(|source| CheckError::File { path: path.to_path_buf(), source })?;

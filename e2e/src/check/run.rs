@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::args::RunArgs;
-use super::clients::{bank, ledger, lists, schema};
+use super::clients::{bank, lists, schema, unique_inserts};
 use super::cluster::{ClusterEndpoints, ClusterError, TestCluster};
 use super::connect::Connector;
 use super::context::RunContext;
@@ -14,7 +14,8 @@ use super::{CheckError, print_line, tables};
 
 /// Interval between progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
-/// Makes reads in multi-master mode use the instance's local state.
+/// Statement that makes a multi-master session read its instance's local state, without waiting for the
+/// commits of other instances.
 const LOCAL_READS: &str = "SET SESSION aurora_mm_session_consistency_level = 'INSTANCE_RAW'";
 
 /// How often each type of fault was injected.
@@ -65,8 +66,8 @@ pub(super) fn run(
                 context,
             )
         };
-        // Skip schema changes in a run without faults, which measures write stalls from another cause such as
-        // an upgrade.
+        // Skip schema changes if no faults are injected. Such a run measures the write stalls from another
+        // cause, such as an upgrade, and schema changes would add stalls of their own.
         let migrations = plan.is_some().then(|| scope.spawn(migrate));
         let nemesis =
             plan.as_mut().map(|plan| scope.spawn(move || strike(cluster, plan, context, fault_counts)));
@@ -156,11 +157,12 @@ fn client(
         ClientWorkload::BankReads => {
             ClientHistory::Bank(bank::run(number, reads(), context, pace, &names, true))
         }
-        ClientWorkload::Ledger => ClientHistory::Ledger(ledger::run(number, writes(), context, pace)),
+        ClientWorkload::Ledger => ClientHistory::Ledger(unique_inserts::run(number, writes(), context, pace)),
     }
 }
 
-/// Injects faults until the run ends. The caller repairs whatever is still broken then.
+/// Injects and reverts faults until the test run ends. The caller must revert any faults that are still
+/// active then.
 fn strike(
     cluster: &dyn TestCluster,
     plan: &mut FaultSchedule,

@@ -35,7 +35,8 @@ impl FinalState {
         bank::FinalBalances { balances: self.balances.clone(), transfers: self.transfers.clone() }
     }
 
-    /// Describes the first difference in each table, and the row counts of both sides.
+    /// Describes the first difference between the two states in each table, with the table's row count in
+    /// each state.
     fn describe_difference(&self, other: &Self) -> String {
         let lists: Vec<_> = self.lists.iter().collect();
         let other_lists: Vec<_> = other.lists.iter().collect();
@@ -71,7 +72,7 @@ fn describe_difference<T: PartialEq + std::fmt::Debug>(
 pub(crate) fn create_tables(endpoints: &ClusterEndpoints) -> Result<(), CheckError> {
     let mut statements: Vec<String> =
         TABLES.iter().map(|name| format!("DROP TABLE IF EXISTS {name}")).collect();
-    statements.extend(ListPool::setup());
+    statements.extend(ListPool::setup_statements());
     let accounts: Vec<String> =
         (0..ACCOUNTS).map(|account| format!("({account}, {INITIAL_BALANCE})")).collect();
     statements.extend([
@@ -90,7 +91,8 @@ pub(crate) fn create_tables(endpoints: &ClusterEndpoints) -> Result<(), CheckErr
         retry_until_timeout(|| {
             let mut conn = connect::open(endpoints, endpoint)?;
             let rows: Vec<u64> = conn.query("SELECT id FROM check_accounts")?;
-            // These rows come from the last statement, so an instance that has them has everything else too.
+            // The account rows are inserted by the last setup statement, so an instance that has them also
+            // has all other tables and rows.
             if rows.len() == ACCOUNTS { Ok(()) } else { Err(rows_missing_error()) }
         })
         .map_err(failed)?;
@@ -98,8 +100,8 @@ pub(crate) fn create_tables(endpoints: &ClusterEndpoints) -> Result<(), CheckErr
     Ok(())
 }
 
-/// Reads all tables from every instance until they agree. A commit with an unknown outcome may still be
-/// applied late.
+/// Reads all workload tables from every instance, and retries until the instances agree. They may differ at
+/// first, because a commit with an unknown outcome can still be applied late.
 pub(crate) fn read_final_state(endpoints: &ClusterEndpoints) -> Result<FinalState, CheckError> {
     let failed = |source| CheckError::Database { what: "read the final state", source };
     let deadline = Instant::now() + TIMEOUT;
@@ -130,7 +132,8 @@ pub(crate) fn check_tables(endpoints: &ClusterEndpoints) -> Result<Vec<String>, 
 
 fn read_from_endpoint(endpoints: &ClusterEndpoints, endpoint: &Endpoint) -> mysql::Result<FinalState> {
     let mut conn = connect::open(endpoints, endpoint)?;
-    // Makes a replica wait for all committed transactions. It has no effect on a writer.
+    // This setting makes a replica wait until it has applied all committed transactions before it reads. It
+    // has no effect on a writer.
     conn.query_drop("SET SESSION aurora_replica_read_consistency = 'GLOBAL'")?;
     let mut lists = read_single_row_lists(&mut conn)?;
     let rows: Vec<(u32, u32)> =

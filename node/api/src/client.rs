@@ -62,8 +62,8 @@ impl NodeClient {
         NodeClient::new(SocketAddr::new(address, HTTP_PORT))
     }
 
-    /// Sets the timeout for each step of a request: connecting, the TLS handshake, the response head and the
-    /// response body. The default is two seconds.
+    /// Sets the timeout for each step of a request: connecting, the TLS handshake, reading the response
+    /// headers and reading the response body. The default is two seconds.
     pub fn with_timeout(self, timeout: Duration) -> NodeClient {
         NodeClient { timeout, ..self }
     }
@@ -73,7 +73,7 @@ impl NodeClient {
         NodeClient { trust, ..self }
     }
 
-    /// Opens a watch on the node's status.
+    /// Opens a stream on which the node sends its status whenever it changes.
     pub async fn watch_status(&self) -> Result<StatusStream, ClientError> {
         Ok(StatusStream::new(self.get("/v1/status?watch", None).await?))
     }
@@ -107,7 +107,8 @@ impl NodeClient {
         }
     }
 
-    /// Asks an archive to prepare a restore point. The target time is in milliseconds since the Unix epoch.
+    /// Asks an archive to prepare the data of a past point in time for a restore. The target time is in
+    /// milliseconds since the Unix epoch.
     pub async fn prepare_restore_point(&self, target_time: u64) -> Result<Progress, ClientError> {
         self.post("/v1/moment", &RestorePointRequest { moment: target_time }, None).await.map(progress)
     }
@@ -142,7 +143,7 @@ impl NodeClient {
         }
     }
 
-    /// Returns an instance's recent conflicts whose number is greater than `after`.
+    /// Returns an instance's recent write conflicts whose sequence number is greater than `after`.
     pub async fn conflicts(&self, after: u64, authorization: &str) -> Result<Vec<Conflict>, ClientError> {
         self.get(&format!("/v1/conflicts?after={after}"), Some(authorization)).await?.json().await
     }

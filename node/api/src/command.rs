@@ -48,7 +48,7 @@ impl CommandLine {
         self
     }
 
-    /// Adds the option once for each value, and so not at all for `None`.
+    /// Adds the option once for each value. If `values` is empty or `None`, nothing is added.
     fn options(self, name: &str, values: impl IntoIterator<Item = impl AsRef<OsStr>>) -> CommandLine {
         values.into_iter().fold(self, |line, value| line.option(name, value))
     }
@@ -79,7 +79,7 @@ pub struct NodeOptions {
     pub storage_addresses: Vec<String>,
     /// The listen address of the HTTP API.
     pub http: SocketAddr,
-    /// The node's availability zone. A pod gets its zone from an environment variable instead.
+    /// The node's availability zone. On Kubernetes, the zone is passed in an environment variable instead.
     pub zone: Option<String>,
     /// Mutual TLS between nodes. A pod gets these settings from environment variables instead.
     pub tls: Option<NodeTlsOptions>,
@@ -134,7 +134,7 @@ pub struct BucketOptions {
 }
 
 impl BucketOptions {
-    /// Returns the options, without a subcommand.
+    /// Returns the command-line options that select the bucket, without a subcommand.
     pub fn build(&self) -> CommandLine {
         CommandLine::default()
             .option("--store-bucket", &self.bucket)
@@ -145,7 +145,7 @@ impl BucketOptions {
     }
 }
 
-/// Runs a storage node.
+/// The `borealis-node` command that runs a storage node.
 #[derive(Clone, Debug)]
 pub struct StorageCommand {
     /// The options that all nodes share.
@@ -161,7 +161,7 @@ pub struct StorageCommand {
 }
 
 impl StorageCommand {
-    /// Returns the command line.
+    /// Returns the command line that runs the storage node.
     pub fn build(&self) -> CommandLine {
         CommandLine::new("storage")
             .flag("--id-from-hostname", self.id.is_none())
@@ -201,7 +201,7 @@ pub enum AdminUser {
     File(PathBuf),
 }
 
-/// Runs a database instance.
+/// The `borealis-node` command that runs a database instance.
 #[derive(Clone, Debug)]
 pub struct InstanceCommand {
     /// The options that all nodes share.
@@ -222,14 +222,15 @@ pub struct InstanceCommand {
     pub tls_dir: PathBuf,
     /// The database that is created at the first start.
     pub database: String,
-    /// How long the instance keeps its address after it has stopped serving.
+    /// How long the instance keeps its network address after shutdown, so that clients are refused
+    /// immediately instead of timing out.
     pub linger: Option<Duration>,
     /// The server variables.
     pub parameters: BTreeMap<String, String>,
 }
 
 impl InstanceCommand {
-    /// Returns the command line.
+    /// Returns the command line that runs the instance.
     pub fn build(&self) -> CommandLine {
         let line = CommandLine::new("instance");
         let line = match &self.identity {
@@ -258,14 +259,14 @@ impl InstanceCommand {
     }
 }
 
-/// Whether an archive writes to a backup prefix that another cluster may own.
+/// When an archive may write backups to an object store prefix that another cluster may still be using.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackupOwnership {
     /// The archive writes once no other cluster owns the prefix.
     WhenFree,
     /// The archive takes ownership immediately.
     TakeOver,
-    /// The cluster is a restore drill, and the archive never writes.
+    /// The archive never writes to the prefix, because the cluster is only a trial restore (restore drill).
     Drill,
 }
 
@@ -276,7 +277,7 @@ pub struct BackupOptions {
     pub bucket: BucketOptions,
     /// How long backups are kept.
     pub retention: Duration,
-    /// When the archive may write.
+    /// When the archive may write to a bucket prefix that another cluster may still be using.
     pub ownership: BackupOwnership,
 }
 
@@ -290,7 +291,8 @@ impl BackupOptions {
     }
 }
 
-/// Runs an archive.
+/// The `borealis-node` command that runs an archive, which records a cluster's changes for point-in-time
+/// recovery.
 #[derive(Clone, Debug)]
 pub struct ArchiveCommand {
     /// The options that all nodes share.
@@ -299,7 +301,8 @@ pub struct ArchiveCommand {
     pub dir: PathBuf,
     /// The backtrack window.
     pub window: Duration,
-    /// The listen address for bootstrapping storage nodes, if the archive serves restore points.
+    /// The address on which new storage nodes download the data of a restore point; `None` if the archive
+    /// does not serve such downloads.
     pub listen: Option<SocketAddr>,
     /// The backup to object storage, if one is configured.
     pub backup: Option<BackupOptions>,
@@ -308,7 +311,7 @@ pub struct ArchiveCommand {
 }
 
 impl ArchiveCommand {
-    /// Returns the command line.
+    /// Returns the command line that runs the archive.
     pub fn build(&self) -> CommandLine {
         CommandLine::new("archive")
             .append(self.node.cluster_options())
@@ -322,7 +325,8 @@ impl ArchiveCommand {
     }
 }
 
-/// Initializes a storage node's disk from a restore point that an archive serves.
+/// The `borealis-node` command that initializes a storage node's disk with the data of a past point in time,
+/// downloaded from an archive.
 #[derive(Clone, Debug)]
 pub struct BootstrapCommand {
     /// The name of the cluster that owns the archive.
@@ -331,7 +335,8 @@ pub struct BootstrapCommand {
     pub archive: String,
     /// The target time, in milliseconds since the Unix epoch.
     pub target_time: u64,
-    /// The unique name of this bootstrap. A disk applies each name only once.
+    /// A unique name for this bootstrap request. Repeating the command with the same name on the same disk
+    /// has no effect.
     pub name: String,
     /// The directory with the storage node's data.
     pub data_dir: PathBuf,
@@ -342,7 +347,7 @@ pub struct BootstrapCommand {
 }
 
 impl BootstrapCommand {
-    /// Returns the command line.
+    /// Returns the command line that initializes the storage node's disk.
     pub fn build(&self) -> CommandLine {
         CommandLine::new("begin")
             .option("--cluster", &self.cluster)
@@ -378,7 +383,8 @@ pub struct RecoverCommand {
     pub cluster: String,
     /// The directory to create the base backup in.
     pub into: PathBuf,
-    /// An ID that makes the command do nothing if it has already succeeded with the same ID.
+    /// An ID that makes the command idempotent: if a run with the same ID has already succeeded, the command
+    /// does nothing.
     pub restore_id: Option<String>,
     /// The location of the backup.
     pub source: RecoverSource,
@@ -387,7 +393,7 @@ pub struct RecoverCommand {
 }
 
 impl RecoverCommand {
-    /// Returns the command line.
+    /// Returns the command line that restores the backup.
     pub fn build(&self) -> CommandLine {
         let line = CommandLine::new("recover")
             .option("--cluster", &self.cluster)
@@ -406,7 +412,8 @@ impl RecoverCommand {
     }
 }
 
-/// Creates a base backup of a restore point from a local archive.
+/// The `borealis-node` command that reconstructs the data of a past point in time from a local archive
+/// directory and saves it as a base backup.
 #[derive(Clone, Debug)]
 pub struct RebuildCommand {
     /// The directory with the archive's data.
@@ -418,7 +425,7 @@ pub struct RebuildCommand {
 }
 
 impl RebuildCommand {
-    /// Returns the command line.
+    /// Returns the command line that creates the base backup from the archive.
     pub fn build(&self) -> CommandLine {
         CommandLine::new("rebuild")
             .option("--moment", self.target_time.to_string())

@@ -60,13 +60,14 @@ pub const HTTP_PORT: u16 = 8080;
 pub const MYSQL_PORT: u16 = 3306;
 /// Port on which storage nodes serve instances and each other, inside a pod.
 pub const STORAGE_PORT: u16 = 7400;
-/// Port on which an archive serves restore points to bootstrapping storage nodes, inside a pod.
+/// Port, inside a pod, on which an archive sends the data of a restore point to storage nodes that are being
+/// initialized from it.
 pub const ARCHIVE_PORT: u16 = 7500;
-/// Maximum interval between two lines of a status watch.
+/// Maximum interval between two status updates in the response to `GET /v1/status?watch`.
 pub const WATCH_HEARTBEAT_SECONDS: u64 = 2;
 /// How long `GET /v1/writes/next` waits for a write.
 pub const NEXT_WRITE_SECONDS: u64 = 5;
-/// Read timeout after which a client closes a status watch.
+/// A client closes its `GET /v1/status?watch` connection if it receives nothing for this long.
 pub const WATCH_TIMEOUT_SECONDS: u64 = 7;
 const _: () = assert!(
     WATCH_TIMEOUT_SECONDS > 3 * WATCH_HEARTBEAT_SECONDS,

@@ -1,5 +1,5 @@
-//! Formats requests as HTTP/1.0 text. These methods remain because `crds` released them; new code uses the
-//! client.
+//! Formats node API requests as HTTP/1.0 text. These methods remain only because earlier releases of the
+//! `crds` crate exported them; new code uses the HTTP client in this crate.
 
 use serde::Serialize;
 

@@ -5,26 +5,28 @@ use std::collections::BTreeMap;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Deserialize, Serialize};
 
-/// Body of `POST /v1/resign`.
+/// Body of `POST /v1/resign`, which asks the writer to step down for a planned failover.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StepDownRequest {
     /// The instance to promote; `None` selects the one with the best promotion tier.
     pub to: Option<String>,
-    /// The epoch to end; `None` means any. A writer with another epoch rejects the request, so a late or
-    /// duplicate request has no effect.
+    /// The epoch of the writer that should step down; `None` means any. A writer with another epoch rejects
+    /// the request, so a late or duplicate request has no effect.
     pub epoch: Option<u64>,
 }
 
-/// Body of `POST /v1/seed`.
+/// Body of `POST /v1/seed`, which asks a storage node to create a base backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BaseBackupRequest {
-    /// Name of an empty subdirectory of the base backup directory that the storage node was started with.
+    /// Name of the empty directory to write the base backup to, relative to the storage node's configured
+    /// base backup directory.
     pub into: String,
 }
 
-/// Body of `POST /v1/moment`.
+/// Body of `POST /v1/moment`, which asks an archive to prepare the data of a past point in time for a
+/// restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RestorePointRequest {

@@ -24,22 +24,23 @@ pub enum NodeStatus {
 pub struct InstanceStatus {
     /// The instance's name (`@@aurora_server_id`), such as `shop-0`.
     pub name: String,
-    /// The number at the end of the name.
+    /// The number at the end of the instance's name, such as 2 for `shop-2`.
     pub ordinal: u16,
-    /// The process's incarnation ID: random, hexadecimal and never reused.
+    /// A random hexadecimal ID that changes each time the process starts (its incarnation).
     pub run: String,
     /// Whether the instance is a writer or a reader.
     pub role: Role,
     /// The cluster's mode.
     pub mode: ClusterMode,
-    /// Epoch of the writer slot that the instance holds, or else of the newest writer that it knows; 0 if it
-    /// knows none.
+    /// The instance's own epoch if it is a writer; otherwise the epoch of the newest writer that it knows, or
+    /// 0 if it knows none. An epoch increases each time an instance becomes a writer.
     pub epoch: u64,
     /// The instance's lifecycle state.
     pub state: InstanceState,
     /// Whether the instance accepts statements, as reported by `/readyz`.
     pub ready: bool,
-    /// The position up to which the instance has applied each writer slot's transactions.
+    /// For each writer, the position in its transaction stream up to which this instance has applied the
+    /// transactions.
     pub applied: Vec<WriterSlotPosition>,
     /// Replica lag in milliseconds; `None` on a writer or if unknown.
     pub lag_ms: Option<f64>,
@@ -55,8 +56,8 @@ pub struct InstanceStatus {
     pub connections: u64,
     /// Number of voting storage nodes that the instance is connected to. Older releases do not report it.
     pub storage_nodes: Option<u8>,
-    /// Number of tables in an earlier release's format that still have to be rebuilt. They can be read, but
-    /// writes to them wait.
+    /// Number of tables that are still stored in an earlier release's format and must be rebuilt. Such a
+    /// table can be read, but writes to it wait for the rebuild.
     pub outdated_tables: u64,
     /// Whether the cluster endpoint must keep its current target for now, even if this instance is the
     /// writer. This simulates stale DNS after a failover (`spec.realism`).
@@ -78,30 +79,35 @@ pub struct StorageStatus {
     pub name: String,
     /// The storage node's index in the volume, starting at 0.
     pub id: u8,
-    /// The process's incarnation ID: random, hexadecimal and never reused.
+    /// A random hexadecimal ID that changes each time the process starts (its incarnation).
     pub run: String,
     /// The storage node's availability zone, if configured.
     pub zone: Option<String>,
-    /// The membership generation, which increases each time the node is readmitted after losing its disk.
+    /// The generation of this storage node's disk, which increases each time the node rejoins the cluster
+    /// after losing its disk.
     pub membership: u64,
-    /// Whether the node may vote; false until it has been admitted or readmitted.
+    /// Whether the storage node may vote on commits. False until it has joined the cluster, or rejoined after
+    /// losing its disk.
     pub voting: bool,
-    /// Whether the node knows the volume's membership and has the members' decisions.
+    /// Whether the storage node knows which nodes belong to the volume, and has fetched the commit and abort
+    /// decisions that they know.
     pub settled: bool,
     /// Whether the node is ready, as reported by `/readyz`.
     pub ready: bool,
-    /// The holder of each writer slot, as far as this node knows.
+    /// The current holder of each writer slot (the identity under which an instance writes), as far as this
+    /// storage node knows.
     pub seats: Vec<WriterSlotStatus>,
     /// Number of other storage nodes that this node is connected to.
     pub peers: u8,
     /// A message that explains why the node currently rejects writes, such as a full disk.
     pub refusing: Option<String>,
-    /// One message for each committed change that was quarantined because it could not be applied to the
-    /// rows. All other changes are applied.
+    /// One message for each committed change that the storage node skipped (quarantined) because it could not
+    /// apply the change to its rows. All other changes are applied.
     pub set_aside: Vec<String>,
-    /// The progress of scrubbing.
+    /// The progress of the background check for disk corruption (scrubbing).
     pub scrub: ScrubStatus,
-    /// The positions up to which the node knows every decided transaction. Older releases do not report them.
+    /// For each writer, the position in its transaction stream up to which this storage node knows the
+    /// outcome of every transaction. Older releases do not report it.
     pub ordered: Option<Vec<WriterSlotPosition>>,
     /// The TLS mode for connections between nodes; `None` means disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -114,7 +120,7 @@ pub struct StorageStatus {
 pub struct ArchiveStatus {
     /// The archive's name, such as `shop-archive`.
     pub name: String,
-    /// Whether the archive is recording, as reported by `/readyz`.
+    /// Whether the archive is recording the cluster's changes, as reported by `/readyz`.
     pub ready: bool,
     /// The earliest time to which the cluster can be restored, if any.
     pub earliest_restorable_time: Option<u64>,
@@ -122,11 +128,13 @@ pub struct ArchiveStatus {
     pub latest_restorable_time: Option<u64>,
     /// The restorable time ranges. There is more than one if the change log has gaps.
     pub restorable: Vec<(u64, u64)>,
-    /// The hexadecimal ID of the volume for which the archive needs a base backup.
+    /// The hexadecimal ID of the cluster volume for which the archive is waiting for a new base backup, if
+    /// any.
     pub wants_seed: Option<String>,
     /// The archive's current error message, if any.
     pub trouble: Option<String>,
-    /// The restore point fetched from object storage, until the cluster has bootstrapped from it.
+    /// The point in time of the backup that the archive downloaded from object storage. It is reported until
+    /// the cluster has been initialized from that backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovered: Option<u64>,
     /// The state of the backup to object storage, if one is configured.
@@ -180,27 +188,27 @@ pub struct ScrubStatus {
     pub last_finding: Option<String>,
 }
 
-/// The state of one writer slot of the volume.
+/// The state of one writer slot: an identity under which one instance at a time may write to the volume.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WriterSlotStatus {
     /// The slot number: the instance's ordinal in multi-master mode, 0 in single-master mode.
     pub seat: u16,
-    /// The slot's newest epoch.
+    /// The writer slot's newest epoch, which increases each time an instance acquires the slot.
     pub epoch: u64,
-    /// The hexadecimal ID of the incarnation that acquired the slot.
+    /// The random hexadecimal ID (incarnation) of the instance process that acquired the writer slot.
     pub run: String,
-    /// Whether that incarnation is connected to this storage node.
+    /// Whether the process that acquired the writer slot is connected to this storage node.
     pub active: bool,
 }
 
-/// A position in the transaction stream of a writer slot.
+/// A position in the ordered sequence of transactions of one writer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WriterSlotPosition {
     /// The writer slot's number.
     pub seat: u16,
-    /// The stream's epoch.
+    /// The writer's epoch, which increases each time an instance acquires the writer slot.
     pub epoch: u64,
     /// Sequence number of the last transaction applied.
     pub seq: u64,
@@ -248,10 +256,12 @@ pub enum Role {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum InstanceState {
-    /// The instance is waiting for a read quorum of storage nodes, or for the newest snapshot.
+    /// The instance is waiting to connect to a read quorum of storage nodes, or to learn the latest committed
+    /// state from them.
     #[default]
     Starting,
-    /// The instance is acquiring a writer slot: it opens the volume and resolves undecided transactions.
+    /// The instance is becoming a writer: it opens the volume and commits or aborts the transactions that the
+    /// previous writer left in doubt.
     Recovering,
     /// The instance is serving statements.
     Available,
@@ -271,7 +281,8 @@ pub struct SettingsStatus {
     pub at_restart: BTreeSet<String>,
     /// Parameters that were rejected and would also prevent startup, each with the reason.
     pub refused: BTreeMap<String, String>,
-    /// Parameters that were accepted but have no effect, or only a part of it, each with a warning for the user.
+    /// Parameters that were accepted but have no effect or only a partial effect, each with a warning for the
+    /// user.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub ineffective: BTreeMap<String, String>,
 }

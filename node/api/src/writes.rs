@@ -8,17 +8,17 @@ use crate::WriterSlotPosition;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WriteTrace {
-    /// The write's position in its transaction stream.
+    /// The write's position in the ordered sequence of its writer's transactions.
     pub position: WriterSlotPosition,
-    /// When the write was proposed, in milliseconds since the Unix epoch.
+    /// When the write was sent to the storage nodes for their votes, in milliseconds since the Unix epoch.
     pub begun: f64,
     /// Number of rows and index entries that the write changes.
     pub rows: usize,
     /// Size of the changed rows and index entries.
     pub bytes: usize,
-    /// The votes received before the decision, in order of arrival.
+    /// The storage nodes' votes that arrived before the write was committed or aborted, in order of arrival.
     pub votes: Vec<WriteVote>,
-    /// Milliseconds from the proposal to the decision.
+    /// Milliseconds from sending the write to the storage nodes until it was committed or aborted.
     pub decided: f64,
     /// True if the write committed, false if it lost a conflict.
     pub committed: bool,
@@ -30,7 +30,7 @@ pub struct WriteTrace {
 pub struct WriteVote {
     /// The storage node's index.
     pub storage: u8,
-    /// Milliseconds from the proposal to the vote.
+    /// Milliseconds from sending the write until this storage node's vote arrived.
     pub after: f64,
     /// Whether the storage node accepted the write and made it durable.
     pub accepted: bool,
@@ -48,7 +48,8 @@ pub struct Conflict {
     pub table: String,
     /// The row's primary key, as far as it can be displayed.
     pub row: String,
-    /// The writer slot of the winning instance, once it is known.
+    /// The writer slot number of the instance that won the conflict, once it is known. In multi-master mode
+    /// this is the instance's ordinal.
     pub winner: Option<u16>,
     /// Whether the transaction was a single statement that is retried automatically. The application sees an
     /// error only if the retry fails too.

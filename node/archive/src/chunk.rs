@@ -36,8 +36,9 @@ pub enum ChunkError {
     Unreadable(#[from] DecodeError),
 }
 
-/// Maps a point in time to a version vector. The vector covers every transaction acknowledged before the
-/// request was sent, and none that began after the response arrived.
+/// Maps a point in time to a position in the change log (a version vector), which the archiver requests from
+/// a storage node. The position includes every transaction acknowledged before that request was sent, and
+/// none that began after the response arrived.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TimeIndexEntry {
     /// When the archiver requested the version vector from a storage node.
@@ -48,7 +49,8 @@ pub struct TimeIndexEntry {
 }
 
 impl TimeIndexEntry {
-    /// Returns the feed items that must be applied to reach this entry's version vector, dropping later ones.
+    /// Returns the change log items that must be applied to restore this entry's point in time, and drops the
+    /// later ones.
     pub fn filter_items(&self, mut items: Vec<FeedItem>) -> Vec<FeedItem> {
         items.retain_mut(|item| match item {
             FeedItem::Commit(txn) => self.at.sees(txn.id),
@@ -63,21 +65,22 @@ impl TimeIndexEntry {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChunkEntry {
-    /// Feed items, in an order in which they can be applied.
+    /// Committed transactions and writer position updates, in an order in which they can be applied.
     Items(Vec<FeedItem>),
     TimeIndexEntry(TimeIndexEntry),
 }
 
-/// The range of the change log that a chunk covers.
+/// The range of the change log that one archive file (chunk) contains.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChunkSummary {
-    /// The version vector that must already be applied before this chunk can be replayed.
+    /// The change log position that a restore must have reached before it can replay this chunk file.
     pub from: VersionVector,
-    /// The version vector reached after replaying this chunk.
+    /// The change log position that a restore reaches by replaying this chunk file.
     pub to: VersionVector,
     pub first: Option<TimeIndexEntry>,
     pub last: Option<TimeIndexEntry>,
-    /// The bulk payloads that this chunk refers to. They are stored in separate files.
+    /// The IDs of the large transactions' data (bulk payloads) that this chunk file refers to. That data is
+    /// stored in separate files.
     pub bulk_payloads: Vec<BulkPayloadId>,
     pub bytes: u64,
 }
@@ -132,7 +135,7 @@ impl ChunkSummary {
             }
         }
     }
-    /// Parses the summary from the last bytes of a complete chunk.
+    /// Parses the summary from the last bytes of a complete change log file (chunk).
     pub fn from_trailer(end: &[u8]) -> Result<ChunkSummary, ChunkError> {
         let (rest, length) = end.split_last_chunk::<TRAILER_BYTES>().ok_or(ChunkError::Damaged)?;
         let start =
@@ -169,7 +172,8 @@ fn next_frame(bytes: &mut Bytes) -> Option<(u8, Bytes)> {
     (crc32c::crc32c(payload) == checksum).then(|| (tag, bytes.split_to(end).slice(FRAME_HEADER_BYTES + 1..)))
 }
 
-/// Encodes a chunk incrementally. The chunk file is the concatenation of all bytes that the methods return.
+/// Encodes a change log file (chunk) incrementally. The file is the concatenation of all bytes that the
+/// methods return.
 #[derive(Clone, Debug)]
 pub struct ChunkEncoder {
     summary: ChunkSummary,
@@ -196,7 +200,7 @@ impl ChunkEncoder {
     pub fn summary(&self) -> &ChunkSummary {
         &self.summary
     }
-    /// Returns the summary frame and trailer that complete the chunk.
+    /// Returns the last bytes of the chunk file: the summary frame and its length.
     pub fn finish(self) -> Bytes {
         let last = encode_frame(TAG_SUMMARY, |out| self.summary.encode(out));
         let mut bytes = BytesMut::from(&last[..]);
@@ -205,12 +209,12 @@ impl ChunkEncoder {
     }
 }
 
-/// Why reading a chunk stopped.
+/// Why reading a change log file (chunk) stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChunkEnd {
-    /// The summary was reached, and it agrees with the entries.
+    /// The summary at the end of the file was reached, and it agrees with the file's entries.
     Complete,
-    /// The bytes ran out: the chunk is still being written, or it was truncated.
+    /// The file ends before its summary: it is still being written, or it was truncated.
     Open,
     /// A checksum is wrong, or the summary disagrees with the entries.
     Damaged,
@@ -226,7 +230,8 @@ pub struct ChunkContents {
 }
 
 impl ChunkContents {
-    /// Reads a chunk up to the first frame that is incomplete or damaged. The caller must decide by `end` whether that is enough.
+    /// Reads a change log file (chunk) up to the first frame that is incomplete or damaged. The result's
+    /// `end` field says why reading stopped, and the caller decides whether that is an error.
     pub fn read(mut bytes: Bytes) -> Result<ChunkContents, ChunkError> {
         let (TAG_HEADER, head) = next_frame(&mut bytes).ok_or(ChunkError::Damaged)? else {
             return Err(ChunkError::Damaged);

@@ -15,9 +15,11 @@ use crate::{
     backup_vector,
 };
 
-/// Directory name of a base backup that is waiting for its first time index entry.
+/// Name of the directory that holds a new base backup until the archive has recorded a restore point that
+/// includes it.
 pub(crate) const PENDING_BACKUP_DIR: &str = "new";
-/// A reader that finds damage creates this file to request a new base backup from the archive writer.
+/// A restore or verification that finds a damaged archive file creates this file, to ask the archiving
+/// process for a new base backup.
 pub(crate) const BACKUP_REQUEST_FILE: &str = "seed-request";
 
 /// Returns whether `name` is a volume ID (16 hexadecimal digits).
@@ -25,7 +27,8 @@ pub fn is_volume_id(name: &str) -> bool {
     name.len() == 16 && name.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
-/// A cluster's archive directory, with one subdirectory for each volume that the cluster has had.
+/// A cluster's archive directory. It has one subdirectory for each storage volume that the cluster has had,
+/// named after the volume's ID.
 #[derive(Clone, Debug)]
 pub struct Archive {
     root: PathBuf,
@@ -56,8 +59,9 @@ impl Archive {
     pub fn bulk_payload_dir(&self, volume: &str) -> PathBuf {
         self.root.join(volume).join("records")
     }
-    /// Builds the index of a volume's archive, reusing the entries in `cached`. Set `open` if the volume is
-    /// being archived: the chunk that is still being written is then omitted.
+    /// Builds the index of the base backups and change log files in a volume's archive, reusing the entries
+    /// in `cached`. Set `open` if the volume is being archived: the file that is still being written is then
+    /// omitted.
     pub fn scan_volume(
         &self,
         volume: &str,
@@ -137,17 +141,18 @@ pub(crate) fn entry_names(dir: &Path) -> Result<Vec<String>, ArchiveError> {
     Ok(entry_names)
 }
 
-/// Builds the index of a volume's archive. Damaged base backups and chunks are omitted, so they appear as
-/// gaps.
+/// Builds the index of a volume's archive. Damaged base backups and change log files are omitted, so they
+/// appear as gaps in the restorable time ranges.
 pub(crate) fn load_index(dir: &Path) -> Result<ArchiveIndex, ArchiveError> {
     scan(dir, &ArchiveIndex::default(), false).map(|scan| scan.index)
 }
 
-/// The result of scanning a volume's directory, based only on backup manifests and chunk summaries.
+/// The result of scanning a volume's archive directory. The scan reads only the manifests of base backups and
+/// the summaries of change log files.
 #[derive(Default)]
 pub(crate) struct VolumeScan {
     pub(crate) index: ArchiveIndex,
-    /// The numbers of chunks without a valid summary.
+    /// The numbers of the change log files (chunks) that do not end with a valid summary.
     pub(crate) unfinished: Vec<u64>,
     pub(crate) bad_backups: BTreeMap<RestorePoint, FileFault>,
 }

@@ -15,17 +15,18 @@ use node_core::ids::VersionVector;
 
 use crate::{ChunkSummary, RestorePoint};
 
-/// Time index entries are written every second. A point in time is not restorable if the previous entry is
-/// older than this.
+/// The archive writes a time index entry, which maps a time to a change log position, every second. A point
+/// in time is not restorable if the last entry before it is older than this.
 const MAX_INDEX_GAP_MS: u64 = 5_000;
-/// A new base backup is worth its disk space once this much change log has been written since the previous
-/// one.
+/// A new base backup is taken once this many bytes of change log have been written since the previous one.
+/// With less, it would not be worth its disk space.
 const BACKUP_THRESHOLD_BYTES: u64 = 256 << 20;
 /// Maximum number of base backups in one retention window, regardless of the write rate.
 const BACKUPS_PER_WINDOW_MAX: u64 = 16;
 
 impl RestorePoint {
-    /// Returns whether a time index entry at this time is too old to stand for the time `later`.
+    /// Returns whether this time is too far before `later` for its restore point to be used when restoring to
+    /// `later`.
     pub(crate) fn is_long_before(self, later: RestorePoint) -> bool {
         later.0.saturating_sub(self.0) > MAX_INDEX_GAP_MS
     }
@@ -39,15 +40,15 @@ pub struct BaseBackupInfo {
     pub at: VersionVector,
 }
 
-/// The base backups and chunks of one volume's archive, each sorted oldest first.
+/// The base backups and change log files (chunks) of one volume's archive, each sorted oldest first.
 #[derive(Clone, Debug, Default)]
 pub struct ArchiveIndex {
     pub backups: Vec<BaseBackupInfo>,
-    /// Chunk numbers with their summaries.
+    /// The number and summary of each change log file.
     pub chunks: Vec<(u64, ChunkSummary)>,
 }
 
-/// The base backup and the range of chunks needed to restore a point in time, as positions in an
+/// The base backup and the range of change log files needed to restore a point in time, as positions in an
 /// [`ArchiveIndex`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestorePlan {
@@ -55,7 +56,7 @@ pub struct RestorePlan {
     pub chunks: Range<usize>,
 }
 
-/// How many of the oldest base backups and chunks can be deleted.
+/// How many of the oldest base backups and change log files can be deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PrunePlan {
     pub backups: usize,
@@ -63,26 +64,28 @@ pub struct PrunePlan {
 }
 
 impl ArchiveIndex {
-    /// Returns whether the chunk at `index` continues the previous chunk without a gap.
+    /// Returns whether the change log file at `index` follows the previous file without a gap.
     pub fn continues_previous(&self, index: usize) -> bool {
         index > 0 && self.chunks[index - 1].1.to.covers(&self.chunks[index].1.from)
     }
-    /// Returns the position of the first chunk of the contiguous sequence that contains `chunk`.
+    /// Returns the index of the first change log file in the gapless sequence of files that contains `chunk`.
     pub(crate) fn contiguous_start(&self, chunk: usize) -> usize {
         (0..=chunk).rev().find(|index| !self.continues_previous(*index)).unwrap_or(0)
     }
-    /// Returns the first chunk to replay on top of `backup` in order to reach the chunk `last`.
+    /// Returns the first change log file to replay on top of `backup` in order to reach the file at index
+    /// `last`.
     pub(crate) fn first_chunk_to_replay(&self, backup: &BaseBackupInfo, last: usize) -> Option<usize> {
         let candidates = self.contiguous_start(last)..=last;
         candidates.rev().find(|index| backup.at.covers(&self.chunks[*index].1.from))
     }
-    /// Returns whether the change log is contiguous from a base backup at this version vector to the newest
-    /// chunk.
+    /// Returns whether the change log has no gaps between the position of this base backup and the newest
+    /// file.
     pub fn is_contiguous_from(&self, backup: &VersionVector) -> bool {
         let base = BaseBackupInfo { since: RestorePoint::default(), at: backup.clone() };
         self.chunks.len().checked_sub(1).is_some_and(|last| self.first_chunk_to_replay(&base, last).is_some())
     }
-    /// Plans the restore of a point in time whose time index entry is in `chunk`.
+    /// Selects the base backup and change log files needed to restore `target_time`. `chunk` is the file that
+    /// holds the time index entry for that time.
     pub fn plan_restore(&self, target_time: RestorePoint, chunk: usize) -> Option<RestorePlan> {
         let mut served =
             self.backups.iter().enumerate().rev().filter(|(_, backup)| backup.since <= target_time);
@@ -111,8 +114,8 @@ impl ArchiveIndex {
         }
         spans
     }
-    /// Returns the time ranges in which these chunks have time index entries at most [`MAX_INDEX_GAP_MS`]
-    /// apart.
+    /// Returns the time ranges in which these change log files have a time index entry at least every
+    /// [`MAX_INDEX_GAP_MS`] milliseconds.
     fn indexed_ranges(&self, chunks: Range<usize>) -> Vec<(RestorePoint, RestorePoint)> {
         let mut spans: Vec<(RestorePoint, RestorePoint)> = Vec::new();
         for (_, chunk) in &self.chunks[chunks] {
@@ -124,7 +127,8 @@ impl ArchiveIndex {
         }
         spans
     }
-    /// Determines which base backups and chunks are not needed to restore any point from `start` on.
+    /// Determines which base backups and change log files are not needed to restore any time at or after
+    /// `start`.
     pub fn plan_prune(&self, start: RestorePoint) -> PrunePlan {
         let backups = self.backups.iter().rposition(|backup| backup.since <= start).unwrap_or(0);
         let Some(oldest) = self.backups.get(backups) else { return PrunePlan::default() };
@@ -132,7 +136,7 @@ impl ArchiveIndex {
             oldest.at.covers(&chunk.to)
                 && chunk.last.as_ref().is_none_or(|mark| mark.requested_at < oldest.since)
         };
-        // Never prune the newest chunk, which is still being written.
+        // Never delete the newest change log file, which is still being written.
         let closed = self.chunks.len().saturating_sub(1);
         PrunePlan { backups, chunks: self.chunks[..closed].iter().take_while(is_obsolete).count() }
     }

@@ -1,5 +1,5 @@
-//! Integrity checks for individual archive files, and the head file, which reveals a missing or truncated
-//! newest chunk.
+//! Integrity checks for individual archive files. This module also manages the `head` file, which records the
+//! newest complete change log file so that its loss or truncation can be detected.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -13,7 +13,7 @@ use crate::{ArchiveError, ChunkContents, ChunkError, RestorePoint};
 
 const HEAD_FILE: &str = "head";
 const READ_BYTES: usize = 1 << 20;
-/// A bulk payload file ends with the CRC-32C of its content.
+/// Length of the CRC-32C checksum at the end of a file that holds a large transaction's data (bulk payload).
 const PAYLOAD_CHECKSUM_BYTES: u64 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,13 +42,14 @@ impl fmt::Display for FileFault {
 }
 
 impl FileFault {
-    /// Returns the fault for a file that failed a check: damaged if the file exists, otherwise missing.
+    /// Describes the problem of a file that failed an integrity check: damaged if the file exists, otherwise
+    /// missing.
     pub fn for_file(file: &Path) -> FileFault {
         let problem = if file.exists() { FileProblem::Damaged } else { FileProblem::Missing };
         FileFault { file: file.to_owned(), problem }
     }
 
-    /// Converts an error from the base backup in `dir` into a fault that names the affected file.
+    /// Converts an error from reading the base backup in `dir` into a report that names the unusable file.
     pub fn from_backup_error(dir: &Path, error: &BaseBackupError) -> FileFault {
         match error {
             BaseBackupError::Damaged { path, .. } | BaseBackupError::File { path, .. } => {
@@ -62,8 +63,8 @@ impl FileFault {
     }
 }
 
-/// Reads a chunk up to its first damaged frame. Returns `None` if the file is missing or its header is
-/// unreadable.
+/// Reads a change log file up to its first damaged frame. Returns `None` if the file is missing or its header
+/// is unreadable.
 pub fn read_chunk(path: &Path) -> Result<Option<ChunkContents>, ArchiveError> {
     match load_chunk(path) {
         Ok(content) => Ok(Some(content)),
@@ -73,11 +74,12 @@ pub fn read_chunk(path: &Path) -> Result<Option<ChunkContents>, ArchiveError> {
     }
 }
 
-/// Returns whether a bulk payload file exists and has a valid checksum.
+/// Returns whether the file with a large transaction's data (bulk payload) exists and has a valid checksum.
 pub fn is_bulk_payload_intact(path: &Path) -> Result<bool, ArchiveError> {
     let check = || -> io::Result<bool> {
         let mut file = File::open(path)?;
-        // Reject empty payloads: none is ever written, and the checksum of zero bytes is zero.
+        // Treat an empty payload as damaged. The archive never writes one, and a file of four zero bytes
+        // would otherwise pass, because the checksum of no data is zero.
         let mut left = file.metadata()?.len().saturating_sub(PAYLOAD_CHECKSUM_BYTES);
         if left == 0 {
             return Ok(false);
@@ -111,24 +113,25 @@ pub fn strip_checksum(bytes: &[u8]) -> Option<&str> {
     (append_checksum(text) == sealed).then_some(text)
 }
 
-/// Contents of the head file, which records the newest completed chunk. Archives of earlier releases have no
-/// head file.
+/// Contents of the `head` file, which records the newest complete change log file so that its loss can be
+/// detected. Archives of earlier releases have no such file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ArchiveHead {
     pub number: u64,
-    /// The change log has time index entries at least up to this point in time.
+    /// The time of the last restore point in the newest complete change log file.
     pub last: RestorePoint,
 }
 
 impl ArchiveHead {
-    /// Reads a volume's head file. A damaged file is treated as absent, because it holds no user data.
+    /// Reads the `head` file, which records a volume's newest complete change log file. A damaged `head` file
+    /// is treated as absent, because it holds no user data.
     pub(crate) fn read(volume: &Path) -> Option<ArchiveHead> {
         let bytes = fs::read(volume.join(HEAD_FILE)).ok()?;
         let (number, last) = strip_checksum(&bytes)?.split_once(' ')?;
         Some(ArchiveHead { number: number.parse().ok()?, last: RestorePoint(last.parse().ok()?) })
     }
 
-    /// Atomically replaces the head file in a volume's directory.
+    /// Atomically replaces the `head` file, which records the volume's newest complete change log file.
     pub fn write(self, volume: &Path) -> Result<(), ArchiveError> {
         let (path, new) = (volume.join(HEAD_FILE), volume.join("head.new"));
         let text = append_checksum(&format!("{} {}", self.number, self.last.0));

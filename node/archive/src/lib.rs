@@ -11,7 +11,7 @@
 //! DIR/lock                    held by the single writer
 //! DIR/readers                 readers hold a shared lock on this file, which blocks pruning
 //! ```
-//! [`Recorder`], [`ChunkEncoder`] and [`ArchiveIndex`] do no I/O, so the simulation can run them.
+//! [`ChangeLogRecorder`], [`ChunkEncoder`] and [`ArchiveIndex`] do no I/O, so the simulation can run them.
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
@@ -20,7 +20,7 @@ mod directory;
 mod index;
 mod integrity;
 mod recorder;
-mod search;
+mod restore_source;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -37,8 +37,8 @@ pub use index::{ArchiveIndex, BaseBackupInfo, PrunePlan, RestorePlan};
 pub use integrity::{
     ArchiveHead, FileFault, FileProblem, append_checksum, is_bulk_payload_intact, read_chunk, strip_checksum,
 };
-pub use recorder::Recorder;
-pub use search::RestoreSource;
+pub use recorder::ChangeLogRecorder;
+pub use restore_source::RestoreSource;
 pub use writer::ArchiveWriter;
 
 use jiff::Timestamp;
@@ -87,8 +87,8 @@ pub enum ArchiveError {
     /// The target time is not in the archive. `before` and `after` are the nearest restore points.
     #[error("the archive does not cover the requested point in time")]
     NotCovered { before: Option<RestorePoint>, after: Option<RestorePoint> },
-    /// The target time was archived, but a file required to restore it is unusable. `before` is an earlier
-    /// point that has been verified.
+    /// The target time was archived, but a file required to restore it is missing or unusable. `before` is an
+    /// earlier restore point whose files have been verified.
     #[error("cannot restore {target_time}: {fault}. {}", describe_fallback(*before))]
     Blocked { target_time: RestorePoint, fault: FileFault, before: Option<RestorePoint> },
     #[error("{0}")]

@@ -1,4 +1,5 @@
-//! The single writer of a volume's archive: appends chunks, adopts base backups and prunes old files.
+//! Writes a volume's archive: appends to the change log, adds newly delivered base backups and deletes
+//! expired files. An archive has only one such writer at a time.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -12,26 +13,29 @@ use crate::directory::{
     self, BACKUP_REQUEST_FILE, PENDING_BACKUP_DIR, base_backup_path, bulk_payload_path, chunk_path,
 };
 use crate::{
-    Archive, ArchiveError, ArchiveHead, ArchiveIndex, BaseBackupInfo, ChunkEncoder, ChunkEntry, ChunkSummary,
-    Recorder, RestorePoint, TimeIndexEntry, backup_vector,
+    Archive, ArchiveError, ArchiveHead, ArchiveIndex, BaseBackupInfo, ChangeLogRecorder, ChunkEncoder,
+    ChunkEntry, ChunkSummary, RestorePoint, TimeIndexEntry, backup_vector,
 };
 
-/// A chunk is completed once it reaches this size.
+/// A change log file (chunk) is closed, and a new one started, once it reaches this size.
 const CHUNK_BYTES: u64 = 16 << 20;
 
 /// Appends a volume's change log to its archive.
 pub struct ArchiveWriter {
     archive: Archive,
     dir: PathBuf,
-    recorder: Recorder,
-    /// The archive's index. Its last chunk is the one being written.
+    recorder: ChangeLogRecorder,
+    /// The index of the archive's files. Its last change log file is the one being written.
     index: ArchiveIndex,
     chunk: Option<(File, ChunkEncoder)>,
-    /// The version vector of a new base backup that is waiting for a time index entry that covers it.
+    /// The change log position of a new base backup that cannot be used until the archive records a restore
+    /// point at or after that position.
     pending_backup: Option<VersionVector>,
-    /// The number of the last chunk that was completed, even if its file has since been damaged or removed.
+    /// The number of the last change log file that was completed, even if that file has since been damaged or
+    /// removed.
     completed: u64,
-    /// Set once a reader has requested a new base backup and the chunk that was open then has been completed.
+    /// True once a reader that found damage has requested a new base backup, and the change log file that was
+    /// open at that time has been completed.
     backup_requested: bool,
 }
 
@@ -46,13 +50,13 @@ impl ArchiveWriter {
         let mut known = directory::load_index(&dir)?;
         let at = known.chunks.last().map_or_else(VersionVector::new, |(_, chunk)| chunk.to.clone());
         let last = known.chunks.iter().rev().find_map(|(_, chunk)| chunk.last.clone());
-        // A crash may have lost the time index entry that a base backup is named after. Remove such backups,
-        // so that a new one is requested.
+        // Each base backup is named after its first restore point, and a crash may have lost that restore
+        // point from the end of the change log. Remove such backups, so that a new one is requested.
         let newest = last.as_ref().map_or(RestorePoint::default(), |mark| mark.requested_at);
         for lost in known.backups.extract_if(.., |seed| seed.since > newest) {
             remove_dir(&base_backup_path(&dir, lost.since))?;
         }
-        let recorder = Recorder::new(at, last);
+        let recorder = ChangeLogRecorder::new(at, last);
         let (archive, completed) = (archive.clone(), ArchiveHead::read(&dir).map_or(0, |head| head.number));
         let mut writer = ArchiveWriter {
             archive,
@@ -67,11 +71,12 @@ impl ArchiveWriter {
         writer.reopen_last_chunk()?;
         Ok(writer)
     }
-    /// Reopens the last chunk for appending if it is incomplete.
+    /// Reopens the last change log file for appending if it is incomplete.
     fn reopen_last_chunk(&mut self) -> Result<(), ArchiveError> {
         let Some((number, _)) = self.index.chunks.last() else { return Ok(()) };
         let path = chunk_path(&self.dir, *number);
-        // A completed chunk is never modified, because it may already have been uploaded to the object store.
+        // A completed change log file is never modified, because it may already have been uploaded to the
+        // object store.
         if *number <= self.completed || directory::read_summary(&path).is_ok() {
             return Ok(());
         }
@@ -86,14 +91,14 @@ impl ArchiveWriter {
     }
     /// Returns the version vector up to which the change log has been archived.
     pub fn position(&self) -> &VersionVector {
-        self.recorder.at()
+        self.recorder.position()
     }
     /// Returns the time ranges in which every point is restorable, oldest first.
     pub fn restorable_ranges(&self) -> Vec<(RestorePoint, RestorePoint)> {
         self.index.restorable_ranges()
     }
-    /// Identifies the latest restorable state by the version vector of the last time index entry and the time
-    /// of the newest base backup.
+    /// Returns a pair that identifies the latest restorable state: the change log position of the last
+    /// restore point, and the time of the newest base backup.
     pub fn latest_restorable_state(&self) -> (Option<VersionVector>, Option<RestorePoint>) {
         (self.last_time_entry().map(|mark| mark.at.clone()), self.index.backups.last().map(|seed| seed.since))
     }
@@ -111,22 +116,24 @@ impl ArchiveWriter {
     pub fn bulk_payload_dir(&self) -> PathBuf {
         self.dir.join("records")
     }
-    /// Resumes archiving at `at`, leaving a gap in the change log.
+    /// Resumes archiving at the position `at`, leaving a gap in the change log.
     pub fn skip_to(&mut self, at: VersionVector) -> Result<(), ArchiveError> {
         self.complete_chunk()?;
-        self.recorder = Recorder::new(at, self.last_time_entry().cloned());
+        self.recorder = ChangeLogRecorder::new(at, self.last_time_entry().cloned());
         self.discard_pending_backup()
     }
-    /// Appends the feed items that are not archived yet. Their bulk payloads must already be in the archive.
+    /// Appends the change log items that are not archived yet. The data files of any large transactions among
+    /// them (bulk payloads) must already be in the archive.
     pub fn append_items(&mut self, items: Vec<FeedItem>) -> Result<(), ArchiveError> {
-        let from = self.recorder.at().clone();
+        let from = self.recorder.position().clone();
         let items = self.recorder.accept_items(items);
         if !items.is_empty() {
             self.write_entry(&from, &ChunkEntry::Items(items))?;
         }
         self.write_ready_time_entries()
     }
-    /// Adds a time index entry. It is written once all transactions that it covers are archived.
+    /// Adds an entry that maps a time to a change log position. The entry is written once all transactions up
+    /// to that position are archived.
     pub fn add_time_entry(&mut self, mark: TimeIndexEntry) -> Result<(), ArchiveError> {
         self.recorder.queue_time_entry(mark);
         self.write_ready_time_entries()
@@ -137,7 +144,7 @@ impl ArchiveWriter {
             if before.is_some_and(|before| before.requested_at.is_long_before(mark.requested_at)) {
                 self.complete_chunk()?;
             }
-            let at = self.recorder.at().clone();
+            let at = self.recorder.position().clone();
             self.write_entry(&at, &ChunkEntry::TimeIndexEntry(mark.clone()))?;
             if self.pending_backup.as_ref().is_some_and(|seed| mark.at.covers(seed)) {
                 let (new, since) = (self.dir.join("seeds").join(PENDING_BACKUP_DIR), mark.requested_at);
@@ -168,13 +175,14 @@ impl ArchiveWriter {
         written.map_err(ArchiveError::io("write", &chunk_path(&self.dir, number)))?;
         if long { self.complete_chunk() } else { Ok(()) }
     }
-    /// Completes and syncs the open chunk. The next entry starts a new chunk.
+    /// Completes and syncs the open change log file. The next entry starts a new file.
     pub fn complete_chunk(&mut self) -> Result<(), ArchiveError> {
         let Some((mut file, chunk)) = self.chunk.take() else { return Ok(()) };
         let number = self.index.chunks.last().expect("the open chunk is the last one in the index").0;
         let path = chunk_path(&self.dir, number);
         let written = file.write_all(&chunk.finish()).and_then(|()| file.sync_all());
-        // The chunk's directory entry must be durable before the head file refers to it.
+        // The change log file's directory entry must be durable before the `head` file records it as the
+        // newest complete file.
         let written = written.and_then(|()| File::open(self.dir.join("chunks"))?.sync_all());
         written.map_err(ArchiveError::io("write", &path))?;
         self.completed = number;
@@ -187,13 +195,15 @@ impl ArchiveWriter {
 
     // ---- base backups ----
 
-    /// Adopts a newly delivered base backup, if there is one. Returns whether a base backup is still needed.
+    /// Adds a newly delivered base backup to the archive, if there is one. Returns whether the archive is
+    /// still waiting for a base backup.
     pub fn poll_base_backup(&mut self, now: RestorePoint, window_ms: u64) -> Result<bool, ArchiveError> {
         if self.pending_backup.is_some() {
             return Ok(false);
         }
         if !self.backup_requested && self.dir.join(BACKUP_REQUEST_FILE).exists() {
-            // The damage may be in the open chunk, so the new base backup must not depend on that chunk.
+            // A reader found damage and requested a new base backup. The damage may be in the open change log
+            // file, so complete that file, and the new backup will not depend on it.
             self.complete_chunk()?;
             self.backup_requested = true;
         }
@@ -209,7 +219,8 @@ impl ArchiveWriter {
         };
         let at = backup_vector(seed.manifest());
         if !self.index.is_contiguous_from(&at) {
-            // This base backup predates a gap in the change log, so it is useless.
+            // Discard this base backup: it was taken before a gap in the change log, so no later time can be
+            // restored from it.
             self.discard_pending_backup()?;
             return Ok(true);
         }
@@ -224,8 +235,8 @@ impl ArchiveWriter {
 
     // ---- pruning ----
 
-    /// Deletes the files, of this and earlier volumes, that are not needed to restore any point from `start`
-    /// on. Does nothing while a reader holds the lock.
+    /// Deletes the archive files, of the current and earlier volumes, that are not needed to restore any time
+    /// at or after `start`. Does nothing while a reader holds the archive's lock.
     pub fn prune(&mut self, start: RestorePoint) -> Result<(), ArchiveError> {
         let exclusive_lock = self.archive.try_lock_exclusive()?;
         if exclusive_lock.is_some() { self.remove_unneeded(start) } else { Ok(()) }
@@ -247,9 +258,9 @@ impl ArchiveWriter {
         }
         Ok(())
     }
-    /// Frees disk space by deleting an earlier volume, or else everything that the second oldest base backup
-    /// does not need, or else the whole archive. Returns false if nothing is left to delete or a reader holds
-    /// the lock.
+    /// Frees disk space by taking the first of these steps that applies: delete the archive of an earlier
+    /// volume; delete the files from before the second oldest base backup; delete the whole archive. Returns
+    /// false if nothing is left to delete or a reader holds the archive's lock.
     pub fn free_disk_space(&mut self) -> Result<bool, ArchiveError> {
         let Some(_exclusive_lock) = self.archive.try_lock_exclusive()? else { return Ok(false) };
         let others = self.archive.volume_dirs()?.into_iter().find(|dir| *dir != self.dir);
@@ -260,13 +271,14 @@ impl ArchiveWriter {
             return self.remove_unneeded(second).map(|()| true);
         }
         let had_chunks = !self.index.chunks.is_empty();
-        // Abandon the open chunk, because there may be no space for its summary.
+        // Drop the open change log file without completing it, because the disk may have no space for its
+        // summary.
         self.chunk = None;
-        let at = self.recorder.at().clone();
+        let at = self.recorder.position().clone();
         self.index = ArchiveIndex::default();
         self.completed = 0;
         remove_file(&ArchiveHead::path(&self.dir))?;
-        self.recorder = Recorder::new(at, None);
+        self.recorder = ChangeLogRecorder::new(at, None);
         self.discard_pending_backup()?;
         for inner in ["seeds", "chunks", "records"] {
             let inner = self.dir.join(inner);

@@ -5,7 +5,9 @@ use serde_json::Value;
 use crate::call::ApiCall;
 use crate::error::ApiError;
 use crate::xml::Xml;
-use crate::{backtrack, clusters, data, describe, endpoints, groups, instances, secrets, snapshots, tags};
+use crate::{
+    backtrack, clusters, data_api, describe, endpoints, groups, instances, secrets, snapshots, tags,
+};
 
 /// An API action and its handler. The response is XML or JSON, depending on the service.
 pub(crate) struct ApiAction<Output: 'static = Xml> {
@@ -32,32 +34,32 @@ macro_rules! actions {
 
 /// Actions of the `rds` service, in documentation order.
 pub(crate) const RDS: &[ApiAction] = actions! {
-    CreateDBCluster("DBClusterIdentifier Engine EngineVersion EngineMode MasterUsername MasterUserPassword DatabaseName Port DBClusterParameterGroupName DBSubnetGroupName Tags DeletionProtection BackupRetentionPeriod PreferredBackupWindow PreferredMaintenanceWindow StorageEncrypted KmsKeyId StorageType NetworkType CopyTagsToSnapshot AutoMinorVersionUpgrade CharacterSetName AvailabilityZones EnableCloudwatchLogsExports ServerlessV2ScalingConfiguration VpcSecurityGroupIds EnableIAMDatabaseAuthentication EnableHttpEndpoint ManageMasterUserPassword MasterUserSecretKmsKeyId BacktrackWindow") clusters::create, "creates a cluster with six storage nodes and no instances; `EngineMode=multimaster` creates a multi-master cluster";
-    DescribeDBClusters("DBClusterIdentifier Filters MaxRecords Marker IncludeShared") clusters::describe, "";
-    ModifyDBCluster("DBClusterIdentifier ApplyImmediately EngineVersion AllowMajorVersionUpgrade MasterUserPassword DBClusterParameterGroupName DeletionProtection BackupRetentionPeriod PreferredBackupWindow PreferredMaintenanceWindow StorageType NetworkType CopyTagsToSnapshot AutoMinorVersionUpgrade ServerlessV2ScalingConfiguration VpcSecurityGroupIds EnableIAMDatabaseAuthentication ManageMasterUserPassword RotateMasterUserPassword MasterUserSecretKmsKeyId") clusters::modify, "always applies immediately; password and parameter changes reach the running instances";
-    DeleteDBCluster("DBClusterIdentifier SkipFinalSnapshot FinalDBSnapshotIdentifier DeleteAutomatedBackups") clusters::delete, "requires a cluster without instances";
+    CreateDBCluster("DBClusterIdentifier Engine EngineVersion EngineMode MasterUsername MasterUserPassword DatabaseName Port DBClusterParameterGroupName DBSubnetGroupName Tags DeletionProtection BackupRetentionPeriod PreferredBackupWindow PreferredMaintenanceWindow StorageEncrypted KmsKeyId StorageType NetworkType CopyTagsToSnapshot AutoMinorVersionUpgrade CharacterSetName AvailabilityZones EnableCloudwatchLogsExports ServerlessV2ScalingConfiguration VpcSecurityGroupIds EnableIAMDatabaseAuthentication EnableHttpEndpoint ManageMasterUserPassword MasterUserSecretKmsKeyId BacktrackWindow") clusters::create_cluster, "creates a cluster with six storage nodes and no instances; `EngineMode=multimaster` creates a multi-master cluster";
+    DescribeDBClusters("DBClusterIdentifier Filters MaxRecords Marker IncludeShared") clusters::describe_clusters, "";
+    ModifyDBCluster("DBClusterIdentifier ApplyImmediately EngineVersion AllowMajorVersionUpgrade MasterUserPassword DBClusterParameterGroupName DeletionProtection BackupRetentionPeriod PreferredBackupWindow PreferredMaintenanceWindow StorageType NetworkType CopyTagsToSnapshot AutoMinorVersionUpgrade ServerlessV2ScalingConfiguration VpcSecurityGroupIds EnableIAMDatabaseAuthentication ManageMasterUserPassword RotateMasterUserPassword MasterUserSecretKmsKeyId") clusters::modify_cluster, "always applies immediately; password and parameter changes reach the running instances";
+    DeleteDBCluster("DBClusterIdentifier SkipFinalSnapshot FinalDBSnapshotIdentifier DeleteAutomatedBackups") clusters::delete_cluster, "requires a cluster without instances";
     FailoverDBCluster("DBClusterIdentifier TargetDBInstanceIdentifier") clusters::fail_over, "performs a planned switchover";
-    RebootDBCluster("DBClusterIdentifier") clusters::reboot, "restarts the writer after a switchover";
-    StartDBCluster("DBClusterIdentifier") clusters::start, "";
-    StopDBCluster("DBClusterIdentifier") clusters::stop, "stops the cluster and keeps its data";
+    RebootDBCluster("DBClusterIdentifier") clusters::reboot_cluster, "restarts the writer after a switchover";
+    StartDBCluster("DBClusterIdentifier") clusters::start_cluster, "";
+    StopDBCluster("DBClusterIdentifier") clusters::stop_cluster, "stops the cluster and keeps its data";
     EnableHttpEndpoint("ResourceArn") clusters::enable_data_api, "enables the Data API";
     DisableHttpEndpoint("ResourceArn") clusters::disable_data_api, "";
     DescribeGlobalClusters("GlobalClusterIdentifier Filters MaxRecords Marker") clusters::describe_global_clusters, "always returns an empty list";
-    CreateDBInstance("DBInstanceIdentifier DBInstanceClass Engine EngineVersion DBClusterIdentifier PromotionTier Tags AvailabilityZone AutoMinorVersionUpgrade PubliclyAccessible CopyTagsToSnapshot PreferredMaintenanceWindow PreferredBackupWindow MonitoringInterval MonitoringRoleArn EnablePerformanceInsights PerformanceInsightsRetentionPeriod CACertificateIdentifier") instances::create, "adds an instance to a cluster; the instance class has no effect";
-    DescribeDBInstances("DBInstanceIdentifier Filters MaxRecords Marker") instances::describe, "";
-    ModifyDBInstance("DBInstanceIdentifier ApplyImmediately PromotionTier DBInstanceClass EngineVersion AutoMinorVersionUpgrade PubliclyAccessible CopyTagsToSnapshot PreferredMaintenanceWindow MonitoringInterval MonitoringRoleArn EnablePerformanceInsights PerformanceInsightsRetentionPeriod CACertificateIdentifier CertificateRotationRestart") instances::modify, "a new promotion tier takes effect immediately";
-    DeleteDBInstance("DBInstanceIdentifier SkipFinalSnapshot DeleteAutomatedBackups") instances::delete, "deleting the writer causes a switchover first";
-    RebootDBInstance("DBInstanceIdentifier") instances::reboot, "rebooting the writer causes a switchover first";
-    CreateDBClusterEndpoint("DBClusterEndpointIdentifier DBClusterIdentifier EndpointType StaticMembers ExcludedMembers Tags") endpoints::create, "the endpoint routes to the member with the fewest connections";
-    DescribeDBClusterEndpoints("DBClusterEndpointIdentifier DBClusterIdentifier Filters MaxRecords Marker") endpoints::describe, "";
-    ModifyDBClusterEndpoint("DBClusterEndpointIdentifier EndpointType StaticMembers ExcludedMembers") endpoints::modify, "";
-    DeleteDBClusterEndpoint("DBClusterEndpointIdentifier") endpoints::delete, "";
-    CreateDBClusterParameterGroup("DBClusterParameterGroupName DBParameterGroupFamily Description Tags") groups::create, "";
-    DescribeDBClusterParameterGroups("DBClusterParameterGroupName Filters MaxRecords Marker") groups::describe, "";
+    CreateDBInstance("DBInstanceIdentifier DBInstanceClass Engine EngineVersion DBClusterIdentifier PromotionTier Tags AvailabilityZone AutoMinorVersionUpgrade PubliclyAccessible CopyTagsToSnapshot PreferredMaintenanceWindow PreferredBackupWindow MonitoringInterval MonitoringRoleArn EnablePerformanceInsights PerformanceInsightsRetentionPeriod CACertificateIdentifier") instances::create_instance, "adds an instance to a cluster; the instance class has no effect";
+    DescribeDBInstances("DBInstanceIdentifier Filters MaxRecords Marker") instances::describe_instances, "";
+    ModifyDBInstance("DBInstanceIdentifier ApplyImmediately PromotionTier DBInstanceClass EngineVersion AutoMinorVersionUpgrade PubliclyAccessible CopyTagsToSnapshot PreferredMaintenanceWindow MonitoringInterval MonitoringRoleArn EnablePerformanceInsights PerformanceInsightsRetentionPeriod CACertificateIdentifier CertificateRotationRestart") instances::modify_instance, "a new promotion tier takes effect immediately";
+    DeleteDBInstance("DBInstanceIdentifier SkipFinalSnapshot DeleteAutomatedBackups") instances::delete_instance, "deleting the writer causes a switchover first";
+    RebootDBInstance("DBInstanceIdentifier") instances::reboot_instance, "rebooting the writer causes a switchover first";
+    CreateDBClusterEndpoint("DBClusterEndpointIdentifier DBClusterIdentifier EndpointType StaticMembers ExcludedMembers Tags") endpoints::create_endpoint, "the endpoint routes to the member with the fewest connections";
+    DescribeDBClusterEndpoints("DBClusterEndpointIdentifier DBClusterIdentifier Filters MaxRecords Marker") endpoints::describe_endpoints, "";
+    ModifyDBClusterEndpoint("DBClusterEndpointIdentifier EndpointType StaticMembers ExcludedMembers") endpoints::modify_endpoint, "";
+    DeleteDBClusterEndpoint("DBClusterEndpointIdentifier") endpoints::delete_endpoint, "";
+    CreateDBClusterParameterGroup("DBClusterParameterGroupName DBParameterGroupFamily Description Tags") groups::create_parameter_group, "";
+    DescribeDBClusterParameterGroups("DBClusterParameterGroupName Filters MaxRecords Marker") groups::describe_parameter_groups, "";
     DescribeDBClusterParameters("DBClusterParameterGroupName Source Filters MaxRecords Marker") groups::describe_parameters, "lists only the parameters that a user has set";
-    ModifyDBClusterParameterGroup("DBClusterParameterGroupName Parameters") groups::modify, "dynamic parameters apply immediately; `pending-reboot` applies them at the next restart";
-    ResetDBClusterParameterGroup("DBClusterParameterGroupName Parameters ResetAllParameters") groups::reset, "";
-    DeleteDBClusterParameterGroup("DBClusterParameterGroupName") groups::delete, "";
+    ModifyDBClusterParameterGroup("DBClusterParameterGroupName Parameters") groups::modify_parameter_group, "dynamic parameters apply immediately; `pending-reboot` applies them at the next restart";
+    ResetDBClusterParameterGroup("DBClusterParameterGroupName Parameters ResetAllParameters") groups::reset_parameter_group, "";
+    DeleteDBClusterParameterGroup("DBClusterParameterGroupName") groups::delete_parameter_group, "";
     CreateDBSubnetGroup("DBSubnetGroupName DBSubnetGroupDescription SubnetIds Tags") groups::create_subnet_group, "stored but has no effect";
     DescribeDBSubnetGroups("DBSubnetGroupName Filters MaxRecords Marker") groups::describe_subnet_groups, "";
     ModifyDBSubnetGroup("DBSubnetGroupName DBSubnetGroupDescription SubnetIds") groups::modify_subnet_group, "";
@@ -68,8 +70,8 @@ pub(crate) const RDS: &[ApiAction] = actions! {
     DeleteDBClusterSnapshot("DBClusterSnapshotIdentifier") snapshots::delete, "";
     RestoreDBClusterFromSnapshot("DBClusterIdentifier SnapshotIdentifier Engine EngineVersion EngineMode Port DBClusterParameterGroupName DBSubnetGroupName Tags DeletionProtection KmsKeyId StorageType NetworkType CopyTagsToSnapshot AvailabilityZones EnableCloudwatchLogsExports ServerlessV2ScalingConfiguration VpcSecurityGroupIds EnableIAMDatabaseAuthentication BacktrackWindow") snapshots::restore, "";
     RestoreDBClusterToPointInTime("DBClusterIdentifier SourceDBClusterIdentifier RestoreType UseLatestRestorableTime RestoreToTime Port DBClusterParameterGroupName DBSubnetGroupName Tags DeletionProtection KmsKeyId StorageType NetworkType CopyTagsToSnapshot EnableCloudwatchLogsExports ServerlessV2ScalingConfiguration VpcSecurityGroupIds EnableIAMDatabaseAuthentication BacktrackWindow") snapshots::restore_to_point_in_time, "clones the current state or, with a `BacktrackWindow`, any point in time within it";
-    BacktrackDBCluster("DBClusterIdentifier BacktrackTo Force UseEarliestTimeOnPointInTimeUnavailable") backtrack::start, "requires a `BacktrackWindow`; you can backtrack again to a later time";
-    DescribeDBClusterBacktracks("DBClusterIdentifier BacktrackIdentifier Filters MaxRecords Marker") backtrack::describe, "";
+    BacktrackDBCluster("DBClusterIdentifier BacktrackTo Force UseEarliestTimeOnPointInTimeUnavailable") backtrack::start_backtrack, "requires a `BacktrackWindow`; you can backtrack again to a later time";
+    DescribeDBClusterBacktracks("DBClusterIdentifier BacktrackIdentifier Filters MaxRecords Marker") backtrack::describe_backtracks, "";
     ListTagsForResource("ResourceName Filters") tags::list, "";
     AddTagsToResource("ResourceName Tags") tags::add, "";
     RemoveTagsFromResource("ResourceName TagKeys") tags::remove, "";
@@ -86,7 +88,7 @@ pub(crate) const STS: &[ApiAction] = actions! {
 /// Actions of the `secretsmanager` service.
 pub(crate) const SECRETS: &[ApiAction<Value>] = actions! {
     CreateSecret("Name Description SecretString SecretBinary ClientRequestToken Tags KmsKeyId") secrets::create, "";
-    PutSecretValue("SecretId SecretString SecretBinary ClientRequestToken VersionStages") secrets::put_value, "the previous value is discarded";
+    PutSecretValue("SecretId SecretString SecretBinary ClientRequestToken VersionStages") secrets::put_secret_value, "the previous value is discarded";
     GetSecretValue("SecretId VersionId VersionStage") secrets::value, "";
     DescribeSecret("SecretId") secrets::describe, "";
     ListSecrets("MaxResults NextToken IncludePlannedDeletion SortOrder") secrets::list, "";
@@ -101,7 +103,7 @@ pub fn actions_markdown_table() -> String {
         text.push_str(&format!("| `{service}{name}` | {remark} |\n"));
     };
     RDS.iter().for_each(|action| row("", action.name, action.remark));
-    data::OPERATIONS.iter().for_each(|operation| row("rds-data:", operation.name, operation.remark));
+    data_api::OPERATIONS.iter().for_each(|operation| row("rds-data:", operation.name, operation.remark));
     SECRETS.iter().for_each(|action| row("secretsmanager:", action.name, action.remark));
     STS.iter().for_each(|action| row("sts:", action.name, action.remark));
     text

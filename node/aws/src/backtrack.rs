@@ -33,7 +33,7 @@ pub(crate) fn render_backtrack_window(call: &ApiCall<'_>, cluster: &DbCluster) -
     xml
 }
 
-pub(crate) fn start(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn start_backtrack(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let cluster = call.requested_cluster()?;
     call.fields.required("BacktrackTo")?;
     let target_time = call.fields.time("BacktrackTo")?.expect("BacktrackTo was checked above");
@@ -65,8 +65,8 @@ pub(crate) fn start(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     Ok(rendered)
 }
 
-/// Marks pending backtracks as completed or failed once the cluster is no longer backtracking. The cluster
-/// reports only the outcome of the last one.
+/// Marks pending backtracks as completed or failed once the cluster is no longer backtracking. They all get
+/// the outcome of the most recent backtrack, because that is the only one that the cluster reports.
 fn record_outcome(call: &mut ApiCall<'_>, cluster: &DbCluster) {
     if cluster.state == ResourceState::Backtracking {
         return;
@@ -87,7 +87,7 @@ fn render_backtrack(cluster: &str, backtrack: &BacktrackRecord) -> Xml {
         .text_element("Status", status.as_str())
 }
 
-pub(crate) fn describe(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn describe_backtracks(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let cluster = call.requested_cluster()?;
     record_outcome(call, &cluster);
     let mut all = call.metadata.backtracks.get(&cluster.name).cloned().unwrap_or_default();

@@ -37,7 +37,8 @@ impl ApiCall<'_> {
         format!("arn:aws:rds:{}:{ACCOUNT_ID}:{kind}:{name}", self.region)
     }
 
-    /// Returns the endpoint host to report to this client. An empty host means the API's own host.
+    /// Returns the host name to report to the client for an endpoint. If `host` is empty, this is the host
+    /// name that the client used to reach the API.
     pub(crate) fn host<'b>(&'b self, host: &'b str) -> &'b str {
         if host.is_empty() { self.host } else { host }
     }
@@ -101,8 +102,8 @@ impl ApiCall<'_> {
         Ok(left)
     }
 
-    /// Renders one page of a list, using `Marker` and `MaxRecords`. Each member comes with the key by which
-    /// the list is ordered.
+    /// Renders one page of a list, using the request's `Marker` and `MaxRecords`. Each list member is passed
+    /// together with its sort key.
     pub(crate) fn paginate(
         &self,
         name: &str,

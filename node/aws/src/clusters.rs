@@ -10,8 +10,8 @@ use crate::platform::{DbCluster, NewCluster, ResourceState, RestoreSource};
 use crate::secrets;
 use crate::xml::Xml;
 
-/// Cluster attributes that are stored and reported back but have no effect: request field, response element,
-/// default.
+/// Cluster attributes that are stored and reported back but have no effect. Each entry has the request
+/// field's name, the response element's name and the default value.
 const ECHOED_FIELDS: [(&str, &str, Option<&str>); 15] = [
     ("EngineVersion", "EngineVersion", Some(ENGINE_VERSION)),
     ("DatabaseName", "DatabaseName", None),
@@ -29,7 +29,8 @@ const ECHOED_FIELDS: [(&str, &str, Option<&str>); 15] = [
     ("DBSubnetGroupName", "DBSubnetGroup", Some("default")),
     ("EnableIAMDatabaseAuthentication", "IAMDatabaseAuthenticationEnabled", Some("false")),
 ];
-/// Stored cluster attributes that need their own rendering, including the parameter group's name.
+/// Cluster attributes that are stored but cannot simply be copied into a response, such as lists and the
+/// parameter group's name.
 const OTHER_STORED_FIELDS: [&str; 8] = [
     "AvailabilityZones",
     "BacktrackWindow",
@@ -59,7 +60,7 @@ fn stored_field_names() -> Vec<&'static str> {
     ECHOED_FIELDS.iter().map(|(field, ..)| *field).chain(OTHER_STORED_FIELDS).collect()
 }
 
-pub(crate) fn describe(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn describe_clusters(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let clusters = match call.fields.get("DBClusterIdentifier") {
         Some(_) => vec![call.requested_cluster()?],
         None => call.platform.clusters(),
@@ -189,7 +190,7 @@ pub(crate) fn parameter_group_name(stored: &ResourceMetadata) -> String {
     stored.attributes.get("DBClusterParameterGroupName").unwrap_or(DEFAULT_GROUP).to_ascii_lowercase()
 }
 
-pub(crate) fn create(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn create_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let fields = call.fields;
     check_engine(call)?;
     let multi_master = match fields.get("EngineMode") {
@@ -225,7 +226,7 @@ pub(crate) fn create(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
         from: None,
     };
     let stored = ResourceMetadata { created: call.now, ..ResourceMetadata::default() };
-    let name = create_and_record(call, new, stored)?;
+    let name = create_cluster_and_metadata(call, new, stored)?;
     if managed {
         secrets::store_managed_password(call, &name, &user, &password);
     }
@@ -233,7 +234,7 @@ pub(crate) fn create(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
 }
 
 /// Creates a cluster from a snapshot or another cluster. `stored` is the source's metadata.
-pub(crate) fn create_from(
+pub(crate) fn create_cluster_from_source(
     call: &mut ApiCall<'_>,
     from: RestoreSource,
     stored: ResourceMetadata,
@@ -252,12 +253,13 @@ pub(crate) fn create_from(
     };
     let mut copied = ResourceMetadata { created: call.now, ..ResourceMetadata::default() };
     copied.attributes.merge_from(&stored.attributes, &INHERITED_FIELDS);
-    let name = create_and_record(call, new, copied)?;
+    let name = create_cluster_and_metadata(call, new, copied)?;
     cluster_response(call, &name)
 }
 
-/// Creates the cluster on the platform and stores its metadata and tags. Returns its name.
-fn create_and_record(
+/// Creates the cluster on Kubernetes or in the playground, and stores its metadata and tags. Returns the
+/// cluster's name.
+fn create_cluster_and_metadata(
     call: &mut ApiCall<'_>,
     new: NewCluster,
     mut stored: ResourceMetadata,
@@ -357,7 +359,7 @@ pub(crate) fn require_available(cluster: &DbCluster) -> Result<(), ApiError> {
     }
 }
 
-pub(crate) fn modify(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn modify_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let cluster = call.requested_cluster()?;
     check_version(call)?;
     let group = validate_groups(call)?;
@@ -423,7 +425,7 @@ pub(crate) fn apply_parameters(
     Ok(())
 }
 
-pub(crate) fn delete(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn delete_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let cluster = call.requested_cluster()?;
     let name = cluster.name.clone();
     let stored = call.metadata.clusters.get(&name).cloned().unwrap_or_default();
@@ -459,8 +461,8 @@ pub(crate) fn delete(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     };
     call.platform.delete(&name, final_snapshot.as_deref()).map_err(ApiError::invalid_cluster_state)?;
     let rendered = render_cluster(call, &DbCluster { state: ResourceState::Deleting, ..cluster });
-    // With a final snapshot the deletion can still be aborted, so the endpoints are kept until the cluster is
-    // gone.
+    // If a final snapshot was requested, the deletion is aborted when that snapshot fails. In that case keep
+    // the custom endpoints until the cluster is gone.
     if final_snapshot.is_none() {
         call.metadata.endpoints.retain(|_, endpoint| endpoint.cluster != name);
     }
@@ -494,7 +496,7 @@ pub(crate) fn fail_over(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     cluster_response(call, &cluster.name)
 }
 
-pub(crate) fn start(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn start_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let cluster = call.requested_cluster()?;
     if cluster.state != ResourceState::Stopped {
         let text = format!(
@@ -508,7 +510,7 @@ pub(crate) fn start(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     cluster_response(call, &cluster.name)
 }
 
-pub(crate) fn stop(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn stop_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let cluster = call.requested_cluster()?;
     require_available(&cluster)?;
     call.platform.stop(&cluster.name).map_err(ApiError::invalid_cluster_state)?;
@@ -516,7 +518,7 @@ pub(crate) fn stop(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
 }
 
 /// Restarts the writer; Aurora restarts its replicas only if they lag behind.
-pub(crate) fn reboot(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn reboot_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let cluster = call.requested_cluster()?;
     require_available(&cluster)?;
     for instance in cluster.instances.iter().filter(|instance| instance.writer) {

@@ -34,7 +34,8 @@ fn render_endpoint(
         .string_list("ExcludedMembers", "member", endpoint.excluded.iter().cloned())
 }
 
-/// Reloads the custom endpoints from the platform, if they can also be changed outside this API.
+/// Reloads the custom endpoints from the system that runs the clusters, if that system also lets users change
+/// them outside this API.
 fn sync_from_platform(call: &mut ApiCall<'_>) {
     let Some(platform_endpoints) = call.platform.endpoints() else { return };
     call.metadata.endpoints.clear();
@@ -49,7 +50,7 @@ fn sync_from_platform(call: &mut ApiCall<'_>) {
     }
 }
 
-pub(crate) fn describe(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn describe_endpoints(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     sync_from_platform(call);
     let clusters = match call.fields.get("DBClusterIdentifier") {
         Some(_) => vec![call.requested_cluster()?],
@@ -86,9 +87,9 @@ pub(crate) fn describe(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     call.paginate("DBClusterEndpoints", "DBClusterEndpointList", all)
 }
 
-/// Applies the request's endpoint type and members to `before`. Fields that the request omits keep their
-/// values.
-fn merge_request(
+/// Applies the endpoint type and member lists in the request to the existing endpoint `before`. Fields that
+/// the request omits keep their values.
+fn apply_endpoint_request(
     call: &ApiCall<'_>,
     cluster: &DbCluster,
     before: CustomEndpointRecord,
@@ -120,7 +121,8 @@ fn merge_request(
     }
 }
 
-/// Sends all of a cluster's custom endpoints to the platform. `changed` names the one that changed.
+/// Sends all of a cluster's custom endpoints to the system that runs the cluster. `changed` names the
+/// endpoint that was created, modified or deleted.
 pub(crate) fn apply_to_platform(call: &ApiCall<'_>, cluster: &str, changed: &str) -> Result<(), ApiError> {
     let own = call.metadata.endpoints.iter().filter(|(_, endpoint)| endpoint.cluster == cluster);
     let requested = own.map(|(name, endpoint)| {
@@ -155,7 +157,7 @@ fn save_endpoint(
     Ok(render_endpoint(call, name, &endpoint, &cluster))
 }
 
-pub(crate) fn create(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn create_endpoint(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let name = call.fields.new_identifier("DBClusterEndpointIdentifier")?;
     let cluster = call.requested_cluster()?;
     call.fields.required("EndpointType")?;
@@ -165,7 +167,7 @@ pub(crate) fn create(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
         return Err(ApiError::new("DBClusterEndpointAlreadyExistsFault", text));
     }
     require_available(&cluster)?;
-    let endpoint = merge_request(call, &cluster, CustomEndpointRecord::default())?;
+    let endpoint = apply_endpoint_request(call, &cluster, CustomEndpointRecord::default())?;
     call.store_request_tags("cluster-endpoint", &name);
     save_endpoint(call, &name, endpoint)
 }
@@ -180,15 +182,15 @@ fn requested_endpoint(call: &mut ApiCall<'_>) -> Result<(String, CustomEndpointR
     Ok((name.clone(), endpoint.ok_or_else(missing)?))
 }
 
-pub(crate) fn modify(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn modify_endpoint(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let (name, before) = requested_endpoint(call)?;
     let cluster = call.cluster(&before.cluster)?;
     require_available(&cluster)?;
-    let endpoint = merge_request(call, &cluster, before)?;
+    let endpoint = apply_endpoint_request(call, &cluster, before)?;
     save_endpoint(call, &name, endpoint)
 }
 
-pub(crate) fn delete(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn delete_endpoint(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let (name, endpoint) = requested_endpoint(call)?;
     let cluster = call.cluster(&endpoint.cluster)?;
     call.metadata.endpoints.remove(&name);

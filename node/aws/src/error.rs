@@ -44,7 +44,8 @@ impl ApiError {
         ApiError::new("InvalidParameterCombination", message)
     }
 
-    /// Converts an error of [`crate::platform::Platform::apply_parameters`].
+    /// Converts a failure to apply a cluster's parameters ([`crate::platform::Platform::apply_parameters`])
+    /// into an API error.
     pub(crate) fn parameters_not_applied(error: PlatformError) -> ApiError {
         match error {
             PlatformError::InvalidValue(_) => ApiError::invalid_value(error),

@@ -18,7 +18,8 @@ pub(crate) struct RdsEvent {
     pub(crate) name: String,
     pub(crate) category: String,
     pub(crate) message: String,
-    /// The change that caused a new instance event. It is not persisted.
+    /// The instance lifecycle change that this event reports. It is not persisted, so it is set only on newly
+    /// generated events.
     #[serde(skip)]
     pub(crate) instance_change: Option<InstanceChange>,
 }
@@ -122,7 +123,7 @@ impl EventTracker {
         }
     }
 
-    /// Discards a failover request that the platform rejected.
+    /// Forgets a requested failover that Kubernetes or the playground rejected.
     pub(crate) fn cancel_failover_request(&mut self, cluster: &str) {
         self.failovers.remove(cluster);
     }
@@ -169,7 +170,7 @@ impl EventTracker {
     ) {
         let name = &after.name;
         if after.multi_master || after.state != ResourceState::Available || after.instances.is_empty() {
-            // No failover is possible in this state.
+            // No failover is possible in a cluster that is multi-master, not available, or without instances.
             self.failovers.remove(name);
             return;
         }

@@ -131,14 +131,15 @@ impl RequestFields {
         self.members(list).iter().filter_map(|member| member.get("").map(str::to_owned)).collect()
     }
 
-    /// Returns the first name component of every field that is not empty, `false` or `0`.
+    /// Returns the top-level names of the request's fields, such as `Tags` for `Tags.Tag.1.Key`. Fields whose
+    /// value is empty, `false` or `0` are skipped.
     pub(crate) fn top_level_names(&self) -> BTreeSet<&str> {
         let present = self.0.iter().filter(|(_, value)| !matches!(value.as_str(), "" | "false" | "0"));
         present.map(|(name, _)| name.split('.').next().unwrap_or(name)).collect()
     }
 
-    /// Copies the fields whose first name component is in `names_to_merge`. A list replaces the previous list
-    /// entirely.
+    /// Copies from `from` the fields whose top-level name (the part before the first dot) is in
+    /// `names_to_merge`. A copied list replaces the previous list entirely.
     pub(crate) fn merge_from(&mut self, from: &RequestFields, names_to_merge: &[&str]) {
         let top_level_name = |name: &str| name.split('.').next().unwrap_or_default().to_owned();
         let present: BTreeSet<String> = from.0.keys().map(|name| top_level_name(name)).collect();

@@ -24,7 +24,8 @@ fn group(call: &ApiCall<'_>, name: &str) -> Result<ParameterGroup, ApiError> {
     found.or_else(|| (name == DEFAULT_GROUP).then(default)).ok_or_else(|| parameter_group_not_found(name))
 }
 
-/// Returns the parameter group name in the request. The names of default groups contain a dot.
+/// Returns the parameter group name in the request. It is not checked against the naming rules for new
+/// resources, because the names of default groups contain a dot.
 fn requested_group_name(call: &ApiCall<'_>) -> Result<String, ApiError> {
     call.fields.identifier("DBClusterParameterGroupName")
 }
@@ -37,7 +38,7 @@ fn render_parameter_group(call: &ApiCall<'_>, name: &str, group: &ParameterGroup
         .text_element("DBClusterParameterGroupArn", call.arn("cluster-pg", name))
 }
 
-pub(crate) fn create(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn create_parameter_group(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let name = call.fields.new_identifier("DBClusterParameterGroupName")?;
     let family = call.fields.required("DBParameterGroupFamily")?.to_owned();
     let description = call.fields.required("Description")?.to_owned();
@@ -59,7 +60,7 @@ pub(crate) fn create(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     Ok(Xml::default().element("DBClusterParameterGroup", &rendered))
 }
 
-pub(crate) fn describe(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn describe_parameter_groups(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let mut names: Vec<String> = call.metadata.parameter_groups.keys().cloned().collect();
     names.push(DEFAULT_GROUP.to_owned());
     names.sort();
@@ -105,7 +106,7 @@ fn requested_modifiable_group(call: &ApiCall<'_>) -> Result<(String, ParameterGr
     Ok((name, group))
 }
 
-pub(crate) fn modify(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn modify_parameter_group(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let (name, mut group) = requested_modifiable_group(call)?;
     let requested = call.fields.members("Parameters.Parameter");
     if requested.is_empty() || requested.len() > MAX_PARAMETERS_PER_REQUEST {
@@ -124,10 +125,10 @@ pub(crate) fn modify(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
         let (value, method) = (value.to_owned(), method.to_owned());
         group.parameters.insert(parameter.to_owned(), GroupParameter { value, method });
     }
-    replace_and_apply(call, name, group)
+    save_and_apply_parameter_group(call, name, group)
 }
 
-pub(crate) fn reset(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn reset_parameter_group(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let (name, mut group) = requested_modifiable_group(call)?;
     let requested = call.fields.members("Parameters.Parameter");
     match (call.fields.flag("ResetAllParameters")?, requested.is_empty()) {
@@ -143,12 +144,16 @@ pub(crate) fn reset(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
             ));
         }
     }
-    replace_and_apply(call, name, group)
+    save_and_apply_parameter_group(call, name, group)
 }
 
-/// Stores a parameter group and applies it immediately to the clusters that use it. If one of them rejects
-/// it, the previous group is restored.
-fn replace_and_apply(call: &mut ApiCall<'_>, name: String, group: ParameterGroup) -> Result<Xml, ApiError> {
+/// Stores a parameter group and applies it immediately to the clusters that use it. If a cluster rejects the
+/// new parameters, the group's previous contents are restored.
+fn save_and_apply_parameter_group(
+    call: &mut ApiCall<'_>,
+    name: String,
+    group: ParameterGroup,
+) -> Result<Xml, ApiError> {
     let before = call.metadata.parameter_groups.insert(name.clone(), group);
     for cluster in call.platform.clusters() {
         let uses = call
@@ -164,7 +169,7 @@ fn replace_and_apply(call: &mut ApiCall<'_>, name: String, group: ParameterGroup
     Ok(Xml::default().text_element("DBClusterParameterGroupName", name))
 }
 
-pub(crate) fn delete(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn delete_parameter_group(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let (name, _) = requested_modifiable_group(call)?;
     let clusters = call.platform.clusters();
     let uses = |name: &str| call.metadata.clusters.get(name).map(parameter_group_name);

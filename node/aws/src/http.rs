@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::actions::SECRETS;
-use crate::data::DataApi;
+use crate::data_api::DataApi;
 use crate::error::ApiError;
 use crate::fields::RequestFields;
 use crate::random;
@@ -35,7 +35,8 @@ const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) struct ApiState {
     service: Arc<RdsService>,
     data: Arc<DataApi>,
-    /// Recent responses, keyed by the SDK's invocation ID.
+    /// Recent responses, keyed by the invocation ID that an AWS SDK sends with a request and repeats when it
+    /// retries.
     cached_responses: Arc<Mutex<VecDeque<(String, ApiResponse)>>>,
 }
 

@@ -11,8 +11,8 @@ use crate::metadata::ResourceMetadata;
 use crate::platform::{DbCluster, DbInstance, ResourceState};
 use crate::xml::Xml;
 
-/// Instance attributes that are stored and reported back but have no effect: request field, response element,
-/// default.
+/// Instance attributes that are stored and reported back but have no effect. Each entry has the request
+/// field's name, the response element's name and the default value.
 const ECHOED_FIELDS: [(&str, &str, Option<&str>); 12] = [
     ("DBInstanceClass", "DBInstanceClass", Some("db.r6g.large")),
     ("EngineVersion", "EngineVersion", Some(ENGINE_VERSION)),
@@ -32,7 +32,7 @@ fn stored_field_names() -> Vec<&'static str> {
     ECHOED_FIELDS.iter().map(|(field, ..)| *field).chain(["AvailabilityZone"]).collect()
 }
 
-pub(crate) fn describe(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn describe_instances(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let all = match call.fields.get("DBInstanceIdentifier") {
         Some(_) => vec![call.requested_instance()?],
         None => {
@@ -124,7 +124,7 @@ fn render_instance(call: &mut ApiCall<'_>, cluster: &DbCluster, instance: &DbIns
         .append(&call.render_tags("db", name))
 }
 
-pub(crate) fn create(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn create_instance(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let name = call.fields.new_identifier("DBInstanceIdentifier")?;
     call.fields.required("DBInstanceClass")?;
     if call.fields.required("Engine")? != ENGINE {
@@ -168,7 +168,7 @@ pub(crate) fn require_instance_available(instance: &DbInstance) -> Result<(), Ap
     }
 }
 
-pub(crate) fn modify(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn modify_instance(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let (cluster, instance) = call.requested_instance()?;
     if let Some(tier) = tier(call)?.filter(|tier| *tier != instance.tier) {
         let tiers = BTreeMap::from([(instance.name.clone(), tier)]);
@@ -185,7 +185,7 @@ pub(crate) fn modify(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     instance_response(call, &instance.name)
 }
 
-pub(crate) fn delete(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn delete_instance(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let (cluster, instance) = call.requested_instance()?;
     if instance.state == ResourceState::Deleting {
         let text = format!("Instance {} is already being deleted.", instance.name);
@@ -199,7 +199,7 @@ pub(crate) fn delete(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     Ok(Xml::default().element("DBInstance", &rendered))
 }
 
-pub(crate) fn reboot(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+pub(crate) fn reboot_instance(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let (cluster, instance) = call.requested_instance()?;
     require_instance_available(&instance)?;
     call.platform.restart_instance(&cluster.name, &instance.name).map_err(ApiError::invalid_cluster_state)?;

@@ -21,7 +21,7 @@ mod actions;
 mod backtrack;
 mod call;
 mod clusters;
-mod data;
+mod data_api;
 mod describe;
 mod endpoints;
 mod error;

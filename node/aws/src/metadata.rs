@@ -21,9 +21,9 @@ const EVENTS_MAX: usize = 5_000;
 
 /// The serialized metadata, by section name.
 pub type MetadataSections = Map<String, Value>;
-/// The section that holds user names and passwords, and must be kept confidential.
+/// Name of the metadata section that holds user names and passwords, and must be kept confidential.
 pub const SECRETS_SECTION: &str = "secrets";
-/// The section that grows over time: a list of events, newest last.
+/// Name of the metadata section that holds the list of RDS events, newest last. It grows over time.
 pub const EVENTS_SECTION: &str = "events";
 
 /// Persistent storage for the API's metadata.
@@ -95,7 +95,8 @@ pub(crate) struct ResourceMetadata {
 }
 
 impl Default for ResourceMetadata {
-    /// Returns metadata for a resource that was created outside this API and is first seen now.
+    /// Returns metadata for a cluster or instance that was created outside this API. The current time is used
+    /// as its creation time.
     fn default() -> ResourceMetadata {
         ResourceMetadata {
             created: Timestamp::now(),
@@ -144,8 +145,8 @@ pub(crate) struct CustomEndpointRecord {
     pub(crate) members: Vec<String>,
     /// The endpoint routes to all instances except these.
     pub(crate) excluded: Vec<String>,
-    /// Whether all static members have been deleted. The endpoint then routes to no instance instead of to
-    /// all.
+    /// Whether all instances in the endpoint's explicit member list have been deleted. The endpoint then
+    /// routes to no instance, although an empty list normally means all instances.
     #[serde(default)]
     #[serde(rename = "to_nobody")]
     pub(crate) has_no_members: bool,

@@ -22,7 +22,7 @@ pub enum PlatformError {
     SnapshotIncomplete,
     #[error("a cluster can have at most {max} instances")]
     TooManyInstances { max: usize },
-    /// The message is the one that RDS sends.
+    /// The request names an unknown parameter. The message is the same as the one that Amazon RDS returns.
     #[error("Could not find parameter with name: {0}")]
     UnknownParameter(String),
     /// The target time is outside the cluster's restorable time ranges.
@@ -59,8 +59,8 @@ pub trait Platform: Send + Sync + 'static {
     fn writer(&self, cluster: &str) -> Option<(String, u16)>;
     /// Creates a cluster without instances.
     fn create(&self, new: NewCluster) -> PlatformResult;
-    /// Stops a cluster and deletes its data. If `final_snapshot` is set, that snapshot has just been
-    /// requested, and the cluster must be kept unless it succeeds.
+    /// Stops a cluster and deletes its data. `final_snapshot` names a snapshot that has just been requested;
+    /// if it is set, the cluster is deleted only after that snapshot succeeds.
     fn delete(&self, cluster: &str, final_snapshot: Option<&str>) -> PlatformResult;
     fn start(&self, cluster: &str) -> PlatformResult;
     fn stop(&self, cluster: &str) -> PlatformResult;
@@ -96,21 +96,22 @@ pub trait Platform: Send + Sync + 'static {
     fn snapshots(&self) -> SnapshotListing;
 }
 
-/// The platform's knowledge of the snapshots.
+/// The snapshots that Kubernetes or the playground reports to the RDS API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SnapshotListing {
     /// The state of the snapshots requested through this API. A snapshot in neither set has failed.
     RequestedOnly { complete: BTreeSet<String>, creating: BTreeSet<String> },
     /// All snapshots, on a platform where they can also be created and deleted outside this API.
     All(Vec<DbSnapshot>),
-    /// The snapshots cannot be listed right now. Their records are kept, but none can be used.
+    /// The snapshots cannot be listed right now. The API keeps its snapshot metadata, but no snapshot can be
+    /// used.
     Unknown,
 }
 
 /// A snapshot that is complete or being created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DbSnapshot {
-    /// The name starts with [`AUTOMATED_SNAPSHOT_PREFIX`] for a scheduled snapshot.
+    /// The snapshot's name. It starts with [`AUTOMATED_SNAPSHOT_PREFIX`] for a scheduled snapshot.
     pub name: String,
     pub cluster: String,
     pub created_at: Timestamp,
@@ -196,7 +197,7 @@ pub struct DbInstance {
     /// Zero-based index of the availability zone.
     pub zone: u8,
     pub tier: u8,
-    /// Changes each time the instance starts.
+    /// An ID of the instance's process, which changes each time the instance starts.
     pub incarnation: u64,
 }
 

@@ -1,5 +1,5 @@
-//! The subset of Secrets Manager that database clients need: user names and passwords, which the Data API
-//! also reads.
+//! The subset of the AWS Secrets Manager API that database clients need to store and fetch user names and
+//! passwords. The Data API reads the same secrets.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
@@ -135,7 +135,7 @@ fn new_secret(call: &ApiCall<'_>) -> SecretRecord {
     }
 }
 
-pub(crate) fn put_value(call: &mut ApiCall<'_>) -> Result<Value, ApiError> {
+pub(crate) fn put_secret_value(call: &mut ApiCall<'_>) -> Result<Value, ApiError> {
     let name = requested_secret_name(call)?;
     require_not_deleted(&call.metadata.secrets[&name])?;
     let stages = call.fields.string_list("VersionStages");

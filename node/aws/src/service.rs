@@ -106,7 +106,7 @@ impl RdsService {
         }
     }
 
-    /// Runs a read-only closure in the context of a call from the given region.
+    /// Builds the context of an API call from the given AWS region, and runs a read-only callback with it.
     pub(crate) fn with_call<T>(
         &self,
         region: &str,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::call::ApiCall;
-use crate::clusters::{ENGINE, ENGINE_VERSION, create_from, require_available};
+use crate::clusters::{ENGINE, ENGINE_VERSION, create_cluster_from_source, require_available};
 use crate::error::ApiError;
 use crate::metadata::SnapshotRecord;
 use crate::platform::{AUTOMATED_SNAPSHOT_PREFIX, DbCluster, RestoreSource, SnapshotListing};
@@ -28,7 +28,8 @@ impl SnapshotStates {
     }
 }
 
-/// Returns the state of each snapshot, after importing any that were created or deleted outside this API.
+/// Updates the snapshot metadata for snapshots that were created or deleted outside this API, and returns the
+/// state of each snapshot.
 fn sync_from_platform(call: &mut ApiCall<'_>) -> SnapshotStates {
     let platform_snapshots = match call.platform.snapshots() {
         SnapshotListing::RequestedOnly { complete, creating } => {
@@ -217,11 +218,16 @@ pub(crate) fn restore(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
         let text = format!("DBClusterSnapshot {name} is not in the available state.");
         return Err(ApiError::new("InvalidDBClusterSnapshotStateFault", text));
     }
-    create_from(call, RestoreSource::DbSnapshot(name), snapshot.cluster_metadata, snapshot.user)
+    create_cluster_from_source(
+        call,
+        RestoreSource::DbSnapshot(name),
+        snapshot.cluster_metadata,
+        snapshot.user,
+    )
 }
 
-/// Handles `RestoreDBClusterToPointInTime`. Both restore types share files with the source until one of the
-/// clusters writes.
+/// Handles `RestoreDBClusterToPointInTime`. With either restore type (`full-copy` or `copy-on-write`), the
+/// new cluster shares files with its source until one of them writes.
 pub(crate) fn restore_to_point_in_time(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let source = call.cluster(&call.fields.identifier("SourceDBClusterIdentifier")?)?;
     match call.fields.get("RestoreType") {
@@ -248,5 +254,5 @@ pub(crate) fn restore_to_point_in_time(call: &mut ApiCall<'_>) -> Result<Xml, Ap
     };
     require_available(&source)?;
     let source_metadata = call.metadata.clusters.get(&source.name).cloned().unwrap_or_default();
-    create_from(call, origin, source_metadata, source.user)
+    create_cluster_from_source(call, origin, source_metadata, source.user)
 }

@@ -61,7 +61,7 @@ fn escape_text(text: &str) -> String {
             '&' => safe.push_str("&amp;"),
             '<' => safe.push_str("&lt;"),
             '>' => safe.push_str("&gt;"),
-            // An XML parser would normalize a literal carriage return.
+            // Escape the carriage return, because an XML parser would turn a literal one into a line feed.
             '\r' => safe.push_str("&#13;"),
             // XML cannot represent these characters.
             '\0'..='\x08' | '\x0b' | '\x0c' | '\x0e'..='\x1f' | '\u{fffe}' | '\u{ffff}' => {

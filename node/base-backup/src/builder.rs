@@ -4,7 +4,7 @@ use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use crate::files::{checksum, create, file_error, link_or_copy, sync_all};
+use crate::files::{checksum, create_file, file_error, link_or_copy, sync_all};
 use crate::{BackupFile, BackupManifest, BaseBackup, BaseBackupError};
 
 /// Builds a base backup in an existing, empty directory.
@@ -38,10 +38,10 @@ impl BaseBackupBuilder {
         self.files.push(BackupFile { path, bytes, checksum, shared: true });
         Ok(())
     }
-    /// Adds a small file with this content.
+    /// Writes a small file with the given content into the backup.
     pub fn write_file(&mut self, path: String, content: &[u8]) -> Result<(), BaseBackupError> {
         let target = self.prepare_path(&path)?;
-        create(&target)?.write_all(content).map_err(file_error("write", &target))?;
+        create_file(&target)?.write_all(content).map_err(file_error("write", &target))?;
         self.new.push(target);
         self.files.push(BackupFile {
             path,

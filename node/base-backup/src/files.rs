@@ -31,7 +31,7 @@ pub(crate) fn file_error(action: &'static str, path: &Path) -> impl FnOnce(io::E
 
 /// Creates an empty file. An existing file is unlinked, never truncated, because it may be a hard link to a
 /// live SSTable.
-pub(crate) fn create(path: &Path) -> Result<File, BaseBackupError> {
+pub(crate) fn create_file(path: &Path) -> Result<File, BaseBackupError> {
     unlink(path)?;
     File::create_new(path).map_err(file_error("write", path))
 }
@@ -63,7 +63,7 @@ pub(crate) fn link_or_copy(from: &Path, to: &Path, checksum: u128) -> Result<boo
 /// Copies a file and verifies its checksum while copying.
 pub(crate) fn copy_verified(from: &Path, to: &Path, checksum: u128) -> Result<(), BaseBackupError> {
     let mut source = File::open(from).map_err(file_error("read", from))?;
-    let mut target = create(to)?;
+    let mut target = create_file(to)?;
     let sum = stream_with_checksum(&mut source, |block| target.write_all(block))
         .map_err(file_error("copy to", to))?;
     check_checksum(from, sum, checksum)
@@ -104,7 +104,8 @@ pub(crate) fn checksum(bytes: &[u8]) -> u128 {
     xxhash_rust::xxh3::xxh3_128(bytes)
 }
 
-/// Passes the content to `consume` block by block and returns its checksum.
+/// Reads a file's content block by block, passes each block to `consume`, and returns the checksum of the
+/// whole content.
 pub(crate) fn stream_with_checksum(
     from: &mut impl Read,
     mut consume: impl FnMut(&[u8]) -> io::Result<()>,

@@ -123,7 +123,7 @@ impl BaseBackup {
     pub fn set_cluster_manifest(&mut self, manifest: String) -> Result<(), BaseBackupError> {
         self.manifest.cluster_manifest = Some(manifest);
         let (path, new) = (self.dir.join(MANIFEST_FILE), self.dir.join("seed.json.new"));
-        files::create(&new)?.write_all(&self.manifest.encode()).map_err(file_error("write", &new))?;
+        files::create_file(&new)?.write_all(&self.manifest.encode()).map_err(file_error("write", &new))?;
         sync_all([new.clone()])?;
         std::fs::rename(&new, &path).map_err(file_error("write", &path))?;
         sync_all([self.dir.clone()])

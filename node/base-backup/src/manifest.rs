@@ -9,7 +9,7 @@ use std::path::{Component, Path};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::files::{checksum, create, file_error, sync_all};
+use crate::files::{checksum, create_file, file_error, sync_all};
 use crate::{BaseBackupError, MANIFEST_FILE};
 
 /// The newest base backup format version. This build writes it.
@@ -65,7 +65,7 @@ fn deserialize_hex<'de, D: Deserializer<'de>>(from: D) -> Result<u128, D::Error>
     u128::from_str_radix(&digits, 16).map_err(serde::de::Error::custom)
 }
 
-/// The only manifest field that exists in every format version.
+/// Parses only the manifest's `format` field, which is the one field that exists in every format version.
 #[derive(Deserialize)]
 struct FormatProbe {
     format: u64,
@@ -84,7 +84,7 @@ impl BackupManifest {
     /// Writes the manifest into `dir` and syncs it, which makes the directory a valid base backup.
     pub(crate) fn write(&self, dir: &Path) -> Result<(), BaseBackupError> {
         let path = dir.join(MANIFEST_FILE);
-        create(&path)?.write_all(&self.encode()).map_err(file_error("write", &path))?;
+        create_file(&path)?.write_all(&self.encode()).map_err(file_error("write", &path))?;
         sync_all([path, dir.to_owned()])
     }
     /// Parses and validates a manifest. `path` is used only in error messages.
@@ -113,7 +113,8 @@ impl BackupManifest {
     }
 }
 
-/// Returns the manifest inside the envelope, or `None` if its checksum is wrong.
+/// Returns the JSON of the manifest without the wrapper object that holds its checksum, or `None` if the
+/// checksum is wrong.
 fn verified_content(text: &[u8]) -> Option<&[u8]> {
     let text = text.strip_prefix(ENVELOPE_PREFIX)?.strip_suffix(ENVELOPE_SUFFIX)?;
     let (content, sum) = text.split_at_checked(text.len().checked_sub(CHECKSUM_DIGITS)?)?;

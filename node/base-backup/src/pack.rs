@@ -64,7 +64,7 @@ impl BaseBackup {
         files::unlink(&into.join(MANIFEST_FILE))?;
         for part in &manifest.files {
             let target = into.join(&part.path);
-            let mut file = files::create(&target)?;
+            let mut file = files::create_file(&target)?;
             let mut bytes = 0;
             let sum = stream_with_checksum(&mut from.by_ref().take(part.bytes), |block| {
                 bytes += block.len() as u64;

@@ -44,7 +44,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use claims::{ClaimTable, find_write, upsert_txn};
 
-pub(crate) use fences::{closure_aborts, is_plausible, opened_stream};
+pub(crate) use fences::{closure_aborts, is_plausible_closure, opened_stream};
 use state::TxnState;
 pub(crate) use state::WriterSlotState;
 
@@ -304,21 +304,23 @@ impl Acceptor {
         out: &mut Vec<AcceptorAction>,
     ) {
         match request {
-            Request::Propose(txn) => self.propose(txn, rows, out),
-            Request::Accept { txn, ballot, value, body } => self.accept(txn, ballot, value, body, rows, out),
+            Request::Propose(txn) => self.handle_propose(txn, rows, out),
+            Request::Accept { txn, ballot, value, body } => {
+                self.handle_accept(txn, ballot, value, body, rows, out)
+            }
             Request::Prepare { txn, ballot, body } => {
                 let body = self.attach_or_fetch_payload(body, rows);
-                self.prepare(txn, ballot, body, out);
+                self.handle_prepare(txn, ballot, body, out);
             }
             Request::Decide { txn, outcome, body } => {
                 let body = self.attach_or_fetch_payload(body, rows);
                 self.decide(txn, outcome, body, out);
             }
             Request::Fence { writer_slot, epoch, incarnation, ballot } => {
-                self.fence(writer_slot, epoch, incarnation, ballot, out)
+                self.handle_fence(writer_slot, epoch, incarnation, ballot, out)
             }
-            Request::Activate(closure) => self.activate(closure, rows, out),
-            Request::Activated(closure) => self.on_activated(closure, rows, out),
+            Request::Activate(closure) => self.accept_epoch_closure(closure, rows, out),
+            Request::Activated(closure) => self.on_epoch_activated(closure, rows, out),
             Request::ReadIndex { id, holds } => self.read_index(id, holds, out),
             Request::Generations(generations) => {
                 self.merge_generations(generations, out);
@@ -327,7 +329,7 @@ impl Acceptor {
             Request::Join(node, generation) => self.handle_join(node, generation, out),
             _ => {}
         }
-        self.drain_ordered(out);
+        self.emit_ordered_txns(out);
     }
     /// Replays a log record after a restart. The caller only needs to perform the resulting
     /// [`AcceptorAction::Feed`] actions.
@@ -361,12 +363,12 @@ impl Acceptor {
             LogRecord::Fenced(writer_slot, epoch, incarnation, ballot) => {
                 self.set_fence(writer_slot, epoch, incarnation, ballot)
             }
-            LogRecord::ClosureAccepted(closure) => self.set_closing(closure, rows, out),
-            LogRecord::Activated(closure) => self.on_activated(closure, rows, out),
+            LogRecord::ClosureAccepted(closure) => self.record_epoch_closure(closure, rows, out),
+            LogRecord::Activated(closure) => self.on_epoch_activated(closure, rows, out),
             LogRecord::Generations(generations) => self.generations = self.generations.join(&generations),
         }
         self.replayed = true;
-        self.drain_ordered(out);
+        self.emit_ordered_txns(out);
     }
 
     /// Like [`Acceptor::attach_payload`], for a transaction read from the log. The payload may have been
@@ -382,7 +384,7 @@ impl Acceptor {
 
     // ---- fast votes (RFC 1, section 2) ----
 
-    fn propose(&mut self, txn: SharedTxn, rows: &mut dyn RowLookup, out: &mut Vec<AcceptorAction>) {
+    fn handle_propose(&mut self, txn: SharedTxn, rows: &mut dyn RowLookup, out: &mut Vec<AcceptorAction>) {
         if let Some(settled) = self.known_outcome(txn.id) {
             if settled == SettledOutcome::Decided(TxnOutcome::Commit) {
                 // The body may have been missing when the decision arrived.
@@ -577,7 +579,7 @@ impl Acceptor {
         own.into_iter().chain(closed.map(|closure| (closure.ballot, TxnOutcome::Abort))).max()
     }
 
-    fn accept(
+    fn handle_accept(
         &mut self,
         txn: TxnId,
         ballot: Ballot,
@@ -607,7 +609,7 @@ impl Acceptor {
                 if self.has_stale_base(body, true, rows) {
                     return out.push(AcceptorAction::Reply(Reply::StaleSlot(txn, ballot)));
                 }
-                let by = self.bodies(self.write_intents.find_conflicts(body, true));
+                let by = self.txn_bodies(self.write_intents.find_conflicts(body, true));
                 if !by.is_empty() {
                     return out.push(AcceptorAction::Reply(Reply::Blocked(txn, ballot, by)));
                 }
@@ -628,7 +630,7 @@ impl Acceptor {
         }
     }
 
-    fn prepare(
+    fn handle_prepare(
         &mut self,
         txn: TxnId,
         ballot: Ballot,
@@ -664,12 +666,12 @@ impl Acceptor {
         let body = state.and_then(|state| state.body.clone());
         let holders = body
             .as_ref()
-            .map_or(Vec::new(), |body| self.bodies(self.write_intents.find_conflicts(body, true)));
+            .map_or(Vec::new(), |body| self.txn_bodies(self.write_intents.find_conflicts(body, true)));
         let vote = state.and_then(|state| state.vote.as_ref()).map(|vote| *vote == Vote::Accept);
         Promise { txn, ballot, vote, accepted: self.accepted_value(txn), body, holders }
     }
 
-    fn bodies(&self, ids: impl IntoIterator<Item = TxnId>) -> Vec<SharedTxn> {
+    fn txn_bodies(&self, ids: impl IntoIterator<Item = TxnId>) -> Vec<SharedTxn> {
         let mut bodies: Vec<SharedTxn> = Vec::new();
         for id in ids {
             if let Some(body) = self.txns.get(&id).and_then(|state| state.body.clone())
@@ -735,7 +737,7 @@ impl Acceptor {
         }
     }
 
-    fn drain_ordered(&mut self, out: &mut Vec<AcceptorAction>) {
+    fn emit_ordered_txns(&mut self, out: &mut Vec<AcceptorAction>) {
         let items = self.ordering.drain();
         if items.is_empty() {
             return;

@@ -4,7 +4,7 @@
 //! waits for one. A read fails at its timeout unless a node reports that the rows are still being applied,
 //! which can take long for a large transaction.
 //!
-//! The caller supplies the requester handle (`W`) and sends the requests that [`BlockReads::next_request`]
+//! The caller supplies the requester handle (`W`) and sends the requests that [`BlockReadTracker::next_request`]
 //! returns.
 
 use std::collections::BTreeMap;
@@ -35,19 +35,19 @@ struct PendingRead<W> {
     refused: u8,
 }
 
-pub(crate) struct BlockReads<W> {
+pub(crate) struct BlockReadTracker<W> {
     nodes: usize,
     timeout: Millis,
     next: u64,
     pending: BTreeMap<u64, PendingRead<W>>,
 }
 
-impl<W> BlockReads<W> {
+impl<W> BlockReadTracker<W> {
     /// Creates an empty tracker for a volume of `nodes` storage nodes. Reads fail after `timeout`.
-    pub(crate) fn new(nodes: usize, timeout: Millis) -> BlockReads<W> {
-        BlockReads { nodes, timeout, next: 0, pending: BTreeMap::new() }
+    pub(crate) fn new(nodes: usize, timeout: Millis) -> BlockReadTracker<W> {
+        BlockReadTracker { nodes, timeout, next: 0, pending: BTreeMap::new() }
     }
-    /// Registers a read and returns its request id. Call [`BlockReads::next_request`] to start it.
+    /// Registers a read and returns its request id. Call [`BlockReadTracker::next_request`] to start it.
     pub(crate) fn register(&mut self, mut request: BlockRequest, requester: W, now: Millis) -> u64 {
         self.next += 1;
         request.id = self.next;
@@ -66,8 +66,9 @@ impl<W> BlockReads<W> {
         self.pending.insert(self.next, pending);
         self.next
     }
-    /// Returns the node and request to send now, or `None` if no node is available or the read has finished.
-    /// `after` picks the next node given the previous one. `low` is the oldest snapshot in use.
+    /// Returns the storage node and the request to send for this read, or `None` if no node is available or
+    /// the read has finished. `after` picks the next node, given the previous one. `low` is the oldest
+    /// snapshot in use.
     pub(crate) fn next_request(
         &mut self,
         id: u64,
@@ -79,7 +80,8 @@ impl<W> BlockReads<W> {
         read.sent = now;
         read.node = after(read.node);
         let node = read.node?;
-        // The read's original snapshot may have been closed, and storage may have discarded its versions.
+        // Advance the request to the oldest snapshot still in use. Its original snapshot may have been
+        // closed, and storage may have discarded those row versions.
         if low.covers(&read.request.from) {
             read.request.from = low.clone();
         }
@@ -89,8 +91,8 @@ impl<W> BlockReads<W> {
     pub(crate) fn complete(&mut self, id: u64) -> Option<W> {
         self.pending.remove(&id).map(|read| read.requester)
     }
-    /// Records a refusal. Returns whether to try another node immediately, or `None` if the read has
-    /// finished.
+    /// Records that a storage node refused the read. Returns whether to try another node immediately, or
+    /// `None` if the read has finished.
     pub(crate) fn on_refused(&mut self, id: u64) -> Option<bool> {
         let read = self.pending.get_mut(&id)?;
         read.refused = read.refused.wrapping_add(1);
@@ -99,7 +101,7 @@ impl<W> BlockReads<W> {
         Some(!usize::from(read.refused).is_multiple_of(self.nodes))
     }
     /// Extends the deadline because a node is still applying the rows, then acts like
-    /// [`BlockReads::on_refused`].
+    /// [`BlockReadTracker::on_refused`].
     pub(crate) fn on_read_later(&mut self, id: u64, now: Millis) -> Option<bool> {
         let read = self.pending.get_mut(&id)?;
         read.deadline = (now + self.timeout).min(read.started + READ_TOTAL_MAX_MS).max(read.deadline);
@@ -109,8 +111,8 @@ impl<W> BlockReads<W> {
     pub(crate) fn sent_to(&self, node: StorageId) -> Vec<u64> {
         self.ids_where(|read| read.node == Some(node))
     }
-    /// Returns the reads that were refused. They must be resent after a feed reset, because their snapshots
-    /// no longer exist.
+    /// Returns the reads that storage nodes refused. They must be resent after the instance has skipped ahead
+    /// in the change feed, because the snapshots that they asked for no longer exist.
     pub(crate) fn refused_reads(&self) -> Vec<u64> {
         self.ids_where(|read| read.refused > 0)
     }
@@ -146,8 +148,8 @@ mod tests {
 
     const TIMEOUT_MS: Millis = 3_000;
 
-    fn one_read() -> (BlockReads<&'static str>, u64) {
-        let mut blocks = BlockReads::new(3, TIMEOUT_MS);
+    fn one_read() -> (BlockReadTracker<&'static str>, u64) {
+        let mut blocks = BlockReadTracker::new(3, TIMEOUT_MS);
         let request = BlockRequest { bytes_max: 1, from: up_to(0, 5), ..BlockRequest::default() };
         let id = blocks.register(request, "one", 0);
         (blocks, id)
@@ -180,7 +182,7 @@ mod tests {
     #[test]
     fn retry_delay_doubles_and_is_reset_by_a_refusal() {
         let (mut blocks, id) = one_read();
-        fn timeout(blocks: &mut BlockReads<&'static str>, id: u64, now: Millis) -> Option<Millis> {
+        fn timeout(blocks: &mut BlockReadTracker<&'static str>, id: u64, now: Millis) -> Option<Millis> {
             blocks.next_request(id, |_| Some(StorageId(1)), &VersionVector::new(), now).expect("it is there");
             (1..20_000).find(|waited| !blocks.due_for_retry(now + waited).is_empty())
         }

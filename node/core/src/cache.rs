@@ -42,12 +42,13 @@ pub enum ReadView<'a> {
 /// The snapshots that may still be read, oldest first. The last entry is a lower bound for the next snapshot.
 /// An instance's snapshots are totally ordered: each covers the earlier ones.
 #[derive(Clone, Debug, Default)]
-pub struct SnapshotHorizon(Vec<Arc<VersionVector>>);
+pub struct ActiveSnapshots(Vec<Arc<VersionVector>>);
 
-impl SnapshotHorizon {
-    /// Takes the open snapshots in creation order, followed by the vector that a new snapshot would get.
-    pub fn new(snapshots: Vec<Arc<VersionVector>>) -> SnapshotHorizon {
-        SnapshotHorizon(snapshots)
+impl ActiveSnapshots {
+    /// Creates the list from the open snapshots in creation order, followed by the version vector that a new
+    /// snapshot would get.
+    pub fn new(snapshots: Vec<Arc<VersionVector>>) -> ActiveSnapshots {
+        ActiveSnapshots(snapshots)
     }
     fn newest(&self) -> Option<&VersionVector> {
         self.0.last().map(Arc::as_ref)
@@ -114,11 +115,13 @@ impl PendingFetch {
     }
 }
 
-/// Recent transactions are kept for future fetches, up to this many writes and `RECENT_BYTES` bytes.
+/// The cache keeps recently applied transactions so that it can bring fetched blocks up to date. It keeps at
+/// most this many writes, and `RECENT_BYTES` bytes.
 const RECENT_WRITES: usize = if cfg!(test) { 8 } else { 1024 };
 const RECENT_BYTES: usize = 1 << 20;
 
-/// The most recently applied transactions, oldest first, each with the vector applied before it.
+/// The most recently applied transactions, oldest first, each with the cache's version vector from just
+/// before it was applied.
 #[derive(Debug, Default)]
 struct RecentTxns {
     txns: VecDeque<(VersionVector, SharedTxn)>,
@@ -145,9 +148,9 @@ fn txn_bytes(txn: &SharedTxn) -> usize {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ApplyOutcome {
-    /// The feed item was a duplicate and was skipped.
+    /// The cache had already applied this change, so it was skipped.
     AlreadyApplied,
-    /// The feed item was applied by this call.
+    /// This call applied the change to the cache.
     Applied,
 }
 
@@ -179,7 +182,7 @@ pub struct Cache {
 }
 
 impl Cache {
-    /// Creates an empty cache positioned at `applied`.
+    /// Creates an empty cache that treats all transactions up to `applied` as already applied.
     pub fn new(applied: VersionVector) -> Cache {
         Cache { applied, ..Cache::default() }
     }
@@ -295,9 +298,10 @@ impl Cache {
         })
     }
 
-    /// Registers a fetch of the gap, unless its first key (its last key if `reverse` is set) has been cached
-    /// in the meantime. The fetch then records the writes that its response may lack. Returns the fetch id
-    /// and the vector that the response must include.
+    /// Registers a fetch of an uncached key range, unless the range's first key (its last key if `reverse` is
+    /// set) has been cached in the meantime. From then on, writes to the range are recorded, because the
+    /// storage node's response may lack them. Returns the fetch id, and the version vector that the response
+    /// must have reached.
     pub fn begin_fetch(&mut self, gap: CacheGap, reverse: bool) -> Option<(FetchId, VersionVector)> {
         let cached = match reverse {
             false => self.block_at(&gap.start).is_some(),
@@ -341,7 +345,7 @@ impl Cache {
         &mut self,
         id: FetchId,
         response: wire::RowBlock,
-        horizon: &SnapshotHorizon,
+        horizon: &ActiveSnapshots,
     ) -> Result<(), InstallError> {
         let fetch = self.fetches.remove(&id).ok_or(InstallError::Invalidated)?;
         if response.purged {
@@ -438,7 +442,7 @@ impl Cache {
         Some(block)
     }
 
-    pub fn apply_feed_item(&mut self, item: &FeedItem, horizon: &SnapshotHorizon) -> ApplyOutcome {
+    pub fn apply_feed_item(&mut self, item: &FeedItem, horizon: &ActiveSnapshots) -> ApplyOutcome {
         match item {
             FeedItem::Advance { writer_slot, to } => match self.applied.advance(*writer_slot, *to) {
                 true => ApplyOutcome::Applied,
@@ -448,8 +452,8 @@ impl Cache {
             FeedItem::Commit(txn) if txn.bulk.is_some() && txn.writes.is_empty() => {
                 self.applied.advance(txn.id.writer_slot, txn.id.position());
                 txn.bulk.iter().flat_map(|bulk| &bulk.ranges).for_each(|range| self.invalidate_range(range));
-                // A new fetch cannot take this transaction's writes from `recent`, so its response must
-                // include them.
+                // The writes of a large transaction are not kept in `recent`, so later fetches must get them
+                // from the storage node.
                 self.recent = RecentTxns::default();
                 self.change_count += 1;
                 ApplyOutcome::Applied
@@ -475,7 +479,7 @@ impl Cache {
         }
     }
 
-    fn apply(&mut self, txn: &SharedTxn, horizon: &SnapshotHorizon) {
+    fn apply(&mut self, txn: &SharedTxn, horizon: &ActiveSnapshots) {
         self.change_count += 1;
         for fetch in self.fetches.values_mut() {
             fetch.collect(txn);
@@ -493,9 +497,10 @@ impl Cache {
         }
     }
 
-    /// Applies leading writes to the block that covers the first one, until the block ends or grows too
-    /// large. Returns the number applied, or 0 if no block covers the first write.
-    fn apply_to_block(&mut self, txn: TxnId, writes: &[Write], horizon: &SnapshotHorizon) -> usize {
+    /// Applies a prefix of `writes` to the cached block that covers the first write. Stops at the end of the
+    /// block, or when the block grows too large. Returns the number of writes applied, or 0 if no block
+    /// covers the first write.
+    fn apply_to_block(&mut self, txn: TxnId, writes: &[Write], horizon: &ActiveSnapshots) -> usize {
         let upper = Bound::Included(&writes[0].key[..]);
         let last = self.blocks.range_mut::<[u8], _>((Bound::Unbounded, upper)).next_back();
         let Some((start, block)) = last.filter(|(_, block)| block.covers(&writes[0].key)) else { return 0 };
@@ -527,7 +532,7 @@ impl Cache {
         done
     }
 
-    /// Drops all cached rows and fetches, and continues from `at`.
+    /// Drops all cached rows and in-flight fetches, and sets the applied position to `at`.
     pub fn reset(&mut self, at: &VersionVector) {
         self.blocks.clear();
         self.tombstones = self.tombstones.take().map(|_| TombstoneIndex::default());
@@ -592,11 +597,12 @@ impl CacheGap {
     }
 }
 
-/// Validates a response against its fetch, and clips it to the range whose writes were recorded.
+/// Checks that a storage node's response matches the fetch, and trims it to the key range for which
+/// concurrent writes were recorded.
 fn validate_response(
     fetch: &PendingFetch,
     response: wire::RowBlock,
-    horizon: &SnapshotHorizon,
+    horizon: &ActiveSnapshots,
 ) -> Result<(Key, CachedBlock), InstallError> {
     let CacheGap { start, end } = &fetch.gap;
     if !response.at.covers(&fetch.at_least) {

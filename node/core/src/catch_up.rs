@@ -36,16 +36,17 @@ const _: () =
 
 /// A request and the peer to send it to.
 pub(crate) type PeerRequest = (StorageId, Request);
-/// How far each stream is settled.
+/// For each writer slot and epoch, the sequence number up to which all decisions are known.
 pub(crate) type SettledPositions = Vec<(WriterSlot, Epoch, Seq)>;
 
 #[derive(Clone, Default)]
 struct PeerProgress {
     membership: Option<Membership>,
     settled: SettledPositions,
-    /// The vector that is durable in the peer's row store.
+    /// The version vector up to which the peer's row store is durable.
     durable: VersionVector,
-    /// The settled positions from the peer's previous status.
+    /// How far the peer knew all decisions in its previous status report. This node catches up to these
+    /// positions.
     target: SettledPositions,
     backoff_until: Option<Millis>,
 }
@@ -66,8 +67,8 @@ struct InFlightFetch {
     until: Millis,
 }
 
-/// An in-flight request for a fragment of a bulk payload.
-struct PayloadPull {
+/// An in-flight request for one fragment of a large transaction's payload.
+struct PayloadFetch {
     record: BulkPayloadId,
     peer: StorageId,
     until: Millis,
@@ -78,7 +79,7 @@ pub(crate) struct CatchUp {
     own: StorageId,
     peers: Vec<PeerProgress>,
     in_flight: Option<InFlightFetch>,
-    pull: Option<PayloadPull>,
+    pull: Option<PayloadFetch>,
     /// When peers first failed to supply the missed transactions.
     behind_since: Option<Millis>,
     next_id: u64,
@@ -115,7 +116,8 @@ impl CatchUp {
         let others = self.peers.iter().enumerate().filter(|(id, _)| *id != usize::from(self.own.0));
         others.map(|(_, view)| view.membership).collect()
     }
-    /// Returns whether the row stores of all peers that may form a volume start at this vector.
+    /// Returns whether all peers that are empty or still forming the volume have the same initial data as
+    /// this node, that is, their row stores start at the version vector `begin`.
     pub(crate) fn peers_start_at(&self, begin: &VersionVector) -> bool {
         let forms = |view: &&PeerProgress| {
             matches!(view.membership, Some(Membership::Empty | Membership::Forming(_)))
@@ -123,16 +125,16 @@ impl CatchUp {
         self.peers.iter().filter(forms).all(|view| view.durable == *begin)
     }
     pub(crate) fn members(&self) -> Vec<StorageId> {
-        self.views().filter(|(_, view)| view.is_member()).map(|(peer, _)| peer).collect()
+        self.peer_progress().filter(|(_, view)| view.is_member()).map(|(peer, _)| peer).collect()
     }
-    /// Returns the vector that is durable on every storage node, or `None` unless all are members. `own` is
-    /// this node's durable vector.
+    /// Returns the version vector up to which rows are durable on every storage node, or `None` unless all
+    /// nodes are voting members. `own` is this node's durable position.
     pub(crate) fn durable_everywhere(&self, own: &VersionVector) -> Option<VersionVector> {
-        let all = self.member_views().count() + 1 == self.peers.len();
-        all.then(|| self.member_views().fold(own.clone(), |low, view| low.meet(&view.durable)))
+        let all = self.member_progress().count() + 1 == self.peers.len();
+        all.then(|| self.member_progress().fold(own.clone(), |low, view| low.meet(&view.durable)))
     }
-    /// Returns the node in `among` that has settled the most. Only each writer slot's newest epoch counts,
-    /// because old epochs are forgotten.
+    /// Returns the node in `among` that knows the most decisions. Only each writer slot's newest epoch
+    /// counts, because old epochs are forgotten.
     pub(crate) fn most_advanced_peer(&self, among: &[StorageId]) -> Option<StorageId> {
         let settled = |node: &StorageId| {
             let view = self.peers.get(usize::from(node.0));
@@ -146,8 +148,8 @@ impl CatchUp {
         };
         among.iter().copied().max_by_key(settled)
     }
-    /// Requests the bulk payload from offset `from`. The same peer is used while it responds, then the next
-    /// one.
+    /// Returns a request for a large transaction's payload from offset `from`. The same peer is used as long
+    /// as it responds; otherwise the next peer is tried.
     pub(crate) fn next_pull(&mut self, record: BulkPayloadId, from: u64, now: Millis) -> Option<PeerRequest> {
         let before = self.pull.take_if(|pull| pull.record != record || pull.until <= now);
         if self.pull.is_some() {
@@ -157,7 +159,7 @@ impl CatchUp {
         let after = before.map(|pull| pull.peer);
         let next = members.iter().find(|member| after.is_none_or(|after| **member > after));
         let peer = *next.or(members.first())?;
-        self.pull = Some(PayloadPull { record, peer, until: now + RESPONSE_TIMEOUT_MS });
+        self.pull = Some(PayloadFetch { record, peer, until: now + RESPONSE_TIMEOUT_MS });
         Some((peer, Request::Pull { record, from }))
     }
     /// Requests the next fragment from the same peer after a fragment was stored.
@@ -171,7 +173,8 @@ impl CatchUp {
         pull.until = now + RESPONSE_TIMEOUT_MS;
         Some((pull.peer, Request::Pull { record, from }))
     }
-    /// Makes the next pull use another peer, because this one lacks the payload or has disconnected.
+    /// Makes the next payload request go to another peer, because this one lacks the payload or has
+    /// disconnected.
     pub(crate) fn on_pull_failed(&mut self, peer: StorageId) {
         if let Some(pull) = self.pull.as_mut().filter(|pull| pull.peer == peer) {
             pull.until = 0;
@@ -188,7 +191,7 @@ impl CatchUp {
             let txns = txns_to_fetch(&view.target, ordering, &mut missing);
             (!txns.is_empty()).then_some((peer, txns))
         };
-        let (peer, txns) = self.views().filter(usable).find_map(request)?;
+        let (peer, txns) = self.peer_progress().filter(usable).find_map(request)?;
         let id = self.next_id;
         self.next_id += 1;
         self.in_flight =
@@ -220,9 +223,9 @@ impl CatchUp {
         let decide = |(txn, outcome)| Request::Decide { txn, outcome, body: bodies.remove(&txn) };
         (useful.into_iter().map(decide).collect(), unhelpful)
     }
-    /// Returns whether the missed transactions have been unavailable from all peers for some time and the
-    /// volume can spare this node. Call this in every batch, because it also detects when a peer can help
-    /// again.
+    /// Returns whether this node must discard its data and copy all rows from a peer: no peer has been able
+    /// to supply the missed transactions for some time, and the volume can operate without this node. Call
+    /// this in every batch, because it also detects when a peer can help again.
     pub(crate) fn needs_full_copy(&mut self, ordering: &ApplyOrder, now: Millis) -> bool {
         let Some(since) = self.behind_since else { return false };
         if !self.no_peer_can_help(ordering, now) {
@@ -235,7 +238,7 @@ impl CatchUp {
     fn no_peer_can_help(&self, ordering: &ApplyOrder, now: Millis) -> bool {
         let mut missing = None;
         let ahead = |view: &&PeerProgress| !txns_to_fetch(&view.target, ordering, &mut missing).is_empty();
-        let ahead: Vec<&PeerProgress> = self.member_views().filter(ahead).collect();
+        let ahead: Vec<&PeerProgress> = self.member_progress().filter(ahead).collect();
         !ahead.is_empty() && ahead.iter().all(|view| view.is_backed_off(now))
     }
     /// Returns whether this node may discard its promises and rejoin with a full copy. All other nodes must
@@ -250,21 +253,21 @@ impl CatchUp {
             };
             let short =
                 |(writer_slot, epoch, seq): &(WriterSlot, Epoch, Seq)| has(*writer_slot, *epoch) < *seq;
-            self.member_views().any(|other| other.target.iter().any(short))
+            self.member_progress().any(|other| other.target.iter().any(short))
         };
         let lower = self.peers.iter().take(usize::from(self.own.0));
-        self.member_views().count() + 1 == self.peers.len() && !lower.into_iter().any(behind)
+        self.member_progress().count() + 1 == self.peers.len() && !lower.into_iter().any(behind)
     }
-    fn views(&self) -> impl Iterator<Item = (StorageId, &PeerProgress)> {
+    fn peer_progress(&self) -> impl Iterator<Item = (StorageId, &PeerProgress)> {
         (0..).map(StorageId).zip(&self.peers)
     }
-    fn member_views(&self) -> impl Iterator<Item = &PeerProgress> {
+    fn member_progress(&self) -> impl Iterator<Item = &PeerProgress> {
         self.peers.iter().filter(|view| view.is_member())
     }
 }
 
-/// Returns the transactions that the peer has settled and this node lacks, oldest first. `missing` is
-/// computed once for all peers, and only if one is ahead.
+/// Returns the transactions whose decision the peer knows and this node lacks, oldest first. `missing` caches
+/// this node's missing transactions across peers, and is filled only if a peer is ahead.
 fn txns_to_fetch(
     target: &[(WriterSlot, Epoch, Seq)],
     ordering: &ApplyOrder,
@@ -276,7 +279,8 @@ fn txns_to_fetch(
         if ours >= *settled {
             continue;
         }
-        // Gaps, and commits whose body is missing.
+        // Missing transactions are those with an unknown decision before a known one, and commits whose body
+        // is not here.
         let missing = missing.get_or_insert_with(|| ordering.missing(FETCH_MAX).into_iter().collect());
         for seq in ours.0 + 1..=settled.0 {
             if txns_to_fetch.len() >= FETCH_MAX {
@@ -293,9 +297,9 @@ fn txns_to_fetch(
 
 // ---- replies to peers ----
 
-/// Builds this node's status for a peer, including the epoch closures that the peer's settled positions show
-/// it has missed. Transactions beyond `applied` are not reported yet: their bodies cannot be read, so a peer
-/// that fetched them would conclude that they are lost.
+/// Builds this node's status reply to a peer, including any epoch closures that the peer has missed.
+/// Transactions beyond `applied` are not reported yet: their bodies cannot be read from the row store, so a
+/// peer that tried to fetch them would conclude that they are lost.
 pub(crate) fn build_status_reply(
     acceptor: &Acceptor,
     applied: &VersionVector,
@@ -319,7 +323,7 @@ pub(crate) fn build_status_reply(
     }
 }
 
-/// Limits the settled positions to what the row store has applied.
+/// Lowers each position in `settled` to at most what the row store has applied.
 fn clamp_to_applied(mut settled: SettledPositions, applied: &VersionVector) -> SettledPositions {
     for (writer_slot, epoch, seq) in &mut settled {
         let at = applied.get(*writer_slot);
@@ -341,8 +345,9 @@ pub(crate) fn known_outcomes(ordering: &ApplyOrder, txns: &[TxnId]) -> Vec<(TxnI
     txns.iter().filter_map(outcome).collect()
 }
 
-/// Returns whether epoch closures from a peer are accepted. The peer must be a member of this node's volume,
-/// or of the volume that this node `follows` while joining.
+/// Returns whether this node trusts a peer's records of finished epochs (epoch closures). The peer must be a
+/// member of this node's volume. `follows` is set if this node is still rejoining that volume but already
+/// applies its decisions.
 pub(crate) fn accepts_closures_from(own: Membership, follows: bool, peer_state: Membership) -> bool {
     match (own, peer_state) {
         (Membership::Member(own), Membership::Member(peer_state)) => own == peer_state,

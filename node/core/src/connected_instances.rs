@@ -18,8 +18,8 @@ use crate::wire::{InstanceInfo, InstanceRole, PeerIdentity, Reply, WriterSlotInf
 pub const DEPARTED_RETENTION_MS: Millis = 10_000;
 /// An instance heard from within this time counts as responsive. The value allows for one late heartbeat.
 const RESPONSIVE_MS: Millis = 700;
-/// Interval of topology broadcasts when only positions have changed. `IDLE_REFRESH_MS` applies when nothing
-/// has.
+/// Interval between topology broadcasts when only the instances' applied positions have changed. If nothing
+/// has changed, `IDLE_REFRESH_MS` applies.
 const REFRESH_MS: Millis = 500;
 const IDLE_REFRESH_MS: Millis = 2_000;
 
@@ -66,7 +66,7 @@ pub struct ConnectedInstances {
     entries: BTreeMap<Incarnation, InstanceEntry>,
     started: Millis,
     departed_ms: Millis,
-    low: VersionVector,
+    low_water_mark: VersionVector,
     /// The writer's lease.
     pub(crate) writer_lease: WriterLeaseGrantor,
     pub(crate) readers: ReadLeaseGrantor,
@@ -78,8 +78,8 @@ pub struct ConnectedInstances {
 }
 
 impl ConnectedInstances {
-    /// Creates the registry when the node starts. No earlier incarnation has granted a lease after
-    /// `sole_since`. Disconnected instances are remembered for `departed_ms`.
+    /// Creates the registry when the node starts. `sole_since` is a time after which no earlier process of
+    /// this node can have granted a lease. Disconnected instances are remembered for `departed_ms`.
     pub fn new(sole_since: Millis, now: Millis, departed_ms: Millis) -> ConnectedInstances {
         let (entries, low, writer_lease, readers) = (
             BTreeMap::new(),
@@ -91,7 +91,7 @@ impl ConnectedInstances {
             entries,
             started: now,
             departed_ms,
-            low,
+            low_water_mark: low,
             writer_lease,
             readers,
             last_broadcast: None,
@@ -99,7 +99,8 @@ impl ConnectedInstances {
             any_silent: false,
         }
     }
-    /// Records that the volume was formed in this incarnation, so no older lease can exist.
+    /// Records that the volume was created during this process's lifetime, so no lease from before a restart
+    /// can exist.
     pub fn on_volume_formed(&mut self) {
         self.writer_lease.on_volume_formed();
         self.readers.on_volume_formed();
@@ -118,8 +119,8 @@ impl ConnectedInstances {
             .map(|(incarnation, _)| *incarnation);
         incarnation.map_or(0, |incarnation| self.readers.grant(incarnation, now))
     }
-    /// Returns the read lease holders that may lack the transaction, or `None` if they are not known yet. If
-    /// `late` is set, their leases are no longer renewed.
+    /// Returns the instances that hold a read lease and may not have applied the transaction, or `None` if
+    /// the lease holders are not known yet. If `late` is set, those instances' leases are no longer renewed.
     pub(crate) fn readers_lacking(
         &mut self,
         txn: TxnId,
@@ -167,13 +168,14 @@ impl ConnectedInstances {
         entry.connection = entry.connection.max(Some(connection));
     }
     /// Records the wire version that an instance uses with this node.
-    pub fn set_version(&mut self, incarnation: Incarnation, version: u8) {
+    pub fn set_wire_version(&mut self, incarnation: Incarnation, version: u8) {
         if let Some(entry) = self.entries.get_mut(&incarnation) {
             entry.version = version;
         }
     }
-    /// Returns whether there are instances and all of them, including recently departed ones, support
-    /// purging. Without any instance the node cannot tell which release they run.
+    /// Returns whether at least one instance is known and all known instances, including recently
+    /// disconnected ones, support tombstone purging. Without any instance, the node cannot tell which release
+    /// the instances run.
     pub(crate) fn all_support_purge(&self) -> bool {
         !self.entries.is_empty()
             && self.entries.values().all(|entry| entry.version >= purge::MIN_WIRE_VERSION)
@@ -231,17 +233,18 @@ impl ConnectedInstances {
             self.readers.release(incarnation);
         }
     }
-    /// Returns the low-water mark: the oldest snapshot that any instance reads. It never decreases and never
-    /// passes `end`, the end of the feed.
-    pub fn low(&mut self, end: &VersionVector, now: Millis) -> &VersionVector {
+    /// Returns the low-water mark: the oldest snapshot that any instance reads. It never decreases, and never
+    /// passes `end`, the position of the newest transaction in this node's change feed.
+    pub fn low_water_mark(&mut self, end: &VersionVector, now: Millis) -> &VersionVector {
         let lows = self.entries.values().filter_map(|entry| entry.low.clone());
-        // After a restart, give instances time to reconnect before advancing without them.
+        // After a restart, give instances time to reconnect before the low-water mark advances past their
+        // snapshots.
         let grace_expired = now.saturating_sub(self.started) >= self.departed_ms;
         let low = lows.reduce(|low, other| low.meet(&other)).or_else(|| grace_expired.then(|| end.clone()));
         if let Some(low) = low {
-            self.low.join(&low.meet(end));
+            self.low_water_mark.join(&low.meet(end));
         }
-        &self.low
+        &self.low_water_mark
     }
     /// Drops long-departed instances, and returns the topology to broadcast if it has changed or a refresh is
     /// due.
@@ -250,7 +253,7 @@ impl ConnectedInstances {
             entry.connection.is_some() || now.saturating_sub(entry.last_heard) < self.departed_ms
         };
         self.entries.retain(|_, entry| stays(entry));
-        let infos = self.infos(now);
+        let infos = self.instance_infos(now);
         let heartbeat =
             |info: &InstanceInfo| (info.incarnation, info.role, info.connected, info.tier, info.reads);
         let key = (writer_slots.to_vec(), infos.iter().map(heartbeat).collect());
@@ -267,7 +270,7 @@ impl ConnectedInstances {
         })
     }
     /// Returns the instances as they appear in the topology.
-    pub fn infos(&self, now: Millis) -> Vec<InstanceInfo> {
+    pub fn instance_infos(&self, now: Millis) -> Vec<InstanceInfo> {
         let info = |entry: &InstanceEntry| {
             let (silent, connected) = (now.saturating_sub(entry.last_heard), entry.connection.is_some());
             let responsive = connected && silent < RESPONSIVE_MS;
@@ -301,18 +304,22 @@ mod tests {
     #[test]
     fn low_water_mark_waits_for_departed_instances_and_is_monotonic() {
         let mut instances = ConnectedInstances::new(0, 0, 100);
-        assert_eq!(*instances.low(&up_to(0, 9), 50), VersionVector::new(), "instances get time to reconnect");
+        assert_eq!(
+            *instances.low_water_mark(&up_to(0, 9), 50),
+            VersionVector::new(),
+            "instances get time to reconnect"
+        );
         instances.on_connected(&peer(SHOP), ConnectionId(1), 50);
         instances.on_heartbeat(SHOP, ConnectionId(1), reads(4), 60);
-        assert_eq!(*instances.low(&up_to(0, 9), 60), up_to(0, 4));
+        assert_eq!(*instances.low_water_mark(&up_to(0, 9), 60), up_to(0, 4));
         instances.on_disconnected(SHOP, ConnectionId(1), true, 70);
         instances.topology_update(&[], 169);
-        assert_eq!(*instances.low(&up_to(0, 9), 169), up_to(0, 4));
+        assert_eq!(*instances.low_water_mark(&up_to(0, 9), 169), up_to(0, 4));
         instances.topology_update(&[], 170);
-        assert_eq!(*instances.low(&up_to(0, 9), 170), up_to(0, 9));
+        assert_eq!(*instances.low_water_mark(&up_to(0, 9), 170), up_to(0, 9));
         instances.on_connected(&peer(SHOP), ConnectionId(2), 180);
         instances.on_heartbeat(SHOP, ConnectionId(2), reads(5), 180);
-        assert_eq!(*instances.low(&up_to(0, 9), 180), up_to(0, 9));
+        assert_eq!(*instances.low_water_mark(&up_to(0, 9), 180), up_to(0, 9));
     }
 
     #[test]

@@ -52,15 +52,15 @@ pub use upload::FRAGMENT_BYTES;
 /// Milliseconds on a monotonic clock.
 pub type Millis = u64;
 
-/// How long a proposal with a write quorum of accepts waits for a fast quorum before it starts the second
-/// round.
+/// How long a proposal that a write quorum has accepted waits for the additional accepts that would commit it
+/// in one round trip. After that, it starts a second round.
 const FAST_QUORUM_WAIT_MS: Millis = 10;
-/// How long a proposal that cannot make progress waits before it is recovered by ballots.
+/// How long a proposal that cannot make progress waits before its outcome is decided by Paxos recovery.
 const STUCK_TIMEOUT_MS: Millis = 60;
-/// How long a proposal waits while too many nodes are unable to vote. It is then recovered, which aborts it:
-/// such nodes refuse new proposals but still take part in ballots.
+/// How long a proposal waits while too many storage nodes are unable to vote. Paxos recovery then aborts it,
+/// which works because such nodes refuse new proposals but still take part in recovery.
 const UNABLE_TIMEOUT_MS: Millis = 1_000;
-/// How long a recoverer with a quorum of promises waits for the remaining nodes.
+/// How long a transaction recovery that has a quorum of Paxos promises waits for the remaining nodes.
 const PROMISE_GRACE_MS: Millis = 15;
 /// Initial retransmission delay for an unanswered request. It doubles with each attempt.
 const RESEND_MS: Millis = 500;
@@ -70,11 +70,13 @@ const RESEND_MAX_MS: Millis = 4_000;
 const SPLIT_VOTE_TIMEOUT_MS: Millis = 2_000;
 /// Maximum number of remembered transactions whose clients timed out before learning the outcome.
 const ABANDONED_MAX: usize = 256;
-/// Retry delay for a fence that a node refused because of the current writer's lease.
+/// Delay before asking a storage node for the writer slot again, after it refused because the current
+/// writer's lease was still valid.
 const LEASED_RETRY_MS: Millis = 20;
-/// Competing recoverers back off for a random time. The initial bound is this value or the duration of the
-/// failed attempt, whichever is longer, because a round can take a second on a busy host. The bound doubles
-/// with each attempt, up to a limit, until one recoverer completes both rounds.
+/// Processes that compete to recover the same transaction back off for a random time. The initial upper bound
+/// is this value or the duration of the failed attempt, whichever is longer, because a round can take a
+/// second on a busy host. The bound doubles with each attempt, up to a limit, until one process completes
+/// both Paxos phases.
 const RECOVERY_BACKOFF_MS: Millis = 16;
 const RECOVERY_BACKOFF_MAX_MS: Millis = 2_000;
 /// Maximum number of remembered transaction outcomes.
@@ -98,8 +100,8 @@ pub struct Proposal {
 pub(crate) enum ProposalResult {
     /// Committed. The transaction is applied locally before this is reported.
     Committed(TxnId),
-    /// Aborted because a base was overwritten (`stale`, so a retry cannot succeed) or because of conflicts
-    /// with the undecided `blockers`.
+    /// Aborted. If `stale` is set, a row that the transaction read has since been overwritten, so a retry
+    /// cannot succeed. Otherwise it conflicted with the undecided transactions in `blockers`.
     Aborted { stale: bool, blockers: Vec<TxnId> },
     /// Not proposed: this instance holds no writer slot, or not in the epoch in which the transaction began.
     NoWriterSlot,
@@ -111,7 +113,7 @@ pub(crate) enum CoordinatorAction {
     Send(StorageId, Request),
     /// Send to every connected storage node.
     Broadcast(Request),
-    /// Apply the next item of this instance's stream to the cache.
+    /// Apply the next of this instance's own decided transactions to the cache.
     Apply(FeedItem),
     /// Report the result of the proposal with this ticket.
     Finish(u64, ProposalResult),
@@ -119,10 +121,11 @@ pub(crate) enum CoordinatorAction {
     UploadProgress(u64),
     /// A recovery has decided the transaction.
     Resolved(TxnId, TxnOutcome),
-    /// The writer slot is acquired. Proposals on this stream may begin once its start has been applied.
+    /// This instance acquired the writer slot. It may propose transactions in the new epoch once it has
+    /// applied everything from the earlier epochs.
     WriterSlotAcquired(StreamId),
-    /// The writer slot was not acquired because of a competing promise or grant. Holds the highest epoch
-    /// known to be granted.
+    /// The writer slot was not acquired, because storage nodes promised or granted it to a competitor. The
+    /// value is the highest epoch known to be granted.
     AcquireFailed(Epoch),
     /// The writer slot was lost to this epoch. Undecided proposals remain until their outcome is known.
     WriterSlotLost(Epoch),
@@ -150,7 +153,7 @@ struct OpenProposal {
     phase: ProposalPhase,
     since: Millis,
     sent: Millis,
-    /// Delay after `sent` until the next retransmission.
+    /// How long after `sent` the request is retransmitted.
     resend: Millis,
 }
 
@@ -198,24 +201,26 @@ pub(crate) struct Coordinator {
     quorum: Quorum,
     incarnation: Incarnation,
     connected: NodeSet,
-    /// Connected nodes that have reported the newest generations. Only their replies count.
+    /// Connected storage nodes that have reported the newest disk generations. Only their replies count
+    /// toward a quorum.
     up: NodeSet,
     /// The newest disk generations reported by any node.
     generations: DiskGenerations,
     reported_generations: [DiskGenerations; NODES_MAX],
-    /// The epoch closure that opened the writer slot this instance holds.
+    /// The record that ended the previous epochs when this instance acquired its current writer slot.
     closure: Option<EpochClosure>,
     next: Seq,
     open: BTreeMap<TxnId, OpenProposal>,
-    /// The vector that this instance is known to have applied.
+    /// The version vector up to which this instance is known to have applied transactions.
     applied: VersionVector,
-    /// Feed resets have skipped this instance's open transactions up to this position.
+    /// The position up to which a reset of the change feed has skipped this instance's own proposals. The
+    /// feed will not report their outcomes.
     skipped_to: StreamPosition,
     uploads: PayloadUploads,
     /// Transactions that released their row locks but may still commit. Used in single-master mode.
     abandoned: VecDeque<SharedTxn>,
-    /// The newest transaction evicted from `abandoned`. A proposal that has not seen it may overlap an
-    /// evicted one.
+    /// The newest transaction that was evicted from `abandoned`. A proposal that has not seen it may write
+    /// the same keys as an evicted transaction.
     forgotten: Option<TxnId>,
     recoveries: BTreeMap<TxnId, TxnRecovery>,
     fencing: Option<FenceAttempt>,
@@ -293,13 +298,13 @@ impl Coordinator {
         }
         self.connected.add(node);
         if self.reported_generations[usize::from(node.0)] == self.generations {
-            self.sync_node(node);
+            self.resend_pending_to_node(node);
         } else {
             self.out.push(CoordinatorAction::Send(node, Request::Generations(self.generations)));
         }
     }
     /// Starts counting a node's replies and sends it every pending request.
-    fn sync_node(&mut self, node: StorageId) {
+    fn resend_pending_to_node(&mut self, node: StorageId) {
         self.up.add(node);
         if let Some(closure) = &self.closure {
             self.out.push(CoordinatorAction::Send(node, Request::Activated(closure.clone())));
@@ -328,8 +333,8 @@ impl Coordinator {
         self.uploads.node_down(node);
         self.tick();
     }
-    /// Proposes a transaction on this instance's stream. A large one is proposed after its bulk payload is
-    /// uploaded.
+    /// Proposes a transaction to the storage nodes. A large transaction is proposed only after its payload
+    /// has been uploaded.
     pub(crate) fn propose(&mut self, proposal: Proposal) {
         let Proposal { ticket, deps, writes, checks, bulk } = proposal;
         match bulk {
@@ -356,7 +361,8 @@ impl Coordinator {
             self.out.push(CoordinatorAction::Finish(ticket, ProposalResult::NoWriterSlot));
             return None;
         };
-        // Second, it must not overlap an abandoned transaction of this writer that it has not seen.
+        // The second single-master condition: the transaction must not write the same keys as an abandoned
+        // transaction of this writer that it has not seen, because that one may still commit.
         let hidden =
             |abandoned_txn: &&SharedTxn| !txn.deps.sees(abandoned_txn.id) && abandoned_txn.may_overlap(&txn);
         let abandoned_txn = self.abandoned.iter().find(hidden).map(|abandoned_txn| abandoned_txn.id);
@@ -404,7 +410,7 @@ impl Coordinator {
         }
         true
     }
-    /// Requests a transaction's outcome. Recovery starts after `delay` unless the transaction is settled
+    /// Asks for a transaction's outcome. Recovery starts after `delay`, unless the transaction is decided
     /// first.
     pub(crate) fn resolve(&mut self, txn: TxnId, delay: Millis) {
         if self.open.contains_key(&txn) {
@@ -420,9 +426,9 @@ impl Coordinator {
         }
         self.start_recovery(txn, None, delay);
     }
-    /// Records that the feed has been applied up to `ordered`, and cancels recoveries up to there. Recoveries
-    /// of this instance's open proposals continue, because nothing else reports their outcome. Commits that
-    /// waited for their dependencies may now be applied.
+    /// Records that the instance has applied all transactions up to `ordered`, and cancels the recoveries of
+    /// those transactions. Recoveries of this instance's own proposals continue, because nothing else reports
+    /// their outcome. Commits that waited for their dependencies may now be applied.
     pub(crate) fn on_feed_applied(&mut self, ordered: &VersionVector) {
         self.applied.join(ordered);
         let open = &self.open;
@@ -430,11 +436,12 @@ impl Coordinator {
             .retain(|txn, recovery| recovery.required || open.contains_key(txn) || !ordered.sees(*txn));
         self.apply_decided_prefix();
     }
-    /// Decides this instance's proposals from a feed item, which happens if a recoverer was faster or the
-    /// writer slot was lost. Proposals that the feed passes over were aborted.
+    /// Learns the outcome of this instance's own proposals from the storage nodes' change feed. This happens
+    /// if another process recovered them first, or if the writer slot was lost. Proposals that the feed skips
+    /// were aborted.
     pub(crate) fn on_own_feed_item(&mut self, item: &FeedItem) {
         if let FeedItem::Commit(txn) = item {
-            self.decide_own(txn.id, TxnOutcome::Commit);
+            self.decide_own_txn(txn.id, TxnOutcome::Commit);
         }
         let (writer_slot, to) = item.end_position();
         let from = self.skipped_to;
@@ -442,17 +449,17 @@ impl Coordinator {
         let passed = |txn: &TxnId| txn.writer_slot == writer_slot && txn.position() > from;
         let aborted: Vec<TxnId> = self.open.range(..=last).map(|(txn, _)| *txn).filter(passed).collect();
         for txn in aborted {
-            self.decide_own(txn, TxnOutcome::Abort); // no effect if already decided
+            self.decide_own_txn(txn, TxnOutcome::Abort); // no effect if already decided
         }
     }
-    /// Handles a feed reset to `to`. This instance's proposals in the skipped range are recovered to learn
-    /// their outcome.
+    /// Handles a jump of the change feed to `to`. The feed will not report this instance's proposals in the
+    /// skipped range, so they are recovered to learn their outcome.
     pub(crate) fn on_feed_reset(&mut self, to: &VersionVector) {
         self.applied.join(to);
         let left_out: Vec<TxnId> = self.open.keys().filter(|txn| to.sees(**txn)).copied().collect();
         for txn in left_out {
             self.skipped_to = self.skipped_to.max(txn.position());
-            self.recover_own(txn, 0);
+            self.recover_own_txn(txn, 0);
         }
     }
     /// Releases the writer slot. Nothing new is proposed, but undecided proposals continue.
@@ -464,8 +471,8 @@ impl Coordinator {
         if let Reply::Generations(generations) = reply {
             return self.on_generations(node, generations);
         }
-        // Ignore replies sent under older generations or by a node that is considered down. Its requests are
-        // resent when it counts again.
+        // Ignore replies from a node that is considered down or has not yet reported the newest disk
+        // generations. Its requests are resent once it is up to date.
         if !self.up.contains(node) {
             return;
         }
@@ -534,7 +541,7 @@ impl Coordinator {
         }
         let current = generations == self.generations;
         if current && self.connected.contains(node) && !self.up.contains(node) {
-            self.sync_node(node);
+            self.resend_pending_to_node(node);
         }
     }
 
@@ -561,7 +568,7 @@ impl Coordinator {
             }
         }
         for txn in unsure {
-            self.recover_own(txn, 0);
+            self.recover_own_txn(txn, 0);
         }
         self.restart_recoveries();
         if self.fencing.is_some() {
@@ -569,7 +576,7 @@ impl Coordinator {
         }
     }
 
-    // ---- shared ----
+    // ---- helpers for proposals, recovery and fencing ----
 
     pub(crate) fn tick(&mut self) {
         let fast: Vec<TxnId> = self

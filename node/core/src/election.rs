@@ -24,25 +24,26 @@ pub(crate) const SILENT_MS: u32 = 1_500;
 /// A writer serves reads only if a read quorum answered a heartbeat sent within this time. It is shorter than
 /// [`SILENT_MS`], so the writer stops serving reads before any replica campaigns.
 pub(crate) const LEASE_MS: Millis = 1_000;
-/// Additional campaign delay for each rank.
+/// How much longer each candidate waits before campaigning than the one ranked before it.
 pub(crate) const RANK_STEP_MS: Millis = 250;
-/// Campaign delay when the writer reports that it has stepped down but is still connected. The report may
-/// date from just before it acquired the writer slot.
+/// How long to wait before campaigning when the writer is still connected but reports that it is a replica.
+/// The wait guards against an outdated report from just before that instance became the writer.
 pub(crate) const STEP_DOWN_GRACE_MS: Millis = 50;
 /// How long a replica waits after a step-down when another instance was named as the successor.
 const SUCCESSOR_WAIT_MS: Millis = 2_000;
 /// How long the first election of a volume waits for other candidates to appear.
 pub(crate) const FIRST_WAIT_MS: Millis = 300;
-/// How long a candidate may take from being granted the writer slot to activating it.
+/// How long an election winner may take from being granted the writer slot to being ready for writes.
 pub(crate) const ACTIVATION_TIMEOUT_MS: Millis = 3_000;
-/// The activation timeout when rivals were granted the same epoch. It is shorter because each may be waiting
-/// for a rival that has given up.
+/// Replaces `ACTIVATION_TIMEOUT_MS` when storage nodes granted the same epoch to different candidates. It is
+/// shorter because each candidate may be waiting for another that has given up.
 const CONTESTED_ACTIVATION_TIMEOUT_MS: Millis = 500;
 
 /// In multi-master mode, how long to wait before recovering a live instance's undecided transaction.
 pub(crate) const RIVAL_RECOVERY_DELAY_MS: Millis = 40;
-/// In single-master mode, how long to wait before recovering a live writer's undecided transaction. It
-/// exceeds the time after which a silent writer counts as failed, which ends the wait.
+/// In single-master mode, how long to wait before recovering an undecided transaction of a live writer. This
+/// is longer than the failure detection timeout, so if the writer goes silent, failure detection ends the
+/// wait first.
 pub(crate) const WRITER_RECOVERY_DELAY_MS: Millis = 5_000;
 
 const _: () = assert!(
@@ -58,7 +59,7 @@ struct TopologyView {
     instances: Vec<InstanceInfo>,
 }
 
-/// Decides when this instance campaigns.
+/// Decides when this instance tries to become the writer.
 pub(crate) struct Election {
     incarnation: Incarnation,
     quorum: Quorum,
@@ -92,7 +93,7 @@ impl Election {
     ) {
         self.views[usize::from(node.0)] = Some(TopologyView { writer_slots, instances });
     }
-    /// Discards the view of a disconnected storage node.
+    /// Discards the topology that a storage node reported, because it has disconnected.
     pub(crate) fn on_node_down(&mut self, node: StorageId) {
         self.views[usize::from(node.0)] = None;
     }
@@ -123,9 +124,9 @@ impl Election {
         found.sort_by_key(|info| info.ordinal);
         found
     }
-    /// Returns whether a write quorum of storage nodes does not hear from this incarnation. That quorum
-    /// intersects every read quorum that could renew the writer's lease, and acquiring the writer slot needs
-    /// a write quorum anyway.
+    /// Returns whether a write quorum of storage nodes no longer receives heartbeats from this instance
+    /// process. The process then cannot renew a writer lease, because every read quorum overlaps that write
+    /// quorum. Replacing it needs a write quorum anyway.
     pub(crate) fn is_unreachable(&self, incarnation: Incarnation) -> bool {
         let hears = |view: &TopologyView| {
             view.instances
@@ -149,7 +150,7 @@ impl Election {
             ClusterMode::MultiMaster => rival,
         }
     }
-    /// Returns whether a read quorum of storage nodes reports the incarnation as a reader.
+    /// Returns whether a read quorum of storage nodes reports that this instance process is now a replica.
     fn has_stepped_down(&self, incarnation: Incarnation) -> bool {
         let reads = |view: &TopologyView| {
             view.instances
@@ -158,8 +159,8 @@ impl Election {
         };
         self.views.iter().flatten().filter(|view| reads(view)).count() >= self.quorum.read()
     }
-    /// Returns why an incarnation lost the writer slot. It uses a read quorum of views, because individual
-    /// storage nodes may be out of date.
+    /// Returns why an instance process lost the writer slot. It uses the reports of a read quorum, because
+    /// individual storage nodes may be out of date.
     pub(crate) fn loss_reason(&self, incarnation: Incarnation) -> WriterLossReason {
         let connected = |view: &TopologyView| {
             view.instances.iter().any(|info| info.incarnation == incarnation && info.connected)
@@ -173,9 +174,10 @@ impl Election {
             WriterLossReason::Silent
         }
     }
-    /// Returns how long to wait for another incarnation to activate the epoch that it was granted. The result
-    /// is zero if grants are split so that no rival can reach a write quorum. This incarnation has abandoned
-    /// its own grants, or it would not be campaigning; a rival may have done the same.
+    /// Returns how long to wait for another candidate that was granted `epoch` to become the writer. Returns
+    /// zero if the storage nodes' grants are split so that no other candidate can reach a write quorum.
+    /// Grants to this process do not count, because it has given up that attempt; another candidate may have
+    /// given up too.
     fn activation_timeout(&self, writer_slot: WriterSlot, epoch: Epoch) -> Millis {
         let of_writer_slot = |view: &TopologyView| {
             view.writer_slots
@@ -202,7 +204,7 @@ impl Election {
     pub(crate) fn is_campaign_pending(&self) -> bool {
         self.vacant_since.is_some()
     }
-    /// Returns the epoch to campaign with, if it is time to campaign.
+    /// Returns the epoch to request, if this instance should try to become the writer now.
     pub(crate) fn campaign(&mut self, now: Millis) -> Option<Epoch> {
         let views = self.views.iter().flatten().count();
         if views < self.quorum.write() {
@@ -240,7 +242,8 @@ impl Election {
             _ if only_resigned => STEP_DOWN_GRACE_MS,
             _ => 0,
         };
-        // A holder that never activated the writer slot remains a candidate.
+        // Exclude the previous holder from the ranking only if it actually became the writer. Otherwise it is
+        // still a candidate.
         let rank = self.rank(holder.filter(|holder| holder.active).map(|holder| holder.incarnation))?;
         (waited >= first + RANK_STEP_MS * rank).then_some(Epoch(epoch.0 + 1))
     }

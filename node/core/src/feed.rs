@@ -1,8 +1,9 @@
-//! The in-memory buffer of recently decided transactions, and each subscriber's position in it.
+//! A storage node's change feed: the in-memory buffer of recently decided transactions, and each subscriber's
+//! position in it.
 //!
 //! All subscribers read the same chunks at their own pace. A chunk is encoded once, when it is first sent.
-//! Chunks are evicted only when the buffer is full and the row store has applied them, so evicted history can
-//! be read from there.
+//! Chunks are evicted only when the buffer is full and the row store has applied them, so evicted
+//! transactions can still be read from the row store.
 //!
 //! ```text
 //! subscriber ─ next ─▶ Chunk: send it │ Reset: restart there │ FromRowStore: send stored history │ Wait
@@ -17,15 +18,15 @@ use crate::ids::VersionVector;
 use crate::txn::Txn;
 use crate::wire::{FeedItem, Reply, WIRE_VERSION, Wire};
 
-/// Approximate size of the in-memory feed buffer.
+/// Approximate size of the in-memory buffer of recently decided transactions.
 pub const FEED_BYTES: usize = 4 << 20;
 const ITEM_BYTES: usize = 64;
 
-/// A batch of consecutive feed items.
+/// A batch of consecutive decided transactions, sent to subscribers as one message.
 #[derive(Debug)]
 pub struct FeedChunk {
     items: Vec<FeedItem>,
-    /// The vector that a subscriber reaches by applying this chunk.
+    /// The version vector that a subscriber reaches by applying this chunk.
     after: VersionVector,
     low: VersionVector,
     bytes: usize,
@@ -46,7 +47,8 @@ impl FeedChunk {
     }
     /// Returns [`FeedChunk::reply`] encoded in the given wire version.
     pub fn encoded(&self, at: &VersionVector, version: u8) -> Bytes {
-        // Only the current version is cached, because older subscribers exist only during an upgrade.
+        // Only the encoding in the current wire version is cached, because subscribers with older versions
+        // exist only during an upgrade.
         if version != WIRE_VERSION || self.items.iter().any(|item| includes_item(at, item)) {
             return self.reply(at).encode_for_version(version);
         }
@@ -97,7 +99,8 @@ impl FeedBuffer {
             self.first += 1;
         }
     }
-    /// Publishes the low-water mark to subscribers. Returns false if it is unchanged.
+    /// Publishes the low-water mark (the oldest snapshot in use) to subscribers. Returns false if it is
+    /// unchanged.
     pub fn set_low(&mut self, low: &VersionVector) -> bool {
         if self.low == *low {
             return false;
@@ -112,7 +115,7 @@ impl FeedBuffer {
         self.chunks.push_back(Arc::new(FeedChunk { items, after, low, bytes, encoded: OnceLock::new() }));
         self.bytes += bytes;
     }
-    /// Returns the vector after the newest item.
+    /// Returns the version vector that includes the newest buffered transaction.
     pub fn end(&self) -> &VersionVector {
         &self.end
     }
@@ -130,23 +133,24 @@ impl FeedBuffer {
 pub enum NextDelivery {
     /// Send this chunk without the items that the subscriber has, then call [`FeedSubscriber::mark_sent`].
     Chunk(Arc<FeedChunk>),
-    /// Tell the subscriber to restart at this vector.
+    /// Tell the subscriber to drop its cache and continue from this version vector.
     Reset(VersionVector),
-    /// Send the row store's history from this vector, then call [`FeedSubscriber::mark_stored_sent`] or
-    /// [`FeedSubscriber::history_lost`].
+    /// The transactions after this version vector are no longer buffered, so read them from the row store and
+    /// send them. Then call [`FeedSubscriber::mark_backlog_sent`], or [`FeedSubscriber::history_lost`] if the
+    /// row store no longer has them.
     FromRowStore(VersionVector),
     /// There is nothing to send until a new chunk arrives.
     Wait,
 }
 
-/// A subscriber's position in the feed.
+/// A subscriber's position in the feed of decided transactions.
 #[derive(Debug)]
 pub struct FeedSubscriber {
-    /// The subscriber has everything up to this vector.
+    /// The subscriber has received all transactions up to this version vector.
     at: VersionVector,
     /// Number of the next chunk to send, or `None` if not yet determined.
     next: Option<u64>,
-    /// Whether the row store no longer has the history that the subscriber lacks.
+    /// Whether the transactions that the subscriber still needs are no longer in the row store.
     history_lost: bool,
 }
 
@@ -194,11 +198,13 @@ impl FeedSubscriber {
             }
         }
     }
-    /// Records that stored history up to `to` has been sent.
-    pub fn mark_stored_sent(&mut self, to: &VersionVector) {
+    /// Records that the subscriber was sent the older transactions from the row store, up to the position
+    /// `to`.
+    pub fn mark_backlog_sent(&mut self, to: &VersionVector) {
         self.at.join(to);
     }
-    /// Records that the history this subscriber lacks is no longer stored, so it must be reset.
+    /// Records that the transactions that this subscriber needs are no longer stored, so it must drop its
+    /// cache and skip ahead.
     pub fn history_lost(&mut self) {
         self.history_lost = true;
     }
@@ -212,7 +218,7 @@ pub fn item_bytes(item: &FeedItem) -> usize {
     }
 }
 
-/// Returns the length of the bulk payload that the item references, or 0.
+/// Returns the size of the separately stored payload if the item is a large transaction, otherwise 0.
 pub fn payload_bytes(item: &FeedItem) -> usize {
     let FeedItem::Commit(txn) = item else { return 0 };
     txn.bulk.as_ref().map_or(0, |bulk| usize::try_from(bulk.bytes).unwrap_or(usize::MAX))
@@ -302,7 +308,7 @@ mod tests {
         }
         assert_eq!(feed.chunks.len(), 6);
         assert!(matches!(slow.next(&feed), NextDelivery::FromRowStore(from) if from == up_to(0, 1)));
-        slow.mark_stored_sent(&up_to(0, 2));
+        slow.mark_backlog_sent(&up_to(0, 2));
         assert_eq!(chunk(&mut slow, &feed), encode(&[commit(3, 1 << 20)], &VersionVector::new()));
         for seq in 9..=12 {
             feed.push(vec![commit(seq, 1 << 20)], &up_to(0, 12));

@@ -23,7 +23,7 @@ pub struct WriterSlot(pub u16);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Epoch(pub u64);
 
-/// A transaction's sequence number within its stream. It starts at 1 and has no gaps.
+/// A transaction's sequence number within its writer slot and epoch. It starts at 1 and has no gaps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Seq(pub u64);
 
@@ -31,7 +31,7 @@ pub struct Seq(pub u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Incarnation(pub u64);
 
-/// Identifies a connection to a storage node within the node's incarnation. Later connections have higher
+/// Identifies a connection to a storage node, uniquely until the node restarts. Later connections have higher
 /// numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId(pub u64);
@@ -41,7 +41,7 @@ pub struct ConnectionId(pub u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BulkPayloadId {
     pub incarnation: Incarnation,
-    /// Sequence number among the incarnation's payloads.
+    /// Sequence number among the payloads that this process has created.
     pub number: u64,
 }
 
@@ -70,7 +70,7 @@ pub struct StreamPosition {
     pub seq: Seq,
 }
 
-/// Identifies a transaction by its stream and sequence number.
+/// Identifies a transaction by its writer slot, epoch and sequence number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TxnId {
     pub writer_slot: WriterSlot,
@@ -87,15 +87,16 @@ impl TxnId {
     }
 }
 
-/// Identifies a version of a key by its height and the transaction that wrote it.
+/// Identifies a version of a key by its version number (`height`) and the transaction that wrote it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyVersion {
     pub height: Height,
     pub txn: TxnId,
 }
 
-/// A ballot for one transaction. Round 0 is the fast vote, round 1 belongs to the transaction's own
-/// coordinator, rounds from 2 to recoverers. Total order: round, then proposer.
+/// A Paxos ballot for deciding one transaction. Round 0 is the initial (fast) vote, round 1 is reserved for
+/// the transaction's own coordinator, and higher rounds are for recovery. Ballots are ordered by round, then
+/// by proposer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ballot {
     pub round: u32,
@@ -106,7 +107,7 @@ pub struct Ballot {
 impl Ballot {
     /// The ballot of the fast vote, which is lower than all others.
     pub const FAST: Ballot = Ballot { round: 0, proposer: Incarnation(0) };
-    /// The coordinator's own second round.
+    /// The ballot that a transaction's own coordinator uses if the fast vote does not decide.
     pub const COORDINATOR: Ballot = Ballot { round: 1, proposer: Incarnation(0) };
 }
 

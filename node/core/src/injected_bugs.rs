@@ -7,33 +7,37 @@
 /// A protocol rule that a test can deliberately violate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InjectedBug {
-    /// A recoverer that finds enough accepts for a fast commit proposes ABORT nevertheless.
+    /// Recovery proposes ABORT even though it found enough accepts that the transaction may have committed in
+    /// the fast round.
     SkipMustCommit,
-    /// A storage node that lacks the bases of a proposal refuses it, instead of learning them.
+    /// A storage node rejects a proposal that is based on row versions it has not received yet, instead of
+    /// recording them as committed.
     BaseNotLearnt,
     /// A storage node asked about a decided transaction answers as if it had never heard of it.
     DecisionForgotten,
     /// A storage node grants the writer slot while the previous writer's lease is still valid.
     LeaseForgotten,
-    /// A bulk payload is resent from its start to a storage node that is slow to respond.
+    /// A large transaction's payload is resent from its start to a storage node that is slow to respond.
     PayloadResentFromStart,
     /// A linearizable read accepts one reply fewer than a read quorum.
     ReadQuorumTooSmall,
     /// A storage node sends replies before their state is durable.
     RepliesBeforeWrite,
-    /// A key whose tombstone was purged is written at height 1 again.
+    /// A key whose tombstone was purged restarts at version number 1 when it is written again.
     HeightsRestart,
-    /// A storage node compares only heights where a write is based on a floor.
+    /// A storage node detects conflicts by version number alone, even for a key that may have been purged.
     FloorComparedByHeight,
     /// A tombstone is purged although a snapshot still reads the row that it deleted.
     TombstonePurgedEarly,
-    /// A storage node deletes a log segment once the row store has applied it, even if that is not durable.
+    /// A storage node deletes a log segment once the row store has applied it, even if the applied rows are
+    /// not durable yet.
     SegmentDroppedEarly,
     /// A storage node removes versions of rows that a snapshot still reads.
     VersionForgotten,
-    /// A writer acknowledges a commit that a read lease holder may lack.
+    /// A writer acknowledges a commit that an instance with a read lease may not have applied.
     ReadersForgotten,
-    /// A storage node accepts a transaction that seals a key without looking for read checks of that key.
+    /// A storage node accepts a transaction that seals a key (for example, deletes a referenced row) without
+    /// looking for other transactions' read checks of that key.
     SealIgnored,
     /// A base backup uses the current rows without waiting for a read index.
     CheckpointSkipsReadIndex,

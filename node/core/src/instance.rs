@@ -7,7 +7,7 @@
 //! ```
 //!
 //! It combines voting and recovery ([`Coordinator`]), writer election ([`Election`]), connections
-//! ([`StorageLinks`]) and reads ([`BlockReads`], [`ReadIndexTracker`]). Its submodules manage the writer slot
+//! ([`StorageLinks`]) and reads ([`BlockReadTracker`], [`ReadIndexTracker`]). Its submodules manage the writer slot
 //! (`writer_slot`) and pending commits (`commits`). A driver feeds it every event and performs the resulting
 //! actions in order.
 //!
@@ -22,14 +22,14 @@ mod writer_slot;
 
 use std::time::Duration;
 
-use crate::block_reads::BlockReads;
+use crate::block_reads::BlockReadTracker;
 use crate::coordinator::{Coordinator, CoordinatorAction, Millis, Proposal};
 use crate::election::{Election, SINGLE_MASTER_SLOT};
 use crate::ids::{Epoch, Incarnation, StorageId, StreamId, TxnId, VersionVector, WriterSlot};
 use crate::links::{FeedSubscription, StorageLinks};
 use crate::quorum::{ClusterMode, Quorum};
 use crate::read_index::{self, ReadIndexTracker, SLOW_MS};
-use crate::read_leases::VisibilityTracker;
+use crate::read_leases::CommitAckQueue;
 use crate::wire::{BlockRequest, FeedItem, InstanceInfo, InstanceRole, Reply, Request, RowBlock};
 
 use commits::{NodeRefusals, PendingCommits};
@@ -38,7 +38,8 @@ use writer_slot::{PendingStepDown, WriterState};
 pub use commits::CommitError;
 pub use writer_slot::Takeover;
 
-/// The driver's handle types for each kind of request. A handle is returned with the response.
+/// The types that the caller uses to route each kind of response back to the requesting session. A handle is
+/// passed in with a request and returned with its response.
 pub trait ReplyHandles {
     type Commit;
     type ReadIndex;
@@ -83,7 +84,7 @@ pub enum InstanceEvent<A: ReplyHandles> {
     NodeReply(StorageId, Reply),
     /// A session has sent a request.
     Request(SessionRequest<A>),
-    /// An injected fault: ignore the feed for the next few batches.
+    /// An injected fault: ignore the storage nodes' change feed for the next few event batches.
     SuspendFeed,
     /// All queued events have been delivered. The driver sends this every few milliseconds while
     /// [`InstanceStateMachine::is_busy`], and several times a second otherwise.
@@ -96,7 +97,8 @@ pub enum InstanceEvent<A: ReplyHandles> {
 pub enum SessionResponse<A: ReplyHandles> {
     /// The result of a commit.
     Commit(A::Commit, Result<TxnId, CommitError>),
-    /// An applied vector that covers the read index, or the reason for the failure.
+    /// An applied version vector that includes every commit acknowledged before the request, or the reason
+    /// for the failure.
     ReadIndex(A::ReadIndex, Result<VersionVector, String>),
     /// The block of rows, or the reason for the failure.
     BlockRead(A::BlockRead, Result<RowBlock, String>),
@@ -104,7 +106,7 @@ pub enum SessionResponse<A: ReplyHandles> {
     StepDown(A::StepDown),
 }
 
-/// An effect that the driver must perform. Actions are performed in the order given.
+/// An effect that the caller of the state machine must perform. Actions are performed in the order given.
 pub enum InstanceAction<A: ReplyHandles> {
     /// Send to a storage node, if it is connected.
     Send(StorageId, Request),
@@ -114,19 +116,20 @@ pub enum InstanceAction<A: ReplyHandles> {
     Close(StorageId),
     /// Apply decided transactions to the cache, in this order.
     Apply(Vec<FeedItem>),
-    /// Drop all cached rows and continue from this vector.
+    /// Drop all cached rows and continue from this version vector.
     Reset(VersionVector),
     /// The new low-water mark: no instance reads a snapshot older than this vector.
     LowWater(VersionVector),
-    /// The volume purges tombstones: [`crate::cache::Cache::begin_purging`].
+    /// The storage nodes have started purging tombstones, so call [`crate::cache::Cache::begin_purging`].
     Purging,
     /// Reads may be served until this time. [`Millis::MAX`] means no limit.
     ReadsUntil(Millis),
-    /// In multi-master mode, local reads are linearizable until this time. 0 means that they need a read
-    /// index.
+    /// In multi-master mode, local reads are linearizable until this time. 0 means that a read must first ask
+    /// the storage nodes for a read index.
     ReadLeaseUntil(Millis),
-    /// With a stream, the writer slot is held, all earlier epochs are applied, and writes may begin. With
-    /// `None`, the slot is lost, and open transactions that have written can no longer commit.
+    /// The instance's writer role changed. `Some` means that it holds the writer slot, has applied all
+    /// earlier epochs, and may write. `None` means that it lost the slot, so open transactions that have
+    /// written can no longer commit.
     WriterSlot(Option<StreamId>),
     /// Send a response to a session.
     Respond(SessionResponse<A>),
@@ -151,7 +154,8 @@ pub struct VolumeStatus {
     /// The writer slot held and open for writing, with its epoch.
     pub writer_slot: Option<(WriterSlot, Epoch)>,
     pub acquiring: bool,
-    /// Whether the instance follows the feed, has caught up at least once, and is connected to a read quorum.
+    /// Whether the instance receives changes from a storage node, has caught up at least once, and is
+    /// connected to a read quorum.
     pub following: bool,
     /// In single-master mode, the name and epoch of the newest known writer.
     pub writer: Option<(String, Epoch)>,
@@ -169,25 +173,25 @@ pub struct InstanceStateMachine<A: ReplyHandles> {
     coordinator: Coordinator,
     election: Election,
     links: StorageLinks,
-    blocks: BlockReads<A::BlockRead>,
+    blocks: BlockReadTracker<A::BlockRead>,
     read_index: ReadIndexTracker<A::ReadIndex>,
     /// When the last read index probe, which measures replication lag, started.
     probe_started: Duration,
     lag_us: Option<u64>,
-    /// The vector that the driver has applied once it has performed all actions.
+    /// The version vector that the cache will have reached once the caller has performed all emitted actions.
     applied: VersionVector,
     /// The oldest snapshot in use at the end of the last batch.
     low: VersionVector,
-    /// Whether the feed was reset during this batch.
+    /// Whether the change feed skipped ahead, which empties the cache, during this batch of events.
     feed_was_reset: bool,
     reads_until: Millis,
     read_lease_until: Millis,
-    /// Whether feed items were applied since the applied position was last reported.
+    /// Whether transactions were applied since the applied position was last reported to the storage nodes.
     applied_unreported: bool,
     writer_state: WriterState,
     step_downs: Vec<PendingStepDown<A::StepDown>>,
     commits: PendingCommits<A::Commit>,
-    awaiting_readers: VisibilityTracker<A::Commit>,
+    awaiting_readers: CommitAckQueue<A::Commit>,
     refusals: NodeRefusals,
     jitter: u64,
 }
@@ -201,7 +205,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             coordinator: Coordinator::new(quorum, incarnation),
             election: Election::new(incarnation, quorum),
             links: StorageLinks::new(quorum, usize::from(config.ordinal)),
-            blocks: BlockReads::new(quorum.nodes(), config.read_timeout),
+            blocks: BlockReadTracker::new(quorum.nodes(), config.read_timeout),
             read_index: ReadIndexTracker::new(quorum.read(), config.read_timeout),
             probe_started: Duration::ZERO,
             lag_us: None,
@@ -214,7 +218,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             writer_state: WriterState::default(),
             step_downs: Vec::new(),
             commits: PendingCommits::new(config.commit_timeout),
-            awaiting_readers: VisibilityTracker::new(incarnation, quorum),
+            awaiting_readers: CommitAckQueue::new(incarnation, quorum),
             refusals: NodeRefusals::new(quorum),
             jitter: incarnation.0.wrapping_mul(0x9e37_79b9_7f4a_7c15),
             config,
@@ -248,7 +252,8 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             InstanceEvent::EndOfBatch { low } => self.end_batch(low, out),
         }
     }
-    /// Returns whether work is pending that needs frequent batches to make progress.
+    /// Returns whether operations are in progress, in which case the caller must send `EndOfBatch` events
+    /// frequently.
     pub fn is_busy(&self) -> bool {
         self.coordinator.in_flight() > 0
             || self.is_acquiring()
@@ -262,7 +267,8 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
     pub fn proposed_count(&self) -> usize {
         self.coordinator.proposed_count() + self.awaiting_readers.waiting.len()
     }
-    /// Returns the vector that the driver has applied once it has performed all actions.
+    /// Returns the version vector that the cache will have reached once the caller has performed all emitted
+    /// actions.
     pub fn applied(&self) -> &VersionVector {
         &self.applied
     }
@@ -365,14 +371,15 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
 
     /// Starts recovery of a transaction that blocks progress: immediately if its writer has failed, otherwise
     /// after a delay.
-    fn resolve(&mut self, txn: TxnId, out: &mut Vec<InstanceAction<A>>) {
+    fn recover_blocking_txn(&mut self, txn: TxnId, out: &mut Vec<InstanceAction<A>>) {
         let delay = self.election.recovery_delay(txn, self.read_index.recovery_delay(self.now));
         self.with_coordinator(out, |coordinator| coordinator.resolve(txn, delay));
     }
 
     // ---- storage nodes ----
 
-    /// Handles a lost connection. The node's leases are withdrawn before the connection is closed.
+    /// Handles a lost connection to a storage node. The instance stops relying on that node's leases before
+    /// it closes the connection.
     fn on_connection_lost(&mut self, node: StorageId, out: &mut Vec<InstanceAction<A>>) {
         self.links.on_disconnected(node);
         self.publish_writer_lease(out);
@@ -448,7 +455,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             Reply::Refused { reason } => self.refusals.last = Some(reason),
             other => {
                 if matches!(other, Reply::Voted { .. }) {
-                    self.refusals.mark_able(node);
+                    self.refusals.clear_refusal(node);
                 }
                 self.with_coordinator(out, |coordinator| coordinator.handle_reply(node, other));
             }
@@ -468,7 +475,8 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         self.with_coordinator(out, |coordinator| coordinator.on_feed_applied(&applied));
     }
 
-    /// Jumps to `at`, because the history between the applied position and `at` is no longer available.
+    /// Empties the cache and skips ahead to `at`, because the transactions between the applied position and
+    /// `at` are no longer available.
     fn reset_feed(&mut self, node: StorageId, at: VersionVector, out: &mut Vec<InstanceAction<A>>) {
         let details = format!("storage node {} resumes the feed at {at}", node.0);
         out.push(InstanceAction::Log(
@@ -509,8 +517,8 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         }
     }
 
-    /// Suspends the feed, unless this instance is the writer or there is no writer. In the second case it may
-    /// be promoted and must be up to date.
+    /// Suspends the change feed to inject replication lag. Does nothing if this instance is the writer, or if
+    /// there is no writer, because this instance may then be promoted and must be up to date.
     fn suspend_feed(&mut self, out: &mut Vec<InstanceAction<A>>) {
         if self.writer_slot().is_none() && self.current_writer().is_some() {
             let feed = self.links.suspend_feed(self.now);
@@ -545,8 +553,8 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         let lag =
             self.lag_us.filter(|_| self.writer_slot().is_none() || self.mode() == ClusterMode::MultiMaster);
         let lag_us = lag.map_or(0, |us| u32::try_from(us).unwrap_or(u32::MAX));
-        // Include the dependencies of pending commits, because storage nodes reject a proposal that has not
-        // seen what they have purged.
+        // Report an oldest snapshot that also covers the dependencies of pending commits. Otherwise storage
+        // nodes could purge tombstones that those commits have not seen, and would then reject them.
         let low = match self.mode() {
             ClusterMode::MultiMaster => {
                 self.commits.deps().fold(self.low.clone(), |low, deps| low.meet(deps))
@@ -606,7 +614,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             }
         }
         for txn in self.read_index.txns_to_recover(&self.applied, now) {
-            self.resolve(txn, out);
+            self.recover_blocking_txn(txn, out);
         }
         for (target, missing) in self.read_index.slow_targets(&self.applied, now) {
             let details =
@@ -621,7 +629,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
 
     // ---- read leases (multi-master) ----
 
-    /// Acknowledges the commits that every lease-holding reader now sees.
+    /// Acknowledges the commits that are now visible on every instance that holds a read lease.
     fn acknowledge_visible_commits(&mut self, out: &mut Vec<InstanceAction<A>>) {
         let seen = self.awaiting_readers.take_visible().into_iter();
         out.extend(
@@ -667,7 +675,8 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             out.push(InstanceAction::Respond(SessionResponse::BlockRead(reader, Err(reason))));
         }
         if std::mem::take(&mut self.feed_was_reset) {
-            // The refused reads were for snapshots that no longer exist.
+            // Resend the refused reads, because they asked for snapshots that the reset of the change feed
+            // has discarded.
             for id in self.blocks.refused_reads() {
                 self.send_block_read(id, out);
             }

@@ -32,7 +32,7 @@ impl WriterLease {
     pub(crate) fn new(quorum: Quorum) -> WriterLease {
         WriterLease { quorum, epoch: Epoch(0), granted: vec![None; quorum.nodes()] }
     }
-    /// Starts a new epoch and discards the grants of earlier ones.
+    /// Starts the lease for a new epoch, and discards the grants from earlier epochs.
     pub(crate) fn begin(&mut self, epoch: Epoch) {
         self.epoch = epoch;
         self.granted.fill(None);
@@ -56,21 +56,22 @@ impl WriterLease {
     }
 }
 
-/// Given each node's newest grant time, returns the latest time that a read quorum has reached.
+/// Given each storage node's newest lease grant time, returns the latest time such that a read quorum has
+/// granted the lease at or after it.
 pub(crate) fn quorum_grant_time(quorum: Quorum, newest: impl Iterator<Item = Millis>) -> Option<Millis> {
     let mut newest: Vec<Millis> = newest.collect();
     newest.sort_unstable_by(|a, b| b.cmp(a));
     newest.get(quorum.read() - 1).copied()
 }
 
-/// How long a restarted node refuses the writer slot. Any earlier lease has expired by then, even on a clock
-/// that runs 10 % slower.
+/// How long a restarted storage node refuses to grant the writer slot. Any lease from before the restart has
+/// expired by then, even on a clock that runs 10 % slower.
 const RESTART_GRACE_MS: Millis = LEASE_MS + LEASE_MS / 10;
 
 /// A storage node's side of the writer lease.
 #[derive(Clone, Debug)]
 pub(crate) struct WriterLeaseGrantor {
-    /// Until when a lease granted by an earlier incarnation of the node may be valid.
+    /// Until when a lease that this node granted before its restart may still be valid.
     unknown_until: Millis,
     /// The newest epoch of the writer slot that the node has granted or learned of.
     set_newest_epoch: Epoch,
@@ -86,8 +87,8 @@ impl WriterLeaseGrantor {
             granted: None,
         }
     }
-    /// Ends the restart grace period: the volume was formed in this incarnation, so no earlier lease can
-    /// exist.
+    /// Ends the restart grace period: the volume was created during this process's lifetime, so no earlier
+    /// lease can exist.
     pub(crate) fn on_volume_formed(&mut self) {
         self.unknown_until = 0;
     }
@@ -116,8 +117,9 @@ impl WriterLeaseGrantor {
         let kept = |(_, at): (Incarnation, Millis)| now.saturating_sub(at) < Millis::from(SILENT_MS);
         now < self.unknown_until || self.granted.is_some_and(kept)
     }
-    /// Returns whether the node may grant `epoch` to the incarnation. If so, the previous holder gets no
-    /// further leases. Fences for epochs that are not newer pass, and are left to the acceptor.
+    /// Returns whether the lease allows this node to grant `epoch` to the requesting process. If so, the
+    /// previous holder gets no further leases. Also returns true for an epoch that is not newer than the
+    /// current one, because the acceptor handles such requests.
     pub(crate) fn admit_fence(&mut self, incarnation: Incarnation, epoch: Epoch, now: Millis) -> bool {
         let leased = |(to, at): (Incarnation, Millis)| {
             to != incarnation && now.saturating_sub(at) < Millis::from(SILENT_MS)

@@ -28,12 +28,14 @@ const WRITER_HEARTBEAT_MS: Millis = 250;
 const MULTI_MASTER_HEARTBEAT_MS: Millis = 100;
 /// A node that has not answered a heartbeat for this long is treated as disconnected.
 pub(crate) const LIVENESS_TIMEOUT_MS: Millis = 1_200;
-/// A longer pause between two batches means that this instance was stalled.
+/// If more than this time passes between two event batches, this instance itself is considered to have been
+/// stalled.
 pub(crate) const STALL_MS: Millis = 500;
 /// How long reads avoid a node that responded too slowly. A node that is catching up can be busy for long,
 /// and a large result takes hundreds of reads.
 const SLOW_NODE_PENALTY_MS: Millis = 10_000;
-/// How long one request suspends the feed. It must exceed the interval between batches.
+/// How long one fault injection request suspends the change feed. It must exceed the interval between event
+/// batches.
 const FEED_SUSPENSION_MS: Millis = 400;
 /// Number of recent heartbeats whose replies are still accepted.
 const HEARTBEATS_MAX: usize = 64;
@@ -45,7 +47,7 @@ struct StorageLink {
     last_heard: Millis,
     beat: u64,
     live: bool,
-    /// Whether this node's feed items belong to the newest subscription.
+    /// Whether the node has confirmed the newest subscription, so that the changes it sends can be applied.
     feed_confirmed: bool,
     /// Reads prefer other nodes until this time.
     slow_until: Millis,
@@ -59,7 +61,7 @@ struct SentHeartbeat {
     epoch: Epoch,
 }
 
-/// A switch of the feed to another storage node, starting after the applied position.
+/// A request to receive the change feed from another storage node, starting after the applied position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FeedSubscription {
     pub(crate) to: StorageId,
@@ -79,20 +81,21 @@ pub(crate) struct StorageLinks {
     pub(crate) newest_beat: u64,
     last_beat: Millis,
     mode: ClusterMode,
-    /// When the last batch ended. `awake_since` is the end of the last stall.
+    /// When the last event batch ended. `awake_since` is when this instance last resumed after a stall.
     last_batch: Millis,
     awake_since: Millis,
-    /// The node that supplies the feed.
+    /// The storage node from which this instance receives the change feed.
     pub(crate) feed: Option<StorageId>,
     feed_cursor: usize,
     /// The newest subscription's number.
     subscription: u64,
-    /// The feed is ignored until this time, unless it is 0.
+    /// The change feed is ignored until this time. 0 means that it is not suspended.
     feed_suspended_until: Millis,
 }
 
 impl StorageLinks {
-    /// Creates the state with no connections. The search for a feed source starts after node `feed_cursor`.
+    /// Creates the state with no connections. The search for a node to supply the change feed starts after
+    /// node `feed_cursor`.
     pub(crate) fn new(quorum: Quorum, feed_cursor: usize) -> StorageLinks {
         StorageLinks {
             links: (0..quorum.nodes()).map(|_| None).collect(),
@@ -135,7 +138,7 @@ impl StorageLinks {
         self.read_leases.on_connection_lost(node);
         self.links[usize::from(node.0)] = None;
     }
-    /// Stops using a disconnected or silent node as the feed source.
+    /// Stops receiving the change feed from a node that is disconnected or unresponsive.
     pub(crate) fn clear_feed_source(&mut self, node: StorageId) {
         self.feed.take_if(|feed| *feed == node);
     }
@@ -149,9 +152,9 @@ impl StorageLinks {
         let near = |node: &StorageId| self.links[usize::from(node.0)].as_ref().is_some_and(|link| link.near);
         self.live_nodes(from).find(near).or_else(|| self.live_nodes(from).next())
     }
-    /// Returns the node to read from after `last`. The first choice is the feed source, whose rows are about
-    /// as current as this instance, and otherwise a node in the same zone. Slow nodes are used only if there
-    /// is no other.
+    /// Returns the storage node to read from after `last`. The first choice is the node that supplies the
+    /// change feed, because its rows are about as current as this instance. The second is a node in the same
+    /// zone. Slow nodes are used only if there is no other.
     pub(crate) fn next_node_for_read(&self, last: Option<StorageId>, now: Millis) -> Option<StorageId> {
         let next = match last {
             None => self.feed.or_else(|| self.near_or_any(self.feed_cursor)),
@@ -222,8 +225,8 @@ impl StorageLinks {
 
     // ---- time ----
 
-    /// Records the end of a batch. Returns the milliseconds since the previous one if this instance was
-    /// stalled, in which case replies may still be unread.
+    /// Records the end of an event batch. If this instance was stalled since the previous batch, returns the
+    /// length of the pause in milliseconds. Replies may then still be unread.
     pub(crate) fn detect_stall(&mut self, now: Millis) -> Option<Millis> {
         let pause = now.saturating_sub(self.last_batch);
         self.last_batch = now;
@@ -243,18 +246,20 @@ impl StorageLinks {
         link.live = false;
         Some(link.node)
     }
-    /// Records that the node's further feed items belong to subscription `number`.
+    /// Records that the changes that the node sends from now on belong to subscription `number`.
     pub(crate) fn on_subscribed(&mut self, node: StorageId, number: u64) {
         if let Some(link) = &mut self.links[usize::from(node.0)] {
             link.feed_confirmed = self.feed == Some(node) && number == self.subscription;
         }
     }
-    /// Returns whether this node's feed items continue from the applied position.
+    /// Returns whether this node supplies the current subscription, so that the changes it sends continue
+    /// from the applied position.
     pub(crate) fn is_feed_source(&self, node: StorageId) -> bool {
         self.feed == Some(node)
             && self.links[usize::from(node.0)].as_ref().is_some_and(|link| link.feed_confirmed)
     }
-    /// Suspends the feed briefly. Returns the node to unsubscribe from, if the suspension has just begun.
+    /// Suspends the change feed briefly. Returns the node to unsubscribe from, if the suspension has just
+    /// begun.
     pub(crate) fn suspend_feed(&mut self, now: Millis) -> Option<StorageId> {
         let first = std::mem::replace(&mut self.feed_suspended_until, now + FEED_SUSPENSION_MS) == 0;
         // Items still in transit now belong to an old subscription.
@@ -262,8 +267,9 @@ impl StorageLinks {
         self.links.iter_mut().flatten().for_each(|link| link.feed_confirmed = false);
         self.feed.filter(|_| first)
     }
-    /// Switches the feed source if there is none or a reader has waited too long. It prefers a node in the
-    /// same zone, and rotates when the feed is overdue.
+    /// Chooses a storage node to supply the change feed, if there is none or a linearizable read has waited
+    /// too long for the current one. It prefers a node in the same zone, and moves on to the next node if the
+    /// feed is late.
     pub(crate) fn select_feed_source<A>(
         &mut self,
         read_index: &mut ReadIndexTracker<A>,

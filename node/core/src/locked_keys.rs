@@ -16,13 +16,15 @@ pub struct LockedKey {
     pub mode: LockMode,
     /// The newest committed version when the key was locked.
     pub base: Option<KeyVersion>,
-    /// Whether the base exists and is not a tombstone.
+    /// Whether the row existed, and was not deleted, when the key was locked.
     live: bool,
     /// Whether the commit requires the key to be unchanged even if the transaction does not write it.
     pub check: bool,
-    /// Whether a write of the key conflicts with read checks by transactions that this one has not seen.
+    /// Whether writing this key conflicts with concurrent transactions that have a read check on it, as when
+    /// deleting a row that a foreign key may reference.
     pub sealed: bool,
-    /// The row was locked by FOR UPDATE, or matched by an UPDATE. A transaction that writes anything writes this row too.
+    /// Whether the row was locked by FOR UPDATE or matched by an UPDATE. If the transaction writes any row,
+    /// it also rewrites this one.
     pub for_update: bool,
 }
 
@@ -36,8 +38,9 @@ impl LockedKey {
     }
 }
 
-/// Records a lock and the version read under it. The first base read is kept. Returns false if the key now
-/// has a different base, in which case the transaction is doomed.
+/// Records a lock and the row version that was read under it. If the key was locked before, the first version
+/// read is kept. Returns false if the version has changed since, in which case the transaction can no longer
+/// commit.
 pub fn record_lock(
     locked: &mut KeyMap<LockedKey>,
     key: &Key,
@@ -53,8 +56,8 @@ pub fn record_lock(
         locked.mode = mode;
     }
     locked.check |= check;
-    // Between the two reads a tombstone may be purged, or fetched again from a storage node that still has
-    // it.
+    // A tombstone and an absent key count as the same version. Between the two reads, the tombstone may have
+    // been purged, or fetched again from a storage node that still has it.
     let purged = !live && !locked.live && (base.is_none() || locked.base.is_none());
     locked.base == base || purged
 }

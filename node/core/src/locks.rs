@@ -133,7 +133,8 @@ pub struct LockTable {
     held: HashMap<LockOwner, OwnedLocks>,
     waiting: HashMap<LockOwner, Key>,
     gap_locks: HashMap<LockOwner, GapLocks>,
-    /// For each owner in a gap lock wait, the owners whose end it waits for.
+    /// For each transaction that is blocked by a gap lock or an uncommitted insert, the transactions that
+    /// must finish first.
     waiting_for_owners: HashMap<LockOwner, Vec<LockOwner>>,
 }
 
@@ -163,8 +164,8 @@ impl LockTable {
         acquired
     }
 
-    /// Waits for owners that have inserted into the range and may still roll back. With `lock_gap`, also
-    /// takes a gap lock that lasts until the owner releases its locks.
+    /// Waits for transactions that have inserted into the range and may still roll back. With `lock_gap`,
+    /// also takes a gap lock that lasts until the owner releases its locks.
     pub fn lock_range(&mut self, owner: LockOwner, range: KeySpan<'_>, lock_gap: bool) -> AcquireResult {
         if lock_gap {
             self.gap_locks.entry(owner).or_default().add(range);

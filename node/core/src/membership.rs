@@ -36,9 +36,9 @@ use crate::txn::SharedTxn;
 use crate::wire::{DecodeError, Membership, Wire, WireReader, WireWriter, wire_struct};
 
 /// Returns the node's next membership state, given the other nodes' states (`None` if unknown). `same_start`
-/// says whether their rows start at the same vector as this node's. `proposal` is the id that node 0 gives a
-/// new volume.
-pub fn next_state(
+/// says whether they have the same initial data as this node. `proposal` is the id that node 0 gives a new
+/// volume.
+pub fn next_membership(
     own: Membership,
     id: StorageId,
     others: &[Option<Membership>],
@@ -109,7 +109,7 @@ impl DiskGenerations {
         }
         self
     }
-    /// Returns the newer generation for each node.
+    /// Merges two sets of disk generations by taking the newer one for each node.
     #[must_use]
     pub fn join(mut self, other: &DiskGenerations) -> DiskGenerations {
         for (own, other_generation) in self.0.iter_mut().zip(&other.0) {
@@ -132,21 +132,22 @@ impl Wire for DiskGenerations {
     }
 }
 
-/// A member's report to a joining disk: all writer slots and transactions that it knows.
+/// A storage node's report to a peer that is rejoining with a new disk: all writer slots and transactions
+/// that it knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JoinReport {
     /// Grants, fences and epoch closures per writer slot.
     pub writer_slots: Vec<(WriterSlot, WriterSlotState)>,
-    /// How far each stream is settled.
+    /// For each writer slot and epoch, the sequence number up to which all decisions are known.
     pub settled: Vec<(WriterSlot, Epoch, Seq)>,
-    /// Decisions beyond the settled positions, with the bodies of commits if known.
+    /// The known decisions after the positions in `settled`, with the bodies of commits if available.
     pub decided: Vec<(TxnId, TxnOutcome, Option<SharedTxn>)>,
     /// Undecided transactions with a vote, a promise or an accepted value on this member.
     pub undecided: Vec<TxnId>,
 }
 wire_struct!(JoinReport { writer_slots, settled, decided, undecided });
 
-/// The reports that a joining disk has collected from members.
+/// The reports that a storage node with a new disk has collected from its peers.
 pub struct JoinReports {
     quorum: Quorum,
     reports: BTreeMap<StorageId, JoinReport>,
@@ -156,8 +157,8 @@ impl JoinReports {
     pub fn new(quorum: Quorum) -> JoinReports {
         JoinReports { quorum, reports: BTreeMap::new() }
     }
-    /// Adds a member's report. Only its first report is kept, because what matters is what it knew when it
-    /// learned of the new disk.
+    /// Adds a peer's report. Only the first report from each peer is kept, because the new disk needs only
+    /// the transactions that the peer knew when it learned of the replacement.
     pub fn add_report(&mut self, from: StorageId, report: JoinReport) {
         self.reports.entry(from).or_insert(report);
     }
@@ -170,10 +171,11 @@ impl JoinReports {
     pub fn has_quorum(&self) -> bool {
         self.reports.len() >= self.quorum.write()
     }
-    /// Merges the grants and fences of all reports. The new disk must not accept an older ballot or epoch.
+    /// Merges the writer slot grants and promises of all reports, so that the new disk never accepts an older
+    /// ballot or epoch.
     ///
-    /// Nodes may have granted one epoch to different incarnations. The lost disk may then have granted it to
-    /// either, so its successor grants it to neither.
+    /// Nodes may have granted one epoch to different processes. The lost disk may then have granted it to
+    /// either, so the new disk grants it to neither.
     pub fn writer_slots(&self) -> BTreeMap<WriterSlot, WriterSlotState> {
         let mut merged: BTreeMap<WriterSlot, WriterSlotState> = BTreeMap::new();
         for (writer_slot, state) in self.reports.values().flat_map(|report| &report.writer_slots) {
@@ -181,16 +183,16 @@ impl JoinReports {
         }
         merged
     }
-    /// Returns the reported transactions whose outcome, or whose body if they committed, is not known here
-    /// yet. The disk does not vote while there are any, or while [`JoinReports::is_behind`].
+    /// Returns the reported transactions for which this node still lacks the outcome or, for a commit, the
+    /// body. The new disk does not vote while there are any, or while [`JoinReports::is_behind`] is true.
     pub fn outstanding(&self, ordering: &ApplyOrder) -> Vec<TxnId> {
         let decided = self.reports.values().flat_map(|report| report.decided.iter().map(|(txn, ..)| *txn));
         let undecided = self.reports.values().flat_map(|report| report.undecided.iter().copied());
         let all: BTreeSet<TxnId> = decided.chain(undecided).collect();
         all.into_iter().filter(|txn| !ordering.is_complete(*txn)).collect()
     }
-    /// Returns whether a reporter had settled more of a stream or opened a later epoch than this node, or
-    /// whether an earlier epoch is not fully settled here.
+    /// Returns whether this node still lags behind the reports: a reporting peer knew more decisions or a
+    /// later epoch, or an earlier epoch still has undecided transactions here.
     pub fn is_behind(&self, ordering: &ApplyOrder) -> bool {
         let behind = |report: &JoinReport| {
             let settled = |(writer_slot, epoch, seq): &(WriterSlot, Epoch, Seq)| {
@@ -201,8 +203,8 @@ impl JoinReports {
             };
             report.settled.iter().any(settled) || report.writer_slots.iter().any(opened)
         };
-        // Earlier epochs must be fully decided, because reports do not list the ABORTs that the lost disk
-        // accepted through an epoch closure.
+        // Earlier epochs must be fully decided here, because the lost disk may have implicitly accepted
+        // ABORTs for them when those epochs were closed, and the reports do not list such ABORTs.
         let unfinished =
             |(writer_slot, epoch): (WriterSlot, Epoch)| ordering.ordered().get(writer_slot).epoch < epoch;
         self.reports.values().any(behind) || ordering.open_epochs().any(unfinished)
@@ -261,7 +263,7 @@ mod tests {
         ];
         for (id, own, others, expected) in cases {
             assert_eq!(
-                next_state(own, StorageId(id), &others, true, 9),
+                next_membership(own, StorageId(id), &others, true, 9),
                 expected,
                 "{id} is {own:?} among {others:?}"
             );
@@ -271,10 +273,10 @@ mod tests {
     #[test]
     fn disks_with_different_initial_rows_form_no_volume() {
         for others in [[Some(Empty), Some(Empty)], [Some(Forming(7)), Some(Empty)]] {
-            assert_eq!(next_state(Empty, StorageId(0), &others, false, 9), None);
+            assert_eq!(next_membership(Empty, StorageId(0), &others, false, 9), None);
         }
         // An existing volume makes an empty disk lost, whatever its initial rows are.
-        assert_eq!(next_state(Empty, StorageId(0), &[None, Some(Member(7))], false, 9), Some(Lost(7)));
+        assert_eq!(next_membership(Empty, StorageId(0), &[None, Some(Member(7))], false, 9), Some(Lost(7)));
     }
 
     #[test]

@@ -17,21 +17,22 @@ use crate::ids::{Epoch, Seq, StreamId, StreamPosition, TxnId, TxnOutcome, Versio
 use crate::txn::SharedTxn;
 use crate::wire::{FeedItem, SettledOutcome, wire_struct};
 
-/// The durable ordering state of one stream.
+/// The durable record of the decided transactions of one writer slot and epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StreamState {
-    /// All transactions up to this number are settled and have been drained.
+    /// All transactions up to this sequence number are decided and have been handed out for applying.
     pub settled: Seq,
     /// The aborted transactions between `forgotten` and `settled`.
     pub aborted: BTreeSet<Seq>,
-    /// Transactions up to this number are settled, but their outcomes are reported as unknown.
+    /// Transactions up to this sequence number are decided, but their outcomes are no longer remembered.
     pub forgotten: Seq,
-    /// The stream's last transaction, once a later epoch has closed it.
+    /// The sequence number of the epoch's last transaction, known once a later epoch has started.
     pub last: Option<Seq>,
 }
 wire_struct!(StreamState { settled, aborted, forgotten, last });
 
-/// The settled position of a stream that has ended on every storage node and whose details are forgotten.
+/// A special sequence number for an epoch that has ended on every storage node, and whose individual outcomes
+/// are forgotten.
 pub(crate) const OVER: Seq = Seq(u64::MAX);
 /// Number of finished epochs kept per writer slot, to answer late queries about a transaction's outcome.
 const EPOCHS_KEPT: u64 = 16;
@@ -39,11 +40,11 @@ const EPOCHS_KEPT: u64 = 16;
 #[derive(Default)]
 struct OrderedStream {
     state: StreamState,
-    /// Known outcomes that are not drained yet, with the bodies of commits if available.
+    /// Decisions that have not been handed out for applying yet, with the bodies of commits if available.
     ahead: BTreeMap<Seq, (TxnOutcome, Option<SharedTxn>)>,
 }
 
-/// Orders the decided transactions of all streams.
+/// Puts the decided transactions of all writers into the order in which they are applied.
 #[derive(Default)]
 pub struct ApplyOrder {
     ordered: VersionVector,
@@ -54,11 +55,13 @@ pub struct ApplyOrder {
     over: BTreeMap<WriterSlot, Epoch>,
 }
 
-/// Maximum number of aborted transactions remembered per stream. Older outcomes are reported as unknown.
+/// Maximum number of aborted transactions remembered per writer slot and epoch. Older outcomes are reported
+/// as unknown.
 const ABORTED_MAX: usize = 100_000;
 
 impl ApplyOrder {
-    /// Restores the ordering from checkpointed streams and open epochs.
+    /// Restores the apply order from a log checkpoint: the decisions of each epoch, and each writer slot's
+    /// current epoch.
     pub fn restore(
         streams: Vec<(StreamId, StreamState)>,
         opened: HashMap<WriterSlot, Epoch>,
@@ -75,15 +78,18 @@ impl ApplyOrder {
         }
         ordering
     }
-    /// Returns the vector up to which everything is settled and drained.
+    /// Returns the version vector up to which all transactions are decided and have been handed out for
+    /// applying.
     pub fn ordered(&self) -> &VersionVector {
         &self.ordered
     }
-    /// Returns the highest known committed position per writer slot, drained or not.
+    /// Returns the highest known committed position per writer slot, including commits that cannot be applied
+    /// yet.
     pub fn committed(&self) -> &VersionVector {
         &self.committed
     }
-    /// Returns the stream states and each writer slot's newest forgotten epoch, for [`ApplyOrder::restore`].
+    /// Returns the state that [`ApplyOrder::restore`] needs: the decisions of each epoch, and each writer
+    /// slot's newest forgotten epoch.
     pub fn checkpoint(&self) -> Vec<(StreamId, StreamState)> {
         let over = StreamState { settled: OVER, forgotten: OVER, last: Some(OVER), ..StreamState::default() };
         let known = self.streams().map(|(id, state)| (id, state.clone()));
@@ -99,8 +105,8 @@ impl ApplyOrder {
     fn is_over(&self, stream: StreamId) -> bool {
         self.over.get(&stream.writer_slot).is_some_and(|over| stream.epoch <= *over)
     }
-    /// Forgets old epochs. `everywhere` must be durable in the row store of every storage node, including
-    /// this one.
+    /// Discards the outcomes of old, finished epochs. The version vector `everywhere` must be durable in the
+    /// row store of every storage node, including this one.
     pub fn forget_old_epochs(&mut self, everywhere: &VersionVector) {
         for (writer_slot, at) in everywhere.iter() {
             let Some(last) = at.epoch.0.checked_sub(EPOCHS_KEPT + 1).map(Epoch) else { continue };
@@ -109,7 +115,7 @@ impl ApplyOrder {
             self.over.extend(newest.map(|(id, _)| (writer_slot, id.epoch)));
         }
     }
-    /// Returns the decisions that are known but not drained yet.
+    /// Returns the decisions that are known but have not been handed out for applying yet.
     pub fn ahead(&self) -> impl Iterator<Item = (TxnId, TxnOutcome, Option<SharedTxn>)> + '_ {
         self.streams.iter().flat_map(|(id, stream)| {
             stream.ahead.iter().map(move |(seq, (outcome, body))| {
@@ -117,8 +123,8 @@ impl ApplyOrder {
             })
         })
     }
-    /// Returns the number of decisions that are known but not drained yet.
-    pub fn ahead_len(&self) -> usize {
+    /// Returns the number of decisions that are known but have not been handed out for applying yet.
+    pub fn unapplied_count(&self) -> usize {
         self.streams.values().map(|stream| stream.ahead.len()).sum()
     }
     pub fn settled(&self, stream: StreamId) -> Seq {
@@ -127,26 +133,27 @@ impl ApplyOrder {
         }
         self.streams.get(&stream).map_or(Seq(0), |stream| stream.state.settled)
     }
-    /// Returns the writer slot's open epoch, or 0 if none was ever opened here.
+    /// Returns the writer slot's current epoch, or 0 if this node has not seen any epoch start.
     pub fn opened(&self, writer_slot: WriterSlot) -> Epoch {
         self.opened.get(&writer_slot).copied().unwrap_or_default()
     }
     pub fn open_epochs(&self) -> impl Iterator<Item = (WriterSlot, Epoch)> + '_ {
         self.opened.iter().map(|(writer_slot, epoch)| (*writer_slot, *epoch))
     }
-    /// Returns whether the transaction's outcome is known and, if it committed, its body is available or
-    /// already drained.
+    /// Returns whether nothing about the transaction is missing here: its outcome is known and, if it
+    /// committed, its body is available or was already handed out for applying.
     pub fn is_complete(&self, txn: TxnId) -> bool {
         let ahead = self.streams.get(&txn.stream()).and_then(|stream| stream.ahead.get(&txn.seq));
         !matches!(ahead, Some((TxnOutcome::Commit, None))) && self.outcome(txn).is_some()
     }
-    /// Returns the transaction's outcome, if it is settled.
+    /// Returns the transaction's outcome, if this node knows that it was decided.
     pub fn outcome(&self, txn: TxnId) -> Option<SettledOutcome> {
         if self.is_over(txn.stream()) {
             return Some(SettledOutcome::Unknown);
         }
         let Some(stream) = self.streams.get(&txn.stream()) else {
-            // The stream is unknown here. If its epoch is closed, nothing in it committed.
+            // This node has no record of the transaction's epoch. If a later epoch has started, nothing in
+            // the earlier one committed.
             let over = self.opened.get(&txn.writer_slot).is_some_and(|opened| *opened > txn.epoch);
             return over.then_some(SettledOutcome::Decided(TxnOutcome::Abort));
         };
@@ -183,8 +190,8 @@ impl ApplyOrder {
         }
         true
     }
-    /// Opens an epoch of a writer slot. Each older stream ends at its number in `ends`, or at its settled
-    /// position if it is not listed.
+    /// Starts a new epoch of a writer slot. Each older epoch ends at its sequence number in `ends` or, if it
+    /// is not listed, at the position up to which it is already decided.
     pub fn open_epoch(&mut self, writer_slot: WriterSlot, epoch: Epoch, ends: &[(Epoch, Seq)]) {
         let opened = self.opened.entry(writer_slot).or_default();
         if *opened >= epoch {
@@ -196,21 +203,21 @@ impl ApplyOrder {
             if self.is_over(id) {
                 continue;
             }
-            // A stream's end is set only once. A later closure can only repeat transactions that were
-            // aborted.
+            // An epoch's last sequence number is set only once. A later epoch closure can only repeat
+            // transactions that were aborted.
             self.streams.entry(id).or_default().state.last.get_or_insert(*last);
         }
         let begin = StreamId { writer_slot, epoch: Epoch(0) };
         let end = StreamId { writer_slot, epoch };
         for (_, stream) in self.streams.range_mut(begin..end) {
             let last = *stream.state.last.get_or_insert(stream.state.settled);
-            // Numbers above the end were never committed.
+            // Transactions after the epoch's last sequence number never committed, so drop them.
             stream.ahead.split_off(&Seq(last.0 + 1));
         }
         self.streams.entry(end).or_default();
     }
-    /// Returns up to `limit` transactions to fetch from peers: commits without a body, and gaps below known
-    /// decisions.
+    /// Returns up to `limit` transactions to fetch from peers: commits whose body is missing, and undecided
+    /// transactions that precede decided ones.
     pub fn missing(&self, limit: usize) -> Vec<TxnId> {
         let mut missing = Vec::new();
         for (id, stream) in &self.streams {

@@ -17,10 +17,11 @@ use crate::membership::DiskGenerations;
 use crate::txn::{ReadCheck, Write};
 use crate::wire::{RowVersion, wire_enum, wire_struct};
 
-/// The first wire version whose builds follow these rules.
+/// The first wire version whose releases follow the rules for purged tombstones.
 pub const MIN_WIRE_VERSION: u8 = 6;
 
-/// A stream must have fewer than 2^`SEQ_BITS` transactions, which is seven years at 10,000 per second.
+/// One epoch of a writer slot must have fewer than 2^`SEQ_BITS` transactions, which is seven years at 10,000
+/// per second.
 const SEQ_BITS: u32 = 41;
 /// The epochs of all writer slots must sum to less than 2^`EPOCH_BITS`.
 const EPOCH_BITS: u32 = 20;
@@ -38,18 +39,20 @@ pub enum PurgeStage {
 }
 wire_enum!(PurgeStage { 1 => Inactive, 2 => Prepared, 3 => Active });
 
-/// The purge state that a member sends to its peers with every status.
+/// A storage node's progress toward tombstone purging, sent to its peers with every status reply.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PurgeStatus {
     pub stage: PurgeStage,
-    /// The sender's disk generations. Like votes, statuses are combined only under equal generations.
+    /// The disk generations known to the sender. Statuses are combined only if these are equal, so that a
+    /// replaced disk's status is never counted.
     pub generations: DiskGenerations,
-    /// How far the archive has received the change log from this node, if it has recently.
+    /// The position up to which the backup archive has received this node's changes, or `None` if it has not
+    /// received any recently.
     pub archived: Option<VersionVector>,
 }
 wire_struct!(PurgeStatus { stage, generations, archived });
 
-/// The newest status of each other storage node.
+/// The newest purge status of each other storage node.
 #[derive(Debug)]
 pub(crate) struct PeerStatuses(Vec<Option<PurgeStatus>>);
 
@@ -63,7 +66,7 @@ impl PeerStatuses {
             *entry = status;
         }
     }
-    /// Returns this node's next stage, if every peer has reached its current one.
+    /// Returns the next purge stage for this node, once every peer has reached this node's current stage.
     pub(crate) fn next_stage(&self, own: &PurgeStatus) -> Option<PurgeStage> {
         let caught_up = |peer: &&PurgeStatus| peer.generations == own.generations && peer.stage >= own.stage;
         let all = self.0.iter().flatten().filter(caught_up).count() + 1 == self.0.len();
@@ -89,12 +92,14 @@ pub fn is_purgeable(version: &RowVersion, oldest: &VersionVector) -> bool {
         && (oldest.sees(version.ver.txn) || is_injected(InjectedBug::TombstonePurgedEarly))
 }
 
-/// The base of a key that has no version as of `deps`.
+/// Returns the floor: a placeholder base version for a key that has no version in the snapshot `deps`, but
+/// may have had one that was purged.
 ///
-/// Its height grows by at least two with every transaction that `deps` includes, and a transaction raises a key to at most
-/// one more than its own floor. So the height is above that of every version which `deps` sees.
+/// Its height (version number) grows by at least two with every transaction that `deps` includes, and a
+/// transaction raises a key to at most one more than its own floor. So the height is above that of every
+/// version which `deps` sees.
 ///
-/// Panics beyond `SEQ_BITS` or `EPOCH_BITS`, where that would no longer hold.
+/// Panics if `deps` exceeds `SEQ_BITS` or `EPOCH_BITS`, because that guarantee would no longer hold.
 pub fn floor(deps: &VersionVector) -> KeyVersion {
     let height =
         floor_height(deps).unwrap_or_else(|| panic!("too many epochs or transactions for a floor: {deps}"));
@@ -112,18 +117,20 @@ fn floor_height(deps: &VersionVector) -> Option<Height> {
     Some(Height(2 * sum))
 }
 
-/// Returns whether a base is a [`floor`]. Floors use epoch 0, which no real transaction has.
+/// Returns whether a base version is the placeholder for a possibly purged key (a [`floor`]). Placeholders
+/// use epoch 0, which no real transaction has.
 pub fn is_floor(base: Option<KeyVersion>) -> bool {
     base.is_some_and(|base| base.txn == TxnId::default())
 }
 
-/// Returns whether a version of this height, written by a transaction with these `deps`, is based on a floor.
+/// Returns whether a version with this number, written by a transaction with these `deps`, replaced the
+/// placeholder for a possibly purged key (a [`floor`]).
 pub fn is_above_floor(height: Height, deps: &VersionVector) -> bool {
     floor_height(deps).is_some_and(|floor| height.0 == floor.0 + 1)
 }
 
-/// Sets the floor as the base of every key without a version. This is required once the instance may have
-/// missed a tombstone.
+/// Gives every write and read check of an absent key the placeholder base version [`floor`]. This is required
+/// once purging is enabled, because the key may have had a tombstone that this instance never saw.
 pub fn base_on_floor(writes: &mut [Write], checks: &mut [ReadCheck], deps: &VersionVector) {
     if is_injected(InjectedBug::HeightsRestart) {
         return;

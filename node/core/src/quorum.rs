@@ -2,14 +2,17 @@
 //!
 //! Three inequalities make the protocol safe and live (`docs/rfcs/0001-commit-protocol.md`, section 0):
 //!
-//! - I1: two commits of one version slot share a node.
-//! - I2: at most one of two conflicting transactions can look fast-committed in one view.
-//! - I3: a transaction accepted only by nodes outside the view can never look fast-committed.
+//! - I1: the quorums of two commits that write the same key version share a node.
+//! - I2: to a quorum consulted during recovery, at most one of two conflicting transactions can appear to
+//!   have committed in the fast round.
+//! - I3: a transaction that no node of that quorum accepted can never appear to have committed in the fast
+//!   round.
 
 /// Whether a volume has one writer or many. This determines the size of the fast quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ClusterMode {
-    /// One writer at a time, fenced by epochs: a write quorum of fast votes commits.
+    /// One writer at a time, fenced by epochs. A transaction commits in one round trip once a write quorum
+    /// accepts it.
     SingleMaster,
     /// Every instance writes: conflicting proposals compete, so a fast commit needs a larger quorum.
     MultiMaster,
@@ -72,8 +75,9 @@ impl Quorum {
             ClusterMode::SingleMaster => None,
         }
     }
-    /// Returns whether a view of `promises` nodes with `accepts` fast accepts forces COMMIT, because the
-    /// other nodes could have completed a fast commit.
+    /// Returns whether recovery must choose COMMIT when `promises` nodes have replied and `accepts` of them
+    /// accepted the transaction in the fast round. It must if, together with the nodes that have not replied,
+    /// they could have formed a fast quorum.
     pub fn must_commit(self, promises: usize, accepts: usize) -> bool {
         accepts + (self.nodes - promises) >= self.fast
     }

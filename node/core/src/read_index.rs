@@ -22,23 +22,24 @@ use crate::injected_bugs::{InjectedBug, is_injected};
 
 /// Minimum interval between lag probes.
 pub(crate) const PROBE_MS: Millis = 500;
-/// A round without a quorum is resent after this time. Replies to either transmission count.
+/// A read index request that has no quorum of replies after this time is resent. Replies to either
+/// transmission count.
 pub(crate) const ROUND_RETRY_MS: Millis = 500;
-/// The feed source is switched if a target is not reached within this time. The timeout doubles with each
-/// switch.
+/// If a read index is not reached within this time, the instance gets its change feed from another storage
+/// node. The timeout doubles with each switch.
 pub(crate) const FEED_TIMEOUT_MS: Millis = 400;
 const FEED_TIMEOUT_MAX_MS: Millis = 3_200;
-/// Other writers' undecided transactions are recovered after this many round durations. A round can take a
-/// second on a busy host, and a recovery costs more than a commit.
+/// A read waits this many read index round trips before it recovers another writer's undecided transaction. A
+/// round trip can take a second on a busy host, and a recovery costs more than a commit.
 const RECOVERY_DELAY_ROUNDS: Millis = 4;
 const RECOVERY_DELAY_MAX_MS: Millis = 2_000;
 /// A linearizable read, a commit or a writer slot acquisition that takes longer than this is logged.
 pub(crate) const SLOW_MS: Millis = 2_000;
-/// Limits how many positions of a stream are recovered for one target at a time, to this number plus one.
+/// At most this many transactions per writer slot, plus one, are recovered at a time for one read index.
 const RESOLVE_MAX: u64 = 64;
 
 struct ReadIndexWaiter<A> {
-    /// `None` for a lag probe.
+    /// The waiting session, or `None` for an internal request that only measures replication lag.
     requester: Option<A>,
     since: Millis,
 }
@@ -55,10 +56,10 @@ struct ReadIndexRound<A> {
 /// A read index and the requests waiting for it to be applied.
 struct ReadIndexTarget<A> {
     vector: VersionVector,
-    /// Since when the current feed source has been expected to deliver the target.
+    /// When this read index began waiting for the storage node that currently supplies the change feed.
     since: Millis,
     resolve_at: Millis,
-    /// When to log the target as slow.
+    /// When to log that the wait for this read index is slow.
     slow_at: Millis,
     waiting: Vec<ReadIndexWaiter<A>>,
 }
@@ -100,8 +101,8 @@ impl<A> ReadIndexTracker<A> {
     pub(crate) fn enqueue(&mut self, requester: A, now: Millis) {
         self.queue.push(ReadIndexWaiter { requester: Some(requester), since: now });
     }
-    /// Queues a lag probe, unless one is running or the last one started less than [`PROBE_MS`] ago. Returns
-    /// whether it was queued.
+    /// Queues a request that measures replication lag, unless one is running or the last one started less
+    /// than [`PROBE_MS`] ago. Returns whether it was queued.
     pub(crate) fn start_probe_if_due(&mut self, now: Millis) -> bool {
         let begins = now.saturating_sub(self.last_probe) >= PROBE_MS && !self.is_probing();
         if begins {
@@ -115,9 +116,9 @@ impl<A> ReadIndexTracker<A> {
         let targets = self.targets.iter().flat_map(|target| &target.waiting);
         self.queue.iter().chain(round).chain(targets).any(|waiting| waiting.requester.is_none())
     }
-    /// Returns the id of a round to broadcast now. This is a new round if requests are queued and none is
-    /// running, or the current round if it has waited too long for a quorum, because its request may have
-    /// been lost.
+    /// Returns the id of the read index request to broadcast now, if any. A new round starts if reads are
+    /// queued and none is running. The current round is resent if it has waited too long for a quorum,
+    /// because its request may have been lost.
     pub(crate) fn next_round(&mut self, now: Millis) -> Option<u64> {
         if let Some(round) = self.round.as_mut().filter(|round| !round.waiting.is_empty()) {
             let due = now.saturating_sub(round.sent) >= ROUND_RETRY_MS;
@@ -143,7 +144,8 @@ impl<A> ReadIndexTracker<A> {
         (RECOVERY_DELAY_ROUNDS * self.round_duration.max(current))
             .clamp(RIVAL_RECOVERY_DELAY_MS, RECOVERY_DELAY_MAX_MS)
     }
-    /// Handles a node's reply to round `id`. The vector comes from [`reported_vector`].
+    /// Handles a storage node's reply to the read index request `id`. The version vector comes from
+    /// [`reported_vector`].
     pub(crate) fn on_reply(
         &mut self,
         node: StorageId,
@@ -168,15 +170,18 @@ impl<A> ReadIndexTracker<A> {
             });
         }
     }
-    /// Returns whether some request has its read index and waits for the feed to reach it.
+    /// Returns whether some read knows its read index and is waiting for this instance to apply transactions
+    /// up to it.
     pub(crate) fn is_waiting_for_feed(&self) -> bool {
         !self.targets.is_empty()
     }
-    /// Returns whether a request has waited for the feed so long that another source should be tried.
+    /// Returns whether a read has waited so long for transactions to arrive that another storage node should
+    /// supply them.
     pub(crate) fn is_feed_overdue(&self, now: Millis) -> bool {
         self.targets.iter().any(|target| now.saturating_sub(target.since) > self.feed_timeout)
     }
-    /// Restarts the feed timers after a switch of the source, and doubles the timeout if it had expired.
+    /// Restarts the wait timers after another storage node has taken over the change feed, and doubles the
+    /// timeout if it had expired.
     pub(crate) fn on_feed_switched(&mut self, now: Millis) {
         if self.is_feed_overdue(now) {
             self.feed_timeout = (2 * self.feed_timeout).min(FEED_TIMEOUT_MAX_MS);
@@ -185,7 +190,8 @@ impl<A> ReadIndexTracker<A> {
             target.since = now;
         }
     }
-    /// Removes and returns the requests whose target has been applied. `None` stands for a probe.
+    /// Removes and returns the requests whose read index has been applied. `None` represents a replication
+    /// lag measurement.
     pub(crate) fn take_completed(&mut self, applied: &VersionVector) -> Vec<Option<A>> {
         let mut reached = Vec::new();
         self.targets.retain_mut(|target| {
@@ -200,8 +206,8 @@ impl<A> ReadIndexTracker<A> {
         }
         reached
     }
-    /// Returns the transactions that may need recovery for a target to be reached. They are returned again
-    /// after [`RIVAL_RECOVERY_DELAY_MS`].
+    /// Returns the unapplied transactions that reads are waiting for, and that may need recovery. They are
+    /// returned again after [`RIVAL_RECOVERY_DELAY_MS`].
     pub(crate) fn txns_to_recover(&mut self, applied: &VersionVector, now: Millis) -> Vec<TxnId> {
         let mut needed = Vec::new();
         for target in self.targets.iter_mut().filter(|target| target.resolve_at <= now) {
@@ -210,7 +216,8 @@ impl<A> ReadIndexTracker<A> {
         }
         needed
     }
-    /// Returns the slow targets, each with its first missing transaction, for logging once per [`SLOW_MS`].
+    /// Returns the read indexes that are slow to be reached, each with its first missing transaction. Each is
+    /// returned once per [`SLOW_MS`], for logging.
     pub(crate) fn slow_targets(
         &mut self,
         applied: &VersionVector,
@@ -239,9 +246,9 @@ impl<A> ReadIndexTracker<A> {
     }
 }
 
-/// Returns the vector that a reader must apply according to one node: its committed positions and its
-/// accepted, undecided transactions. Undecided transactions of the reader's `own` stream are excluded,
-/// because the reader knows which of them it has acknowledged.
+/// Returns the version vector that a reader must apply according to one storage node: the node's committed
+/// transactions, and the undecided ones that it has accepted. The reader's `own` undecided transactions are
+/// excluded, because the reader knows which of them it has acknowledged.
 pub(crate) fn reported_vector(
     committed: VersionVector,
     pending: &[TxnId],
@@ -254,7 +261,7 @@ pub(crate) fn reported_vector(
     reported_vector
 }
 
-/// Returns the target's unapplied positions, each of which may need recovery.
+/// Returns the transactions after `applied` and up to `target`, each of which may need recovery.
 fn unapplied_txns(target: &VersionVector, applied: &VersionVector) -> Vec<TxnId> {
     let mut txns = Vec::new();
     for (writer_slot, needed) in target.iter() {

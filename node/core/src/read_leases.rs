@@ -31,7 +31,8 @@ use crate::wire::Request;
 pub(crate) const HOLDER_LEASE_MS: Millis = 250;
 /// How long a storage node honors a read lease.
 const GRANTOR_LEASE_MS: Millis = 400;
-/// A commit that readers have not applied queries the current lease holders at this interval.
+/// While a commit waits for readers to apply it, the writer asks the storage nodes for the current read lease
+/// holders at this interval.
 const QUERY_INTERVAL_MS: Millis = 10;
 /// Readers that delay a commit for longer than this no longer get their leases renewed, and must request new
 /// ones.
@@ -52,7 +53,7 @@ struct ReadLeaseGrant {
 
 /// The read leases that a storage node has granted.
 pub(crate) struct ReadLeaseGrantor {
-    /// Until when a lease granted by an earlier incarnation of the node may be valid.
+    /// Until when a read lease that this node granted before its restart may still be valid.
     unknown_until: Millis,
     next: u64,
     granted: BTreeMap<Incarnation, ReadLeaseGrant>,
@@ -62,8 +63,8 @@ impl ReadLeaseGrantor {
     pub(crate) fn new(now: Millis) -> ReadLeaseGrantor {
         ReadLeaseGrantor { unknown_until: now + GRANTOR_LEASE_MS, next: 0, granted: BTreeMap::new() }
     }
-    /// Ends the restart grace period: the volume was formed in this incarnation, so no earlier lease can
-    /// exist.
+    /// Ends the restart grace period: the volume was created during this process's lifetime, so no earlier
+    /// lease can exist.
     pub(crate) fn on_volume_formed(&mut self) {
         self.unknown_until = 0;
     }
@@ -113,7 +114,8 @@ pub(crate) struct HeldReadLeases {
     requests: VecDeque<(u64, Millis)>,
     /// Per storage node, the lease number and the send time of the newest message that granted or renewed it.
     granted: Vec<Option<(u64, Millis)>>,
-    /// The vector reported with the leases. It must be applied before they permit local reads.
+    /// The version vector that the storage nodes reported when they granted the leases. The instance may read
+    /// locally only after applying it.
     required: VersionVector,
 }
 
@@ -167,7 +169,7 @@ impl HeldReadLeases {
 
 // ---- the writer's side ----
 
-/// The lease holders reported by the storage nodes that have a transaction.
+/// The read lease holders for one transaction, as reported by the storage nodes that have received it.
 #[derive(Clone, Default)]
 struct LeaseReports {
     by: NodeSet,
@@ -201,8 +203,8 @@ pub(crate) struct UnacknowledgedCommit<C> {
     until: Millis,
 }
 
-/// Delays the acknowledgement of commits until every read lease holder sees them.
-pub(crate) struct VisibilityTracker<C> {
+/// Delays the acknowledgement of commits until they are visible on every instance that holds a read lease.
+pub(crate) struct CommitAckQueue<C> {
     own: Incarnation,
     quorum: Quorum,
     /// Lease reports for transactions that are not decided yet.
@@ -214,9 +216,9 @@ pub(crate) struct VisibilityTracker<C> {
     last_query: Millis,
 }
 
-impl<C> VisibilityTracker<C> {
-    pub(crate) fn new(own: Incarnation, quorum: Quorum) -> VisibilityTracker<C> {
-        VisibilityTracker {
+impl<C> CommitAckQueue<C> {
+    pub(crate) fn new(own: Incarnation, quorum: Quorum) -> CommitAckQueue<C> {
+        CommitAckQueue {
             own,
             quorum,
             reports: BTreeMap::new(),
@@ -226,8 +228,8 @@ impl<C> VisibilityTracker<C> {
             last_query: 0,
         }
     }
-    /// Records the lease holders reported by a node that has the transaction. With `earlier`, the report also
-    /// covers the stream's earlier transactions.
+    /// Records the read lease holders reported by a storage node that has the transaction. If `earlier` is
+    /// set, the report also applies to this writer's earlier transactions in the same epoch.
     pub(crate) fn reports(&mut self, node: StorageId, txn: TxnId, readers: &[Incarnation], earlier: bool) {
         for waiting in &mut self.waiting {
             if waiting.txn == txn || earlier && waiting.txn < txn {
@@ -238,7 +240,8 @@ impl<C> VisibilityTracker<C> {
             self.reports.entry(txn).or_default().record(node, readers);
         }
     }
-    /// Starts tracking the stream's next committed transaction. Its client waits until `until` at most.
+    /// Starts tracking this writer's next committed transaction. `until` is the deadline for acknowledging it
+    /// to the client.
     pub(crate) fn on_committed(&mut self, txn: TxnId, client: C, now: Millis, until: Millis) {
         let reports = self.reports.remove(&txn).unwrap_or_default();
         // Reports for earlier transactions can be dropped, because those were aborted.
@@ -334,7 +337,7 @@ mod tests {
 
     #[test]
     fn commit_waits_until_readers_apply_it_or_lose_their_lease() {
-        let mut unread = VisibilityTracker::new(ME, quorum(3, ClusterMode::MultiMaster));
+        let mut unread = CommitAckQueue::new(ME, quorum(3, ClusterMode::MultiMaster));
         unread.reports(StorageId(0), txn(1, 2), &[ME, READER], false);
         unread.reports(StorageId(1), txn(1, 2), &[ME], false);
         unread.on_committed(txn(1, 2), "client", 10, 1_000);

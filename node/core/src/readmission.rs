@@ -35,9 +35,11 @@ use crate::wire::{BlockRequest, Membership, Reply, Request, RowBlock, RowVersion
 /// Timer interval during readmission.
 pub(crate) const TICK_MS: Millis = 10;
 const REQUEST_RETRY_MS: Millis = 500;
-/// Delay after a member refuses a block because it is overloaded or has just started.
+/// Delay before retrying when a peer refuses to send a block of rows because it is overloaded or has just
+/// started.
 const REFUSED_PAUSE_MS: Millis = 100;
-/// Delay before recovering a reported transaction, which its writer normally decides first.
+/// Delay before recovering a transaction that a peer reported as undecided. Its writer normally decides it
+/// first.
 const RESOLVE_DELAY_MS: Millis = 50;
 const RESOLVE_RETRY_MS: Millis = 200;
 const RESOLVE_MAX: usize = 256;
@@ -47,8 +49,8 @@ const RESOLVE_MAX: usize = 256;
 pub struct JoinLimits {
     /// A peer that has not responded within this time is replaced by another one.
     pub response_timeout_ms: Millis,
-    /// If the reported transactions are not all settled within this time, the source is assumed to be stuck
-    /// and the copy restarts.
+    /// If the transactions that peers reported are not all decided within this time, the source node is
+    /// assumed to be stuck and the copy restarts.
     pub settle_timeout_ms: Millis,
     /// Target size of each copied block.
     pub block_bytes: u32,
@@ -60,12 +62,13 @@ impl Default for JoinLimits {
     }
 }
 
-/// The initial state of a full copy.
+/// The state from which a storage node starts copying all rows from its peers.
 #[derive(Debug)]
 pub(crate) struct CopyStart {
-    /// The member that supplied the checkpoint.
+    /// The peer that supplied the initial acceptor state in `checkpoint`.
     pub(crate) from: StorageId,
-    /// That member's state without its votes and promises. Copied rows are at or after its vector.
+    /// The source peer's acceptor state, without its votes and promises. All copied rows are at least as
+    /// recent as this state.
     pub(crate) checkpoint: AcceptorCheckpoint,
     /// The writer slot promises merged from all reports.
     pub(crate) writer_slots: BTreeMap<WriterSlot, WriterSlotState>,
@@ -91,7 +94,8 @@ pub enum CopyRetryReason {
 pub(crate) enum JoinAction {
     /// Pass this action on to the storage node.
     Node(StorageAction),
-    /// Discard the rows, the feed and all unlogged records, and start from this state.
+    /// Discard the rows, the buffered change feed and all records that are not logged yet, and start over
+    /// from this state.
     StartCopy(Box<CopyStart>),
     /// Give a decision to the acceptor. No reply is expected.
     ApplyDecision(Request),
@@ -100,12 +104,14 @@ pub(crate) enum JoinAction {
 enum JoinStage {
     /// Collecting the members' reports of known transactions.
     CollectReports,
-    /// Waiting for a member's checkpoint. `source` is `None` while no reporting member is connected.
+    /// Waiting for a peer to send its acceptor state. `source` is `None` while none of the peers that have
+    /// sent a report is connected.
     FetchCheckpoint { source: Option<(StorageId, u64)>, until: Millis },
     /// Copying rows, one block at a time. `source` is `None` briefly after a refusal, and while no member is
     /// connected.
     Copy { source: Option<(StorageId, u64)>, rows: CopyProgress, until: Millis },
-    /// All rows are copied. Waiting until every reported transaction is settled here.
+    /// All rows are copied. Waiting until this node knows the decision of every transaction that its peers
+    /// reported.
     Settle { blocks_vector: VersionVector, until: Millis },
     /// Waiting for the rows to become durable. No more decisions are accepted.
     Persist { ordered: VersionVector },
@@ -116,7 +122,7 @@ enum JoinStage {
 struct CopyProgress {
     /// The first key that is not copied yet.
     start: Key,
-    /// The vector of the initial checkpoint.
+    /// The version vector of the peer state from which the copy started.
     base: VersionVector,
     /// The least upper bound of the copied blocks' vectors.
     blocks_vector: VersionVector,
@@ -131,7 +137,7 @@ pub(crate) struct JoinContext<'a> {
     pub(crate) peers: &'a CatchUp,
     /// The vector that the row store has applied.
     pub(crate) applied: &'a VersionVector,
-    /// Whether every ordered transaction has been passed to the row store.
+    /// Whether every transaction that is ready to be applied has been passed to the row store.
     pub(crate) released: bool,
 }
 
@@ -160,8 +166,9 @@ pub struct Readmission {
 }
 
 impl Readmission {
-    /// Starts a readmission. `before` is the old disk's generation, `disk` a random identifier for the new
-    /// one, and `incarnation` the proposer id for recoveries.
+    /// Starts readmitting a storage node that lost its disk. `before` is the old disk's generation, `disk` is
+    /// a random identifier for the new disk, and `incarnation` identifies this process in transaction
+    /// recovery.
     pub(crate) fn new(
         own: StorageId,
         quorum: Quorum,
@@ -189,7 +196,8 @@ impl Readmission {
             out: Vec::new(),
         }
     }
-    /// Returns whether the acceptor follows the volume's decisions, although it does not vote yet.
+    /// Returns whether this node already applies the volume's decided transactions, although it does not vote
+    /// yet.
     pub(crate) fn is_following(&self) -> bool {
         matches!(self.stage, JoinStage::Copy { .. } | JoinStage::Settle { .. })
     }
@@ -246,7 +254,7 @@ impl Readmission {
             }
             JoinStage::Settle { blocks_vector, .. } => {
                 let blocks_vector = blocks_vector.clone();
-                self.settle(&blocks_vector, context);
+                self.resolve_reported_txns(&blocks_vector, context);
             }
             JoinStage::FetchCheckpoint { .. } | JoinStage::Copy { .. } | JoinStage::Persist { .. } => {}
         }
@@ -283,7 +291,7 @@ impl Readmission {
                     )));
                 }
             }
-            // This member's rows have not reached the checkpoint yet, so try another member.
+            // This peer's rows are older than the state from which the copy started, so try another peer.
             Reply::ReadLater { id } => {
                 if matches!(&self.stage, JoinStage::Copy { source: Some((_, last_request)), .. } if *last_request == id)
                 {
@@ -349,8 +357,8 @@ impl Readmission {
         }
     }
 
-    /// Announces the new generation to the members. It must be durable first, so that a restart cannot forget
-    /// it.
+    /// Announces the new disk's generation to the other storage nodes. The generation must be durable first,
+    /// so that a restart cannot forget it.
     pub(crate) fn on_generation_durable(&mut self, generation: DiskGeneration, context: JoinContext) {
         self.generation = Some(generation);
         self.reports = JoinReports::new(self.quorum);
@@ -479,13 +487,13 @@ impl Readmission {
 
     // ---- Settle and Persist ----
 
-    fn settle(&mut self, blocks_vector: &VersionVector, context: JoinContext) {
+    fn resolve_reported_txns(&mut self, blocks_vector: &VersionVector, context: JoinContext) {
         let JoinContext { now, ordering, .. } = context;
         let outstanding = self.reports.outstanding(ordering);
         if self.last_request.is_none_or(|last_request| now.saturating_sub(last_request) >= RESOLVE_RETRY_MS) {
             self.last_request = Some(now);
-            // Also resolve gaps below known decisions, because a gap blocks all later transactions on every
-            // node.
+            // Also recover undecided transactions that precede decided ones, because they block all later
+            // transactions on every node.
             let missing = ordering.missing(RESOLVE_MAX);
             let unknown = outstanding.iter().chain(&missing).take(RESOLVE_MAX);
             self.with_coordinator(context, |coordinator| {
@@ -494,17 +502,18 @@ impl Readmission {
         }
         let ordered = ordering.ordered();
         let level = context.applied == ordered && ordered.covers(blocks_vector) && context.released;
-        // Decisions queued for the acceptor in this step are not in its ordering yet.
+        // Decisions that this step has only queued are not yet reflected in the acceptor's apply order.
         let moves = self.out.iter().any(|action| matches!(action, JoinAction::ApplyDecision(_)));
         if outstanding.is_empty() && !self.reports.is_behind(ordering) && level && !moves {
-            // Snapshots older than this vector must be read from other nodes.
+            // The copied rows serve snapshots from `ordered` on. Older snapshots must be read from other
+            // nodes.
             self.push_action(StorageAction::FinishCopy(ordered.clone()));
             self.stage = JoinStage::Persist { ordered: ordered.clone() };
         }
     }
 
-    /// Completes the readmission once the rows are durable. Panics if the acceptor has ordered anything since
-    /// the copy finished.
+    /// Completes the readmission once the copied rows are durable. Panics if further transactions were queued
+    /// for the row store after the copy finished.
     pub(crate) fn on_rows_durable(&mut self, context: JoinContext) {
         let JoinStage::Persist { ordered } = &self.stage else { return };
         assert!(

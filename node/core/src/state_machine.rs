@@ -52,11 +52,12 @@ use crate::wire::{FeedItem, Membership, Reply, Request, RowVersions, Vote, Wire}
 
 pub use purging::DiskSpaceState;
 
-/// Maximum delay before lazily persisted records are written, if no vote triggers a write sooner.
+/// Maximum delay before writing log records that no reply waits for, unless a vote triggers a write sooner.
 const LAZY_WRITE_DELAY_MS: Millis = 50;
 /// Retry delay after a failed log write.
 const LOG_RETRY_MS: Millis = 200;
-/// The row store is flushed when this many log segments are waiting for it.
+/// The row store is flushed when this many log segments cannot be deleted because their transactions are not
+/// durable in it yet.
 const SEGMENTS_MAX: usize = 4;
 
 /// Limits on the work that a storage node accepts.
@@ -65,13 +66,13 @@ pub struct StorageLimits {
     /// Maximum number of undecided transactions; further proposals are refused. Every log checkpoint repeats
     /// them all.
     pub undecided_max: usize,
-    /// Maximum number of decisions buffered behind a missing one. Further decisions are dropped and fetched
-    /// later, in order.
+    /// Maximum number of decided transactions that are buffered while an earlier decision is missing. Further
+    /// decisions are dropped and fetched later, in order.
     pub ahead_max: usize,
-    /// Maximum number of large transactions buffered behind a missing one. At this limit, proposals are
-    /// refused until the gap is filled.
+    /// Maximum number of committed large transactions that are buffered while an earlier transaction is
+    /// missing. At this limit, proposals are refused until the missing one arrives.
     pub ahead_large_max: usize,
-    /// Lazily persisted records are written as soon as they exceed this size.
+    /// Log records that no reply waits for are written as soon as their total size exceeds this.
     pub lazy_bytes_max: usize,
     /// Maximum size of the records buffered while the log cannot be written.
     pub stuck_bytes_max: usize,
@@ -96,7 +97,7 @@ impl Default for StorageLimits {
 pub struct DiskIdentity {
     pub id: StorageId,
     pub incarnation: Incarnation,
-    /// Random identifier for a volume or disk that this incarnation creates.
+    /// A random number, used as the id if this process creates a new volume or disk.
     pub random_id: u64,
     pub membership: Membership,
     pub generation: DiskGeneration,
@@ -111,7 +112,7 @@ pub struct DiskIdentity {
 pub struct BatchContext<'a> {
     pub now: Millis,
     pub applied: &'a VersionVector,
-    /// The vector that is durable in the row store.
+    /// The version vector up to which the row store is durable.
     pub durable: &'a VersionVector,
     /// Why no new data can be stored, if the disk is full or the row store cannot be written.
     pub write_error: Option<String>,
@@ -125,9 +126,9 @@ pub trait StorageNodeAccess {
 }
 
 /// Runs `query` on the node's instance registry and returns its result.
-fn instances<T>(node: &mut dyn StorageNodeAccess, query: impl Fn(&mut ConnectedInstances) -> T) -> T {
+fn query_instances<T>(node: &mut dyn StorageNodeAccess, query: impl Fn(&mut ConnectedInstances) -> T) -> T {
     let mut result = None;
-    node.with_instances(&mut |instances| result = Some(query(instances)));
+    node.with_instances(&mut |registry| result = Some(query(registry)));
     result.expect("the storage node must call the closure")
 }
 
@@ -136,7 +137,7 @@ fn instances<T>(node: &mut dyn StorageNodeAccess, query: impl Fn(&mut ConnectedI
 pub enum StorageAction {
     /// Send a reply on a connection.
     Reply(ConnectionId, Reply),
-    /// Send these disk generations on each connection before its next reply.
+    /// Announce the storage nodes' current disk generations on each connection, before its next reply.
     Generations(DiskGenerations),
     /// Answer the fetch request with this id: send these outcomes, and the bodies of the committed
     /// transactions.
@@ -167,19 +168,19 @@ pub enum StorageAction {
     PersistMembership(Membership, DiskGeneration),
     /// Durably discard this node's promises and stop. The node rejoins as a new disk.
     Leave { membership: Membership, reason: String },
-    /// Discard the rows and the feed, and restart both at this vector.
+    /// Discard all rows and the buffered change feed, and restart both at this version vector.
     ResetRows(VersionVector),
-    /// Insert copied rows, skipping those with a newer local version. The number is the size of their keys
-    /// and values.
+    /// Insert rows copied from a peer, skipping those with a newer local version. The second field is the
+    /// total size of their keys and values.
     InsertCopiedRows(Vec<RowVersions>, u64),
-    /// The copy is complete from this vector on. Make the rows durable, then call
+    /// All rows are copied, and can serve snapshots from this version vector on. Make them durable, then call
     /// [`StorageStateMachine::on_copy_durable`].
     FinishCopy(VersionVector),
     /// Start a new log with [`StorageStateMachine::segment_header`], and only then persist the membership.
     /// Then call [`StorageStateMachine::on_readmitted`].
     Readmit(Membership, DiskGeneration),
-    /// The row store includes every commit that was acknowledged when the checkpoint with this id was
-    /// requested.
+    /// The row store is ready for the base backup with this request id: it includes every commit that was
+    /// acknowledged before the request.
     CheckpointReady(u64),
     /// The checkpoint request with this id failed, for the given reason.
     CheckpointFailed(u64, String),
@@ -197,11 +198,11 @@ pub enum StorageNotice {
     Fetched(usize),
     /// The peer no longer has the transactions that this node missed.
     PeerLacksHistory(StorageId),
-    /// A message contradicted this transaction's decision.
+    /// A message reported the opposite outcome (commit or abort) for this already decided transaction.
     ContradictoryDecision(TxnId),
     /// The peer belongs to another volume.
     ForeignVolume(StorageId),
-    /// A full copy has started from this member.
+    /// This node has started copying all rows from the given peer.
     CopyStarted(StorageId),
     /// The full copy restarts from the beginning.
     CopyRestarted(CopyRetryReason),
@@ -224,8 +225,8 @@ struct LogBuffer {
     force_new_segment: bool,
     /// The error of the last write, if it failed.
     failed: Option<String>,
-    /// Segments, each with the vector that must be durable in the row store before older segments can be
-    /// deleted.
+    /// The log segments, each with the version vector up to which the row store must be durable before older
+    /// segments can be deleted.
     segments: VecDeque<(u64, VersionVector)>,
 }
 
@@ -251,7 +252,7 @@ pub struct StorageStateMachine {
     catch_up: CatchUp,
     /// The readmission in progress, if this node lost its disk.
     join: Option<Readmission>,
-    /// Checkpoint requests waiting for the row store to reach their read index.
+    /// Base backup requests that wait for the row store to include every commit acknowledged before them.
     checkpoints: ReadIndexTracker<u64>,
     now: Millis,
     applied: VersionVector,
@@ -260,8 +261,8 @@ pub struct StorageStateMachine {
     space: DiskSpaceState,
     purge_peers: PeerStatuses,
     log: LogBuffer,
-    /// Decided items that are not in the log yet. `logged` holds those that are logged but not yet passed to
-    /// the row store.
+    /// Decided transactions that are not in the log yet. `logged` holds those that are logged but not yet
+    /// passed to the row store.
     unlogged: Vec<FeedItem>,
     logged: Vec<FeedItem>,
     /// Replies produced in this batch.
@@ -297,7 +298,7 @@ impl StorageStateMachine {
             acceptor,
         };
         if let Membership::Lost(_) = machine.disk.membership {
-            machine.join = Some(machine.begin_join());
+            machine.join = Some(machine.begin_readmission());
         }
         machine
     }
@@ -363,8 +364,8 @@ impl StorageStateMachine {
         }
         let due = self.log.due().is_some_and(|due| due <= self.now);
         let writes = match self.log.failed {
-            // While the log is failing, no request that needs it reaches the acceptor. Only retry the pending
-            // records.
+            // While log writes are failing, requests that need the log are refused, so there is nothing new
+            // to write. Only retry the pending records when they are due.
             Some(_) => due,
             None => {
                 let expedite_log = std::mem::take(&mut self.expedite_log) && !self.unlogged.is_empty();
@@ -382,7 +383,7 @@ impl StorageStateMachine {
         }
         match writes {
             true => out.push(StorageAction::WriteLog),
-            false => self.fetch_missed(node, out),
+            false => self.fetch_missed_txns(node, out),
         }
     }
     /// Returns when the next batch must run even if no message arrives.
@@ -443,10 +444,11 @@ impl StorageStateMachine {
                 self.pending_replies.push(StorageAction::Generations(self.acceptor.generations()));
             }
         }
-        self.fetch_missed(node, out);
+        self.fetch_missed_txns(node, out);
     }
 
-    /// Drains the logged items for [`StorageAction::ApplyToRows`].
+    /// Removes and returns the decided transactions that are logged but not yet passed to the row store, for
+    /// [`StorageAction::ApplyToRows`].
     pub fn logged(&mut self) -> impl Iterator<Item = FeedItem> + '_ {
         self.logged.drain(..)
     }
@@ -457,7 +459,7 @@ impl StorageStateMachine {
         self.log.pending.push(record);
         self.log.since.get_or_insert(self.now);
     }
-    /// Releases the decided items to the row store once the log has them.
+    /// Passes decided transactions to the row store once they are in the log.
     fn release_to_rows(&mut self, out: &mut Vec<StorageAction>) {
         if !self.unlogged.is_empty() {
             self.logged.append(&mut self.unlogged);
@@ -502,7 +504,7 @@ impl StorageStateMachine {
             Request::Prepare { txn, ballot, .. } if self.is_reserved_for_writer(*txn, *ballot, node) => {
                 return;
             }
-            Request::Activated(_) => self.accepts_lazy_records(),
+            Request::Activated(_) => self.can_buffer_log_records(),
             Request::ReadIndex { .. } | Request::Generations(_) => {
                 self.is_member() && self.log.failed.is_none()
             }
@@ -531,11 +533,11 @@ impl StorageStateMachine {
         match &mut reply {
             _ if self.acceptor.quorum.mode() == ClusterMode::SingleMaster => {}
             Reply::Index { lease, .. } => {
-                *lease = instances(node, |instances| instances.grant_read_lease(to, now))
+                *lease = query_instances(node, |registry| registry.grant_read_lease(to, now))
             }
             Reply::Voted { txn, vote: Vote::Accept }
             | Reply::Accepted { txn, value: TxnOutcome::Commit, .. } => {
-                if let Some(readers) = instances(node, |instances| instances.readers.holders(now)) {
+                if let Some(readers) = query_instances(node, |registry| registry.readers.holders(now)) {
                     self.queue_reply(to, Reply::Readers { txn: *txn, readers, earlier: false });
                 }
             }
@@ -544,8 +546,8 @@ impl StorageStateMachine {
         self.queue_reply(to, reply);
     }
 
-    /// Replies with the read lease holders that lack the transaction, but only if it is known here to be
-    /// committed. The reply waits until that is durable.
+    /// Replies with the read lease holders that have not applied the transaction, but only if this node knows
+    /// that it committed. The reply waits until the commit is durable in the log.
     fn reply_with_readers(
         &mut self,
         to: ConnectionId,
@@ -557,7 +559,7 @@ impl StorageStateMachine {
             return;
         }
         let now = self.now;
-        if let Some(readers) = instances(node, |instances| instances.readers_lacking(txn, late, now)) {
+        if let Some(readers) = query_instances(node, |registry| registry.readers_lacking(txn, late, now)) {
             self.log.awaited |= !self.log.is_empty();
             self.queue_reply(to, Reply::Readers { txn, readers, earlier: true });
         }
@@ -567,7 +569,7 @@ impl StorageStateMachine {
         self.pending_replies.push(StorageAction::Reply(to, reply));
     }
 
-    fn accepts_lazy_records(&self) -> bool {
+    fn can_buffer_log_records(&self) -> bool {
         self.is_member() && self.log.bytes < self.limits.stuck_bytes_max
     }
 
@@ -575,11 +577,11 @@ impl StorageStateMachine {
     /// decisions that it cannot use yet, and fetches them later, in order.
     fn accepts_decision(&self, txn: TxnId) -> bool {
         let ordering = self.acceptor.ordering();
-        let behind = || self.is_overloaded() || ordering.ahead_len() >= self.limits.ahead_max;
+        let behind = || self.is_overloaded() || ordering.unapplied_count() >= self.limits.ahead_max;
         let usable = || {
             self.acceptor.has_state(txn) || Some(txn.seq.0) == ordering.settled(txn.stream()).0.checked_add(1)
         };
-        self.accepts_lazy_records() && (usable() || !behind())
+        self.can_buffer_log_records() && (usable() || !behind())
     }
 
     /// Returns why a commit protocol request is refused, if it is. A full disk refuses only new proposals.
@@ -591,32 +593,34 @@ impl StorageStateMachine {
                     self.write_error.is_some() && self.space.reserve_available && frees_space(&txn.writes);
                 self.proposal_refusal_with(self.write_error.as_ref().filter(|_| !exempt))
             }
-            _ => self.vote_refusal(),
+            _ => self.vote_refusal_reason(),
         }
     }
 
-    /// Returns the refusal for a fence of the single-master writer slot while its holder has a lease.
+    /// Returns a refusal if the request tries to acquire the single-master writer slot while the current
+    /// writer's lease is valid.
     fn lease_refusal(&self, request: &Request, node: &mut dyn StorageNodeAccess) -> Option<Reply> {
         match *request {
             Request::Fence { writer_slot: SINGLE_MASTER_SLOT, epoch, incarnation, ballot }
                 if self.acceptor.quorum.mode() == ClusterMode::SingleMaster =>
             {
                 let now = self.now;
-                let admitted =
-                    instances(node, |instances| instances.writer_lease.admit_fence(incarnation, epoch, now));
+                let admitted = query_instances(node, |registry| {
+                    registry.writer_lease.admit_fence(incarnation, epoch, now)
+                });
                 (!admitted).then_some(Reply::Leased(SINGLE_MASTER_SLOT, epoch, ballot))
             }
             _ => None,
         }
     }
 
-    /// Returns whether only the writer may decide the transaction now. A writer with a lease reads locally
-    /// and would miss a commit made by another node's recovery. The recoverer retries later.
+    /// Returns whether only the writer may decide the transaction now. A writer with a lease reads locally,
+    /// and would miss a commit made by another node's recovery. That recovery is retried later.
     fn is_reserved_for_writer(&self, txn: TxnId, ballot: Ballot, node: &mut dyn StorageNodeAccess) -> bool {
         self.acceptor.quorum.mode() == ClusterMode::SingleMaster
             && txn.epoch == self.writer_epoch()
             && ballot.proposer != self.acceptor.holder(SINGLE_MASTER_SLOT)
-            && instances(node, |instances| instances.writer_lease.is_lease_active(self.now))
+            && query_instances(node, |registry| registry.writer_lease.is_lease_active(self.now))
     }
 
     /// Returns whether the node refuses proposals because of a write error or too many undecided
@@ -628,7 +632,7 @@ impl StorageStateMachine {
     }
 
     /// Returns why this node currently refuses proposals, if it does.
-    pub fn proposal_refusal(&self) -> Option<String> {
+    pub fn proposal_refusal_reason(&self) -> Option<String> {
         self.proposal_refusal_with(self.write_error.as_ref())
     }
 
@@ -648,11 +652,11 @@ impl StorageStateMachine {
                 )
             })
         };
-        self.vote_refusal().or_else(|| write_error.cloned()).or_else(crowded).or_else(behind)
+        self.vote_refusal_reason().or_else(|| write_error.cloned()).or_else(crowded).or_else(behind)
     }
 
     /// Returns why this node currently cannot vote or promise, if it cannot.
-    fn vote_refusal(&self) -> Option<String> {
+    fn vote_refusal_reason(&self) -> Option<String> {
         let id = self.disk.id.0;
         match self.disk.membership {
             Membership::Member(_) => self.log.failed.clone(),
@@ -679,8 +683,8 @@ impl StorageStateMachine {
         out: &mut Vec<StorageAction>,
     ) {
         let mut acceptor_actions = std::mem::take(&mut self.acceptor_actions);
-        // Also report the epoch after a rejected fence, because the lease state may already have advanced to
-        // the fence's epoch.
+        // Update the writer lease's epoch after every fence request, even a rejected one, because the lease
+        // state may already have advanced to the requested epoch.
         let mut writer_slot = matches!(request, Request::Fence { .. });
         self.acceptor.handle(request, node.rows(), &mut acceptor_actions);
         for action in acceptor_actions.drain(..) {
@@ -727,8 +731,8 @@ impl StorageStateMachine {
     }
 }
 
-/// Returns why a disk that claims to be a member must not vote, if there is a reason. `rows` is the newest
-/// vector that its row store may include.
+/// Returns the reason, if any, why a storage node must not vote although its disk says that it is a member.
+/// `rows` is the newest version vector that its row store may include.
 pub fn detect_lost_state(
     id: StorageId,
     generation: DiskGeneration,
@@ -737,8 +741,8 @@ pub fn detect_lost_state(
 ) -> Option<String> {
     let ordered = log.ordering().ordered();
     if !ordered.covers(rows) {
-        // The row store only receives logged transactions, so the end of the log was lost, and promises with
-        // it.
+        // The row store only receives logged transactions. If it is ahead of the log, the end of the log was
+        // lost, along with the promises in it.
         return Some(format!("the row store is at {rows}, but the accept log ends at {ordered}"));
     }
     let other = log.generations().get(id) != generation;

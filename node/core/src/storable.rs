@@ -1,7 +1,8 @@
-//! The row store's limits on keys and values, shared by the code that writes, votes and applies.
+//! The row store's size limits on keys and values, shared by the code that writes, votes and applies.
 //!
-//! A statement that exceeds them fails, and storage nodes reject its proposal. If a build without these
-//! checks committed such a write, it is quarantined when applied and the rest continues.
+//! A statement that exceeds them fails, and storage nodes reject its proposal. If a release without these
+//! checks committed such a write, the write is quarantined (left out of the row store), and the other writes
+//! are still applied.
 
 use crate::txn::Write;
 

@@ -14,13 +14,14 @@ use crate::wire::{DecodeError, Wire, WireReader, WireWriter};
 pub const BULK_BYTES_MIN: usize = 256 << 10;
 /// Approximate encoded size of a write, excluding its key and value.
 const WRITE_OVERHEAD_BYTES: usize = 24;
-/// Maximum number of key ranges that summarize a bulk payload within a single index.
+/// Maximum number of key ranges per index that summarize the keys written by a large transaction.
 const RANGES_MAX: usize = 256;
 /// Length of the key prefix that identifies the table and index. A range never spans two prefixes.
 const PREFIX_BYTES: usize = 6;
 /// The keys of the catalog begin with table id 0.
 const CATALOG_PREFIX: [u8; 4] = [0; 4];
-/// Payloads with keys longer than this are summarized in proportionally fewer ranges.
+/// If a large transaction has keys longer than this, its written keys are summarized in proportionally fewer
+/// ranges.
 const LONG_KEY_BYTES: usize = 128;
 
 /// An insert, update or deletion of one key.
@@ -28,15 +29,15 @@ const LONG_KEY_BYTES: usize = 128;
 pub struct Write {
     pub key: Key,
     /// The committed version that this write replaces. It is `None` if the key was never written, and a
-    /// [`crate::purge::floor`] if it may have been purged.
+    /// placeholder ([`crate::purge::floor`]) if the key may have been purged.
     pub base: Option<KeyVersion>,
     /// The new value; `None` deletes the key (the version stays as a tombstone until it is purged).
     pub value: Option<Bytes>,
 }
 
 impl Write {
-    /// Returns the key's new height. Key and height identify the version slot, which only one transaction may
-    /// fill.
+    /// Returns the version number that this write gives the key. Only one transaction may commit a given
+    /// version number of a key.
     pub fn height(&self) -> Height {
         Height(self.base.map_or(0, |base| base.height.0) + 1)
     }
@@ -55,7 +56,7 @@ pub struct ReadCheck {
 }
 
 impl ReadCheck {
-    /// Returns the height that the key must still have.
+    /// Returns the version number that the key must still have at commit.
     pub fn height(&self) -> Height {
         self.base.map_or(Height(0), |base| base.height)
     }
@@ -74,7 +75,8 @@ impl KeyRange {
     }
 }
 
-/// A reference to a bulk payload, which replaces the writes in a large transaction's body.
+/// A reference to a large transaction's separately stored writes. It takes their place in the transaction
+/// body.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BulkPayloadRef {
     pub record: BulkPayloadId,
@@ -87,7 +89,8 @@ pub struct BulkPayloadRef {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Txn {
     pub id: TxnId,
-    /// The transaction's dependencies: its snapshot, joined with the position of every base that it replaces.
+    /// The version vector of the transactions that this one has seen: its snapshot, plus the writers of all
+    /// row versions that it replaces.
     pub deps: VersionVector,
     /// The writes, sorted by key, one per key. Empty for a large transaction whose payload is not loaded.
     pub writes: Vec<Write>,
@@ -140,15 +143,15 @@ impl Txn {
 pub struct BulkPayload {
     /// The writes and read checks, in the format that [`Txn::with_payload`] reads.
     pub bytes: Bytes,
-    /// The key ranges for [`BulkPayloadRef::ranges`].
+    /// Sorted key ranges that contain every written key. They are copied to [`BulkPayloadRef::ranges`].
     pub ranges: Vec<KeyRange>,
     /// The decoded writes for the writer's own cache, so that an import does not keep refetching what it just
     /// wrote. Empty if the payload exceeds [`LOCAL_APPLY_BYTES_MAX`].
     pub writes: Vec<Write>,
 }
 
-/// A payload up to this size is applied row by row to its writer's cache. A larger one invalidates its ranges
-/// instead.
+/// The writer applies a large transaction of up to this size to its own cache row by row. For a larger one,
+/// it invalidates the written key ranges instead.
 const LOCAL_APPLY_BYTES_MAX: usize = 8 << 20;
 
 impl BulkPayload {

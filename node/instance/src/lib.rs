@@ -7,9 +7,9 @@
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
 pub mod engine;
-mod realism;
 pub mod role;
 pub mod server;
+mod simulated_delays;
 pub mod volume;
 pub mod volume_api;
 

@@ -26,15 +26,16 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::engine::{COMMIT_MEMORY_HALVES, Engine, EngineConfig, WriteConflict};
-use crate::realism::RealismSettings;
-use crate::server::{self, HandoffReceiver, MysqlServer, ParameterUpdate, ServerError, TokenKeys};
+use crate::server::{self, HandoffReceiver, IamAccessKeys, MysqlServer, ParameterUpdate, ServerError};
+use crate::simulated_delays::SimulatedDelays;
 use crate::volume::{self, VolumeHandle, VolumeStatus};
 
-/// A replica that does not find the configured database within this time assumes that it was dropped, and
-/// becomes ready anyway.
+/// A replica that does not find the configured database within this time assumes that the database was
+/// dropped, and becomes ready anyway.
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(2);
 const DATABASE_RETRY: Duration = Duration::from_millis(50);
-/// Refresh interval of the report's counters. Role and status changes are published immediately.
+/// How often the counters in the instance's status report are refreshed. Role and status changes are
+/// published immediately.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// How long clients get to finish when the instance stops.
 const STOP_GRACE: Duration = Duration::from_secs(5);
@@ -43,7 +44,7 @@ const STOP_GRACE: Duration = Duration::from_secs(5);
 pub struct InstanceConfig {
     pub cluster: String,
     pub name: String,
-    /// The number at the end of the name, 0 to 15.
+    /// The number at the end of the instance's name, 0 to 15.
     pub ordinal: u16,
     /// The promotion tier, 0 to 15.
     pub tier: u8,
@@ -60,7 +61,7 @@ pub struct InstanceConfig {
     pub user: String,
     pub password: String,
     /// The access keys that may sign IAM authentication tokens.
-    pub token_keys: TokenKeys,
+    pub token_keys: IamAccessKeys,
     /// The directory with `tls.crt` and `tls.key` for client connections, if provided.
     pub tls_dir: Option<PathBuf>,
     /// The certificates for mutual TLS with the cluster's other nodes.
@@ -96,7 +97,7 @@ pub struct InstanceReport {
     pub connections: usize,
     /// On a writer, the number of tables that must still be rebuilt in the current format.
     pub outdated_tables: usize,
-    /// Whether the configured database exists or is no longer waited for.
+    /// Whether the configured database exists, or the instance has stopped waiting for it.
     pub database_ready: bool,
     /// Whether the cluster endpoint must not route to this instance yet.
     pub endpoint_delayed: bool,
@@ -110,7 +111,7 @@ impl InstanceReport {
     }
 }
 
-/// Returns whether the instance is a writer, or a replica that follows storage.
+/// Returns whether the instance is a writer, or a replica that is receiving changes from the storage nodes.
 fn can_serve(mode: ClusterMode, volume: &VolumeStatus) -> bool {
     volume.writer_slot.is_some() || (mode == ClusterMode::SingleMaster && volume.following)
 }
@@ -135,7 +136,8 @@ impl InstanceHandle {
     pub fn set_administrator(&self, user: &str, password: &str) -> bool {
         self.server.get().map(|server| server.set_administrator(user, password)).is_some()
     }
-    /// Returns the recent write conflicts with a number above `after`, each with its table and row.
+    /// Returns the recent write conflicts whose sequence number is above `after`, each with its table and
+    /// row.
     pub fn conflicts(&self, after: u64) -> Vec<(WriteConflict, String, String)> {
         let named = |conflict: WriteConflict| {
             let value = conflict.winner.as_ref().and_then(|(_, value)| value.as_ref());
@@ -158,7 +160,8 @@ pub struct RunningInstance {
     server: Arc<OnceLock<Arc<MysqlServer>>>,
 }
 
-/// Starts the instance's volume thread and engine. Its server begins within [`Instance::serve`].
+/// Starts the instance's engine and the thread that communicates with the storage nodes. The MySQL server
+/// starts later, in [`RunningInstance::serve`].
 pub fn start(config: InstanceConfig) -> Result<RunningInstance, InstanceError> {
     let quorum = Quorum::new(config.storage.len(), config.mode)?;
     if config.ordinal > 15 {
@@ -166,13 +169,14 @@ pub fn start(config: InstanceConfig) -> Result<RunningInstance, InstanceError> {
     }
     let random = getrandom::u64().map_err(|error| InstanceError::Random(error.to_string()))?;
     let incarnation = Incarnation(random.max(1));
-    // Use a smaller share in multi-master mode, where storage nodes also keep the keys. An oversized
-    // transaction should fail in a statement, not at commit.
+    // Give transactions a smaller share of the host's memory in multi-master mode, where storage nodes also
+    // keep the written keys in memory. An oversized transaction should fail in a statement, not at commit.
     let host_divisor = if config.mode == ClusterMode::MultiMaster { 6 } else { 4 };
     let memory_bytes = memory::row_memory_budget();
     let engine = Arc::new(Engine::new(EngineConfig {
         memory_bytes,
-        // Leave memory for committing the transactions, and an eighth for the cache.
+        // Limit open transactions so that memory remains for committing them, and an eighth remains for the
+        // row cache.
         transactions_bytes: memory::memory_share(2, host_divisor)
             .min(memory_bytes / 8 * 7 / COMMIT_MEMORY_HALVES * 2),
         ..EngineConfig::new(config.mode, config.ordinal, config.cache_bytes)
@@ -209,9 +213,10 @@ impl RunningInstance {
             server: self.server.clone(),
         }
     }
-    /// Returns the switchover callback, which takes an optional successor and expected epoch. A writer steps
-    /// down and continues as a replica. A replica campaigns if it is the successor, and otherwise defers to
-    /// it. The callback returns false if there is nothing to do or the epoch does not match.
+    /// Returns the callback that handles a switchover request with an optional successor and expected epoch.
+    /// A writer steps down and continues as a replica. A replica tries to become the writer if it is the
+    /// named successor, and otherwise lets the successor go first. The callback returns false if there is
+    /// nothing to do or the epoch does not match.
     pub fn switchover_handler(
         &self,
     ) -> impl Fn(Option<String>, Option<Epoch>) -> bool + Send + Sync + 'static {
@@ -234,13 +239,14 @@ impl RunningInstance {
             writes || successor.is_some()
         }
     }
-    /// Serves until `stop` is cancelled, then finishes in-flight work, releases the writer slot and returns.
+    /// Serves clients until `stop` is cancelled, then finishes in-flight work, gives up the writer role and
+    /// returns.
     pub async fn serve(mut self, stop: CancellationToken) -> Result<(), InstanceError> {
         let mut status = self.volume.status();
         let mut server: Option<Arc<MysqlServer>> = None;
         let (mut writing, mut writer) = (false, None);
         let mut since = Instant::now();
-        let mut announcement = ForwardingAnnouncement::Unpublished;
+        let mut announcement = ForwardingAddressState::Unpublished;
         let mut database_setup = DatabaseSetup::Needed { since: None, not_before: Instant::now() };
         if self.config.database.is_empty() {
             database_setup = DatabaseSetup::Done;
@@ -271,7 +277,7 @@ impl RunningInstance {
                 if !writing {
                     server.close_all();
                 }
-                announcement = ForwardingAnnouncement::Unpublished;
+                announcement = ForwardingAddressState::Unpublished;
             }
             if let Some(server) = &server
                 && writer != now.writer
@@ -285,14 +291,15 @@ impl RunningInstance {
             {
                 announcement.poll_publish(server).await;
             }
-            // A replica looks for the database only once there is a writer to create it.
+            // A replica waits for the configured database only once the cluster has a writer that can create
+            // it.
             if let Some(server) = &server
                 && (writing || now.writer.is_some())
             {
                 database_setup.begin(server, writing);
             }
-            let realism = server.as_ref().map(|server| server.realism()).unwrap_or_default();
-            self.volume.set_realism(&realism);
+            let realism = server.as_ref().map(|server| server.simulated_delays()).unwrap_or_default();
+            self.volume.set_simulated_delays(&realism);
             let waits = self.endpoint_delayed(&realism, &now, since);
             self.publish_report(now, server.as_deref(), (database_setup.is_finished(), waits), false);
             tokio::select! {
@@ -312,9 +319,10 @@ impl RunningInstance {
         Ok(())
     }
 
-    /// Returns whether the cluster endpoint must keep routing to the previous writer, even if this instance
-    /// is or becomes the writer. `since` is when it became the writer.
-    fn endpoint_delayed(&self, realism: &RealismSettings, now: &VolumeStatus, since: Instant) -> bool {
+    /// Returns whether the cluster endpoint must keep routing to the previous writer, to simulate Aurora's
+    /// DNS delay, even if this instance is or becomes the writer. `since` is when this instance became the
+    /// writer.
+    fn endpoint_delayed(&self, realism: &SimulatedDelays, now: &VolumeStatus, since: Instant) -> bool {
         let before = now.takeover.as_ref().and_then(|takeover| takeover.from.as_ref());
         let replaced = before.is_some_and(|before| *before != self.config.name);
         let holds = self.config.mode == ClusterMode::SingleMaster && !realism.stale_endpoint.is_zero();
@@ -372,31 +380,31 @@ impl RunningInstance {
 }
 
 /// Whether the writer has published its write forwarding address to the replicas.
-enum ForwardingAnnouncement {
+enum ForwardingAddressState {
     Unpublished,
-    /// The commit that publishes the address is running.
+    /// The transaction that publishes the write forwarding address is being committed.
     Publishing(JoinHandle<SqlResult<()>>),
     Published,
 }
 
-impl ForwardingAnnouncement {
-    /// Publishes the address, retrying after a failure. Call this repeatedly.
+impl ForwardingAddressState {
+    /// Publishes the write forwarding address, retrying after a failure. Call this repeatedly.
     async fn poll_publish(&mut self, server: &Arc<MysqlServer>) {
         match self {
-            ForwardingAnnouncement::Published => return,
-            ForwardingAnnouncement::Publishing(task) if !task.is_finished() => return,
-            ForwardingAnnouncement::Publishing(task) => match task.await {
-                Ok(Ok(())) => return *self = ForwardingAnnouncement::Published,
+            ForwardingAddressState::Published => return,
+            ForwardingAddressState::Publishing(task) if !task.is_finished() => return,
+            ForwardingAddressState::Publishing(task) => match task.await {
+                Ok(Ok(())) => return *self = ForwardingAddressState::Published,
                 Ok(Err(error)) => {
                     warn!(%error, "cannot publish the write forwarding address to replicas; retrying")
                 }
                 // The panic hook has already reported the panic.
                 Err(_) => {}
             },
-            ForwardingAnnouncement::Unpublished => {}
+            ForwardingAddressState::Unpublished => {}
         }
         let server = server.clone();
-        *self = ForwardingAnnouncement::Publishing(tokio::task::spawn_blocking(move || {
+        *self = ForwardingAddressState::Publishing(tokio::task::spawn_blocking(move || {
             server.publish_forwarding_address()
         }));
     }
@@ -408,7 +416,8 @@ enum DatabaseSetup {
         since: Option<Instant>,
         not_before: Instant,
     },
-    /// The statement runs on its own thread, because it blocks until it commits.
+    /// The database is being created or looked up on a separate thread, because the statement blocks until it
+    /// commits.
     Running {
         since: Instant,
         writing: bool,
@@ -432,13 +441,14 @@ impl DatabaseSetup {
             | DatabaseSetup::Done => return,
         };
         let server = server.clone();
-        let task = tokio::task::spawn_blocking(move || server.prepare_database(writing));
+        let task = tokio::task::spawn_blocking(move || server.create_or_check_database(writing));
         *self = DatabaseSetup::Running { since, writing, task };
     }
     fn is_finished(&self) -> bool {
         matches!(self, DatabaseSetup::Done | DatabaseSetup::Skipped)
     }
-    /// Waits for the running statement and updates the state. Never completes if none is running.
+    /// Waits for the running attempt to create or find the database, and updates the state. Never completes
+    /// if no attempt is running.
     async fn wait_for_attempt(&mut self) {
         let DatabaseSetup::Running { since, writing, task } = self else {
             return std::future::pending().await;

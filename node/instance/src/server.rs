@@ -27,9 +27,9 @@ use node_sql::variables::{GlobalVariables, InstanceInfo, needs_restart};
 mod backend;
 mod forward;
 mod host;
+mod iam_tokens;
 mod session;
 mod tls;
-mod tokens;
 mod values;
 
 pub use node_mysql::HandoffReceiver;
@@ -37,12 +37,12 @@ pub use node_mysql::HandoffReceiver;
 use backend::SqlBackend;
 use forward::ForwardingConnections;
 use host::ServerHost;
+pub use iam_tokens::IamAccessKeys;
 pub use tls::TlsError;
-pub use tokens::TokenKeys;
 
 use crate::engine::{Engine, EngineStore};
-use crate::realism::RealismSettings;
 use crate::role::InstanceConfig;
+use crate::simulated_delays::SimulatedDelays;
 use crate::volume::VolumeHandle;
 
 #[derive(Debug, thiserror::Error)]
@@ -60,7 +60,8 @@ pub enum ServerError {
 /// The result of changing a parameter on a running server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ParameterUpdate {
-    /// The value applies to new sessions, or the instance reports the parameter as ineffective.
+    /// The value was accepted. It applies to new sessions, unless the instance reports that the parameter has
+    /// no effect.
     Applied,
     /// The value takes effect at the next restart.
     AtRestart,
@@ -192,8 +193,8 @@ impl MysqlServer {
     pub(crate) fn ineffective_parameters(&self) -> BTreeMap<String, String> {
         self.backend.instance.variables.ineffective_parameters()
     }
-    pub(crate) fn realism(&self) -> RealismSettings {
-        RealismSettings::from_variables(&self.backend.instance.variables)
+    pub(crate) fn simulated_delays(&self) -> SimulatedDelays {
+        SimulatedDelays::from_variables(&self.backend.instance.variables)
     }
     /// Closes every client connection but keeps accepting new ones. Used when the instance stops being the
     /// writer.
@@ -205,7 +206,7 @@ impl MysqlServer {
     }
     /// Creates the configured database if `create` is set. Otherwise only checks for it, and returns error
     /// 1049 if it is missing.
-    pub(crate) fn prepare_database(&self, create: bool) -> SqlResult<()> {
+    pub(crate) fn create_or_check_database(&self, create: bool) -> SqlResult<()> {
         let name = self.database.replace('`', "``");
         let statement = if create { "CREATE DATABASE IF NOT EXISTS" } else { "USE" };
         self.backend.execute_internal(&format!("{statement} `{name}`")).map(drop)

@@ -30,7 +30,7 @@ use node_sql::row_store::StoreError;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::engine::KILL_POLL;
-use crate::realism::{RealismSettings, SharedRealismSettings};
+use crate::simulated_delays::{SharedSimulatedDelays, SimulatedDelays};
 use crate::volume_api::{CommitError, Volume};
 pub(crate) use faults::DiskFaults;
 
@@ -41,9 +41,9 @@ pub use write_trace::WriteTrace;
 
 /// How long a commit waits for its outcome. For a large transaction, upload progress restarts the timeout.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
-/// Larger buffers are freed on a separate thread.
+/// Buffers larger than this are freed on a separate thread.
 const INLINE_FREE_BYTES_MAX: usize = 4 << 20;
-/// Timeout for block reads and read index requests.
+/// Timeout for reading rows, or the latest committed positions, from the storage nodes.
 const READ_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Default)]
@@ -51,9 +51,9 @@ pub struct VolumeCounters {
     pub committed: AtomicU64,
     /// Transactions that lost a write conflict.
     pub conflicts: AtomicU64,
-    /// Proposals retried after a conflict with an undecided transaction.
+    /// Commits that were retried after a conflict with a transaction whose outcome was not yet known.
     pub reproposed: AtomicU64,
-    /// Read index requests sent for linearizable reads.
+    /// Requests for the storage nodes' latest committed positions, sent for linearizable reads.
     pub read_indexes: AtomicU64,
     pub blocks: AtomicU64,
     /// Total duration of successful commits, in microseconds.
@@ -75,17 +75,18 @@ struct VolumeSharedState {
     counters: VolumeCounters,
     traces: TraceRegistry,
     started: Instant,
-    /// Until when reads may be served, in milliseconds since `started`.
+    /// The time until which the instance may serve reads, in milliseconds since `started`.
     reads_until: AtomicU64,
-    /// Until when local reads are linearizable in multi-master mode, in milliseconds since `started`.
+    /// When the multi-master read lease expires, in milliseconds since `started`. Until then, local reads are
+    /// linearizable.
     read_lease_until: AtomicU64,
     /// The promotion tier.
     tier: AtomicU8,
-    realism: SharedRealismSettings,
+    realism: SharedSimulatedDelays,
 }
 
 impl VolumeSharedState {
-    fn is_before(&self, until: &AtomicU64) -> bool {
+    fn is_before_deadline(&self, until: &AtomicU64) -> bool {
         self.started.elapsed().as_millis() < u128::from(until.load(Ordering::Acquire))
     }
 }
@@ -113,7 +114,8 @@ impl VolumeHandle {
     pub fn trace_next_write(&self) -> oneshot::Receiver<WriteTrace> {
         self.shared.traces.subscribe()
     }
-    /// Returns when this instance applied the writer slot up to `position`, if that is still recorded.
+    /// Returns when this instance applied one writer's transactions up to `position`, if that time is still
+    /// recorded.
     pub fn apply_time(&self, writer_slot: WriterSlot, position: StreamPosition) -> Option<SystemTime> {
         self.shared.traces.apply_time(writer_slot, position)
     }
@@ -122,17 +124,18 @@ impl VolumeHandle {
         self.shared.tier.store(tier, Ordering::Relaxed);
     }
     /// Sets the simulated failover time and replica lag.
-    pub(crate) fn set_realism(&self, realism: &RealismSettings) {
+    pub(crate) fn set_simulated_delays(&self, realism: &SimulatedDelays) {
         self.shared.realism.set(realism);
     }
-    /// Finishes in-flight commits and releases the writer slot, waiting at most `timeout`. Unless `permanent`
+    /// Finishes in-flight commits and gives up the writer role, waiting at most `timeout`. Unless `permanent`
     /// is set, the instance may become the writer again if no other does.
     pub fn step_down(&self, permanent: bool, timeout: Duration) {
         let _ = self
             .send_request(|requester| SessionRequest::StepDown { permanent, requester })
             .recv_timeout(timeout);
     }
-    /// Announces that the writer is stepping down, and whether this instance is its successor.
+    /// Notifies the volume thread that the writer is stepping down, and whether this instance is the
+    /// designated successor.
     pub fn announce_successor(&self, me: bool) {
         // If the thread has exited, this instance cannot become the writer anyway.
         let _ = self.requests.send(SessionRequest::Successor { me });
@@ -171,22 +174,24 @@ impl Drop for FreeInBackground {
 impl Volume for VolumeHandle {
     fn read_block(&self, request: BlockRequest) -> Result<RowBlock, StoreError> {
         self.shared.counters.blocks.fetch_add(1, Ordering::Relaxed);
-        // No timeout here: the volume thread enforces it, and extends it while the rows are being applied.
+        // No timeout here: the volume thread enforces the read timeout, and extends it while the rows are
+        // being applied.
         let response = self.send_request(|requester| SessionRequest::BlockRead(request, requester)).recv();
         let response = response.unwrap_or_else(|_| Err("no storage node answered the read".to_owned()));
         response.map_err(|reason| StoreError::Unavailable { reason })
     }
     fn commit(&self, mut proposal: Proposal) -> Result<TxnId, CommitError> {
         let begun = Instant::now();
-        // Encode on the session's thread, because the time grows with the transaction and would stall the
-        // volume thread.
+        // Encode a large transaction's changes on the session's thread, because encoding takes time
+        // proportional to their size and would stall the volume thread.
         if changes_bytes(&proposal.writes, &proposal.checks) > BULK_BYTES_MIN {
             let record = BulkPayload::new(&proposal.writes, &proposal.checks);
             proposal.bulk =
                 Some(BulkPayload { bytes: Bytes::from_owner(FreeInBackground(record.bytes)), ..record });
             (proposal.writes, proposal.checks) = (Vec::new(), Vec::new());
         }
-        // No timeout here: the volume thread enforces it, and extends it while an upload makes progress.
+        // No timeout here: the volume thread enforces the commit timeout, and extends it while the upload of
+        // a large transaction makes progress.
         let response = self.send_request(|requester| SessionRequest::Commit(proposal, requester)).recv();
         if matches!(response, Ok(Ok(_))) {
             let took = u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX);
@@ -195,7 +200,7 @@ impl Volume for VolumeHandle {
         response.unwrap_or_else(|_| Err(CommitError::Unknown("the instance is stopping".into())))
     }
     fn read_index(&self, killed: &AtomicBool) -> Result<(), StoreError> {
-        if self.shared.is_before(&self.shared.read_lease_until) {
+        if self.shared.is_before_deadline(&self.shared.read_lease_until) {
             return Ok(());
         }
         self.barrier(killed)
@@ -216,6 +221,6 @@ impl Volume for VolumeHandle {
         }
     }
     fn is_lease_valid(&self) -> bool {
-        self.shared.is_before(&self.shared.reads_until)
+        self.shared.is_before_deadline(&self.shared.reads_until)
     }
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use crate::{Condvar, Mutex};
 
-/// Smaller values need no reservation.
+/// Values smaller than this need no memory reservation.
 pub const LARGE_VALUE_BYTES: usize = 1 << 20;
 /// Copies of a value that exist at once: where it was created or read, in SQLite, as a result, and in the
 /// response. With a factor of two or three, values of 8 to 60 MB get a 256 MiB instance OOM-killed.
@@ -21,11 +21,13 @@ const VALUE_COPIES: usize = 4;
 const PACKET_COPIES: usize = 3;
 /// Reservations are rounded up to this step, so that a growing value rarely has to extend its reservation.
 const RESERVATION_STEP_BYTES: usize = 4 << 20;
-/// Optional reservations succeed only while the total stays within the limit divided by this.
+/// Memory for optional data is reserved only while all reservations together stay within the memory limit
+/// divided by this number.
 const OPTIONAL_SHARE_DIVISOR: usize = 4;
 const RESERVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Frees memory for the given number of bytes and returns the current limit for large values.
+/// A callback that frees cache memory to make space for the given number of bytes, and returns the current
+/// memory limit for large values.
 type MemoryLimitFn = Box<dyn Fn(usize) -> usize + Send + Sync>;
 
 static MEMORY_LIMIT: OnceLock<MemoryLimitFn> = OnceLock::new();
@@ -64,8 +66,8 @@ impl MemoryReservation {
     pub fn reserve_for_packet(&mut self, bytes: usize) -> bool {
         bytes < LARGE_VALUE_BYTES || self.ensure_at_least(bytes.saturating_mul(PACKET_COPIES))
     }
-    /// Grows or shrinks the reservation to fit `bytes` retained bytes. Returns false if there is not enough
-    /// memory.
+    /// Grows or shrinks the reservation to cover `bytes` bytes of data that the caller keeps. Returns false
+    /// if there is not enough memory.
     #[must_use]
     pub fn resize(&mut self, bytes: usize) -> bool {
         let needed = if bytes < LARGE_VALUE_BYTES { 0 } else { round_up_to_step(bytes) };
@@ -146,8 +148,8 @@ impl Drop for MemoryReservation {
 thread_local! {
     /// The reservation of the statement that this thread is executing.
     static STATEMENT: RefCell<MemoryReservation> = const { RefCell::new(MemoryReservation(0)) };
-    /// Bytes reserved for the current statement's packet. Most of that is free again by the time its values
-    /// are created.
+    /// Bytes reserved for the current statement's network packet. Most of that memory is free again by the
+    /// time the statement creates its values.
     static PACKET: Cell<usize> = const { Cell::new(0) };
 }
 

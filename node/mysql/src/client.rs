@@ -114,9 +114,10 @@ impl Client {
                 return Ok(responder.finish(result).0);
             }
             Command::StmtExecute => return self.execute(&body, incoming, out),
-            Command::StmtFetch => self.fetch(&body, out)?,
+            Command::StmtFetch => self.fetch_cursor_rows(&body, out)?,
             Command::StmtPrepare => self.prepare(&body, out),
-            // The protocol defines no response to this command; errors are reported by the next execution.
+            // The protocol defines no response to COM_STMT_SEND_LONG_DATA; errors are reported when the
+            // statement is next executed.
             Command::StmtSendLongData => {
                 let mut reader = PayloadReader::new(&body);
                 let (id, parameter) = (self.statement_id(reader.u32()?), reader.u16()?);
@@ -146,7 +147,7 @@ impl Client {
                 let result = self.handler.init_db(&String::from_utf8_lossy(&body));
                 self.write_ok_or_error(result, out);
             }
-            Command::FieldList => self.field_list(&body, out)?,
+            Command::FieldList => self.handle_field_list(&body, out)?,
             Command::Ping => self.write_ok_or_error(Ok(()), out),
             Command::Statistics => {
                 let line = shared.backend.statistics();
@@ -279,7 +280,7 @@ impl Client {
         Ok(next)
     }
 
-    fn fetch(&mut self, body: &[u8], out: &mut PacketWriter) -> Result<(), MalformedPacket> {
+    fn fetch_cursor_rows(&mut self, body: &[u8], out: &mut PacketWriter) -> Result<(), MalformedPacket> {
         let mut reader = PayloadReader::new(body);
         let (id, count) = (self.statement_id(reader.u32()?), reader.u32()?);
         let outcome = self.current_outcome();
@@ -309,7 +310,7 @@ impl Client {
         if id == u32::MAX { self.last_statement } else { id }
     }
 
-    fn field_list(&mut self, body: &[u8], out: &mut PacketWriter) -> Result<(), MalformedPacket> {
+    fn handle_field_list(&mut self, body: &[u8], out: &mut PacketWriter) -> Result<(), MalformedPacket> {
         let mut reader = PayloadReader::new(body);
         let table = String::from_utf8_lossy(reader.nul_terminated()?).into_owned();
         let pattern = String::from_utf8_lossy(reader.rest()).into_owned();

@@ -176,8 +176,8 @@ impl FrameCompressor {
     }
 }
 
-/// Returns how many bytes of `packets` go into the next frame. `carry_over` is the remainder of a packet that
-/// did not fit into one frame.
+/// Returns how many bytes of `packets` go into the next compressed frame. `carry_over` is the number of bytes
+/// left of a packet that did not fit into the previous frame.
 fn next_frame_len(packets: &[u8], carry_over: &mut usize) -> usize {
     let mut length = std::mem::take(carry_over);
     while length < packets.len() {

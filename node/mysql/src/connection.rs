@@ -33,7 +33,7 @@ pub(crate) enum ServeOutcome {
 }
 
 enum ConnectionPhase {
-    /// Authentication is in progress. The client is present during COM_CHANGE_USER.
+    /// Authentication is in progress. During COM_CHANGE_USER, this also holds the existing session.
     Login(Box<Login>, Option<Box<Client>>),
     Commands(Box<Client>),
     Closed,
@@ -56,7 +56,10 @@ impl Drop for Connection {
 }
 
 impl Connection {
-    pub(crate) fn greet(shared: &ServerContext, entry: Arc<ConnectionEntry>) -> io::Result<Box<Self>> {
+    pub(crate) fn send_greeting(
+        shared: &ServerContext,
+        entry: Arc<ConnectionEntry>,
+    ) -> io::Result<Box<Self>> {
         let mut connection = Box::new(Self {
             transport: Transport::new(entry, &shared.config),
             registry: Arc::clone(&shared.registry),
@@ -66,7 +69,7 @@ impl Connection {
         });
         let entry = &connection.transport.entry;
         let client = (entry.host(), entry.socket.local_addr().ok());
-        let login = Login::greet(&shared.config, entry.id, client, &mut connection.writer)?;
+        let login = Login::start_with_greeting(&shared.config, entry.id, client, &mut connection.writer)?;
         connection.phase = ConnectionPhase::Login(Box::new(login), None);
         connection.send()?;
         Ok(connection)
@@ -74,9 +77,9 @@ impl Connection {
     pub(crate) fn entry(&self) -> &Arc<ConnectionEntry> {
         &self.transport.entry
     }
-    pub(crate) fn shrink(&mut self) {
-        self.reader.shrink();
-        self.writer.shrink();
+    pub(crate) fn shrink_buffers(&mut self) {
+        self.reader.shrink_buffers();
+        self.writer.shrink_buffers();
     }
 
     fn send(&mut self) -> io::Result<()> {
@@ -98,7 +101,8 @@ impl Connection {
                     let no_response = self.writer.pending().is_empty();
                     self.send()?;
                     if matches!(self.phase, ConnectionPhase::Closed) {
-                        // Linger so that the client can read the error. COM_QUIT has no response.
+                        // Keep the socket open briefly so that the client can read the error. This is
+                        // unnecessary after COM_QUIT, which has no response.
                         if !no_response {
                             self.transport.linger(scratch);
                         }
@@ -184,7 +188,8 @@ impl Connection {
         Ok(ServeOutcome::Closed)
     }
 
-    /// Handles one payload. The connection closes unless this sets the next phase.
+    /// Handles one packet payload from the client. Unless this method sets the connection's next phase, the
+    /// connection closes.
     fn handle_payload(&mut self, payload: Bytes, shared: &ServerContext) -> io::Result<()> {
         match std::mem::replace(&mut self.phase, ConnectionPhase::Closed) {
             ConnectionPhase::Login(mut login, client) => {
@@ -226,7 +231,7 @@ impl Connection {
         match step {
             LoginStep::Continue => self.phase = ConnectionPhase::Login(login, client),
             LoginStep::StartTls(config) => {
-                self.transport.start_tls(config, &self.reader.take_rest())?;
+                self.transport.start_tls(config, &self.reader.take_unread_bytes())?;
                 self.phase = ConnectionPhase::Login(login, client);
             }
             LoginStep::Refused(error) => {

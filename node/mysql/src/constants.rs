@@ -32,7 +32,7 @@ pub(crate) mod capability {
     /// Traffic after login is compressed with zstd.
     pub(crate) const COMPRESS_ZSTD: u32 = 1 << 26;
 
-    /// Capabilities that the server always offers: all of the above except `SSL`.
+    /// Capabilities that the server always offers: every flag in this module except `SSL`.
     pub(crate) const OFFERED: u32 = LONG_PASSWORD
         | FOUND_ROWS
         | LONG_FLAG
@@ -82,7 +82,7 @@ pub(crate) mod column_type {
     pub(crate) const TIME: u8 = 11;
     pub(crate) const DATETIME: u8 = 12;
     pub(crate) const YEAR: u8 = 13;
-    /// BIT is sent as a string of raw bytes; see `encode`.
+    /// BIT values are sent as strings of raw big-endian bytes.
     pub(crate) const BIT: u8 = 16;
     pub(crate) const VAR_STRING: u8 = 253;
 }

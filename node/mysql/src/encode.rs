@@ -44,7 +44,8 @@ pub(crate) fn write_error(out: &mut PacketWriter, error: &MysqlError) {
     });
 }
 
-/// Writes the packet that ends columns, rows or a command: EOF, or OK if the client set `DEPRECATE_EOF`.
+/// Writes the packet that ends a list of columns, a list of rows or a command's response: EOF, or OK if the
+/// client set `DEPRECATE_EOF`.
 pub(crate) fn write_end(out: &mut PacketWriter, capabilities: u32, outcome: &StatementOutcome, extra: u16) {
     if capabilities & capability::DEPRECATE_EOF != 0 {
         return write_outcome(out, EOF, outcome, extra);
@@ -115,7 +116,8 @@ fn put_text(out: &mut Vec<u8>, shape: ColumnFormat, value: &Value<'_>) {
         }
         Value::Bytes(bytes) => put_lenenc_bytes(out, bytes),
         _ => {
-            // A number is always shorter than 251 bytes: its length is one byte, filled in afterwards.
+            // The text of a number is always shorter than 251 bytes, so its length prefix is one byte, which
+            // is filled in afterwards.
             let at = out.len();
             out.push(0);
             put_number(out, shape, value).expect("writing to memory cannot fail");
@@ -202,7 +204,7 @@ fn put_binary(out: &mut Vec<u8>, shape: ColumnFormat, value: &Value<'_>) {
     }
 }
 
-/// Converts a value to the bits of an integer column. Non-numeric values become 0.
+/// Converts a value to the 64-bit pattern that is sent for an integer column. Non-numeric values become 0.
 fn to_integer(shape: ColumnFormat, value: &Value<'_>) -> u64 {
     match *value {
         Value::Null => 0,

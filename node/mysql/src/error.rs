@@ -34,7 +34,7 @@ impl MysqlError {
     pub(crate) fn unknown_statement(id: u32, what: &str) -> Self {
         Self::new(1243, "HY000", format!("Unknown prepared statement handler ({id}) given to {what}"))
     }
-    /// Returns the error for an exhausted large-value memory budget.
+    /// Returns the error for a large packet or value for which no memory could be reserved.
     pub(crate) fn out_of_memory(what: &str, bytes: usize) -> Self {
         let text = format!(
             "Memory capacity for 'large values' exceeded: {what} of {bytes} bytes. Send or ask for less at once, or give \

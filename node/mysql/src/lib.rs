@@ -26,7 +26,7 @@ mod handshake;
 mod login;
 mod packet;
 mod params;
-mod peer;
+mod peer_client;
 mod reactor;
 mod registry;
 mod responder;
@@ -46,7 +46,7 @@ pub use handler::{
     Backend, ConnectionInfo, Handler, Interrupt, PreparedMetadata, ResultWriter, SessionStatus,
     StatementOutcome,
 };
-pub use peer::{PeerConnection, PeerError, PeerShutdownHandle};
+pub use peer_client::{PeerConnection, PeerError, PeerShutdownHandle};
 pub use registry::{ConnectionRegistry, ProcessInfo};
 pub use server::Server;
 pub use shared::ServerOptions;

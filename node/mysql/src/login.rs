@@ -25,7 +25,7 @@ use crate::packet::PacketWriter;
 use crate::rsa::RsaKeyPair;
 use crate::shared::{ServerContext, ServerOptions};
 
-/// What the connection must do after a login payload.
+/// What the connection must do after handling a login packet from the client.
 pub(crate) enum LoginStep {
     /// Send the written packets and wait for the next payload.
     Continue,
@@ -61,7 +61,7 @@ const PERFORM_FULL_AUTH: &[u8] = &[1, 4];
 
 impl Login {
     /// Starts the login of a new connection and writes the greeting.
-    pub(crate) fn greet(
+    pub(crate) fn start_with_greeting(
         config: &ServerOptions,
         connection: u32,
         (host, server_address): (String, Option<SocketAddr>),
@@ -73,8 +73,8 @@ impl Login {
     }
 
     /// Starts a login for COM_CHANGE_USER. The client's response belongs to an old challenge, so a new
-    /// challenge is sent. Switching to a token account is impossible: clients accept only one auth switch
-    /// request, and this one asks for a challenge response.
+    /// challenge is sent. Switching to an account with token authentication is impossible: clients accept
+    /// only one auth switch request, and sending the new challenge uses it up.
     pub(crate) fn change_user(
         identity: HandshakeResponse,
         host: String,

@@ -8,7 +8,7 @@ use node_locks::large::MemoryReservation;
 
 use crate::compression::{CompressionAlgorithm, FrameCompressor, FrameDecompressor};
 
-/// Payload size of a packet that has a continuation.
+/// Maximum payload size of one packet. A packet of exactly this size is continued by the next packet.
 const SPLIT_BYTES: usize = 0xff_ffff;
 const HEADER_BYTES: usize = 4;
 
@@ -48,7 +48,8 @@ pub(crate) struct PacketReader {
     /// Memory reserved for large payloads.
     reservation: MemoryReservation,
     rejected: Option<RejectedPayload>,
-    /// The client has logged in. Only then is a rejected payload read to its end.
+    /// Whether the client has logged in. Only then does the server read a rejected payload to its end before
+    /// reporting the error.
     authenticated: bool,
 }
 
@@ -70,7 +71,7 @@ impl PacketReader {
     /// Treats all further input as compressed.
     pub(crate) fn start_compression(&mut self, algorithm: CompressionAlgorithm) {
         self.frames = Some(FrameDecompressor::new(algorithm));
-        let arrived = self.take_rest();
+        let arrived = self.take_unread_bytes();
         self.extend(&arrived);
     }
     /// Marks the client as authenticated and sets its maximum payload size.
@@ -166,11 +167,11 @@ impl PacketReader {
         self.reservation.release();
     }
     /// Takes the bytes buffered after the last payload.
-    pub(crate) fn take_rest(&mut self) -> BytesMut {
+    pub(crate) fn take_unread_bytes(&mut self) -> BytesMut {
         std::mem::take(&mut self.buffer)
     }
     /// Frees buffers while the connection is idle.
-    pub(crate) fn shrink(&mut self) {
+    pub(crate) fn shrink_buffers(&mut self) {
         if self.buffer.is_empty() && self.assembled.is_empty() {
             self.buffer = BytesMut::new();
         }
@@ -206,7 +207,8 @@ impl PacketWriter {
     pub(crate) fn compression(&self) -> Option<CompressionAlgorithm> {
         self.frames.as_ref().map(FrameCompressor::algorithm)
     }
-    /// Appends a packet whose payload `put` writes, splitting it if it is too long for one packet.
+    /// Appends a packet. The callback `put` writes the payload, which is split if it is too long for one
+    /// packet.
     pub(crate) fn packet(&mut self, put: impl FnOnce(&mut Vec<u8>)) {
         let start = self.out.len();
         self.out.extend_from_slice(&[0; HEADER_BYTES]);
@@ -244,12 +246,14 @@ impl PacketWriter {
     /// delivered.
     pub(crate) fn send(&mut self, mut to: impl Write) -> io::Result<()> {
         if self.out.is_empty() {
-            // Do not flush: TLS would wait for the client's part of the handshake and time out.
+            // With nothing to send, do not flush: TLS would wait for the client's part of the handshake and
+            // time out.
             return Ok(());
         }
         let packed = self.frames.as_mut().map(|frames| {
             let packed = frames.compress(&self.out);
-            // Continue from the frame sequence number. MySQL does this, and clients rely on it.
+            // Continue the packet sequence numbers from the compressed frames' sequence number. MySQL does
+            // this, and clients rely on it.
             self.sequence = frames.sequence();
             packed
         });
@@ -257,7 +261,7 @@ impl PacketWriter {
         self.out.clear();
         sent
     }
-    pub(crate) fn shrink(&mut self) {
+    pub(crate) fn shrink_buffers(&mut self) {
         if self.out.is_empty() {
             self.out = Vec::new();
         }

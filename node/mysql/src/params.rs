@@ -30,14 +30,14 @@ pub(crate) struct PreparedStatement {
     long_data: HashMap<u16, Vec<u8>>,
     long_data_reservation: MemoryReservation,
     pub(crate) cursor: Option<ServerCursor>,
-    /// Long data was rejected, so the next execution must fail.
+    /// Whether data from COM_STMT_SEND_LONG_DATA was rejected, so that the next execution must fail.
     pub(crate) long_data_rejected: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum ParameterError {
     Malformed,
-    /// Types were never bound.
+    /// The client has never sent the parameter types.
     Unbound,
 }
 
@@ -51,7 +51,8 @@ impl PreparedStatement {
     pub(crate) fn new(parameters: u16) -> Self {
         Self { parameters, ..Self::default() }
     }
-    /// Adds long data. If the parameter does not exist or its data would exceed the limit, the next execution fails.
+    /// Appends data from COM_STMT_SEND_LONG_DATA to a parameter. If the parameter does not exist or its data
+    /// would exceed the limit, the next execution fails.
     pub(crate) fn add_long_data(&mut self, parameter: u16, data: &[u8], max: usize) {
         if parameter < self.parameters {
             let sum = self.long_data.values().map(Vec::len).sum::<usize>() + data.len();
@@ -62,7 +63,7 @@ impl PreparedStatement {
         }
         self.long_data_rejected = true;
     }
-    /// Discards the long data. Called after every execution.
+    /// Discards the data from COM_STMT_SEND_LONG_DATA. Called after every execution.
     pub(crate) fn clear_long_data(&mut self) {
         self.long_data.clear();
         self.long_data_reservation.release();

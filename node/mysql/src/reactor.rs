@@ -1,4 +1,5 @@
-//! The event loop thread: accepts connections, polls parked connections and enforces timeouts.
+//! The event loop thread: accepts connections, polls idle connections that have no worker thread, and
+//! enforces timeouts.
 
 use std::io::{self, Read};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -77,21 +78,21 @@ impl Reactor {
                     LISTENER => self.accept(),
                     HANDOFF => self.accept_handed_off(),
                     STOP => {
-                        // Either a byte or EOF on this socket means stop.
+                        // Receiving either a byte or EOF on the stop socket stops the event loop.
                         let _ = self.stop.read(&mut [0]);
                         return;
                     }
-                    connection => self.wake(connection),
+                    connection => self.wake_idle_connection(connection),
                 }
             }
             if last_sweep.elapsed() >= SWEEP_INTERVAL {
                 last_sweep = Instant::now();
-                self.shared.registry.sweep(self.shared.backend.connect_timeout());
+                self.shared.registry.close_expired_connections(self.shared.backend.connect_timeout());
             }
         }
     }
 
-    fn wake(&self, token: u64) {
+    fn wake_idle_connection(&self, token: u64) {
         let Ok(id) = u32::try_from(token) else { return };
         let connection = self.shared.parked.lock().remove(&id);
         if let Some(connection) = connection {
@@ -121,7 +122,8 @@ impl Reactor {
         }
     }
 
-    /// Registers and greets a new client. `pipe` is present for a handed-off connection.
+    /// Registers a new client and sends the server greeting. `pipe` is present if another process accepted
+    /// the connection and passed it to this one.
     fn start_connection(&self, socket: TcpStream, pipe: Option<OwnedFd>) {
         let prepared = socket.set_nodelay(true).and_then(|()| socket.set_nonblocking(false));
         let prepared = prepared.and_then(|()| enable_keepalive(&socket));
@@ -146,7 +148,7 @@ impl Reactor {
                 return reject_connection(&socket, &MysqlError::new(1040, "08004", "Too many connections"));
             }
         };
-        match Connection::greet(&self.shared, entry) {
+        match Connection::send_greeting(&self.shared, entry) {
             Ok(connection) => self.shared.park(connection),
             Err(error) => tracing::info!(%error, %peer, "cannot send the handshake to a client"),
         }

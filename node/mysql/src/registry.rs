@@ -121,7 +121,8 @@ pub(crate) struct ConnectionEntry {
     pub(crate) id: u32,
     peer: SocketAddr,
     pub(crate) socket: TcpStream,
-    /// For a handed-off connection: closing this pipe tells the sender that the connection has ended.
+    /// Present if another process accepted the connection and passed it to this one. Closing the pipe tells
+    /// that process that the connection has ended.
     pipe: Option<OwnedFd>,
     pub(crate) traffic: Arc<TrafficCounters>,
     inner: Mutex<ConnectionState>,
@@ -181,7 +182,8 @@ impl ConnectionEntry {
         inner.command = command;
         inner.since = Instant::now();
         inner.info = info;
-        // The connection was closed since the last check, and no other thread will interrupt this command.
+        // The connection was closed just before this command started. No other thread will interrupt the
+        // command, so interrupt it here.
         if inner.close_reason.is_some() {
             inner.interrupt();
         }
@@ -204,8 +206,9 @@ impl ConnectionEntry {
     pub(crate) fn close_reason(&self) -> Option<CloseReason> {
         self.inner.lock().close_reason
     }
-    /// Closes the connection. Shutting down the read side wakes its thread, or the reactor if it is parked.
-    /// The write side stays open for a final error, unless another session killed the connection.
+    /// Closes the connection. Shutting down the read side wakes the connection's worker thread, or the event
+    /// loop if the connection is idle. The write side stays open for a final error, unless another session
+    /// killed the connection.
     fn close(&self, reason: CloseReason, interrupt: bool) {
         let mut inner = self.inner.lock();
         let own = inner.worker == Some(thread::current().id());
@@ -232,7 +235,7 @@ impl ConnectionEntry {
         }
     }
     /// Closes the connection if it has timed out or its client has disconnected.
-    fn sweep(&self, now: Instant, connect_timeout: Duration) {
+    fn close_if_expired(&self, now: Instant, connect_timeout: Duration) {
         let reason = {
             let inner = self.inner.lock();
             let elapsed = now.saturating_duration_since(inner.since);
@@ -273,7 +276,8 @@ fn is_disconnected(socket: &TcpStream) -> bool {
 #[derive(Default)]
 pub struct ConnectionRegistry {
     connections: Mutex<Connections>,
-    /// Number of entries, readable without the lock. It is read before every wait for a client.
+    /// Number of connections, readable without the lock because workers read it before every wait for a
+    /// client.
     count: AtomicUsize,
     traffic: Arc<TrafficCounters>,
     emptied: Condvar,
@@ -357,7 +361,7 @@ impl ConnectionRegistry {
         }
         all.entries.is_empty()
     }
-    /// Registers a connection. Returns the socket if the registry is closed or already holds `max`
+    /// Registers a connection. Gives the socket back if the registry is closed or already holds `max`
     /// connections.
     pub(crate) fn add(
         &self,
@@ -392,10 +396,10 @@ impl ConnectionRegistry {
         }
     }
     /// Closes connections that have timed out.
-    pub(crate) fn sweep(&self, connect_timeout: Duration) {
+    pub(crate) fn close_expired_connections(&self, connect_timeout: Duration) {
         let now = Instant::now();
         for entry in self.snapshot() {
-            entry.sweep(now, connect_timeout);
+            entry.close_if_expired(now, connect_timeout);
         }
     }
     fn find(&self, id: u32) -> Option<Arc<ConnectionEntry>> {

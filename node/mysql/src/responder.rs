@@ -199,7 +199,8 @@ impl<'a> Responder<'a> {
         }
         self.shapes.clear();
         self.shapes.extend(columns.iter().map(ColumnFormat::from_column));
-        // With a cursor, the end of the columns also ends the response.
+        // With a cursor, the response ends after the column definitions; the client fetches the rows
+        // separately.
         if self.format != RowFormat::ServerCursor && self.capabilities & capability::DEPRECATE_EOF == 0 {
             write_end(self.out, self.capabilities, &StatementOutcome::default(), flags);
         }

@@ -35,7 +35,8 @@ struct ReactorThread {
 }
 
 impl Server {
-    /// Serves connections from `listener`, and those that another process passes through `handoff`.
+    /// Serves connections from `listener`, and connections that another process has accepted and passes over
+    /// the `handoff` socket.
     pub fn serve(
         listener: TcpListener,
         handoff: Option<HandoffReceiver>,
@@ -88,7 +89,7 @@ impl Server {
         let deadline = Instant::now() + grace;
         registry.stop_accepting();
         registry.drain();
-        // Meanwhile the reactor wakes the parked connections so that they close.
+        // During this wait, the event loop wakes the idle connections so that they close.
         let in_time = registry.wait_empty(deadline);
         if !in_time {
             registry.close_all();

@@ -16,7 +16,8 @@ use crate::registry::ConnectionRegistry;
 use crate::rsa::RsaKeyPair;
 use crate::workers::WorkerPool;
 
-/// How long a worker waits for an idle client before parking it: normally, and with many connections.
+/// How long a worker thread waits for an idle client before it leaves the connection to the event loop. A
+/// shorter delay applies when there are many connections.
 const PARK_DELAY: Duration = Duration::from_secs(1);
 const PARK_DELAY_UNDER_LOAD: Duration = Duration::from_millis(10);
 
@@ -59,20 +60,21 @@ pub(crate) struct ServerContext {
 }
 
 impl ServerContext {
-    /// Returns how long a worker waits for an idle client before parking the connection.
+    /// Returns how long a worker thread waits for an idle client before it leaves the connection to the event
+    /// loop.
     pub(crate) fn park_delay(&self) -> Duration {
         if self.registry.len() > self.config.park_above { PARK_DELAY_UNDER_LOAD } else { PARK_DELAY }
     }
     /// Hands a connection to the reactor until its client sends data.
     pub(crate) fn park(&self, mut connection: Box<Connection>) {
-        connection.shrink();
+        connection.shrink_buffers();
         let entry = Arc::clone(connection.entry());
         // Insert before arming epoll: the reactor looks the connection up as soon as an event arrives.
         self.parked.lock().insert(entry.id, connection);
         let token = EventData::new_u64(entry.id.into());
         let once = EventFlags::IN | EventFlags::RDHUP | EventFlags::ONESHOT;
         let armed = match epoll::modify(&self.epoll, &entry.socket, token, once) {
-            // The socket is being parked for the first time.
+            // The socket is not registered with epoll yet, because the connection is idle for the first time.
             Err(Errno::NOENT) => epoll::add(&self.epoll, &entry.socket, token, once),
             armed => armed,
         };

@@ -20,17 +20,20 @@ use rustix::net::{
     SendFlags, recvmsg, sendmsg,
 };
 
-/// The server's end of the handoff socket. It is passed to the server process as its standard input.
+/// The server's end of the Unix socket over which it receives client connections from another process. It is
+/// passed to the server process as its standard input.
 #[derive(Debug)]
 pub struct HandoffReceiver(UnixStream);
 
-/// The end of the handoff socket through which connections are passed to the server.
+/// The sending end of the Unix socket over which accepted client connections are passed to the server
+/// process.
 #[derive(Debug)]
 pub struct HandoffSender(UnixStream);
 
 pub(crate) struct HandedOffConnection {
     pub(crate) client: TcpStream,
-    /// Must stay open for the life of the connection.
+    /// A pipe that must stay open for the life of the connection. Closing it tells the sending process that
+    /// the connection has ended.
     pub(crate) pipe: OwnedFd,
 }
 

@@ -26,7 +26,8 @@ const WRITE_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 struct Socket {
     entry: Arc<ConnectionEntry>,
     write_timeout: Duration,
-    /// A write has timed out. Later writes fail at once, because TLS retries a write that has failed.
+    /// Whether a write has timed out. Later writes then fail immediately; otherwise TLS would retry the
+    /// failed write and wait again.
     stalled: bool,
 }
 

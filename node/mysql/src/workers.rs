@@ -87,7 +87,7 @@ impl WorkerPool {
         self.state.lock().total_threads
     }
 
-    fn next(&self) -> Option<Box<Connection>> {
+    fn next_ready_connection(&self) -> Option<Box<Connection>> {
         let mut state = self.state.lock();
         loop {
             if let Some(connection) = state.ready.pop_front() {
@@ -121,7 +121,7 @@ impl Drop for ThreadCountGuard<'_> {
 fn run_worker(shared: &ServerContext) {
     let _guard = ThreadCountGuard(&shared.workers);
     let mut scratch = vec![0; READ_BYTES];
-    while let Some(mut connection) = shared.workers.next() {
+    while let Some(mut connection) = shared.workers.next_ready_connection() {
         match connection.serve(shared, &mut scratch) {
             Ok(ServeOutcome::Idle) => shared.park(connection),
             Ok(ServeOutcome::Closed) => {}

@@ -20,7 +20,7 @@ use tokio::time;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use crate::http::S3HttpClient;
-use crate::layout::{FolderHead, FolderListing, ManifestSummary, ObjectName};
+use crate::layout::{FolderListing, LatestUploads, ManifestSummary, ObjectName};
 use crate::owner::PrefixOwner;
 use crate::{ObjectStoreError, RootCause, file_error};
 
@@ -159,7 +159,7 @@ impl Bucket {
         format!("s3://{}/{}", self.name, self.root)
     }
 
-    /// Builds the fault for an object, given its name within a volume's folder.
+    /// Builds the report of a damaged or missing object, given the object's name within a volume's folder.
     pub(crate) fn object_fault(
         &self,
         volume: &str,
@@ -184,7 +184,11 @@ impl Bucket {
             .map_err(self.error_mapper())
     }
 
-    pub(crate) async fn set_head(&self, volume: &str, head: &FolderHead) -> Result<(), ObjectStoreError> {
+    pub(crate) async fn write_head_object(
+        &self,
+        volume: &str,
+        head: &LatestUploads,
+    ) -> Result<(), ObjectStoreError> {
         self.store
             .put(&self.object_key(volume, &ObjectName::Head), head.encode().into())
             .await
@@ -217,7 +221,7 @@ impl Bucket {
         Ok(names.filter(|name| is_volume_id(name)).collect())
     }
 
-    /// Returns whether a volume has a chunk that starts after `since`.
+    /// Returns whether a volume has a change log chunk that starts after `since`.
     pub(crate) async fn has_chunks_since(
         &self,
         volume: &str,
@@ -232,9 +236,10 @@ impl Bucket {
     /// Lists the objects in a volume's folder.
     pub(crate) async fn list_folder(&self, volume: &str) -> Result<FolderListing, ObjectStoreError> {
         let root = self.root.clone().join(volume);
-        // Read the head object first, so that the listing includes the objects it refers to even while the
-        // owner is uploading.
-        let head = self.read(volume, &ObjectName::Head).await?.and_then(|bytes| FolderHead::decode(&bytes));
+        // Read the `head` object, which names the newest uploads, before listing. The listing then includes
+        // the objects that `head` names, even while a cluster is uploading.
+        let head =
+            self.read(volume, &ObjectName::Head).await?.and_then(|bytes| LatestUploads::decode(&bytes));
         let mut listing = FolderListing { head, ..FolderListing::default() };
         let mut listed = self.store.list(Some(&root));
         while let Some(one) = listed.try_next().await.map_err(self.error_mapper())? {
@@ -251,7 +256,8 @@ impl Bucket {
     }
 
     /// Loads the manifests of the listed base backups and snapshots, reusing those that are unchanged since
-    /// `before`. A file whose size differs from its manifest is then treated as missing.
+    /// the earlier listing `before`. A file whose size differs from the size in its manifest is then treated
+    /// as missing.
     pub(crate) async fn load_manifests(
         &self,
         volume: &str,

@@ -8,7 +8,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use node_archive::{Archive, ArchiveError, ArchiveHead, FileFault, FileProblem, RestorePoint};
 use node_base_backup::{BackupManifest, BaseBackup, MANIFEST_FILE};
 
-use crate::layout::{BaseBackupName, ChunkName, ChunkSlot, FolderListing, ObjectName};
+use crate::layout::{BaseBackupName, ChunkName, ChunkOrGap, FolderListing, ObjectName};
 use crate::{Bucket, ObjectStoreError, file_error, planner};
 
 /// Maximum number of concurrent downloads.
@@ -23,9 +23,9 @@ pub struct FetchedRestorePoint {
     pub other_volumes: Vec<String>,
 }
 
-/// Downloads a restore point into an empty directory, which becomes an archive. Without `target_time`, uses
-/// the latest uploaded point and fails if only an earlier one is restorable. `volume` selects between
-/// clusters that share a name.
+/// Downloads the base backup and change log for a restore point into an empty directory, laid out as a local
+/// archive. Without `target_time`, uses the latest uploaded point and fails if only an earlier one is
+/// restorable. `volume` selects between clusters that share a name.
 pub async fn fetch(
     bucket: &Bucket,
     cluster: &str,
@@ -34,10 +34,11 @@ pub async fn fetch(
     into: &Path,
 ) -> Result<FetchedRestorePoint, ObjectStoreError> {
     let all = list_folders(bucket, volume).await?;
-    let latest = all.values().filter_map(|listing| listing.timeline().pop()).map(|chunk| chunk.last).max();
+    let latest =
+        all.values().filter_map(|listing| listing.chunks_in_order().pop()).map(|chunk| chunk.last).max();
     let latest = latest.ok_or_else(|| ObjectStoreError::NoBackup(cluster.to_owned()))?;
     let time = target_time.unwrap_or(latest);
-    let extents = || all.iter().filter_map(|(name, listing)| Some((name, listing.extent()?)));
+    let extents = || all.iter().filter_map(|(name, listing)| Some((name, listing.time_range()?)));
     let after = extents().map(|(_, (first, _))| first).filter(|first| *first > time).min();
     let Some(folder) = select_folder(cluster, &all, time)? else {
         return Err(ObjectStoreError::NotCovered { target_time: time, before: None, after });
@@ -122,14 +123,15 @@ fn select_folder<'a>(
     time: RestorePoint,
 ) -> Result<Option<&'a String>, ObjectStoreError> {
     let until = |listing: &FolderListing| {
-        listing.timeline().into_iter().filter(|chunk| chunk.first <= time).collect()
+        listing.chunks_in_order().into_iter().filter(|chunk| chunk.first <= time).collect()
     };
     let timelines: Vec<(&String, Vec<ChunkName>)> =
         all.iter().map(|(name, listing)| (name, until(listing))).collect();
     let begun = timelines.iter().filter(|(_, chunks)| !chunks.is_empty());
     let Some((name, chunks)) = begun.max_by_key(|(_, chunks)| chunks.last()) else { return Ok(None) };
     // The volumes of one cluster never overlap in time, so an overlap means that two clusters share the name.
-    let mut others = timelines.iter().filter(|(other, _)| other != name && all[*other].extent().is_some());
+    let mut others =
+        timelines.iter().filter(|(other, _)| other != name && all[*other].time_range().is_some());
     match others.find(|(_, other)| planner::overlaps_in_time(chunks, other)) {
         Some((other, _)) => {
             let volumes = (all[*name].description(name), all[*other].description(other));
@@ -144,7 +146,7 @@ fn select_folder<'a>(
 struct FolderDownload<'a> {
     bucket: &'a Bucket,
     folder: &'a str,
-    /// The object behind each local path, for error messages.
+    /// The name of the object from which each local file was downloaded, for error messages.
     sources: BTreeMap<PathBuf, String>,
 }
 
@@ -153,9 +155,11 @@ impl<'a> FolderDownload<'a> {
         FolderDownload { bucket, folder, sources: BTreeMap::new() }
     }
 
-    /// Rewrites a fault to name the remote object instead of its local copy.
+    /// Rewrites the report of a damaged or missing file so that it names the remote object instead of its
+    /// local copy.
     fn to_remote_fault(&self, fault: FileFault) -> FileFault {
-        // The listing does not show which chunk a missing bulk payload belongs to.
+        // A missing data file of a large transaction is not in the listing, so its change log chunk is
+        // unknown. Name the chunk with a wildcard.
         let unlisted = || format!("chunks/*/{}", fault.file.file_name().unwrap_or_default().display());
         let name = self.sources.get(&fault.file).cloned().unwrap_or_else(unlisted);
         self.bucket.object_fault(self.folder, name, fault.problem)
@@ -188,27 +192,29 @@ impl<'a> FolderDownload<'a> {
             .await
     }
 
-    /// Downloads the newest base backup for `time` and the chunks after it. Falls back to older base backups
-    /// until `time`, or an earlier point to suggest instead, has been verified.
+    /// Downloads the newest base backup from which `time` can be restored, and the change log chunks after
+    /// it. Tries older base backups until it has verified that `time` is restorable, or has found an earlier
+    /// restorable time to suggest.
     async fn download_restore_point(
         &mut self,
         listing: &FolderListing,
         time: RestorePoint,
         into: &Path,
     ) -> Result<RestorePoint, ObjectStoreError> {
-        let (archive, slots) = (Archive::new(into), planner::slots_until(&listing.timeline(), time));
+        let (archive, slots) =
+            (Archive::new(into), planner::chunks_and_gaps_until(&listing.chunks_in_order(), time));
         let (dir, records) = (into.join(self.folder), archive.bulk_payload_dir(self.folder));
         fs::create_dir_all(&records).map_err(file_error("create", &records))?;
         // Renumber the local chunks consecutively, because chunk numbers in the object store may repeat.
         let chunk_path = |index: usize| archive.chunk_file(self.folder, index as u64 + 1);
         let chunk_paths: Vec<PathBuf> = (0..=slots.len()).map(chunk_path).collect();
         let last = match slots.last() {
-            Some(ChunkSlot::Chunk(chunk)) => {
+            Some(ChunkOrGap::Chunk(chunk)) => {
                 self.sources
-                    .insert(chunk_paths[slots.len()].clone(), ChunkSlot::Hole(chunk.number + 1).to_string());
+                    .insert(chunk_paths[slots.len()].clone(), ChunkOrGap::Hole(chunk.number + 1).to_string());
                 chunk.last
             }
-            Some(ChunkSlot::Hole(_)) | None => RestorePoint(u64::MAX),
+            Some(ChunkOrGap::Hole(_)) | None => RestorePoint(u64::MAX),
         };
         ArchiveHead { number: slots.len() as u64, last }.write(&dir)?;
         let mut failure: Option<ArchiveError> = None;
@@ -216,7 +222,7 @@ impl<'a> FolderDownload<'a> {
             listing.expected_backups().filter(|seed| seed.since <= time).collect();
         for seed in seeds.into_iter().rev() {
             let Some(first) = slots.iter().position(|slot| slot.contains(seed.first_chunk)) else { continue };
-            self.check_no_fork(&slots, first)?;
+            self.check_single_history(&slots, first)?;
             self.download_base_backup(
                 ObjectName::BaseBackup(seed),
                 &archive.base_backup_dir(self.folder, seed.since),
@@ -224,7 +230,7 @@ impl<'a> FolderDownload<'a> {
             .await?;
             let mut objects = Vec::new();
             for (slot, chunk_path) in slots.iter().zip(&chunk_paths).skip(first) {
-                let ChunkSlot::Chunk(chunk) = slot else {
+                let ChunkOrGap::Chunk(chunk) = slot else {
                     self.sources.insert(chunk_path.clone(), slot.to_string());
                     continue;
                 };
@@ -252,9 +258,10 @@ impl<'a> FolderDownload<'a> {
         Err(failure.unwrap_or(ArchiveError::NotCovered { before: None, after: None }).into())
     }
 
-    /// Fails if two clusters wrote to this folder, which was possible in releases without an owner object.
-    fn check_no_fork(&self, slots: &[ChunkSlot], first: usize) -> Result<(), ObjectStoreError> {
-        let chunks = |slots: &[ChunkSlot]| slots.iter().filter_map(ChunkSlot::chunk).collect::<Vec<_>>();
+    /// Fails if two clusters wrote to this folder, which was possible in releases that did not record which
+    /// cluster owns a backup prefix.
+    fn check_single_history(&self, slots: &[ChunkOrGap], first: usize) -> Result<(), ObjectStoreError> {
+        let chunks = |slots: &[ChunkOrGap]| slots.iter().filter_map(ChunkOrGap::chunk).collect::<Vec<_>>();
         let Some(fork) = planner::find_fork(&chunks(&slots[first..])) else { return Ok(()) };
         let before = planner::find_fork(&chunks(slots)).and_then(|fork| fork.before);
         let fault =

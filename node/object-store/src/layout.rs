@@ -6,12 +6,12 @@ use std::fmt;
 use node_archive::{RestorePoint, append_checksum, strip_checksum};
 use node_base_backup::BackupManifest;
 
-/// A chunk's name in the object store. The number alone is not unique, because numbering restarts after the
-/// local archive is emptied.
+/// The object store name of a chunk (one file of the change log). The number alone is not unique, because
+/// numbering restarts after the local archive is emptied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ChunkName {
-    /// The time of the chunk's first time index entry. For a chunk without entries, `first` and `last` are
-    /// both the time of the next entry.
+    /// The first timestamp recorded in the change log chunk. For a chunk without timestamps, `first` and
+    /// `last` are both the next timestamp in the change log.
     pub(crate) first: RestorePoint,
     pub(crate) last: RestorePoint,
     pub(crate) number: u64,
@@ -21,7 +21,7 @@ pub(crate) struct ChunkName {
 pub(crate) struct BaseBackupName {
     /// The earliest point in time that can be restored from this base backup.
     pub(crate) since: RestorePoint,
-    /// The first chunk to replay on top of this base backup.
+    /// The first change log chunk to replay on top of this base backup.
     pub(crate) first_chunk: ChunkName,
 }
 
@@ -32,25 +32,25 @@ pub(crate) enum ObjectName {
     BaseBackup(BaseBackupName),
     Snapshot(String),
     Chunk(ChunkName),
-    /// A bulk payload of a chunk, identified by its file name.
+    /// The data file of a large transaction, identified by its change log chunk and its file name.
     BulkPayload(ChunkName, String),
-    /// See [`FolderHead`].
+    /// The object that names the newest change log chunk and base backup uploaded to the folder.
     Head,
 }
 
-/// A position in a folder's sequence of chunks.
+/// A position in the sequence of change log chunks: either a chunk that exists or one that is missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ChunkSlot {
+pub(crate) enum ChunkOrGap {
     Chunk(ChunkName),
     /// A chunk that is missing, judging by the numbers of its neighbours. Only its number is known.
     Hole(u64),
 }
 
-impl ChunkSlot {
+impl ChunkOrGap {
     pub(crate) fn chunk(&self) -> Option<ChunkName> {
         match self {
-            ChunkSlot::Chunk(chunk) => Some(*chunk),
-            ChunkSlot::Hole(_) => None,
+            ChunkOrGap::Chunk(chunk) => Some(*chunk),
+            ChunkOrGap::Hole(_) => None,
         }
     }
     pub(crate) fn contains(&self, chunk: ChunkName) -> bool {
@@ -58,32 +58,33 @@ impl ChunkSlot {
     }
 }
 
-impl fmt::Display for ChunkSlot {
+impl fmt::Display for ChunkOrGap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ChunkSlot::Chunk(chunk) => ObjectName::Chunk(*chunk).fmt(f),
-            ChunkSlot::Hole(number) => write!(f, "chunks/*-{number:010}/history"),
+            ChunkOrGap::Chunk(chunk) => ObjectName::Chunk(*chunk).fmt(f),
+            ChunkOrGap::Hole(number) => write!(f, "chunks/*-{number:010}/history"),
         }
     }
 }
 
-/// The head object, which names the newest chunk and base backup uploaded to a folder. Without it, losing
-/// those objects would look like a shorter change log. Folders of earlier releases have no head object.
+/// The content of the `head` object, which names the newest change log chunk and base backup uploaded to a
+/// folder. Without it, losing those objects would look like a shorter change log. Folders of earlier releases
+/// have no `head` object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FolderHead {
+pub(crate) struct LatestUploads {
     pub(crate) chunk: ChunkName,
     pub(crate) base_backup: Option<BaseBackupName>,
-    /// The host and directory of the archive that wrote the head object.
+    /// The host and directory of the archive that uploaded these objects.
     pub(crate) location: String,
 }
 
-impl FolderHead {
+impl LatestUploads {
     pub(crate) fn encode(&self) -> String {
         let seed = self.base_backup.map(|seed| ObjectName::BaseBackup(seed).to_string()).unwrap_or_default();
         append_checksum(&format!("{}\n{seed}\n{}", self.chunk, self.location))
     }
     /// Parses a head object. A damaged one is treated as absent, because it holds no user data.
-    pub(crate) fn decode(bytes: &[u8]) -> Option<FolderHead> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<LatestUploads> {
         let mut lines = strip_checksum(bytes)?.split('\n');
         let chunk = ChunkName::parse(lines.next()?)?;
         let seed = if let Some(ObjectName::BaseBackup(seed)) = ObjectName::parse(lines.next()?) {
@@ -91,7 +92,7 @@ impl FolderHead {
         } else {
             None
         };
-        Some(FolderHead { chunk, base_backup: seed, location: lines.next()?.to_owned() })
+        Some(LatestUploads { chunk, base_backup: seed, location: lines.next()?.to_owned() })
     }
 }
 
@@ -119,8 +120,8 @@ impl fmt::Display for ChunkName {
 }
 
 impl ChunkName {
-    /// Returns whether both names refer to the same chunk. A chunk that was open at shutdown is uploaded as
-    /// it is, and again with a later end time once it is complete.
+    /// Returns whether both names refer to the same change log chunk. A chunk that was still being written at
+    /// shutdown is uploaded twice: first as it is, and again with a later end time once it is complete.
     pub(crate) fn is_version_of(self, other: ChunkName) -> bool {
         (self.first, self.number) == (other.first, other.number)
     }
@@ -178,7 +179,7 @@ pub(crate) struct FolderListing {
     pub(crate) snapshots: BTreeMap<String, Option<ManifestSummary>>,
     pub(crate) chunks: BTreeSet<ChunkName>,
     pub(crate) bulk_payloads: BTreeSet<(ChunkName, String)>,
-    pub(crate) head: Option<FolderHead>,
+    pub(crate) head: Option<LatestUploads>,
     /// Object sizes from the last listing.
     pub(crate) sizes: BTreeMap<ObjectName, u64>,
 }
@@ -255,7 +256,8 @@ impl FolderListing {
         self.manifest_if_complete(&ObjectName::Snapshot(name.to_owned()))
             .map(|contents| contents.created_at_ms)
     }
-    /// Returns the base backups that are listed or that the head object refers to.
+    /// Returns the base backups that should exist: those in the listing, and the one that the `head` object
+    /// names as the newest.
     pub(crate) fn expected_backups(&self) -> impl Iterator<Item = BaseBackupName> {
         let named = self
             .head
@@ -270,9 +272,9 @@ impl FolderListing {
             .take_while(move |(of, _)| *of == chunk)
             .map(|(_, name)| name)
     }
-    /// Returns the chunks that are listed or referenced by another object, in order, each in its longest
-    /// version.
-    pub(crate) fn timeline(&self) -> Vec<ChunkName> {
+    /// Returns the change log chunks that are listed or referenced by another object, in order. For a chunk
+    /// that was uploaded twice, returns the longer upload.
+    pub(crate) fn chunks_in_order(&self) -> Vec<ChunkName> {
         let mut all = self.chunks.clone();
         all.extend(
             self.expected_backups()
@@ -285,17 +287,17 @@ impl FolderListing {
         chunks
     }
     /// Returns the time range from the oldest base backup to the end of the change log, ignoring gaps.
-    pub(crate) fn extent(&self) -> Option<(RestorePoint, RestorePoint)> {
+    pub(crate) fn time_range(&self) -> Option<(RestorePoint, RestorePoint)> {
         let (seed, last) = (self.backups.keys().next()?, self.chunks.last()?.last);
         (seed.since <= last).then_some((seed.since, last))
     }
-    /// Returns the newest time range for which no base backup file and no chunk is missing. `gaps` holds the
-    /// chunks that do not continue their predecessors.
+    /// Returns the newest time range for which no base backup file and no change log chunk is missing. `gaps`
+    /// holds the chunks that follow a gap in the change log.
     pub(crate) fn restorable_range(
         &self,
         gaps: &BTreeSet<ChunkName>,
     ) -> Option<(RestorePoint, RestorePoint)> {
-        let mut chunks = self.timeline();
+        let mut chunks = self.chunks_in_order();
         chunks.retain(|chunk| self.chunks.contains(chunk));
         let seeds: Vec<BaseBackupName> = self.complete_backups().collect();
         let runs = chunks.chunk_by(|one, next| one.number + 1 == next.number && !gaps.contains(next));
@@ -306,10 +308,11 @@ impl FolderListing {
             seeds.iter().filter(|seed| seed.since <= last).find(begins_here).map(|seed| (seed.since, last))
         })
     }
-    /// Describes the folder by its time range and writer, so that a user can distinguish it from others.
+    /// Describes the folder by its time range and the archive that wrote it, so that a user can distinguish
+    /// it from others.
     pub(crate) fn description(&self, folder: &str) -> String {
         let time = self
-            .extent()
+            .time_range()
             .map_or_else(|| "no history".to_owned(), |(first, last)| format!("{first} to {last}"));
         let writer = self.head.as_ref().map(|head| format!(", written by {}", head.location));
         format!("{folder} ({time}{})", writer.unwrap_or_default())

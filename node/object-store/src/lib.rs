@@ -18,10 +18,10 @@
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
-mod audit;
 mod bucket;
 mod fetch;
 mod http;
+mod integrity_check;
 mod layout;
 mod owner;
 mod planner;
@@ -33,9 +33,9 @@ mod uploader;
 
 use std::path::PathBuf;
 
-pub use audit::{AuditReport, audit};
 pub use bucket::{Bucket, BucketLocation, S3Credentials};
 pub use fetch::{FetchedRestorePoint, fetch, fetch_snapshot};
+pub use integrity_check::{IntegrityReport, audit};
 pub use owner::OwnershipConflict;
 pub use uploader::{PrefixAccess, UploadStatus, Uploader};
 

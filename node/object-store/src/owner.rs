@@ -22,22 +22,24 @@ use crate::uploader::{PrefixAccess, UploadSession, now};
 use crate::{ObjectStoreError, file_error};
 
 const STATE_FILE: &str = "store.json";
-/// An owner that has written nothing for this long is considered lost.
+/// A cluster that owns the backup prefix but has written nothing for this long is considered lost.
 const OWNER_TIMEOUT_MS: u64 = 5 * 60 * 1_000;
 /// Maximum tolerated clock difference between two hosts.
 const CLOCK_SKEW_MS: u64 = 60_000;
-/// Wait before reading a claim back, so that a concurrent claim has time to overwrite it. Not every object
-/// store supports conditional writes.
+/// How long to wait after writing the `owner` object before reading it back, so that a concurrent claim by
+/// another cluster has time to overwrite it. Not every object store supports conditional writes.
 const CLAIM_DELAY: Duration = Duration::from_millis(if cfg!(test) { 0 } else { 500 });
-/// Number of incarnation IDs to keep, so that a cluster can return to a bucket that it used before.
+/// How many IDs of earlier archive processes are remembered, so that a cluster can return to a bucket that it
+/// used before.
 const INCARNATIONS_MAX: usize = 64;
 
-/// The content of the `owner` object.
+/// The content of the `owner` object, which identifies the archive process that may write to the backup
+/// prefix.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct PrefixOwner {
     #[serde(rename = "run")]
     pub(crate) incarnation: String,
-    /// When the incarnation claimed the prefix, in milliseconds since the Unix epoch.
+    /// When the archive process claimed the backup prefix, in milliseconds since the Unix epoch.
     #[serde(rename = "claimed")]
     pub(crate) claimed_at_ms: u64,
     pub(crate) host: String,
@@ -50,8 +52,8 @@ impl PrefixOwner {
         format!("{}:{}", self.host, self.archive.display())
     }
 
-    /// Returns whether the owner's archive is a different directory on this host. Such an owner is only
-    /// stopped, not lost.
+    /// Returns whether the backup prefix is owned by an archive in a different directory on this host. Such
+    /// an archive is considered stopped, not lost.
     fn is_other_local_archive(&self, own: &Path) -> bool {
         let identity = |dir: &Path| fs::metadata(dir).map(|found| (found.dev(), found.ino())).ok();
         identity(&self.archive) != identity(own)
@@ -60,12 +62,12 @@ impl PrefixOwner {
     }
 }
 
-/// The ownership state that an archive stores on its own disk.
+/// What an archive stores on its own disk to prove that it owns a backup prefix.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct OwnershipState {
     /// When this archive first used an object store, in milliseconds since the Unix epoch.
     pub(crate) created: u64,
-    /// The incarnation IDs with which this archive has claimed a prefix, oldest first.
+    /// The random IDs of the processes with which this archive has claimed a backup prefix, oldest first.
     #[serde(rename = "runs")]
     incarnations: Vec<String>,
     /// Alternative folder names for volumes whose default folder holds a different change log.
@@ -73,8 +75,8 @@ pub(crate) struct OwnershipState {
 }
 
 impl OwnershipState {
-    /// Reads the state file. A damaged file is treated as absent, which only prevents resuming uploads
-    /// immediately.
+    /// Reads the ownership state file. A damaged file is treated as absent; the only consequence is that
+    /// uploads cannot resume immediately.
     fn read(archive: &Path) -> Option<OwnershipState> {
         serde_json::from_slice(&fs::read(archive.join(STATE_FILE)).ok()?).ok()
     }
@@ -108,7 +110,8 @@ pub(crate) fn random_id() -> String {
 }
 
 impl UploadSession<'_> {
-    /// Makes this incarnation the owner of the prefix, or returns an error that identifies the current owner.
+    /// Makes this process the owner of the backup prefix, or returns an error that identifies the current
+    /// owner.
     pub(crate) async fn claim_prefix(&mut self) -> Result<(), ObjectStoreError> {
         let (bucket, archive) = (self.bucket(), &self.uploader.archive);
         let current = bucket.read_owner().await?;
@@ -182,8 +185,8 @@ impl UploadSession<'_> {
         }
     }
 
-    /// Fails unless this archive owns the prefix or the owner is lost. `continues` is true if no other
-    /// archive has claimed the prefix.
+    /// Fails unless this archive owns the backup prefix or the current owner is considered lost. `continues`
+    /// is true if no other archive has claimed the prefix.
     async fn check_prefix_available(
         &mut self,
         owner: Option<&PrefixOwner>,
@@ -201,7 +204,8 @@ impl UploadSession<'_> {
         let mut others = self.bucket().list_volumes().await?;
         others.retain(|folder| !own.contains(folder));
         let claimed = owner.filter(|_| !continues).map_or(0, |owner| owner.claimed_at_ms);
-        // A cluster that ran concurrently with the owner is a drill or a copy, not its replacement.
+        // A cluster that ran at the same time as the prefix's owner is a test restore or a copy of that
+        // cluster, not its replacement.
         let began = if self.state.incarnations.is_empty() { self.state.created } else { self.started };
         let beside = owner.map(|_| (began + CLOCK_SKEW_MS, OwnershipConflict::RanConcurrently));
         for (since, conflict) in
@@ -218,12 +222,13 @@ impl UploadSession<'_> {
         Ok(())
     }
 
-    /// Returns the local volumes whose folder ends with a change log that this archive did not record.
+    /// Returns the local volumes for which the newest change log in the object store was not recorded by this
+    /// archive.
     async fn diverged_volumes(&self, continues: bool) -> Result<Vec<String>, ObjectStoreError> {
         let mut diverged = Vec::new();
         for volume in self.local_volumes()? {
             let listing = self.bucket().list_folder(&self.state.folder(&volume)).await?;
-            let Some(stored) = listing.timeline().pop() else { continue };
+            let Some(stored) = listing.chunks_in_order().pop() else { continue };
             let index = self.archive.scan_volume(&volume, &ArchiveIndex::default(), false)?;
             let first = index.chunks.iter().find_map(|(_, chunk)| chunk.first.as_ref());
             let pruned_here = continues
@@ -247,8 +252,8 @@ impl UploadSession<'_> {
             if first.requested_at == time || last.requested_at == time {
                 return Ok(true);
             }
-            // The object store may hold an earlier version of this chunk, uploaded at a shutdown while it was
-            // still open.
+            // The object store may hold a shorter version of this change log chunk, uploaded at a shutdown
+            // while the chunk was still being written.
             if (first.requested_at..last.requested_at).contains(&time) {
                 let content = read_chunk(&self.archive.chunk_file(volume, *number))?;
                 let mut entries = content.into_iter().flat_map(|content| content.entries);

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use node_archive::{ArchiveIndex, RestorePoint};
 
-use crate::layout::{BaseBackupName, ChunkName, ChunkSlot, FolderListing, ManifestSummary, ObjectName};
+use crate::layout::{BaseBackupName, ChunkName, ChunkOrGap, FolderListing, ManifestSummary, ObjectName};
 
-/// Returns the object names of the archive's chunks, which must all be complete. Trailing chunks without a
-/// time index entry have no name yet.
+/// Returns the object names of the archive's change log chunks, which must all be complete. A name includes
+/// the chunk's time range, so trailing chunks without any timestamp have no name yet.
 pub(crate) fn chunk_names(archive: &ArchiveIndex) -> Vec<ChunkName> {
     let mut chunk_names: Vec<ChunkName> = Vec::with_capacity(archive.chunks.len());
     for (number, chunk) in archive.chunks.iter().rev() {
@@ -23,7 +23,7 @@ pub(crate) fn chunk_names(archive: &ArchiveIndex) -> Vec<ChunkName> {
     chunk_names
 }
 
-/// Returns the archive's chunks that do not continue their predecessors.
+/// Returns the archive's chunks that follow a gap in the change log.
 pub(crate) fn chunks_after_gaps(archive: &ArchiveIndex) -> BTreeSet<ChunkName> {
     chunk_names(archive)
         .into_iter()
@@ -37,8 +37,8 @@ pub(crate) fn chunks_after_gaps(archive: &ArchiveIndex) -> BTreeSet<ChunkName> {
 /// The local files that the object store lacks, in upload order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct UploadPlan {
-    /// The chunks to upload, each with its position in the archive index. For some, only bulk payloads are
-    /// missing.
+    /// The change log chunks to upload, each with its position in the archive index. For some, only the data
+    /// files of large transactions are missing.
     pub(crate) chunks: Vec<(usize, ChunkName)>,
     /// The base backups to upload, newest first, because older ones may never be needed.
     pub(crate) backups: Vec<BaseBackupName>,
@@ -64,8 +64,8 @@ pub(crate) fn plan_uploads(
     let needed_from = oldest.map(|oldest| seeds.iter().chain([oldest]).map(|seed| seed.first_chunk).min());
     let needs_upload = |(index, name): &(usize, ChunkName)| {
         let chunk = &archive.chunks[*index].1;
-        // A chunk without time index entries is named after its successor, so its name is unknown if the
-        // successor is lost.
+        // A change log chunk without timestamps takes its name from the next chunk, so its name is unknown if
+        // the next chunk is lost.
         let named =
             chunk.first.is_some() || names.get(index + 1).is_some_and(|next| next.number == name.number + 1);
         named
@@ -76,7 +76,8 @@ pub(crate) fn plan_uploads(
     UploadPlan { chunks: names.iter().copied().enumerate().filter(needs_upload).collect(), backups: seeds }
 }
 
-/// Returns the names of the base backups whose first chunk is complete, newest first.
+/// Returns the names of the base backups, newest first. Omits a backup if the first change log chunk to
+/// replay after it is incomplete.
 fn base_backup_names(archive: &ArchiveIndex, chunk_names: &[ChunkName]) -> Vec<BaseBackupName> {
     let named = archive.backups.iter().enumerate().rev().filter_map(|(index, seed)| {
         let marked = |(_, chunk): &(u64, node_archive::ChunkSummary)| {
@@ -116,8 +117,8 @@ pub(crate) fn plan_deletions(listing: &FolderListing, start: RestorePoint, ended
     all
 }
 
-/// Returns the files that belong to no snapshot and to no base backup other than those in `removed`. Returns
-/// nothing if any manifest is unreadable or missing.
+/// Returns the backup files that no snapshot or base backup uses once the base backups in `removed` are
+/// deleted. Returns nothing if any manifest is unreadable or missing.
 fn unused_files(listing: &FolderListing, removed: &[&BaseBackupName]) -> Vec<ObjectName> {
     let seeds = listing.expected_backups().filter(|seed| !removed.contains(&seed));
     let seeds = seeds.map(|seed| listing.manifest(&ObjectName::BaseBackup(seed)));
@@ -129,16 +130,17 @@ fn unused_files(listing: &FolderListing, removed: &[&BaseBackupName]) -> Vec<Obj
     unused.map(|file| ObjectName::File(*file)).collect()
 }
 
-/// Returns the sequence of chunks up to `time`, including holes. A hole at the end may have contained `time`.
-pub(crate) fn slots_until(timeline: &[ChunkName], time: RestorePoint) -> Vec<ChunkSlot> {
+/// Returns the sequence of change log chunks up to `time`, with placeholders for missing chunks. A missing
+/// chunk at the end may have contained `time`.
+pub(crate) fn chunks_and_gaps_until(timeline: &[ChunkName], time: RestorePoint) -> Vec<ChunkOrGap> {
     let (mut slots, mut previous) = (Vec::new(), None::<ChunkName>);
     for chunk in timeline {
         let hole = previous.filter(|previous| previous.number + 1 < chunk.number && previous.last < time);
-        slots.extend(hole.map(|previous| ChunkSlot::Hole(previous.number + 1)));
+        slots.extend(hole.map(|previous| ChunkOrGap::Hole(previous.number + 1)));
         if chunk.first > time {
             break;
         }
-        slots.push(ChunkSlot::Chunk(*chunk));
+        slots.push(ChunkOrGap::Chunk(*chunk));
         previous = Some(*chunk);
     }
     slots
@@ -154,19 +156,20 @@ pub(crate) fn overlaps_in_time(one: &[ChunkName], other: &[ChunkName]) -> bool {
 
 /// The first evidence that two archives have written to the same folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct HistoryFork {
+pub(crate) struct ChangeLogFork {
     pub(crate) chunk: ChunkName,
     /// The last point in time that both change logs share.
     pub(crate) before: Option<RestorePoint>,
 }
 
-pub(crate) fn find_fork(chunks: &[ChunkName]) -> Option<HistoryFork> {
-    // Chunk 1 is not a fork: numbering restarts after the local archive has been emptied.
+pub(crate) fn find_fork(chunks: &[ChunkName]) -> Option<ChangeLogFork> {
+    // A second chunk with number 1 does not mean that another archive wrote here: numbering restarts after
+    // the local archive has been emptied.
     let forks =
         |pair: &[ChunkName]| pair[1].first < pair[0].last || (2..=pair[0].number).contains(&pair[1].number);
     let index = chunks.windows(2).position(forks)?;
     let chunk = chunks[index + 1];
     let shared =
         chunks[..=index].iter().rev().find(|one| one.number < chunk.number && one.last <= chunk.first);
-    Some(HistoryFork { chunk, before: shared.map(|one| one.last) })
+    Some(ChangeLogFork { chunk, before: shared.map(|one| one.last) })
 }

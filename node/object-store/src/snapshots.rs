@@ -42,7 +42,8 @@ impl UploadSession<'_> {
                 .and_then(|(volume, created_at_ms)| Some((volume.to_owned(), created_at_ms.parse().ok()?)))
             {
                 Some((volume, created_at_ms)) => markers.push(SnapshotMarker { name, volume, created_at_ms }),
-                // A crash left the marker empty. It is rewritten if the snapshot still exists.
+                // A crash left the snapshot's marker file empty. The file is rewritten if the snapshot still
+                // exists.
                 None => fs::remove_file(&path).map_err(file_error("remove", &path))?,
             }
         }
@@ -93,7 +94,7 @@ impl UploadSession<'_> {
                 let seed = seed.clone();
                 let uploaded =
                     self.upload_base_backup(&volume, ObjectName::Snapshot(name.clone()), &seed).await;
-                failed.extend(self.tolerate_local_fault(uploaded)?.map(|fault| (name, fault)));
+                failed.extend(self.skip_unreadable_file(uploaded)?.map(|fault| (name, fault)));
             }
         }
         let failed = failed

@@ -8,14 +8,14 @@ use std::time::Instant;
 use node_archive::{ChunkEnd, FileFault, is_bulk_payload_intact, read_chunk};
 use node_base_backup::{BaseBackup, MANIFEST_FILE};
 
-use crate::layout::{ChunkName, FolderHead, ManifestSummary, ObjectName};
+use crate::layout::{ChunkName, LatestUploads, ManifestSummary, ObjectName};
 use crate::uploader::{POLL_INTERVAL, UploadSession};
 use crate::{ObjectStoreError, planner};
 
 impl UploadSession<'_> {
-    /// Converts the error for a pruned or damaged local file into a fault, so that the file does not block
-    /// other uploads.
-    pub(crate) fn tolerate_local_fault(
+    /// Converts the error for a deleted or damaged local file into a non-fatal result, so that the file does
+    /// not block other uploads.
+    pub(crate) fn skip_unreadable_file(
         &mut self,
         uploaded: Result<(), ObjectStoreError>,
     ) -> Result<Option<FileFault>, ObjectStoreError> {
@@ -55,7 +55,7 @@ impl UploadSession<'_> {
         self.refresh_index(volume)?;
         for (index, name) in self.upload_plan(volume).chunks {
             let uploaded = self.upload_chunk(volume, index, name).await;
-            self.tolerate_local_fault(uploaded)?;
+            self.skip_unreadable_file(uploaded)?;
         }
         self.upload_head(volume).await?;
         self.publish_status(Ok(()));
@@ -108,7 +108,7 @@ impl UploadSession<'_> {
                 Ok(backup) => self.upload_base_backup(volume, ObjectName::BaseBackup(name), &backup).await,
                 Err(error) => Err(ObjectStoreError::Damaged(FileFault::from_backup_error(&dir, &error))),
             };
-            self.tolerate_local_fault(uploaded)?;
+            self.skip_unreadable_file(uploaded)?;
         }
         self.upload_head(volume).await
     }
@@ -130,7 +130,8 @@ impl UploadSession<'_> {
             if !self.listing_mut(volume).contains(&file) {
                 self.upload_object(volume, file, &path).await?;
             }
-            // Uploading all files may take hours, so keep uploading new chunks in between.
+            // Uploading a whole base backup may take hours, so keep uploading new change log chunks between
+            // its files.
             if let Some(recording) =
                 self.recording.clone().filter(|_| self.polled_at.elapsed() >= POLL_INTERVAL)
             {
@@ -147,7 +148,8 @@ impl UploadSession<'_> {
         Ok(())
     }
 
-    /// Writes the head object with the newest chunk and base backup, so that a restore can detect their loss.
+    /// Writes the `head` object, which names the newest change log chunk and base backup, so that a restore
+    /// can detect their loss.
     async fn upload_head(&mut self, volume: &str) -> Result<(), ObjectStoreError> {
         let location = self.owner.as_ref().map(crate::owner::PrefixOwner::location).unwrap_or_default();
         let listing = self.listing_mut(volume);
@@ -155,9 +157,10 @@ impl UploadSession<'_> {
         else {
             return Ok(());
         };
-        let head = FolderHead { chunk, base_backup: listing.backups.keys().next_back().copied(), location };
+        let head =
+            LatestUploads { chunk, base_backup: listing.backups.keys().next_back().copied(), location };
         if listing.head.as_ref() != Some(&head) {
-            self.bucket().set_head(&self.state.folder(volume), &head).await?;
+            self.bucket().write_head_object(&self.state.folder(volume), &head).await?;
             self.listing_mut(volume).head = Some(head);
         }
         Ok(())

@@ -20,8 +20,8 @@ use crate::{Bucket, BucketLocation, ObjectStoreError, S3Credentials, file_error}
 
 /// How often the archive directory is checked for new files.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// How often a cluster retries claiming a prefix that it does not own, and how often a denied deletion is
-/// retried.
+/// How often a cluster retries claiming a backup prefix that another cluster owns, and how often a denied
+/// deletion is retried.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval between listings of a folder grows by this much per page of results, because object stores
 /// charge per request.
@@ -30,7 +30,7 @@ const LIST_PAGE_OBJECTS: usize = 1_000;
 const LIST_INTERVAL_MAX: Duration = Duration::from_secs(600);
 /// Minimum interval between base backup requests, in case a faulty disk damages every new backup.
 const BACKUP_REQUEST_INTERVAL: Duration = Duration::from_secs(300);
-/// Time allowed for uploading the last chunk at shutdown.
+/// Time allowed for uploading the last change log chunk at shutdown.
 const FINAL_UPLOAD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Directory with one marker file for each volume whose change log this archive has uploaded.
 const VOLUME_MARKER_DIR: &str = "stored";
@@ -47,12 +47,12 @@ pub struct UploadStatus {
 /// What a cluster may do with its backup prefix.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PrefixAccess {
-    /// The cluster writes once it owns the prefix.
+    /// The cluster writes backups once it owns the backup prefix.
     #[default]
     Write,
-    /// The cluster takes the prefix from its current owner immediately.
+    /// The cluster takes the backup prefix from its current owner immediately.
     TakeOver,
-    /// The cluster is a restore drill and never writes.
+    /// The cluster is only a test restore, and never writes to the object store.
     Drill,
 }
 
@@ -83,11 +83,11 @@ pub(crate) struct UploadSession<'a> {
     pub(crate) archive: Archive,
     pub(crate) bucket: Option<Bucket>,
     pub(crate) access: PrefixAccess,
-    /// The random ID of this process incarnation.
+    /// The random ID of this run of the archive process.
     pub(crate) incarnation: String,
     pub(crate) started: u64,
     pub(crate) state: OwnershipState,
-    /// Set while this incarnation owns the prefix.
+    /// Set while this process owns the backup prefix.
     pub(crate) owner: Option<PrefixOwner>,
     /// The volume that is currently being archived.
     pub(crate) recording: Option<String>,
@@ -107,15 +107,16 @@ pub(crate) struct UploadSession<'a> {
 }
 
 impl Uploader {
-    /// Uploads until `stop` is cancelled, then uploads the last chunk. `recording` gives the volume being
-    /// archived. It is `None` until that is known, and again after archiving has stopped.
+    /// Uploads until `stop` is cancelled, then uploads the last change log chunk. `recording` gives the
+    /// volume being archived. It is `None` until that is known, and again after archiving has stopped.
     pub async fn run(
         self,
         mut recording: watch::Receiver<Option<u64>>,
         stop: CancellationToken,
         status: watch::Sender<UploadStatus>,
     ) {
-        // Wait until the archived volume is known, because its open chunk must not be uploaded.
+        // Wait until it is known which volume is being archived, because that volume's unfinished change log
+        // chunk must not be uploaded.
         let known = recording.wait_for(Option::is_some);
         tokio::select! { _ = known => {}, () = stop.cancelled() => return }
         let mut work = UploadSession::new(&self, None, status);
@@ -250,7 +251,8 @@ impl<'a> UploadSession<'a> {
             self.upload_chunks(volume).await?;
             self.upload_base_backups(volume).await?;
         }
-        // Check before uploading snapshots, because the archive may get a new base backup during that upload.
+        // Check that the latest point is restorable before uploading snapshots, because the archive may get a
+        // new base backup during that upload.
         let unrestorable = self.check_latest_restorable();
         let unstored = self.upload_snapshots(unreadable).await?;
         self.delete_expired_objects(&volumes).await?;
@@ -264,8 +266,9 @@ impl<'a> UploadSession<'a> {
     fn check_latest_restorable(&mut self) -> Option<String> {
         let volume = self.recording.clone()?;
         let (known, listing) = (self.indexes.get(&volume)?, &self.folders.get(&volume)?.listing);
-        let (seed, stored) = (known.backups.last()?, listing.timeline().last()?.last);
-        // A new base backup cannot be uploaded until the chunk with its first time index entry is complete.
+        let (seed, stored) = (known.backups.last()?, listing.chunks_in_order().last()?.last);
+        // A new base backup cannot be uploaded until the change log chunk that contains its start time is
+        // complete.
         if seed.since > stored || self.restorable_range(&volume).is_some_and(|(_, last)| last == stored) {
             return None;
         }
@@ -287,7 +290,7 @@ impl<'a> UploadSession<'a> {
         Ok(entry_names(&self.uploader.archive)?.into_iter().filter(|name| is_volume_id(name)).collect())
     }
 
-    /// Returns the volumes that this archive is recording or has recorded.
+    /// Returns the volumes whose changes this archive is recording or has recorded.
     pub(crate) fn own_volumes(&self) -> Result<BTreeSet<String>, ObjectStoreError> {
         let mut volumes = self.local_volumes()?;
         volumes.extend(
@@ -348,8 +351,8 @@ impl<'a> UploadSession<'a> {
         RestorePoint(now().saturating_sub(self.uploader.retention.as_millis() as u64))
     }
 
-    /// Returns whether a later volume is restorable. Until then, a volume's last state is kept regardless of
-    /// its age.
+    /// Returns whether a volume that replaced this one is restorable. Until then, this volume's last state is
+    /// kept regardless of its age.
     pub(crate) fn is_superseded(&self, volume: &str) -> bool {
         let last =
             self.folders.get(volume).and_then(|folder| folder.listing.chunks.last()).map(|chunk| chunk.last);
@@ -384,7 +387,7 @@ impl<'a> UploadSession<'a> {
 
     async fn prune(&mut self, volume: &str) -> Result<(), ObjectStoreError> {
         let marker = self.uploader.volume_marker_dir().join(volume);
-        // Never prune the change log of an earlier cluster, of which this archive holds only snapshots.
+        // Never delete the change log of an earlier cluster, for which this archive holds only snapshots.
         let start = if marker.exists() { self.retention_start() } else { RestorePoint::default() };
         let ended = marker.exists() && self.is_superseded(volume);
         let unneeded = planner::plan_deletions(self.listing_mut(volume), start, ended);

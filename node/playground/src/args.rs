@@ -236,7 +236,7 @@ pub(crate) struct SnapshotOutputArgs {
     /// Output format. Default: table.
     #[arg(short = 'o', value_enum, conflicts_with = "export")]
     format: Option<OutputFormat>,
-    /// An output format, or else the file to export to, as in earlier releases.
+    /// An output format. Any other value is the file to export to, as in earlier releases.
     #[arg(long, hide = true, conflicts_with_all = ["export", "format"])]
     output: Option<PathBuf>,
 }
@@ -398,7 +398,8 @@ pub(crate) struct UpArgs {
 }
 
 impl UpArgs {
-    /// Returns false for the clusters of a container or of the RDS API, which keep running whatever fails.
+    /// Returns whether a user started the cluster directly. Clusters started by a container or by the RDS API
+    /// keep running after any failure.
     pub(crate) fn is_started_by_user(&self) -> bool {
         !self.supervise || self.accepted_manifest.is_some()
     }

@@ -24,7 +24,7 @@ use crate::args::UpArgs;
 use crate::commands::{print_line, system_error};
 use crate::container::ParameterCheck;
 use crate::control::{self, ControlError, ControlRequest, ControlResponse, ReplyTo};
-use crate::data_dir::{DataDir, LayoutError};
+use crate::data_dir::{DataDir, DataDirError};
 use crate::ports;
 use crate::up::start_in_background;
 
@@ -60,7 +60,7 @@ pub(crate) fn up(
     };
     if args.detach && !args.supervise {
         drop((dir_lock, listener));
-        return detach(args, &api_dir);
+        return start_api_in_background(args, &api_dir);
     }
     let address = listener.local_addr().map_err(system_error("listen for RDS API requests"))?;
     let (notifications, incoming) = mpsc::channel();
@@ -96,7 +96,8 @@ pub(crate) fn up(
     Ok(())
 }
 
-/// Creates the RDS service for these clusters and starts the thread that feeds it their changes.
+/// Creates the RDS API service for these clusters, and starts the thread that notifies the service of their
+/// status changes.
 fn service(
     clusters: &Arc<PlaygroundPlatform>,
     api_dir: &DataDir,
@@ -104,7 +105,7 @@ fn service(
 ) -> Result<(Arc<RdsService>, JoinHandle<()>), PlaygroundError> {
     let file = api_dir.root().join(METADATA_FILE);
     let service = RdsService::open(clusters.clone(), FileMetadataStore(file.clone()), None);
-    let service = service.map_err(LayoutError::io("read", &file))?;
+    let service = service.map_err(DataDirError::io("read", &file))?;
     let service = Arc::new(service);
     let event_service = service.clone();
     let event_thread = std::thread::Builder::new().name("aws-events".into()).spawn(move || {
@@ -131,8 +132,12 @@ pub(crate) fn serve_for_container(
     let dir_lock = api_dir.create_and_lock()?;
     let listener = ports::listen(address)?;
     let (notifications, incoming) = mpsc::channel();
-    let clusters =
-        Arc::new(PlaygroundPlatform::adopt(layout.clone(), cluster, check, notifications.clone())?);
+    let clusters = Arc::new(PlaygroundPlatform::attach_to_cluster(
+        layout.clone(),
+        cluster,
+        check,
+        notifications.clone(),
+    )?);
     let (service, event_thread) = service(&clusters, &api_dir, incoming)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(system_error("start the runtime"))?;
@@ -182,7 +187,7 @@ async fn wait_for_shutdown(api_dir: &DataDir, ready: &str) -> std::io::Result<Op
     }
 }
 
-fn detach(args: &UpArgs, api_dir: &DataDir) -> Result<(), PlaygroundError> {
+fn start_api_in_background(args: &UpArgs, api_dir: &DataDir) -> Result<(), PlaygroundError> {
     let timeout = Duration::from_secs(args.wait);
     let started = Instant::now();
     let mut process = start_in_background(api_dir, &[])?;
@@ -217,7 +222,7 @@ pub(crate) fn down(layout: &DataDir, keep_data: bool) -> Result<bool, Playground
             Ok(_) => api_dir.lock_after_supervisor_exits()?,
             Err(ControlError::NotRunning { .. }) => match api_dir.try_lock() {
                 // The API runs inside a container's cluster process and stops with it.
-                Err(LayoutError::AlreadyRunning { .. }) => return Ok(false),
+                Err(DataDirError::AlreadyRunning { .. }) => return Ok(false),
                 dir_lock => dir_lock?,
             },
             Err(error) => return Err(error.into()),
@@ -234,9 +239,9 @@ pub(crate) fn down(layout: &DataDir, keep_data: bool) -> Result<bool, Playground
     let removed = [api_dir.root().to_path_buf(), layout.clusters_dir()];
     drop(dir_lock);
     for path in removed.iter().filter(|path| path.exists()) {
-        std::fs::remove_dir_all(path).map_err(LayoutError::io("remove", path))?;
+        std::fs::remove_dir_all(path).map_err(DataDirError::io("remove", path))?;
     }
-    // This fails harmlessly if the directory still has other content, such as snapshots.
+    // Removing the directory fails harmlessly if it still has other content, such as snapshots.
     let _ = std::fs::remove_dir(layout.root());
     print_line(&format!("Stopped. All data was deleted from {}.", layout.root().display()));
     Ok(true)

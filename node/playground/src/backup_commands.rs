@@ -15,21 +15,23 @@ use crate::PlaygroundError;
 use crate::args::{BacktrackArgs, CloneArgs, OutputFormat, SnapshotOutputArgs, SnapshotsArgs};
 use crate::commands::{print_json, print_line, send_request, system_error};
 use crate::control::{ControlRequest, ControlResponse};
-use crate::data_dir::{DataDir, LayoutError, UNPACKED, command_hint};
+use crate::data_dir::{DataDir, DataDirError, UNPACKED, command_hint};
 use crate::point_in_time;
 use crate::process;
 use crate::snapshots::{self, SnapshotDir, SnapshotError, SnapshotReport, format_size};
 use crate::status::shell_quote;
 
-/// Copies only the live rows of the base backup in `from` to a new base backup in the empty directory `into`.
+/// Copies the current rows of the base backup in `from`, without deleted rows or old versions, to a new base
+/// backup in the empty directory `into`.
 pub type ExportFn = fn(from: &Path, into: &Path) -> Result<(), ExportError>;
-/// The error of the storage layer, which this crate does not depend on.
+/// An error from the storage layer. It is boxed because this crate does not depend on that layer.
 pub type ExportError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Words after `snapshot` that are more likely meant as a subcommand than as a name.
 const RESERVED_NAMES: [&str; 2] = ["list", "ls"];
 
-/// Creates a snapshot and exports it, if requested. An export without a name keeps only the file.
+/// Creates a snapshot, and exports it to a file if requested. If the user gave no snapshot name, only the
+/// exported file is kept.
 pub(crate) fn snapshot(
     layout: &DataDir,
     name: Option<String>,
@@ -64,7 +66,7 @@ pub(crate) fn snapshot(
     written
 }
 
-/// Writes the live rows of a snapshot into a new file.
+/// Writes a snapshot's current rows, without deleted rows or old versions, into a new file.
 fn export_to_file(
     snapshot_dir: &SnapshotDir,
     backup: &BaseBackup,
@@ -164,7 +166,7 @@ pub(crate) fn clone(layout: &DataDir, args: &CloneArgs) -> Result<(), Playground
     let snapshot_dir = SnapshotDir::new(layout);
     let to = DataDir::at(&args.to)?;
     if to.record()?.is_some() {
-        return Err(LayoutError::ClusterExists { path: to.root().to_path_buf() }.into());
+        return Err(DataDirError::ClusterExists { path: to.root().to_path_buf() }.into());
     }
     let dir_lock = to.create_and_lock()?;
     let (backup, hidden) = match &args.snapshot {
@@ -186,7 +188,8 @@ pub(crate) fn clone(layout: &DataDir, args: &CloneArgs) -> Result<(), Playground
     up.args(["playground", "up", "--detach", "--data-dir"]).arg(to.root()).arg("--seed").arg(backup.dir());
     up.args(args.file.iter().flat_map(|file| ["--file".as_ref(), file.as_os_str()]));
     up.args(args.port.iter().flat_map(|port| ["--port".to_owned(), port.to_string()]));
-    // The supervisor has just verified a snapshot of the current state.
+    // Skip verification for a snapshot of the current state, which the source cluster's supervisor has just
+    // verified.
     up.args((args.snapshot.is_none() && args.at.is_none()).then_some("--trusted"));
     let exit_status = up.status().map_err(system_error("start the clone"));
     if let Some(name) = &hidden {
@@ -235,8 +238,9 @@ pub(crate) fn restore(layout: &DataDir, name: &str, force: bool) -> Result<(), P
     Ok(())
 }
 
-/// Verifies the whole snapshot, then requests the restore. Verification runs before anything stops, and
-/// outside the supervisor, which rejects other requests during a restore.
+/// Verifies the whole snapshot, then asks the supervisor to restore it. Verifying first means that a damaged
+/// snapshot causes no downtime. It runs in this process because the supervisor rejects other requests during
+/// a restore.
 fn verify_and_restore(
     layout: &DataDir,
     name: &str,
@@ -256,7 +260,7 @@ pub(crate) fn bootstrap_from_snapshot(
     cluster: &ValidatedCluster,
 ) -> Result<(), PlaygroundError> {
     if layout.has_volume()? {
-        return Err(LayoutError::ClusterExists { path: layout.root().to_path_buf() }.into());
+        return Err(DataDirError::ClusterExists { path: layout.root().to_path_buf() }.into());
     }
     let unpacked: PathBuf = layout.root().join(UNPACKED);
     let install = || -> Result<(), SnapshotError> {

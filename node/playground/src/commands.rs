@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::PlaygroundError;
 use crate::args::OutputFormat;
 use crate::control::{self, ControlError, ControlRequest, ControlResponse, ProcessAction};
-use crate::data_dir::{DataDir, LayoutError};
+use crate::data_dir::{DataDir, DataDirError};
 use crate::snapshots::SnapshotDir;
 use crate::status::StatusReport;
 
@@ -114,7 +114,7 @@ pub(crate) fn down(layout: &DataDir, keep_data: bool) -> Result<(), PlaygroundEr
     match send_request(layout, &ControlRequest::Down) {
         // The data can be deleted even if the cluster is not running.
         Ok(_) | Err(PlaygroundError::Control(ControlError::NotRunning { .. })) => {}
-        Err(PlaygroundError::Layout(LayoutError::NotFound { .. })) if layout.is_unstarted() => {}
+        Err(PlaygroundError::Layout(DataDirError::NotFound { .. })) if layout.is_unstarted() => {}
         Err(error) => return Err(error),
     }
     let dir_lock = layout.lock_after_supervisor_exits()?;
@@ -152,7 +152,7 @@ fn send_request_within(
     timeout: Duration,
 ) -> Result<ControlResponse, PlaygroundError> {
     let record =
-        layout.record()?.ok_or_else(|| LayoutError::NotFound { path: layout.root().to_path_buf() })?;
+        layout.record()?.ok_or_else(|| DataDirError::NotFound { path: layout.root().to_path_buf() })?;
     match control::send_request(&layout.control_socket_for(&record), request, timeout)? {
         ControlResponse::Rejected(text) => Err(PlaygroundError::Rejected(text)),
         answer => Ok(answer),

@@ -31,7 +31,7 @@ use crate::PlaygroundError;
 use crate::args::UpArgs;
 use crate::aws;
 use crate::commands::system_error;
-use crate::data_dir::{DataDir, LayoutError, PlaygroundRecord};
+use crate::data_dir::{DataDir, DataDirError, PlaygroundMetadata};
 use crate::manifest;
 use crate::object_store::RestoreFromStoreArgs;
 use crate::process;
@@ -145,7 +145,7 @@ fn start(
         tracing::warn!("the previous initialization did not finish; initializing from scratch");
         let dir_lock = layout.create_and_lock()?;
         layout.remove(dir_lock)?;
-        std::fs::remove_file(&unfinished).map_err(LayoutError::io("remove", &unfinished))?;
+        std::fs::remove_file(&unfinished).map_err(DataDirError::io("remove", &unfinished))?;
     }
     let last = layout.record()?;
     let first = match &last {
@@ -181,13 +181,13 @@ fn start(
     let cluster = accepted_cluster.cluster.name.as_str().to_owned();
     let reserved = ReservedCluster::reserve(&up, layout, accepted_cluster)?;
     if first.is_some() {
-        std::fs::write(&unfinished, "").map_err(LayoutError::io("write", &unfinished))?;
+        std::fs::write(&unfinished, "").map_err(DataDirError::io("write", &unfinished))?;
     }
     let ready = reserved.prepare(up, layout.clone(), INTERNAL_USER)?.with_grace_period(SHUTDOWN_GRACE_PERIOD);
     let initializer = Initializer {
         socket: layout.control_socket(),
         password: layout.password()?,
-        instances: ready.instances(),
+        instances: ready.instance_addresses(),
         scripts: args.scripts.clone(),
         in_progress_marker: unfinished,
     };
@@ -207,7 +207,8 @@ fn start(
     if let Some(api_thread) = api_thread {
         let _ = api_thread.join();
     }
-    // There is no outcome if the cluster was stopped during initialization. The next start repeats it.
+    // There is no initialization result if the cluster was stopped during initialization. The next start then
+    // initializes it again.
     if let Ok(opened) = outcome.try_recv()
         && let Some(endpoints) = opened?
     {
@@ -219,7 +220,7 @@ fn start(
 /// Builds the manifest from `BOREALIS_MANIFEST` or the default, adjusted by the environment and the options.
 /// Immutable fields keep their values from the previous run.
 fn build_manifest(
-    last: Option<&PlaygroundRecord>,
+    last: Option<&PlaygroundMetadata>,
     first: Option<&InitSettings>,
     options: ServerOptions,
     environment: EnvLookup<'_>,
@@ -246,7 +247,7 @@ fn build_manifest(
             allowed.ok_or_else(|| invalid_setting("BOREALIS_INSTANCES", EXPECTED_INSTANCES, number))?;
     }
     if let Some(name) = first.and_then(|first| first.database.as_ref()) {
-        // A database name that a manifest would reject is created with SQL instead.
+        // If the manifest would reject the database's name, the database is created with SQL instead.
         let plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         if path.is_none() && plain && name != "mysql" && name != "sys" {
             spec.database.clone_from(name);

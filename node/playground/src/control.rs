@@ -46,7 +46,7 @@ pub(crate) enum ControlRequest {
     RemoveInstance(String),
     /// Applies server variables, if given, and promotion tiers by instance name. Variables in `at_restart`,
     /// and those that are not dynamic, take effect at the next restart. The response lists the variables that
-    /// are waiting for one.
+    /// need a restart.
     #[serde(rename = "settings")]
     ApplySettings {
         parameters: Option<BTreeMap<String, String>>,
@@ -62,13 +62,13 @@ pub(crate) enum ControlRequest {
     SetCustomEndpoints(Vec<CustomEndpointSpec>),
     /// Switches the writer role over to the named replica, or to the best candidate.
     FailOver(Option<String>),
-    /// Changes the realism settings, given as command-line words. With no words, reports the current
-    /// settings.
+    /// Changes the simulated Aurora delays and limits, given as command-line arguments. With no arguments,
+    /// reports the current settings.
     Realism(Vec<String>),
     #[serde(rename = "cut")]
     Partition {
         name: String,
-        /// The node to partition it from, or `None` for all its peers.
+        /// The node on the other side of the network partition, or `None` for all peers.
         other: Option<String>,
         kind: PartitionKind,
         /// Whether only traffic sent by `name` is blocked.
@@ -89,10 +89,10 @@ pub(crate) enum ControlRequest {
     /// Restores the cluster from the named snapshot.
     Restore {
         name: String,
-        /// How the response refers to the restored state: a snapshot name or a point in time.
+        /// The text that describes the restored state in the response: a snapshot name or a point in time.
         #[serde(rename = "called")]
         label: String,
-        /// Whether to proceed even if the current state cannot be saved.
+        /// Whether to restore even if the current state cannot be saved as a snapshot first.
         force: bool,
     },
     /// Starts archiving changes, with this backtrack window.

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use crate::endpoints::{self, EndpointKind};
 use crate::ports::{self, PortsError};
-use crate::routes::Routes;
+use crate::routes::EndpointRoutes;
 
 pub(crate) const MAX_CUSTOM_ENDPOINTS: u8 = 20;
 
@@ -35,11 +35,11 @@ pub(crate) struct CustomEndpointSpec {
 
 impl CustomEndpointSpec {
     /// Selects this endpoint's targets from the cluster's routes.
-    fn routes(&self, all: &Routes) -> Routes {
+    fn routes(&self, all: &EndpointRoutes) -> EndpointRoutes {
         let writer = all.writer.iter().filter(|_| !self.only_readers);
         let chosen =
             all.replicas.iter().chain(writer).filter(|one| self.instances.contains(&one.name) != self.except);
-        Routes { replicas: chosen.cloned().collect(), ..Routes::default() }
+        EndpointRoutes { replicas: chosen.cloned().collect(), ..EndpointRoutes::default() }
     }
 }
 
@@ -48,7 +48,7 @@ impl CustomEndpointSpec {
 struct ActiveCustomEndpoint {
     spec: CustomEndpointSpec,
     address: SocketAddr,
-    routes: watch::Sender<Routes>,
+    routes: watch::Sender<EndpointRoutes>,
 }
 
 /// The listening custom endpoints of a cluster.
@@ -61,7 +61,7 @@ impl CustomEndpoints {
     pub(crate) fn set(
         &mut self,
         desired: Vec<CustomEndpointSpec>,
-        now: &Routes,
+        now: &EndpointRoutes,
         address: impl Fn(u8) -> SocketAddr,
     ) -> Result<(), CustomEndpointError> {
         // Dropping an endpoint's sender stops its thread.
@@ -91,7 +91,7 @@ impl CustomEndpoints {
     }
 
     /// Recomputes each endpoint's targets from the cluster's routes.
-    pub(crate) fn update_routes(&self, all: &Routes) {
+    pub(crate) fn update_routes(&self, all: &EndpointRoutes) {
         for active in &self.0 {
             let routes = active.spec.routes(all);
             active.routes.send_if_modified(|last| {

@@ -32,7 +32,7 @@ use crds::node_tls::CertificateAuthorities;
 use node_base_backup::BaseBackup;
 use serde::{Deserialize, Serialize};
 
-use crate::roster::RosterEntry;
+use crate::roster::InstanceListEntry;
 use crate::snapshots::SnapshotError;
 use crate::status::shell_quote;
 
@@ -54,7 +54,7 @@ const LOG_BYTES_MAX: u64 = 16 << 20;
 const LOG_TAIL_BYTES: u64 = 16 << 10;
 
 #[derive(Debug, thiserror::Error)]
-pub enum LayoutError {
+pub enum DataDirError {
     #[error("there is no default data directory because HOME is not set: pass --data-dir DIR")]
     HomeNotSet,
     #[error(
@@ -86,10 +86,10 @@ pub enum LayoutError {
     Random { reason: String },
 }
 
-impl LayoutError {
+impl DataDirError {
     /// Returns a `map_err` closure that wraps an I/O error with the action and path.
-    pub(crate) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> LayoutError {
-        move |source| LayoutError::Io { action, path: path.to_path_buf(), source }
+    pub(crate) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> DataDirError {
+        move |source| DataDirError::Io { action, path: path.to_path_buf(), source }
     }
 }
 
@@ -99,9 +99,10 @@ pub(crate) fn command_hint(data_dir: &Path, words: &str) -> String {
     format!("`borealis-node playground {words} --data-dir {}`", shell_quote(&data_dir.to_string_lossy()))
 }
 
-/// The contents of `playground.json`: state that persists between runs and that commands read.
+/// The contents of `playground.json`: the cluster's spec and ports. They persist between runs, and playground
+/// commands read them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct PlaygroundRecord {
+pub(crate) struct PlaygroundMetadata {
     /// The cluster's name.
     pub(crate) cluster: String,
     /// The spec from the cluster's manifest.
@@ -111,7 +112,7 @@ pub(crate) struct PlaygroundRecord {
     pub(crate) domain: Option<String>,
     /// The instances, if any were added or removed at run time. Otherwise the manifest determines them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) roster: Option<Vec<RosterEntry>>,
+    pub(crate) roster: Option<Vec<InstanceListEntry>>,
     /// The database administrator's name, if it is not the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) user: Option<String>,
@@ -123,10 +124,11 @@ pub(crate) struct PlaygroundRecord {
     #[serde(default)]
     #[serde(rename = "seeded")]
     pub(crate) from_snapshot: bool,
-    /// First port of the block used for everything except MySQL.
+    /// The first of the consecutive ports that are used for everything except MySQL connections.
     #[serde(rename = "block")]
     pub(crate) port_block: Option<u16>,
-    /// Path of the control socket. Earlier releases read it; it is wrong in a copied or moved directory.
+    /// Path of the control socket, stored because earlier releases read it. The path is wrong if the
+    /// directory has been copied or moved.
     pub(crate) control: PathBuf,
 }
 
@@ -139,8 +141,8 @@ pub(crate) struct DataDir {
 pub(crate) type DataDirLock = File;
 
 impl DataDir {
-    pub(crate) fn at(path: &Path) -> Result<DataDir, LayoutError> {
-        Ok(DataDir { root: std::path::absolute(path).map_err(LayoutError::io("use", path))? })
+    pub(crate) fn at(path: &Path) -> Result<DataDir, DataDirError> {
+        Ok(DataDir { root: std::path::absolute(path).map_err(DataDirError::io("use", path))? })
     }
 
     pub(crate) fn root(&self) -> &Path {
@@ -165,7 +167,7 @@ impl DataDir {
         self.root.join("tls")
     }
     /// Returns the directory of a component's mutual TLS certificates.
-    pub(crate) fn peer_dir(&self, component: Component) -> PathBuf {
+    pub(crate) fn peer_certificate_dir(&self, component: Component) -> PathBuf {
         self.tls_dir().join(component.label())
     }
     pub(crate) fn storage_dir(&self, name: &str) -> PathBuf {
@@ -195,7 +197,7 @@ impl DataDir {
         self.root.join("run").join(format!("{name}.pid"))
     }
     /// Returns the path at which `up --detach` leaves the manifest for its background process.
-    pub(crate) fn accepted_manifest(&self) -> PathBuf {
+    pub(crate) fn validated_manifest_path(&self) -> PathBuf {
         self.root.join("manifest.accepted")
     }
     fn record_file(&self) -> PathBuf {
@@ -206,7 +208,7 @@ impl DataDir {
     }
 
     /// Creates the directory structure for `up` and locks the directory.
-    pub(crate) fn create_and_lock(&self) -> Result<DataDirLock, LayoutError> {
+    pub(crate) fn create_and_lock(&self) -> Result<DataDirLock, DataDirError> {
         // A new file system already has `lost+found`, and snapshots remain after a cluster is deleted.
         let foreign = |entry: io::Result<fs::DirEntry>| {
             entry.is_ok_and(|entry| {
@@ -215,13 +217,14 @@ impl DataDir {
         };
         let used = fs::read_dir(&self.root).is_ok_and(|mut entries| entries.any(foreign));
         if used && !self.record_file().exists() && !self.lock_file().exists() {
-            return Err(LayoutError::NotADataDir { path: self.root.clone() });
+            return Err(DataDirError::NotADataDir { path: self.root.clone() });
         }
         let create = |dir: &Path| {
-            DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(LayoutError::io("create", dir))
+            DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(DataDirError::io("create", dir))
         };
         create(&self.root)?;
-        // The lock file comes first: after an interruption it identifies the directory as a playground's.
+        // Create the lock file first: if `up` is interrupted, that file identifies the directory as a
+        // playground's.
         let dir_lock = self.try_lock()?;
         ["storage", "logs", "run"].into_iter().try_for_each(|dir| create(&self.root.join(dir)))?;
         self.finish_disk_replacement()?;
@@ -243,15 +246,15 @@ impl DataDir {
             return Err(error);
         }
         sync_dir(&new)?;
-        fs::rename(&disks, &old).map_err(LayoutError::io("rename", &disks))?;
+        fs::rename(&disks, &old).map_err(DataDirError::io("rename", &disks))?;
         Ok(self.finish_disk_replacement()?)
     }
 
     /// Whether a storage node has ever run on one of the disks.
-    pub(crate) fn has_volume(&self) -> Result<bool, LayoutError> {
+    pub(crate) fn has_volume(&self) -> Result<bool, DataDirError> {
         let (disks, ..) = self.disk_dirs();
         let entries = fs::read_dir(&disks).and_then(Iterator::collect::<io::Result<Vec<_>>>);
-        let entries = entries.map_err(LayoutError::io("read", &disks))?;
+        let entries = entries.map_err(DataDirError::io("read", &disks))?;
         let used = |disk: &fs::DirEntry| {
             ["volume.json", "log", "rows"].iter().any(|name| disk.path().join(name).exists())
         };
@@ -269,88 +272,90 @@ impl DataDir {
 
     /// Removes the base backups left by an interrupted `clone` or `up --from-snapshot`, so that a new cluster does not
     /// bootstrap from them.
-    pub(crate) fn discard_staged_backups(&self) -> Result<(), LayoutError> {
+    pub(crate) fn discard_staged_backups(&self) -> Result<(), DataDirError> {
         let (disks, ..) = self.disk_dirs();
-        for disk in fs::read_dir(&disks).map_err(LayoutError::io("read", &disks))?.flatten() {
+        for disk in fs::read_dir(&disks).map_err(DataDirError::io("read", &disks))?.flatten() {
             let backup_dir = disk.path().join("seed");
             if backup_dir.is_dir() {
-                fs::remove_dir_all(&backup_dir).map_err(LayoutError::io("remove", &backup_dir))?;
+                fs::remove_dir_all(&backup_dir).map_err(DataDirError::io("remove", &backup_dir))?;
             }
         }
         Ok(())
     }
 
-    /// Returns the directories of the current, new and old disks.
+    /// Returns the directories of the storage nodes' current disks, of their replacements during a restore,
+    /// and of the replaced disks.
     fn disk_dirs(&self) -> (PathBuf, PathBuf, PathBuf) {
         (self.root.join("storage"), self.root.join("storage.new"), self.root.join("storage.old"))
     }
 
     /// Completes or rolls back a disk replacement. Once the old disks have been renamed, the new ones are
     /// committed.
-    fn finish_disk_replacement(&self) -> Result<(), LayoutError> {
+    fn finish_disk_replacement(&self) -> Result<(), DataDirError> {
         let (disks, new, old) = self.disk_dirs();
         if old.exists() && new.exists() {
             // `create_and_lock` may have created an empty `storage` directory.
-            ignore_not_found(fs::remove_dir(&disks)).map_err(LayoutError::io("remove", &disks))?;
-            fs::rename(&new, &disks).map_err(LayoutError::io("rename", &new))?;
+            ignore_not_found(fs::remove_dir(&disks)).map_err(DataDirError::io("remove", &disks))?;
+            fs::rename(&new, &disks).map_err(DataDirError::io("rename", &new))?;
             sync_dir(&self.root)?;
         }
         for rest in [old, new] {
-            ignore_not_found(fs::remove_dir_all(&rest)).map_err(LayoutError::io("remove", &rest))?;
+            ignore_not_found(fs::remove_dir_all(&rest)).map_err(DataDirError::io("remove", &rest))?;
         }
         Ok(())
     }
 
     /// Locks the directory, which must exist, without waiting.
-    pub(crate) fn try_lock(&self) -> Result<DataDirLock, LayoutError> {
+    pub(crate) fn try_lock(&self) -> Result<DataDirLock, DataDirError> {
         let lock = self.open_lock()?;
         match lock.try_lock() {
             Ok(()) => Ok(lock),
-            Err(TryLockError::WouldBlock) => Err(LayoutError::AlreadyRunning { path: self.root.clone() }),
-            Err(TryLockError::Error(source)) => Err(LayoutError::io("lock", &self.lock_file())(source)),
+            Err(TryLockError::WouldBlock) => Err(DataDirError::AlreadyRunning { path: self.root.clone() }),
+            Err(TryLockError::Error(source)) => Err(DataDirError::io("lock", &self.lock_file())(source)),
         }
     }
 
     /// Returns whether a supervisor has locked the directory.
     pub(crate) fn is_running(&self) -> bool {
-        self.lock_file().exists() && matches!(self.try_lock(), Err(LayoutError::AlreadyRunning { .. }))
+        self.lock_file().exists() && matches!(self.try_lock(), Err(DataDirError::AlreadyRunning { .. }))
     }
 
     /// Locks the directory, waiting for a supervisor that is shutting down to release it.
-    pub(crate) fn lock_after_supervisor_exits(&self) -> Result<DataDirLock, LayoutError> {
+    pub(crate) fn lock_after_supervisor_exits(&self) -> Result<DataDirLock, DataDirError> {
         let lock = self.open_lock()?;
-        lock.lock().map_err(LayoutError::io("lock", &self.lock_file()))?;
+        lock.lock().map_err(DataDirError::io("lock", &self.lock_file()))?;
         Ok(lock)
     }
 
-    fn open_lock(&self) -> Result<File, LayoutError> {
+    fn open_lock(&self) -> Result<File, DataDirError> {
         let path = self.lock_file();
         let opened = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
-        opened.map_err(LayoutError::io("open", &path))
+        opened.map_err(DataDirError::io("open", &path))
     }
 
-    /// Whether a cluster has been started here, even if its record cannot be read.
+    /// Returns whether a cluster has been started in this directory, even if its `playground.json` cannot be
+    /// read.
     pub(crate) fn has_record(&self) -> bool {
         self.record_file().exists()
     }
 
-    /// Reads the record of the last run, if there was one.
-    pub(crate) fn record(&self) -> Result<Option<PlaygroundRecord>, LayoutError> {
+    /// Reads `playground.json`, which describes the last run. Returns `None` if no cluster has run here.
+    pub(crate) fn record(&self) -> Result<Option<PlaygroundMetadata>, DataDirError> {
         let path = self.record_file();
         match fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes)
                 .map(Some)
-                .map_err(|source| LayoutError::CorruptRecord { path, source }),
+                .map_err(|source| DataDirError::CorruptRecord { path, source }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(source) => Err(LayoutError::io("read", &path)(source)),
+            Err(source) => Err(DataDirError::io("read", &path)(source)),
         }
     }
 
-    pub(crate) fn write_record(&self, record: &PlaygroundRecord) -> Result<(), LayoutError> {
+    pub(crate) fn write_record(&self, record: &PlaygroundMetadata) -> Result<(), DataDirError> {
         let (path, temporary) = (self.record_file(), self.root.join("playground.json.new"));
         let text = serde_json::to_vec_pretty(record).expect("a record of plain values serialises");
-        fs::write(&temporary, text).map_err(LayoutError::io("write", &temporary))?;
-        fs::rename(&temporary, &path).map_err(LayoutError::io("write", &path))
+        fs::write(&temporary, text).map_err(DataDirError::io("write", &temporary))?;
+        fs::rename(&temporary, &path).map_err(DataDirError::io("write", &path))
     }
 
     /// Returns the path of the supervisor's control socket.
@@ -358,24 +363,24 @@ impl DataDir {
         self.root.join(CONTROL_SOCKET)
     }
 
-    /// Returns the socket on which commands reach the supervisor. Earlier releases put it outside a directory
-    /// with a long path. That socket is used only while a supervisor has this very directory locked, which is
-    /// never true of a copy.
-    pub(crate) fn control_socket_for(&self, record: &PlaygroundRecord) -> PathBuf {
+    /// Returns the path of the socket on which commands reach the supervisor. If the data directory's path
+    /// was long, earlier releases put the socket elsewhere. That other socket is used only while a supervisor
+    /// has this directory locked, so that a copy of the directory never controls the original cluster.
+    pub(crate) fn control_socket_for(&self, record: &PlaygroundMetadata) -> PathBuf {
         let outside = !record.control.ends_with(CONTROL_SOCKET) && !self.control_socket().exists();
-        match outside && matches!(self.try_lock(), Err(LayoutError::AlreadyRunning { .. })) {
+        match outside && matches!(self.try_lock(), Err(DataDirError::AlreadyRunning { .. })) {
             true => record.control.clone(),
             false => self.control_socket(),
         }
     }
 
     /// Returns the device and inode of the directory currently at this path.
-    pub(crate) fn identity(&self) -> Option<(u64, u64)> {
+    pub(crate) fn device_and_inode(&self) -> Option<(u64, u64)> {
         fs::metadata(&self.root).ok().map(|found| (found.dev(), found.ino()))
     }
 
     /// Returns the database administrator's password, generating and storing one if necessary.
-    pub(crate) fn password(&self) -> Result<String, LayoutError> {
+    pub(crate) fn password(&self) -> Result<String, DataDirError> {
         if let Some(password) = self.stored_password()? {
             return Ok(password);
         }
@@ -385,18 +390,18 @@ impl DataDir {
     }
 
     /// The content of the password file, as instances read it; `None` if the file is missing or blank.
-    pub(crate) fn stored_password(&self) -> Result<Option<String>, LayoutError> {
+    pub(crate) fn stored_password(&self) -> Result<Option<String>, DataDirError> {
         let path = self.password_file();
         match fs::read_to_string(&path) {
             Ok(text) if text.trim().is_empty() => Ok(None),
             Ok(text) => Ok(Some(text.trim_end_matches(['\n', '\r']).to_owned())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(LayoutError::io("read", &path)(error)),
+            Err(error) => Err(DataDirError::io("read", &path)(error)),
         }
     }
 
-    /// Replaces the file atomically, because running instances read it every second.
-    pub(crate) fn write_password(&self, password: &str) -> Result<(), LayoutError> {
+    /// Replaces the password file atomically, because running instances read it every second.
+    pub(crate) fn write_password(&self, password: &str) -> Result<(), DataDirError> {
         let (path, temporary) = (self.password_file(), self.root.join("password.new"));
         OpenOptions::new()
             .create(true)
@@ -406,12 +411,13 @@ impl DataDir {
             .open(&temporary)
             .and_then(|mut file| file.write_all(format!("{password}\n").as_bytes()))
             .and_then(|()| fs::rename(&temporary, &path))
-            .map_err(LayoutError::io("write", &path))
+            .map_err(DataDirError::io("write", &path))
     }
 
     /// Copies another playground's password.
-    pub(crate) fn copy_password_from(&self, source: &DataDir) -> Result<(), LayoutError> {
-        // A deleted source has snapshots but no password. A new password is then generated at startup.
+    pub(crate) fn copy_password_from(&self, source: &DataDir) -> Result<(), DataDirError> {
+        // If the source playground was deleted, it has snapshots but no password. A new password is then
+        // generated at startup.
         source.stored_password()?.map_or(Ok(()), |password| self.write_password(&password))
     }
 
@@ -421,25 +427,25 @@ impl DataDir {
         cluster: &str,
         names: Vec<String>,
         valid: bool,
-    ) -> Result<(), LayoutError> {
+    ) -> Result<(), DataDirError> {
         let dir = self.tls_dir();
         if valid && dir.join("tls.key").exists() {
             return Ok(());
         }
         let names = ["localhost", "127.0.0.1", "::1"].map(str::to_owned).into_iter().chain(names).collect();
-        let issued = certificates::issue(cluster, names).map_err(LayoutError::Certificate)?;
+        let issued = certificates::issue(cluster, names).map_err(DataDirError::Certificate)?;
         write_certificates(&dir, [issued.authority, issued.certificate, issued.key])
     }
 
     /// Issues the certificates for mutual TLS between nodes. This happens at every start, so they are always
     /// valid.
-    pub(crate) fn issue_peer_certificates(&self, cluster: &str) -> Result<(), LayoutError> {
+    pub(crate) fn issue_peer_certificates(&self, cluster: &str) -> Result<(), DataDirError> {
         let now = SystemTime::now();
-        let authorities = CertificateAuthorities::new(cluster, now).map_err(LayoutError::Certificate)?;
+        let authorities = CertificateAuthorities::new(cluster, now).map_err(DataDirError::Certificate)?;
         for component in [Component::Storage, Component::Instance] {
-            let issued = authorities.issue(cluster, component, now).map_err(LayoutError::Certificate)?;
+            let issued = authorities.issue(cluster, component, now).map_err(DataDirError::Certificate)?;
             write_certificates(
-                &self.peer_dir(component),
+                &self.peer_certificate_dir(component),
                 [authorities.trust_bundle(), issued.certificate, issued.key],
             )?;
         }
@@ -447,12 +453,12 @@ impl DataDir {
     }
 
     /// Opens a process's log for appending, after rotating it if it is very large.
-    pub(crate) fn open_log(&self, name: &str) -> Result<File, LayoutError> {
+    pub(crate) fn open_log(&self, name: &str) -> Result<File, DataDirError> {
         let path = self.log_file(name);
         if fs::metadata(&path).is_ok_and(|found| found.len() > LOG_BYTES_MAX) {
-            fs::rename(&path, path.with_extension("log.old")).map_err(LayoutError::io("rename", &path))?;
+            fs::rename(&path, path.with_extension("log.old")).map_err(DataDirError::io("rename", &path))?;
         }
-        OpenOptions::new().create(true).append(true).open(&path).map_err(LayoutError::io("open", &path))
+        OpenOptions::new().create(true).append(true).open(&path).map_err(DataDirError::io("open", &path))
     }
 
     /// Returns the last lines of a process's log.
@@ -471,11 +477,11 @@ impl DataDir {
 
     /// Removes everything that the playground created except snapshots, and then the directory if it is
     /// empty.
-    pub(crate) fn remove(&self, _held: DataDirLock) -> Result<(), LayoutError> {
+    pub(crate) fn remove(&self, _held: DataDirLock) -> Result<(), DataDirError> {
         let _ = fs::remove_file(self.control_socket());
         for dir in ["storage", "storage.new", "storage.old", UNPACKED, "archive", "logs", "run", "tls"] {
             let path = self.root.join(dir);
-            ignore_not_found(fs::remove_dir_all(&path)).map_err(LayoutError::io("remove", &path))?;
+            ignore_not_found(fs::remove_dir_all(&path)).map_err(DataDirError::io("remove", &path))?;
         }
         for file in [
             "password",
@@ -486,33 +492,33 @@ impl DataDir {
             "lock",
         ] {
             let path = self.root.join(file);
-            ignore_not_found(fs::remove_file(&path)).map_err(LayoutError::io("remove", &path))?;
+            ignore_not_found(fs::remove_file(&path)).map_err(DataDirError::io("remove", &path))?;
         }
-        // This fails if clones exist, so they are kept.
+        // Removing the clones directory fails if it is not empty, so existing clones are kept.
         let _ = fs::remove_dir(self.root.join(CLONES));
-        // This fails if the user has other files here, which must be kept.
+        // Removing the data directory fails if the user has other files in it, which must be kept.
         let _ = fs::remove_dir(&self.root);
         Ok(())
     }
 }
 
-fn write_certificates(dir: &Path, texts: [String; 3]) -> Result<(), LayoutError> {
+fn write_certificates(dir: &Path, texts: [String; 3]) -> Result<(), DataDirError> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-    created.map_err(LayoutError::io("create", dir))?;
+    created.map_err(DataDirError::io("create", dir))?;
     // Write the key last, because its presence marks the set as complete.
     for (name, text) in ["ca.crt", "tls.crt", "tls.key"].into_iter().zip(texts) {
         let path = dir.join(name);
         let mut options = OpenOptions::new();
         options.create(true).truncate(true).write(true).mode(0o600);
         let written = options.open(&path).and_then(|mut file| file.write_all(text.as_bytes()));
-        written.map_err(LayoutError::io("write", &path))?;
+        written.map_err(DataDirError::io("write", &path))?;
     }
     Ok(())
 }
 
 /// Makes a directory's entries durable.
-pub(crate) fn sync_dir(dir: &Path) -> Result<(), LayoutError> {
-    File::open(dir).and_then(|dir| dir.sync_all()).map_err(LayoutError::io("write", dir))
+pub(crate) fn sync_dir(dir: &Path) -> Result<(), DataDirError> {
+    File::open(dir).and_then(|dir| dir.sync_all()).map_err(DataDirError::io("write", dir))
 }
 
 fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
@@ -522,12 +528,12 @@ fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
     }
 }
 
-pub(crate) fn random_password() -> Result<String, LayoutError> {
+pub(crate) fn random_password() -> Result<String, DataDirError> {
     const ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
     let mut password = String::with_capacity(PASSWORD_CHARS);
     while password.len() < PASSWORD_CHARS {
         let mut bytes = [0_u8; 32];
-        getrandom::fill(&mut bytes).map_err(|error| LayoutError::Random { reason: error.to_string() })?;
+        getrandom::fill(&mut bytes).map_err(|error| DataDirError::Random { reason: error.to_string() })?;
         // Bytes beyond a multiple of 62 are dropped, so that no character is likelier than another.
         let usable = bytes.iter().filter(|byte| usize::from(**byte) < 4 * ALPHABET.len());
         let remaining = PASSWORD_CHARS - password.len();
@@ -564,7 +570,7 @@ mod tests {
     fn directory_lock_is_exclusive() {
         let (_dir, layout) = layout();
         let dir_lock = layout.create_and_lock().expect("prepared");
-        assert!(matches!(layout.try_lock(), Err(LayoutError::AlreadyRunning { .. })));
+        assert!(matches!(layout.try_lock(), Err(DataDirError::AlreadyRunning { .. })));
         drop(dir_lock);
         layout.try_lock().expect("free again");
     }
@@ -574,7 +580,7 @@ mod tests {
         let (dir, _) = layout();
         fs::write(dir.path().join("thesis.tex"), "years of work").expect("written");
         let layout = DataDir::at(dir.path()).expect("a path");
-        assert!(matches!(layout.create_and_lock(), Err(LayoutError::NotADataDir { .. })));
+        assert!(matches!(layout.create_and_lock(), Err(DataDirError::NotADataDir { .. })));
     }
 
     #[test]

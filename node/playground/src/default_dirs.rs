@@ -18,7 +18,7 @@ use serde::Serialize;
 use crate::PlaygroundError;
 use crate::args::OutputFormat;
 use crate::commands::{print_json, print_line};
-use crate::data_dir::{DataDir, LayoutError};
+use crate::data_dir::{DataDir, DataDirError};
 use crate::status::format_columns;
 
 const FIRST_DIR: &str = "playground";
@@ -26,7 +26,7 @@ const NAMED_DIR_PREFIX: &str = "playground-";
 const CURRENT_FILE: &str = "current-playground";
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct DefaultDirs {
+pub(crate) struct DefaultDataDirs {
     parent: PathBuf,
 }
 
@@ -40,40 +40,40 @@ struct ListedPlayground {
     data_dir: PathBuf,
 }
 
-impl DefaultDirs {
-    pub(crate) fn from_environment() -> Result<DefaultDirs, LayoutError> {
-        DefaultDirs::new(std::env::var_os("XDG_DATA_HOME"), std::env::var_os("HOME"))
+impl DefaultDataDirs {
+    pub(crate) fn from_environment() -> Result<DefaultDataDirs, DataDirError> {
+        DefaultDataDirs::new(std::env::var_os("XDG_DATA_HOME"), std::env::var_os("HOME"))
     }
 
-    fn new(data_home: Option<OsString>, home: Option<OsString>) -> Result<DefaultDirs, LayoutError> {
+    fn new(data_home: Option<OsString>, home: Option<OsString>) -> Result<DefaultDataDirs, DataDirError> {
         let base = match data_home.map(PathBuf::from).filter(|path| path.is_absolute()) {
             Some(path) => path,
-            None => PathBuf::from(home.filter(|home| !home.is_empty()).ok_or(LayoutError::HomeNotSet)?)
+            None => PathBuf::from(home.filter(|home| !home.is_empty()).ok_or(DataDirError::HomeNotSet)?)
                 .join(".local/share"),
         };
-        Ok(DefaultDirs { parent: base.join("borealis") })
+        Ok(DefaultDataDirs { parent: base.join("borealis") })
     }
 
-    fn dir(&self, name: &str) -> Result<DataDir, LayoutError> {
+    fn dir(&self, name: &str) -> Result<DataDir, DataDirError> {
         DataDir::at(&self.parent.join(name))
     }
 
-    pub(crate) fn first(&self) -> Result<DataDir, LayoutError> {
+    pub(crate) fn first(&self) -> Result<DataDir, DataDirError> {
         self.dir(FIRST_DIR)
     }
 
     /// Returns the directory that `up` used last.
-    pub(crate) fn current(&self) -> Result<DataDir, LayoutError> {
+    pub(crate) fn current(&self) -> Result<DataDir, DataDirError> {
         let path = self.parent.join(CURRENT_FILE);
         match fs::read_to_string(&path) {
             Ok(name) if name.starts_with(NAMED_DIR_PREFIX) => self.dir(name.trim_end()),
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(LayoutError::io("read", &path)(error)),
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(DataDirError::io("read", &path)(error)),
             Ok(_) | Err(_) => self.first(),
         }
     }
 
     /// Returns the directory in which `up` starts the named cluster or, without a name, the last cluster.
-    pub(crate) fn for_cluster(&self, name: Option<&str>) -> Result<DataDir, LayoutError> {
+    pub(crate) fn for_cluster(&self, name: Option<&str>) -> Result<DataDir, DataDirError> {
         let (first, current) = (self.first()?, self.current()?);
         let Some(name) = name else { return Ok(if current.has_record() { current } else { first }) };
         let named = self.dir(&format!("{NAMED_DIR_PREFIX}{name}"))?;
@@ -84,18 +84,19 @@ impl DefaultDirs {
         Ok(if use_named { named } else { first })
     }
 
-    /// Fails if the current playground is running, because commands without `--data-dir` would lose track of
-    /// it.
-    pub(crate) fn ensure_current_is_stopped(&self) -> Result<(), LayoutError> {
+    /// Fails if the playground that was started last is still running. Starting another would leave it
+    /// unreachable for commands without `--data-dir`.
+    pub(crate) fn ensure_current_is_stopped(&self) -> Result<(), DataDirError> {
         let current = self.current()?;
         match current.is_running() || current.aws_api_dir().is_running() {
-            true => Err(LayoutError::AlreadyRunning { path: current.root().to_owned() }),
+            true => Err(DataDirError::AlreadyRunning { path: current.root().to_owned() }),
             false => Ok(()),
         }
     }
 
-    /// Makes `layout` the current directory, if it is one of the default directories.
-    pub(crate) fn set_current(&self, layout: &DataDir) -> Result<(), LayoutError> {
+    /// Makes commands without `--data-dir` use this directory from now on, if it is one of the default data
+    /// directories.
+    pub(crate) fn set_current(&self, layout: &DataDir) -> Result<(), DataDirError> {
         let path = self.parent.join(CURRENT_FILE);
         let name = layout.root().file_name().and_then(|name| name.to_str()).unwrap_or_default();
         if self.dir(name)?.root() != layout.root() {
@@ -106,10 +107,10 @@ impl DefaultDirs {
             _ if name.starts_with(NAMED_DIR_PREFIX) => fs::write(&path, format!("{name}\n")),
             _ => Ok(()),
         };
-        written.map_err(LayoutError::io("write", &path))
+        written.map_err(DataDirError::io("write", &path))
     }
 
-    fn playgrounds(&self) -> Result<Vec<ListedPlayground>, LayoutError> {
+    fn playgrounds(&self) -> Result<Vec<ListedPlayground>, DataDirError> {
         let entries = fs::read_dir(&self.parent).into_iter().flatten().flatten();
         let mut names: Vec<String> =
             entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
@@ -131,7 +132,7 @@ impl DefaultDirs {
 
 /// Runs the `list` command.
 pub(crate) fn list(output: OutputFormat) -> Result<(), PlaygroundError> {
-    let dirs = DefaultDirs::from_environment()?;
+    let dirs = DefaultDataDirs::from_environment()?;
     let playgrounds = dirs.playgrounds()?;
     match output {
         OutputFormat::Json => print_json(&serde_json::json!({ "playgrounds": playgrounds })),
@@ -158,7 +159,7 @@ mod tests {
     #[test]
     fn default_directory_follows_xdg_then_home() {
         let path = |text: &str| Some(OsString::from(text));
-        let parent = |data_home, home| DefaultDirs::new(data_home, home).ok().map(|dirs| dirs.parent);
+        let parent = |data_home, home| DefaultDataDirs::new(data_home, home).ok().map(|dirs| dirs.parent);
         assert_eq!(parent(path("/x"), path("/h")), Some("/x/borealis".into()));
         assert_eq!(parent(path("relative"), path("/h")), Some("/h/.local/share/borealis".into()));
         assert_eq!(parent(None, None), None);

@@ -26,11 +26,11 @@ use tokio::sync::{Mutex, watch};
 use tokio::time;
 
 use crate::listeners;
-use crate::routes::{RouteTarget, Routes};
+use crate::routes::{EndpointRoutes, RouteTarget};
 
 /// How long a new connection waits for an instance to become available.
 const BACKEND_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long to wait while an instance's socket handoff queue is full.
+/// How long to wait while an instance's queue of incoming client sockets is full.
 const HANDOFF_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The kind of an endpoint, which determines the instances it routes to.
@@ -47,17 +47,21 @@ pub(crate) enum EndpointKind {
 /// Number of open reader endpoint connections, by instance name.
 pub(crate) type ConnectionCounts = Arc<Mutex<HashMap<String, usize>>>;
 
-/// Runs the endpoints until the routes' sender is dropped.
+/// Runs the endpoints until the sender of the routing updates is dropped.
 pub(crate) fn start(
     endpoints: Vec<(TcpListener, EndpointKind)>,
-    routes: &watch::Receiver<Routes>,
+    routes: &watch::Receiver<EndpointRoutes>,
 ) -> io::Result<JoinHandle<()>> {
     let with_routes = |(listener, endpoint)| (listener, endpoint, routes.clone());
     let listeners = endpoints.into_iter().map(with_routes).collect();
     listeners::start("endpoints", "an endpoint", listeners, handle_connection)
 }
 
-async fn handle_connection(client: TcpStream, endpoint: EndpointKind, mut routes: watch::Receiver<Routes>) {
+async fn handle_connection(
+    client: TcpStream,
+    endpoint: EndpointKind,
+    mut routes: watch::Receiver<EndpointRoutes>,
+) {
     let deadline = time::Instant::now() + BACKEND_WAIT_TIMEOUT;
     // Deregister the socket from this thread's epoll instance, which every client packet would otherwise
     // wake.
@@ -86,13 +90,13 @@ async fn handle_connection(client: TcpStream, endpoint: EndpointKind, mut routes
     }
 }
 
-/// Hands the connection to the endpoint's target as soon as there is one. The returned pipe closes with the
-/// connection. While the cluster endpoint is stale, a connection is treated as one to the former writer's
-/// instance endpoint.
+/// Passes the connection to the endpoint's target instance as soon as there is one. The returned pipe closes
+/// with the connection. During a simulated DNS delay after a failover, the cluster endpoint still routes to
+/// the former writer.
 async fn route_connection(
     endpoint: &EndpointKind,
     client: &StdStream,
-    routes: &mut watch::Receiver<Routes>,
+    routes: &mut watch::Receiver<EndpointRoutes>,
     deadline: time::Instant,
 ) -> Option<(EndpointKind, RouteTarget, pipe::Receiver)> {
     loop {
@@ -134,7 +138,7 @@ async fn hand_off_socket(handoff: &HandoffSender, client: &StdStream) -> io::Res
     pipe::Receiver::from_owned_fd(pipe.into())
 }
 
-async fn acquire_least_loaded(load: &ConnectionCounts, routes: &Routes) -> Option<RouteTarget> {
+async fn acquire_least_loaded(load: &ConnectionCounts, routes: &EndpointRoutes) -> Option<RouteTarget> {
     let mut load = load.lock().await;
     let candidates = if routes.replicas.is_empty() { routes.writer.as_slice() } else { &routes.replicas };
     let chosen = candidates.iter().min_by_key(|backend| load.get(&backend.name).copied().unwrap_or(0))?;
@@ -150,7 +154,7 @@ async fn release_connection(load: &ConnectionCounts, backend: &RouteTarget) {
 
 /// Completes when another instance becomes the writer. Until then the old writer keeps its connections, and
 /// the storage nodes fence it if necessary.
-async fn wait_for_new_writer(backend: &RouteTarget, routes: &mut watch::Receiver<Routes>) {
+async fn wait_for_new_writer(backend: &RouteTarget, routes: &mut watch::Receiver<EndpointRoutes>) {
     // An error means that the playground is shutting down.
     let _ = routes.wait_for(|now| now.writer.as_ref().is_some_and(|writer| writer != backend)).await;
 }

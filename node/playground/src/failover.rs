@@ -80,7 +80,8 @@ pub(crate) fn report_new_writer(
     let timeout = ELECTION_TIMEOUT + simulated_failover_time(layout)?;
     let mut report = fetch_status(layout)?;
     loop {
-        // The old writer can win the election after a restart, so the names alone may be equal.
+        // Compare process IDs instead of names, because the old writer can restart and win the election
+        // again.
         if let Some(writer) = report.writer().filter(|writer| writer.pid != old_writer.pid) {
             let (name, took) = (&writer.name, format_duration(started.elapsed()));
             print_line(&format!("{name} is the new writer. The failover took {took}."));
@@ -89,7 +90,7 @@ pub(crate) fn report_new_writer(
             }
             return Ok(Some(name.clone()));
         }
-        if let Some(obstacle) = election_obstacle(&report, old_writer) {
+        if let Some(obstacle) = reason_failover_is_blocked(&report, old_writer) {
             print_line(&format!("No failover is possible: {obstacle}."));
             return Ok(None);
         }
@@ -102,15 +103,15 @@ pub(crate) fn report_new_writer(
     }
 }
 
-/// Returns the reason why no instance can become the writer without another command.
-fn election_obstacle(report: &StatusReport, old_writer: &InstanceReport) -> Option<String> {
+/// Returns why no instance can become the writer until the user intervenes, or `None` if one can.
+fn reason_failover_is_blocked(report: &StatusReport, old_writer: &InstanceReport) -> Option<String> {
     let runs = |state| matches!(state, ProcessState::Ready | ProcessState::Starting | ProcessState::Unready);
     if !report.instances.iter().any(|instance| instance.name != old_writer.name && runs(instance.state)) {
         return Some("no other instance is running".to_owned());
     }
     // Storage nodes that are still starting may yet restore the quorum.
     let running_nodes = report.storage.iter().filter(|node| runs(node.state)).count();
-    report.quorum_loss().filter(|_| running_nodes <= report.storage.len() / 2)
+    report.describe_quorum_loss().filter(|_| running_nodes <= report.storage.len() / 2)
 }
 
 fn simulated_failover_time(layout: &DataDir) -> Result<Duration, PlaygroundError> {
@@ -149,12 +150,15 @@ mod tests {
     fn no_election_is_awaited_without_a_replica_or_a_quorum() {
         let mut report = healthy_report();
         let writer = report.instances[0].clone();
-        assert_eq!(election_obstacle(&report, &writer), None);
+        assert_eq!(reason_failover_is_blocked(&report, &writer), None);
         report.storage[..3].iter_mut().for_each(|node| node.state = ProcessState::Dead);
-        assert!(election_obstacle(&report, &writer).is_some_and(|reason| reason.contains("quorum")));
+        assert!(reason_failover_is_blocked(&report, &writer).is_some_and(|reason| reason.contains("quorum")));
         report.storage[0].state = ProcessState::Starting;
-        assert_eq!(election_obstacle(&report, &writer), None);
+        assert_eq!(reason_failover_is_blocked(&report, &writer), None);
         report.instances[1..].iter_mut().for_each(|instance| instance.state = ProcessState::Stopped);
-        assert_eq!(election_obstacle(&report, &writer).as_deref(), Some("no other instance is running"));
+        assert_eq!(
+            reason_failover_is_blocked(&report, &writer).as_deref(),
+            Some("no other instance is running")
+        );
     }
 }

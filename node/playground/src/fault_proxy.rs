@@ -47,14 +47,14 @@ pub(crate) enum PartitionKind {
     Refusing,
 }
 
-/// The traffic that a link currently forwards.
+/// Which directions of traffic the proxy between two nodes currently forwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct LinkState {
     /// Whether traffic from the connecting node is forwarded.
     outbound_open: bool,
     /// Whether traffic from the storage node is forwarded.
     inbound_open: bool,
-    /// Whether connections are closed.
+    /// Whether the proxy closes existing connections and refuses new ones.
     refused: bool,
 }
 
@@ -63,7 +63,7 @@ const OPEN: LinkState = LinkState { outbound_open: true, inbound_open: true, ref
 /// The sender and receiver of one direction of traffic.
 type Direction = (String, String);
 
-/// A playground's proxied links and the partitions in effect.
+/// The proxies between a playground's nodes, and the network partitions in effect.
 #[derive(Debug)]
 pub(crate) struct ProxyNetwork {
     links: Vec<ProxyLink>,
@@ -214,7 +214,7 @@ async fn proxy_connection(client: TcpStream, target: SocketAddr, traffic: watch:
 }
 
 async fn forward(client: TcpStream, target: SocketAddr, mut traffic: watch::Receiver<LinkState>) {
-    // A new connection needs both directions. Until then it gets no response.
+    // A new connection gets no response until traffic is allowed in both directions.
     if traffic.wait_for(|now| now.outbound_open && now.inbound_open).await.is_err() {
         return;
     }
@@ -229,7 +229,7 @@ async fn forward(client: TcpStream, target: SocketAddr, mut traffic: watch::Rece
     let _ = tokio::try_join!(outbound, inbound);
 }
 
-/// Copies one direction of a connection whenever the link allows it.
+/// Copies one direction of a connection's traffic, pausing while a network partition blocks it.
 async fn copy_while_open(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,

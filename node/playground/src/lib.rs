@@ -62,8 +62,8 @@ pub use container::{ContainerArgs, ContainerError, ParameterCheck, ParameterErro
 use args::{PlaygroundCommand, ProcessTargetArgs};
 use connect::ConnectError;
 use control::{ControlError, ControlRequest, ProcessAction};
-use data_dir::{DataDir, LayoutError, command_hint};
-use default_dirs::DefaultDirs;
+use data_dir::{DataDir, DataDirError, command_hint};
+use default_dirs::DefaultDataDirs;
 use failover::FailoverError;
 use fault_proxy::PartitionKind;
 use manifest::ManifestError;
@@ -78,7 +78,7 @@ pub enum PlaygroundError {
     #[error(transparent)]
     Manifest(#[from] ManifestError),
     #[error(transparent)]
-    Layout(#[from] LayoutError),
+    Layout(#[from] DataDirError),
     #[error(transparent)]
     Ports(#[from] PortsError),
     #[error(transparent)]
@@ -129,7 +129,9 @@ impl PlaygroundError {
         match self {
             PlaygroundError::Manifest(_)
             | PlaygroundError::Layout(
-                LayoutError::NotADataDir { .. } | LayoutError::ClusterExists { .. } | LayoutError::HomeNotSet,
+                DataDirError::NotADataDir { .. }
+                | DataDirError::ClusterExists { .. }
+                | DataDirError::HomeNotSet,
             )
             | PlaygroundError::Snapshot(
                 SnapshotError::InvalidName(_)
@@ -174,10 +176,11 @@ pub fn run(args: &PlaygroundArgs, check: ParameterCheck, export: ExportFn) -> Re
     // `up` chooses its own directory, and `validate` and `list` need none.
     let data_dir = || match &args.data_dir {
         Some(path) => DataDir::at(path),
-        None => DefaultDirs::from_environment()?.current(),
+        None => DefaultDataDirs::from_environment()?.current(),
     };
-    let process =
-        |action, args: &ProcessTargetArgs| process_commands::apply(&data_dir()?, action, &args.targets);
+    let process = |action, args: &ProcessTargetArgs| {
+        process_commands::apply_to_targets(&data_dir()?, action, &args.targets)
+    };
     let send = |request| commands::send_and_print(&data_dir()?, &request);
     match &args.command {
         PlaygroundCommand::Up(up_args) => up::up(up_args, args.data_dir.as_deref(), check),

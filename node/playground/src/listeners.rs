@@ -17,9 +17,9 @@ const CONNECTIONS_MAX: usize = 20_000;
 /// connections will free.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Serves connections on a new thread until the senders of all watch channels are dropped. Each listener
-/// comes with the target and the watch channel that are passed to its connections. `name` identifies the
-/// listeners in the log.
+/// Serves connections on a new thread until the senders of all watch channels are dropped. Each listener has
+/// a routing target and a watch channel, both of which are passed to the handler of each of its connections.
+/// `name` identifies the listeners in the log.
 pub(crate) fn start<Target, SharedState, ConnectionFuture>(
     thread: &str,
     name: &'static str,

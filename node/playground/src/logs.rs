@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::PlaygroundError;
 use crate::args::LogsArgs;
 use crate::commands::fetch_status;
-use crate::data_dir::{DataDir, LayoutError};
+use crate::data_dir::{DataDir, DataDirError};
 use crate::process_commands::{TargetError, WRITER, find_writer};
 
 /// Interval between checks for new lines with `--follow`.
@@ -63,23 +63,23 @@ impl LogReader {
 }
 
 /// Returns the new lines of all logs, ordered by time.
-fn read_merged(readers: &mut [LogReader]) -> Result<Vec<LogLine>, LayoutError> {
+fn read_merged(readers: &mut [LogReader]) -> Result<Vec<LogLine>, DataDirError> {
     let mut lines = Vec::new();
     for reader in readers {
-        lines.extend(reader.read_new_lines().map_err(LayoutError::io("read", &reader.path))?);
+        lines.extend(reader.read_new_lines().map_err(DataDirError::io("read", &reader.path))?);
     }
     lines.sort_by(|one, other| one.timestamp.cmp(&other.timestamp));
     Ok(lines)
 }
 
 /// Returns the names of the processes that have a log.
-fn log_names(layout: &DataDir) -> Result<Vec<String>, LayoutError> {
+fn log_names(layout: &DataDir) -> Result<Vec<String>, DataDirError> {
     let dir = layout.logs_dir();
     let entries = match fs::read_dir(&dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Err(LayoutError::NotFound { path: layout.root().to_owned() });
+            return Err(DataDirError::NotFound { path: layout.root().to_owned() });
         }
-        entries => entries.map_err(LayoutError::io("read", &dir))?,
+        entries => entries.map_err(DataDirError::io("read", &dir))?,
     };
     let name = |entry: fs::DirEntry| Some(entry.file_name().to_str()?.strip_suffix(".log")?.to_owned());
     let mut names: Vec<String> = entries.flatten().filter_map(name).collect();

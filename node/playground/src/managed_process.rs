@@ -38,11 +38,11 @@ const ZONES: u16 = 3;
 /// The command that stopped a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StopReason {
-    /// `stop`, or shutdown of the playground.
+    /// Stopped by the `stop` command, or by shutdown of the playground.
     Stopped,
-    /// `kill`.
+    /// Killed by the `kill` command.
     Killed,
-    /// `lose-disk`. The process restarts with an empty disk.
+    /// Killed by the `lose-disk` command. The process restarts with an empty disk.
     DiskErased,
     /// The instance was removed from the cluster.
     Removed,
@@ -113,7 +113,7 @@ pub(crate) struct NodeProcess {
     pub(crate) state: LifecycleState,
     /// Number of consecutive crashes.
     pub(crate) crashes: u32,
-    /// Requests to respond to when the process exits.
+    /// The control requests that get their response when the process exits.
     pub(crate) exit_waiters: Vec<ReplyTo>,
 }
 
@@ -182,7 +182,8 @@ impl NodeProcess {
         running.was_ready |= is_ready(status.as_ref());
         let changed = running.status != status;
         running.status = status;
-        // Repeat the warnings here, because a container shows only the supervisor's log.
+        // Log the instance's parameter warnings again here, because a container shows only the supervisor's
+        // log.
         for (parameter, warning) in self.ineffective_parameters() {
             if reported.get(&parameter) != Some(&warning) {
                 tracing::warn!(instance = self.name, parameter, "{warning}");

@@ -10,7 +10,7 @@ use node_base_backup::BackupManifest;
 
 use crate::commands::print_notice;
 use crate::container::{ParameterCheck, ParameterError};
-use crate::data_dir::{DataDir, PlaygroundRecord, command_hint};
+use crate::data_dir::{DataDir, PlaygroundMetadata, command_hint};
 
 /// The manifest used when none is given.
 const DEFAULT_MANIFEST: &str = include_str!("../../../examples/single-master.yaml");
@@ -56,7 +56,7 @@ pub(crate) fn to_spec_parameters<'a>(
 
 /// A validated manifest that the playground can run.
 #[derive(Clone, Debug)]
-pub(crate) struct AcceptedManifest {
+pub(crate) struct ValidatedManifest {
     pub(crate) manifest: AuroraClusterManifest,
     pub(crate) cluster: ValidatedCluster,
     /// The manifest's path, or a description of its source, for error messages.
@@ -66,11 +66,11 @@ pub(crate) struct AcceptedManifest {
 /// Reads the manifest at `path`. Without a path, returns the manifest of the previous run, or the default.
 pub(crate) fn read(
     path: Option<&Path>,
-    last: Option<&PlaygroundRecord>,
+    last: Option<&PlaygroundMetadata>,
 ) -> Result<(AuroraClusterManifest, PathBuf), ManifestError> {
     let Some(path) = path else {
         let default_manifest = || manifest::parse(DEFAULT_MANIFEST).expect("the default manifest is valid");
-        let from_record = |last: &PlaygroundRecord| AuroraClusterManifest {
+        let from_record = |last: &PlaygroundMetadata| AuroraClusterManifest {
             metadata: ManifestMetadata { name: last.cluster.clone(), ..ManifestMetadata::default() },
             spec: last.spec.clone(),
             ..default_manifest()
@@ -111,7 +111,7 @@ pub(crate) fn read_from_snapshot(
     backup_manifest: &BackupManifest,
 ) -> Result<(AuroraClusterManifest, PathBuf), ManifestError> {
     let mut manifest = parse(path, backup_manifest.cluster_manifest.as_deref().unwrap_or(DEFAULT_MANIFEST))?;
-    // The backup location belongs to the snapshot's source cluster.
+    // Drop the backup location, because it belongs to the snapshot's source cluster.
     manifest.spec.backup = None;
     Ok((manifest, path.to_path_buf()))
 }
@@ -120,7 +120,7 @@ pub(crate) fn read_from_snapshot(
 pub(crate) fn validate_for_playground(
     manifest: AuroraClusterManifest,
     origin: PathBuf,
-) -> Result<AcceptedManifest, ManifestError> {
+) -> Result<ValidatedManifest, ManifestError> {
     let invalid = |errors| ManifestError::Invalid { path: origin.clone(), errors };
     let cluster = validate(&manifest).map_err(invalid)?;
     if cluster.hibernated {
@@ -133,12 +133,12 @@ pub(crate) fn validate_for_playground(
         let error = SpecError { field: "spec.bootstrap".to_owned(), message: message.to_owned() };
         return Err(invalid(vec![error]));
     }
-    Ok(AcceptedManifest { manifest, cluster, origin })
+    Ok(ValidatedManifest { manifest, cluster, origin })
 }
 
 /// Rejects the parameters with which an instance would refuse to start.
 pub(crate) fn check_parameters(
-    accepted: &AcceptedManifest,
+    accepted: &ValidatedManifest,
     check: ParameterCheck,
 ) -> Result<(), ManifestError> {
     let to_error = |(name, value): (&String, &String)| {
@@ -172,11 +172,11 @@ pub(crate) fn ignored_fields(spec: &AuroraClusterSpec) -> Vec<(String, String)> 
 
 /// Rejects changes to fields that are immutable for existing data.
 pub(crate) fn check_compatible_with_data(
-    accepted: &AcceptedManifest,
+    accepted: &ValidatedManifest,
     layout: &DataDir,
-    last: &PlaygroundRecord,
+    last: &PlaygroundMetadata,
 ) -> Result<(), ManifestError> {
-    let AcceptedManifest { manifest, origin, .. } = accepted;
+    let ValidatedManifest { manifest, origin, .. } = accepted;
     let mut errors = validate_change(&last.spec, &manifest.spec).err().unwrap_or_default();
     if last.cluster != manifest.metadata.name {
         let message = format!("the data belongs to the cluster {}", last.cluster);
@@ -203,7 +203,7 @@ mod tests {
         );
         let (mut other, _) = read(None, None).expect("there is one");
         (other.metadata.name, other.spec.instances) = ("other".into(), 1);
-        let last = PlaygroundRecord {
+        let last = PlaygroundMetadata {
             cluster: other.metadata.name.clone(),
             spec: other.spec.clone(),
             domain: None,

@@ -21,7 +21,8 @@ use crate::process;
 
 /// Directory that holds the downloaded backup until it is installed on the disks.
 const DOWNLOAD_DIR: &str = "recovered";
-/// A file in the archive directory that marks the cluster as a restore drill across restarts.
+/// A file in the archive directory that marks the cluster, across restarts, as a test restore that never
+/// writes to the object store.
 const DRILL_MARKER_FILE: &str = "drill";
 
 #[derive(Args, Clone, Debug, Default)]
@@ -52,19 +53,19 @@ pub(crate) struct RestoreFromStoreArgs {
     pub(crate) store_keys: Option<PathBuf>,
 }
 
-/// Returns when the archive process may write to the object store.
+/// Returns under which condition the archive process may write to the object store.
 pub(crate) fn backup_ownership(args: &RestoreFromStoreArgs, layout: &DataDir) -> BackupOwnership {
     if args.take_over_store {
-        // If the marker cannot be removed, the cluster is a drill again at its next start, and its status
-        // says so.
-        let _ = mark_drill(layout, false);
+        // If the restore drill marker file cannot be removed, the cluster stops writing backups again at its
+        // next start, and its status says so.
+        let _ = set_restore_drill_marker(layout, false);
         return BackupOwnership::TakeOver;
     }
     let is_drill = layout.archive_dir().join(DRILL_MARKER_FILE).exists();
     if is_drill { BackupOwnership::Drill } else { BackupOwnership::WhenFree }
 }
 
-fn mark_drill(layout: &DataDir, drill: bool) -> io::Result<()> {
+fn set_restore_drill_marker(layout: &DataDir, drill: bool) -> io::Result<()> {
     let (dir, path) = (layout.archive_dir(), layout.archive_dir().join(DRILL_MARKER_FILE));
     if drill {
         std::fs::create_dir_all(&dir)?;
@@ -86,7 +87,7 @@ pub(crate) fn bootstrap_from_object_store(
     };
     let into = layout.root().join(DOWNLOAD_DIR);
     let result = recover(args, backup, cluster.name.as_str(), &into).and_then(|restore_point| {
-        mark_drill(layout, args.drill).map_err(system_error("record whether this is a drill"))?;
+        set_restore_drill_marker(layout, args.drill).map_err(system_error("record whether this is a drill"))?;
         backup_commands::bootstrap_from_snapshot(&into, true, layout, cluster)?;
         print_line(&format!("Restored the data as of {restore_point}."));
         match (args.drill, args.take_over_store) {

@@ -10,7 +10,7 @@ use node_base_backup::BaseBackup;
 
 use crate::PlaygroundError;
 use crate::commands::system_error;
-use crate::data_dir::{DataDir, LayoutError};
+use crate::data_dir::{DataDir, DataDirError};
 use crate::manifest;
 use crate::process;
 use crate::snapshots::{SnapshotDir, SnapshotError};
@@ -51,7 +51,8 @@ pub(crate) fn find_restore_point(
     }
 }
 
-/// Rebuilds a snapshot of a point in time, named after that time. Returns the name and the restore point.
+/// Builds a snapshot of the cluster at a past time from the archive, and names it after that time. Returns
+/// the snapshot's name and the restore point.
 pub(crate) fn rebuild_snapshot(
     layout: &DataDir,
     when: TargetTime,
@@ -77,7 +78,7 @@ pub(crate) fn rebuild_snapshot(
         )));
     }
     let record =
-        layout.record()?.ok_or_else(|| LayoutError::NotFound { path: layout.root().to_path_buf() })?;
+        layout.record()?.ok_or_else(|| DataDirError::NotFound { path: layout.root().to_path_buf() })?;
     let (manifest, _) = manifest::read(None, Some(&record))?;
     let text = serde_json::to_string(&manifest).expect("plain data becomes JSON");
     let described = BaseBackup::open(&snapshot_dir.dir().join(&hidden))

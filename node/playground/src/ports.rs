@@ -9,7 +9,8 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
-/// Number of ports in a block, including the guard port.
+/// Number of ports in a playground's port block, including the first port, on which the playground listens to
+/// reserve the block.
 const PORTS_PER_BLOCK: u16 = 64;
 const FIRST_BLOCK_PORT: u16 = 20_000;
 const BLOCK_COUNT: u16 = 190;
@@ -21,7 +22,8 @@ const _: () = assert!(
     FIRST_BLOCK_PORT + BLOCK_COUNT * PORTS_PER_BLOCK <= 32_768,
     "blocks end below the ephemeral ports"
 );
-// 16 instances with MySQL and HTTP, 6 storage nodes with a volume port and HTTP, two endpoints, and the guard.
+// The largest cluster needs two ports for each of 16 instances (MySQL and HTTP), two for each of 6 storage
+// nodes (storage protocol and HTTP), two for the endpoints, and one to reserve the block.
 const _: () = assert!(16 * 2 + 6 * 2 + 2 < PORTS_PER_BLOCK, "the largest cluster fits into a block");
 
 #[derive(Debug, thiserror::Error)]
@@ -48,7 +50,8 @@ pub(crate) struct PortBlock {
 }
 
 impl PortBlock {
-    /// Reserves the preferred block if it is free. Otherwise searches for a free one from a random position.
+    /// Reserves the preferred block of ports if it is free. Otherwise searches for a free block, starting at
+    /// a random one.
     pub(crate) fn reserve(preferred: Option<u16>, random: u32) -> Result<PortBlock, PortsError> {
         let start = (random % u32::from(BLOCK_COUNT)) as u16;
         let others =

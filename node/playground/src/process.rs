@@ -17,8 +17,8 @@ use node_mysql::HandoffReceiver;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, getppid, kill_process, set_parent_process_death_signal, setsid};
 
-/// Spawns a child process that writes its output to `log`. An instance behind an endpoint gets a socket
-/// handoff as its standard input.
+/// Spawns a child process that writes its output to `log`. If an endpoint routes to the child, the child's
+/// standard input is the channel over which the endpoint passes it client sockets.
 ///
 /// Must be called on a thread that outlives the child, such as the supervisor's main thread: the kernel kills
 /// the child when the *thread* that spawned it exits.
@@ -47,7 +47,7 @@ pub(crate) fn spawn(
 /// Makes the kernel kill this process when its parent exits.
 fn set_parent_death_signal(parent: Pid) -> io::Result<()> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
-    // The parent may have died before the line above took effect.
+    // The parent may have died before the parent death signal was set.
     if getppid() == Some(parent) { Ok(()) } else { Err(Errno::SRCH.into()) }
 }
 

@@ -11,7 +11,7 @@ use crate::data_dir::DataDir;
 use crate::failover;
 use crate::status::{InstanceReport, ProcessState, StatusReport, join_names};
 
-/// The target that means the current writer.
+/// The command-line target that selects the current writer instance, as in `kill writer`.
 pub(crate) const WRITER: &str = "writer";
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -56,7 +56,7 @@ pub(crate) fn find_writer(report: &StatusReport) -> Result<&InstanceReport, Targ
 
 /// Resolves process names, zones and `writer` to distinct processes. The writer comes last, so that a replica
 /// that is also a target cannot be promoted in between.
-fn resolve<'a>(
+fn resolve_targets<'a>(
     report: &'a StatusReport,
     action: ProcessAction,
     targets: &[String],
@@ -92,15 +92,16 @@ fn valid_targets(report: &StatusReport) -> Vec<String> {
     writer.into_iter().chain(names).chain(zones).map(str::to_owned).collect()
 }
 
-/// Applies an action to every target. No process is touched if any target is invalid.
-pub(crate) fn apply(
+/// Applies an action, such as kill or pause, to every process named on the command line. No process is
+/// touched if any name is invalid.
+pub(crate) fn apply_to_targets(
     layout: &DataDir,
     action: ProcessAction,
     targets: &[String],
 ) -> Result<(), PlaygroundError> {
     let report = fetch_status(layout)?;
     let mut failover = None;
-    for Process { name, state, .. } in resolve(&report, action, targets)? {
+    for Process { name, state, .. } in resolve_targets(&report, action, targets)? {
         let started = Instant::now();
         let response = send_request(layout, &ControlRequest::Process(action, name.to_owned()))?;
         let writer = report.writer().filter(|writer| writer.name == name);
@@ -114,7 +115,8 @@ pub(crate) fn apply(
         match (verb, response) {
             (Some(verb), _) => {
                 print_line(&format!("{verb} {}{name}.", if writer.is_some() { "the writer " } else { "" }));
-                // A script that names the instance does its own waiting, and often times the failover.
+                // A script that names the instance explicitly waits for the failover itself, often to measure
+                // how long it takes.
                 let is_named = targets.iter().any(|target| target == name);
                 failover = writer.filter(|_| !is_named).map(|writer| (writer, started));
             }
@@ -135,7 +137,7 @@ mod tests {
 
     fn names(report: &StatusReport, action: ProcessAction, targets: &str) -> Result<String, TargetError> {
         let targets: Vec<String> = targets.split(' ').map(str::to_owned).collect();
-        let selected = resolve(report, action, &targets)?;
+        let selected = resolve_targets(report, action, &targets)?;
         Ok(selected.iter().map(|process| process.name).collect::<Vec<_>>().join(" "))
     }
 

@@ -66,13 +66,13 @@ pub(crate) fn run_command_async(layout: &DataDir, words: Vec<String>) -> ActionF
     })
 }
 
-/// Starts a clone and returns a message with its console address.
-pub(crate) fn clone(layout: &DataDir, at: Option<String>, snapshot: Option<String>) -> ActionFuture {
+/// Starts a clone of the cluster, and returns a message with the address of the clone's web console.
+pub(crate) fn start_clone(layout: &DataDir, at: Option<String>, snapshot: Option<String>) -> ActionFuture {
     let (root, clone_path) = (layout.root().to_path_buf(), layout.next_clone_dir());
     let mut words = vec!["clone".to_owned(), format!("--to={}", clone_path.display())];
     words.extend(at.map(|at| format!("--at={at}")));
     words.extend(snapshot.map(|name| format!("--snapshot={name}")));
-    let clone = move || {
+    let start_clone = move || {
         run_playground_command(root, words)?;
         let clone_dir = DataDir::at(&clone_path).map_err(ActionError::failed)?;
         let response =
@@ -86,7 +86,7 @@ pub(crate) fn clone(layout: &DataDir, at: Option<String>, snapshot: Option<Strin
             clone_dir.command_hint("down")
         ))
     };
-    Box::pin(async { tokio::task::spawn_blocking(clone).await.map_err(ActionError::failed)? })
+    Box::pin(async { tokio::task::spawn_blocking(start_clone).await.map_err(ActionError::failed)? })
 }
 
 fn run_playground_command(root: PathBuf, words: Vec<String>) -> Result<String, ActionError> {

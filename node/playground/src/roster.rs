@@ -14,15 +14,16 @@ pub(crate) const INSTANCES_MAX: u16 = 16;
 
 /// The identity and promotion tier of one instance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RosterEntry {
-    /// Unique among the cluster's current instances. It determines the instance's address and zone.
+pub(crate) struct InstanceListEntry {
+    /// The instance's number, which is unique among the cluster's current instances and determines its
+    /// address and zone.
     pub(crate) number: u16,
     pub(crate) name: String,
     /// Promotion tier.
     pub(crate) tier: u8,
 }
 
-impl RosterEntry {
+impl InstanceListEntry {
     /// Creates the state for the instance's process, not yet started. It listens on `address`, and clients
     /// connect to `public`.
     pub(crate) fn into_process(self, address: SocketAddr, public: SocketAddr, http: u16) -> NodeProcess {
@@ -30,14 +31,21 @@ impl RosterEntry {
         NodeProcess { client_address: public, tier: self.tier, ..node_process }
     }
 
-    pub(crate) fn from_process(node_process: &NodeProcess) -> RosterEntry {
-        RosterEntry { number: node_process.number, name: node_process.name.clone(), tier: node_process.tier }
+    pub(crate) fn from_process(node_process: &NodeProcess) -> InstanceListEntry {
+        InstanceListEntry {
+            number: node_process.number,
+            name: node_process.name.clone(),
+            tier: node_process.tier,
+        }
     }
 }
 
 /// Returns the instances that the manifest specifies.
-pub(crate) fn from_manifest(cluster: &ValidatedCluster) -> Vec<RosterEntry> {
-    let entry =
-        |number| RosterEntry { number, name: cluster.name.instance(number), tier: cluster.tier(number) };
+pub(crate) fn from_manifest(cluster: &ValidatedCluster) -> Vec<InstanceListEntry> {
+    let entry = |number| InstanceListEntry {
+        number,
+        name: cluster.name.instance(number),
+        tier: cluster.tier(number),
+    };
     (0..cluster.instances).map(entry).collect()
 }

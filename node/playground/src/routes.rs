@@ -23,7 +23,8 @@ pub(crate) struct RouteTarget {
 }
 
 impl PartialEq for RouteTarget {
-    /// Compares by socket handoff, which is unique to each incarnation of an instance.
+    /// Compares the channels that pass client sockets to the instances. Each start of an instance has a new
+    /// channel, so a restarted instance is a different target.
     fn eq(&self, other: &RouteTarget) -> bool {
         Arc::ptr_eq(&self.handoff, &other.handoff)
     }
@@ -33,11 +34,11 @@ impl Eq for RouteTarget {}
 
 /// The current targets of the endpoints.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Routes {
+pub(crate) struct EndpointRoutes {
     /// The writer, if one is known.
     pub(crate) writer: Option<RouteTarget>,
-    /// The previous writer, while the cluster endpoint is stale and still routes to it, whether or not it is
-    /// running.
+    /// The previous writer, for as long as a simulated DNS delay keeps the cluster endpoint routing to it,
+    /// whether or not it is running.
     pub(crate) stale_writer: Option<String>,
     /// The ready replicas.
     pub(crate) replicas: Vec<RouteTarget>,
@@ -45,7 +46,7 @@ pub(crate) struct Routes {
     pub(crate) instances: Vec<RouteTarget>,
 }
 
-impl Routes {
+impl EndpointRoutes {
     pub(crate) fn targets(&self) -> EndpointTargets {
         let names = |targets: &[RouteTarget]| targets.iter().map(|target| target.name.clone()).collect();
         let writer = self.writer.as_slice();
@@ -62,12 +63,12 @@ pub(crate) struct ObservedInstance<'a> {
     pub(crate) backend: RouteTarget,
     /// Whether a command has paused the process.
     pub(crate) paused: bool,
-    /// The last status reported by the current incarnation.
+    /// The last status that the instance has reported since its process started.
     pub(crate) status: Option<&'a InstanceStatus>,
 }
 
 /// Computes the routes from the running instances and the highest epoch observed so far.
-pub(crate) fn compute_routes(observed: &[ObservedInstance<'_>], highest_epoch: u64) -> Routes {
+pub(crate) fn compute_routes(observed: &[ObservedInstance<'_>], highest_epoch: u64) -> EndpointRoutes {
     let writer = observed.iter().find(|one| {
         one.status
             .is_some_and(|s| s.ready && s.role == Role::Writer && s.epoch > 0 && s.epoch >= highest_epoch)
@@ -80,7 +81,7 @@ pub(crate) fn compute_routes(observed: &[ObservedInstance<'_>], highest_epoch: u
     let listens = |status: &InstanceStatus| status.ready || status.state == InstanceState::Isolated;
     let instances = observed.iter().filter(|one| one.status.is_some_and(listens));
     let instances = instances.map(|one| one.backend.clone()).collect();
-    Routes { writer: writer.map(|one| one.backend.clone()), stale_writer: None, replicas, instances }
+    EndpointRoutes { writer: writer.map(|one| one.backend.clone()), stale_writer: None, replicas, instances }
 }
 
 /// Returns the previous writer if the cluster endpoint should still route to it instead of to the current

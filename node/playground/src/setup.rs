@@ -25,8 +25,8 @@ use crate::fault_proxy::ProxyNetwork;
 use crate::managed_process::NodeProcess;
 use crate::ports::{self, PortBlock, PortsError, loopback};
 use crate::process;
-use crate::roster::{INSTANCES_MAX, RosterEntry};
-use crate::routes::Routes;
+use crate::roster::{INSTANCES_MAX, InstanceListEntry};
+use crate::routes::EndpointRoutes;
 use crate::status::Credentials;
 use crate::web_console::ConsoleListener;
 
@@ -59,7 +59,7 @@ pub(crate) struct ClusterSetup {
     pub(crate) archive_port: Option<u16>,
     /// The fault proxies between the nodes, with `--partitionable`.
     pub(crate) network: Option<ProxyNetwork>,
-    pub(crate) routes: watch::Sender<Routes>,
+    pub(crate) routes: watch::Sender<EndpointRoutes>,
     pub(crate) console: ConsoleListener,
     /// Grace period for the instances, and then again for the storage nodes, to shut down.
     pub(crate) shutdown_grace_period: Duration,
@@ -74,11 +74,12 @@ pub(crate) struct AddressPlan {
     pub(crate) processes: Vec<NodeProcess>,
 }
 
-/// Allocates addresses for the endpoints and processes. MySQL addresses follow the arguments (endpoints
-/// first, then instances). All other ports come from the block.
+/// Allocates addresses for the endpoints and processes. MySQL addresses are assigned as the command-line
+/// options specify, first to the endpoints and then to the instances. All other ports come from the
+/// playground's reserved port block.
 pub(crate) fn allocate_addresses(
     cluster: &ValidatedCluster,
-    instances: Vec<RosterEntry>,
+    instances: Vec<InstanceListEntry>,
     args: &UpArgs,
     block: &mut PortBlock,
 ) -> Result<AddressPlan, PortsError> {
@@ -126,7 +127,8 @@ impl ClusterSetup {
         cluster_endpoints.chain(instance_endpoints).collect()
     }
 
-    /// Spawns a node's process. An instance gets a socket handoff if an endpoint routes to it.
+    /// Spawns a node's process. If an endpoint routes to the node, also creates the channel that passes
+    /// client sockets to it.
     pub(crate) fn spawn(
         &self,
         node_process: &NodeProcess,
@@ -190,7 +192,7 @@ impl ClusterSetup {
 
     /// Returns a component's options for mutual TLS between nodes, if the cluster uses it.
     pub(crate) fn node_tls_options(&self, component: Component) -> Option<NodeTlsOptions> {
-        NodeTlsOptions::new(self.cluster.between_nodes?, self.layout.peer_dir(component))
+        NodeTlsOptions::new(self.cluster.between_nodes?, self.layout.peer_certificate_dir(component))
     }
 
     /// Returns the storage node addresses for a node's command line. With `--partitionable` these are the

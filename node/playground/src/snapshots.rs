@@ -16,7 +16,7 @@ use crds::snapshots::is_valid_name;
 use node_base_backup::{BackupManifest, BaseBackup, BaseBackupError};
 use serde::Serialize;
 
-use crate::data_dir::{DataDir, LayoutError, command_hint, sync_dir};
+use crate::data_dir::{DataDir, DataDirError, command_hint, sync_dir};
 use crate::status::format_columns;
 
 /// Name prefix of the snapshots that are taken automatically to undo a restore.
@@ -40,7 +40,7 @@ pub enum SnapshotError {
         command_hint(data_dir, &format!("snapshots {name} --delete"))
     )]
     AlreadyExists { name: String, data_dir: PathBuf },
-    #[error("snapshot {name} not found. {}", describe_available(others))]
+    #[error("snapshot {name} not found. {}", describe_available_snapshots(others))]
     NotFound { name: String, others: Vec<String> },
     #[error(
         "no snapshot was created. To list the snapshots, run {}. To create one, choose a name other than {name:?}",
@@ -54,11 +54,11 @@ pub enum SnapshotError {
     #[error(transparent)]
     BaseBackup(#[from] BaseBackupError),
     #[error(transparent)]
-    Layout(#[from] LayoutError),
+    Layout(#[from] DataDirError),
 }
 
 /// Lists the newest snapshot names for an error message. `names` is sorted oldest first.
-fn describe_available(names: &[String]) -> String {
+fn describe_available_snapshots(names: &[String]) -> String {
     match names.len().saturating_sub(MAX_NAMES_IN_ERROR) {
         _ if names.is_empty() => "There are no snapshots".to_owned(),
         0 => format!("Available snapshots: {}", names.join(", ")),
@@ -111,7 +111,7 @@ impl SnapshotDir {
     pub(crate) fn names(&self) -> Result<Vec<String>, SnapshotError> {
         let entries = match fs::read_dir(&self.dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            entries => entries.map_err(LayoutError::io("read", &self.dir))?,
+            entries => entries.map_err(DataDirError::io("read", &self.dir))?,
         };
         let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
         Ok(names.filter(|name| is_valid_name(name)).collect())
@@ -143,7 +143,7 @@ impl SnapshotDir {
         if let Some(name) = requested.filter(|name| !is_valid_name(name)) {
             return Err(SnapshotError::InvalidName(name.to_owned()));
         }
-        fs::create_dir_all(&self.dir).map_err(LayoutError::io("create", &self.dir))?;
+        fs::create_dir_all(&self.dir).map_err(DataDirError::io("create", &self.dir))?;
         for number in 1_u64.. {
             let name = requested.map_or_else(|| format!("{default_prefix}-{number}"), str::to_owned);
             let staging_name = format!(".{name}");
@@ -153,7 +153,7 @@ impl SnapshotDir {
                 Ok(()) if !self.dir.join(&name).exists() => return Ok((name, staging_name)),
                 Ok(()) => self.remove(&staging_name)?,
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-                Err(error) => return Err(LayoutError::io("create", &snapshot_path)(error).into()),
+                Err(error) => return Err(DataDirError::io("create", &snapshot_path)(error).into()),
             }
             if requested.is_some() {
                 return Err(self.already_exists_error(&name));
@@ -161,11 +161,11 @@ impl SnapshotDir {
         }
         unreachable!("an unbounded range contains an unused number")
     }
-    /// Empties a staging directory after a failed attempt.
+    /// Empties a staging directory after a failed attempt to create a snapshot in it.
     pub(crate) fn clear_staging(&self, staging_name: &str) -> Result<(), SnapshotError> {
         self.remove(staging_name)?;
         let snapshot_path = self.dir.join(staging_name);
-        Ok(fs::create_dir(&snapshot_path).map_err(LayoutError::io("create", &snapshot_path))?)
+        Ok(fs::create_dir(&snapshot_path).map_err(DataDirError::io("create", &snapshot_path))?)
     }
     /// Renames a staging directory to its final name. Fails if that name has been taken in the meantime.
     pub(crate) fn commit(&self, staging_name: &str, name: &str) -> Result<(), SnapshotError> {
@@ -174,29 +174,35 @@ impl SnapshotDir {
             return Err(self.already_exists_error(name));
         }
         fs::rename(self.dir.join(staging_name), &snapshot_path)
-            .map_err(LayoutError::io("create", &snapshot_path))?;
+            .map_err(DataDirError::io("create", &snapshot_path))?;
         Ok(sync_dir(&self.dir)?)
     }
     fn already_exists_error(&self, name: &str) -> SnapshotError {
         SnapshotError::AlreadyExists { name: name.to_owned(), data_dir: self.data_dir.clone() }
     }
     /// Returns the numbers and names of the snapshots that are named like undo snapshots, in ascending order.
-    fn undo_names(&self) -> Result<Vec<(u32, String)>, SnapshotError> {
+    fn undo_snapshot_names(&self) -> Result<Vec<(u32, String)>, SnapshotError> {
         let numbered = |name: String| Some((name.strip_prefix(UNDO_PREFIX)?.parse().ok()?, name));
         let mut all: Vec<(u32, String)> = self.names()?.into_iter().filter_map(numbered).collect();
         all.sort();
         Ok(all)
     }
-    /// Returns the name for the next undo snapshot. The numbers of rotated snapshots are not reused.
+    /// Returns the name for the next undo snapshot, which saves the state before a restore. The numbers of
+    /// deleted undo snapshots are not reused.
     pub(crate) fn next_undo_name(&self) -> Result<String, SnapshotError> {
-        let last = self.undo_names()?.last().map_or(0, |(number, _)| u64::from(*number));
+        let last = self.undo_snapshot_names()?.last().map_or(0, |(number, _)| u64::from(*number));
         Ok(format!("{UNDO_PREFIX}{}", last + 1))
     }
-    /// Marks `newest` as automatic and removes the oldest automatic snapshots, except `in_use`. Returns the removed names.
-    pub(crate) fn rotate_undo(&self, newest: &str, in_use: &str) -> Result<Vec<String>, SnapshotError> {
+    /// Marks the snapshot `newest` as an automatic undo snapshot, and removes the oldest such snapshots
+    /// beyond the limit, except `in_use`. Returns the removed names.
+    pub(crate) fn rotate_undo_snapshots(
+        &self,
+        newest: &str,
+        in_use: &str,
+    ) -> Result<Vec<String>, SnapshotError> {
         let marker = |name: &str| self.dir.join(name).join(UNDO_MARKER_FILE);
-        fs::write(marker(newest), "").map_err(LayoutError::io("write", &marker(newest)))?;
-        let names = self.undo_names()?.into_iter().map(|(_, name)| name);
+        fs::write(marker(newest), "").map_err(DataDirError::io("write", &marker(newest)))?;
+        let names = self.undo_snapshot_names()?.into_iter().map(|(_, name)| name);
         let mut old: Vec<String> = names.filter(|name| marker(name).exists()).collect();
         old.truncate(old.len().saturating_sub(MAX_UNDO_SNAPSHOTS));
         old.retain(|name| name != in_use);
@@ -208,7 +214,7 @@ impl SnapshotDir {
         let snapshot_path = self.dir.join(name);
         match fs::remove_dir_all(&snapshot_path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            removed => Ok(removed.map_err(LayoutError::io("remove", &snapshot_path))?),
+            removed => Ok(removed.map_err(DataDirError::io("remove", &snapshot_path))?),
         }
     }
     /// Removes the staging directories left by a process that died.
@@ -216,10 +222,10 @@ impl SnapshotDir {
         let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
         let staging_name = entries.filter_map(|entry| entry.file_name().into_string().ok());
         for name in staging_name.filter(|name| name.starts_with('.')) {
-            // A leftover is harmless, and the next start retries.
+            // A leftover staging directory is harmless, and the next start tries to remove it again.
             let _ = self.remove(&name);
         }
-        // This succeeds only if the directory is empty.
+        // Remove the snapshot directory itself, which succeeds only if it is empty.
         let _ = fs::remove_dir(&self.dir);
     }
     /// Formats the snapshots as a table for the user.
@@ -258,13 +264,13 @@ pub(crate) fn write_snapshot_file(backup: &BaseBackup, path: &Path) -> Result<()
     let part = path.with_added_extension("part");
     // Restrict the permissions, because the file contains password hashes.
     let created = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&part);
-    let created = created.map_err(LayoutError::io("create", &part)).map_err(SnapshotError::from);
+    let created = created.map_err(DataDirError::io("create", &part)).map_err(SnapshotError::from);
     let packed = created.and_then(|file| {
         backup.pack(path, &mut BufWriter::new(&file))?;
-        Ok(file.sync_all().map_err(LayoutError::io("write", path))?)
+        Ok(file.sync_all().map_err(DataDirError::io("write", path))?)
     });
     match packed {
-        Ok(()) => Ok(fs::rename(&part, path).map_err(LayoutError::io("create", path))?),
+        Ok(()) => Ok(fs::rename(&part, path).map_err(DataDirError::io("create", path))?),
         Err(error) => {
             let _ = fs::remove_file(&part);
             Err(error)
@@ -280,7 +286,7 @@ pub(crate) fn read_backup_manifest(path: &Path) -> Result<BackupManifest, Snapsh
     })
 }
 
-/// Formats the time since `created_ms` in the largest unit that gives at least 2.
+/// Formats the time since `created_ms`, using the largest time unit in which the value is at least 2.
 fn format_age(created_ms: u64) -> String {
     let since = SystemTime::now().duration_since(UNIX_EPOCH + Duration::from_millis(created_ms));
     let seconds = since.unwrap_or_default().as_secs();
@@ -360,14 +366,14 @@ mod tests {
         };
         assert_eq!(make(), "before-restore-1", "a user or an earlier release has made it");
         for _ in 0..MAX_UNDO_SNAPSHOTS {
-            assert!(snapshots.rotate_undo(&make(), "ready").expect("rotated").is_empty());
+            assert!(snapshots.rotate_undo_snapshots(&make(), "ready").expect("rotated").is_empty());
         }
         assert!(
-            snapshots.rotate_undo(&make(), "before-restore-2").expect("rotated").is_empty(),
+            snapshots.rotate_undo_snapshots(&make(), "before-restore-2").expect("rotated").is_empty(),
             "it is in use"
         );
         assert_eq!(
-            snapshots.rotate_undo(&make(), "ready").expect("rotated"),
+            snapshots.rotate_undo_snapshots(&make(), "ready").expect("rotated"),
             ["before-restore-2", "before-restore-3"]
         );
         assert_eq!(snapshots.names().expect("read").len(), MAX_UNDO_SNAPSHOTS + 1);
@@ -377,7 +383,7 @@ mod tests {
     #[test]
     fn an_error_lists_only_the_newest_names() {
         let names: Vec<String> = (1..=200).map(|number| format!("s{number}")).collect();
-        assert!(describe_available(&names).starts_with("Newest of 200 snapshots: s181, s182"));
+        assert!(describe_available_snapshots(&names).starts_with("Newest of 200 snapshots: s181, s182"));
     }
 
     #[test]

@@ -13,15 +13,15 @@ use crate::args::UpArgs;
 use crate::backup_commands;
 use crate::commands::{DEFAULT_USER, system_error};
 use crate::custom_endpoints::CustomEndpoints;
-use crate::data_dir::{self, DataDir, DataDirLock, LayoutError, PlaygroundRecord};
+use crate::data_dir::{self, DataDir, DataDirError, DataDirLock, PlaygroundMetadata};
 use crate::endpoints::{self, EndpointKind};
 use crate::fault_proxy::ProxyNetwork;
-use crate::manifest::{self, AcceptedManifest};
+use crate::manifest::{self, ValidatedManifest};
 use crate::object_store;
 use crate::ports::{self, PortBlock, PortsError};
 use crate::process;
-use crate::roster::{self, RosterEntry};
-use crate::routes::Routes;
+use crate::roster::{self, InstanceListEntry};
+use crate::routes::EndpointRoutes;
 use crate::setup::{self, AddressPlan, ClusterSetup};
 use crate::snapshots::SnapshotDir;
 use crate::startup_progress::StartupProgress;
@@ -32,11 +32,11 @@ use crate::web_console::ConsoleListener;
 /// Time that processes get to shut down gracefully before they are killed.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(15);
 
-/// The directory lock and ports of a cluster that has not started yet. Validation errors arise while these
-/// are reserved.
+/// A cluster that has locked its data directory and reserved its ports, but has not started yet.
+/// Configuration errors are detected during this reservation.
 pub(crate) struct ReservedCluster {
-    accepted: AcceptedManifest,
-    previous_record: Option<PlaygroundRecord>,
+    accepted: ValidatedManifest,
+    previous_record: Option<PlaygroundMetadata>,
     dir_lock: DataDirLock,
     block: PortBlock,
     address_plan: AddressPlan,
@@ -49,7 +49,7 @@ pub(crate) struct ReservedCluster {
 /// A cluster whose processes can be started.
 pub(crate) struct PreparedCluster {
     setup: ClusterSetup,
-    routes: watch::Receiver<Routes>,
+    routes: watch::Receiver<EndpointRoutes>,
     threads: Vec<JoinHandle<()>>,
     /// Keeps the data directory locked until the cluster stops.
     _dir_lock: DataDirLock,
@@ -59,7 +59,7 @@ impl ReservedCluster {
     pub(crate) fn reserve(
         args: &UpArgs,
         layout: &DataDir,
-        mut accepted: AcceptedManifest,
+        mut accepted: ValidatedManifest,
     ) -> Result<ReservedCluster, PlaygroundError> {
         let dir_lock = layout.create_and_lock()?;
         let previous_record = layout.record()?;
@@ -70,11 +70,11 @@ impl ReservedCluster {
         let from_snapshot =
             previous_record.as_ref().map_or(bootstraps, |previous_record| previous_record.from_snapshot);
         if from_snapshot {
-            // Do not run the source cluster's scheduled events a second time.
+            // A copy of a cluster must not run the scheduled SQL events that the source cluster also runs.
             let parameters = &mut accepted.cluster.parameters;
             parameters.entry("event_scheduler".to_owned()).or_insert_with(|| "OFF".to_owned());
         }
-        // Without a random number the search starts at the first block.
+        // If no random number is available, the search for free ports starts at the first port block.
         let random = getrandom::u32().unwrap_or(0);
         let mut block = PortBlock::reserve(
             previous_record.as_ref().and_then(|previous_record| previous_record.port_block),
@@ -96,7 +96,7 @@ impl ReservedCluster {
             accepted.cluster.effective_backtrack_window().is_some().then(|| block.next_port()).transpose()?;
         if bootstraps && !args.supervise {
             if previous_record.is_some() {
-                return Err(LayoutError::ClusterExists { path: layout.root().to_path_buf() }.into());
+                return Err(DataDirError::ClusterExists { path: layout.root().to_path_buf() }.into());
             }
             match &args.from_snapshot {
                 Some(snapshot_path) => backup_commands::bootstrap_from_snapshot(
@@ -122,7 +122,8 @@ impl ReservedCluster {
         })
     }
 
-    /// Writes the password and certificates that the processes read, and the record for the next run.
+    /// Writes the password and certificates that the processes read, and saves the cluster's configuration
+    /// for the next `up`.
     pub(crate) fn prepare(
         self,
         args: UpArgs,
@@ -130,7 +131,7 @@ impl ReservedCluster {
         user: &str,
     ) -> Result<PreparedCluster, PlaygroundError> {
         let ReservedCluster {
-            accepted: AcceptedManifest { manifest, cluster, .. },
+            accepted: ValidatedManifest { manifest, cluster, .. },
             previous_record,
             dir_lock,
             block,
@@ -158,12 +159,12 @@ impl ReservedCluster {
         }
         SnapshotDir::new(&layout).remove_incomplete();
         let text = serde_json::to_string(&manifest).expect("plain data becomes JSON");
-        layout.write_record(&PlaygroundRecord {
+        layout.write_record(&PlaygroundMetadata {
             cluster: manifest.metadata.name,
             spec: manifest.spec,
             domain,
             roster: (changed || args.no_instances)
-                .then(|| instances.map(RosterEntry::from_process).collect()),
+                .then(|| instances.map(InstanceListEntry::from_process).collect()),
             user: Some(user.clone()).filter(|user| user != DEFAULT_USER),
             bind: args.bind,
             from_snapshot,
@@ -178,7 +179,7 @@ impl ReservedCluster {
             network = Some(links);
             threads.push(thread);
         }
-        let (sender, routes) = watch::channel(Routes::default());
+        let (sender, routes) = watch::channel(EndpointRoutes::default());
         let setup = ClusterSetup {
             pending_restart: <_>::default(),
             console: ConsoleListener {
@@ -208,12 +209,12 @@ impl ReservedCluster {
 }
 
 /// Endpoints that have addresses but are not listening yet.
-pub(crate) struct PendingEndpoints {
+pub(crate) struct UnopenedEndpoints {
     addresses: Vec<(SocketAddr, EndpointKind)>,
-    routes: watch::Receiver<Routes>,
+    routes: watch::Receiver<EndpointRoutes>,
 }
 
-impl PendingEndpoints {
+impl UnopenedEndpoints {
     /// Returns whether the supervisor has exited.
     pub(crate) fn is_cluster_stopped(&self) -> bool {
         self.routes.has_changed().is_err()
@@ -227,12 +228,12 @@ impl PendingEndpoints {
 }
 
 impl PreparedCluster {
-    pub(crate) fn pending_endpoints(&self) -> PendingEndpoints {
-        PendingEndpoints { addresses: self.setup.endpoint_addresses(), routes: self.routes.clone() }
+    pub(crate) fn pending_endpoints(&self) -> UnopenedEndpoints {
+        UnopenedEndpoints { addresses: self.setup.endpoint_addresses(), routes: self.routes.clone() }
     }
 
     /// Returns each instance's name and its direct local address, which bypasses the endpoints.
-    pub(crate) fn instances(&self) -> Vec<(String, SocketAddr)> {
+    pub(crate) fn instance_addresses(&self) -> Vec<(String, SocketAddr)> {
         let instances =
             self.setup.processes.iter().filter(|node_process| node_process.component == Component::Instance);
         instances.map(|node_process| (node_process.name.clone(), node_process.address)).collect()
@@ -251,7 +252,7 @@ impl PreparedCluster {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let cause =
             runtime.map_err(system_error("start the runtime"))?.block_on(supervisor::run(setup, progress))?;
-        // The proxy thread exits because the supervisor has dropped the network.
+        // The thread that runs the network fault proxies exits because the supervisor has dropped them.
         for thread in threads {
             let _ = thread.join();
         }

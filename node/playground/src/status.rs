@@ -27,7 +27,7 @@ pub(crate) struct StatusReport {
     /// URL of the console, including its access key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) console: Option<String>,
-    /// The blocked directions of the network. `None` without `up --partitionable`.
+    /// The one-way links between nodes that a network partition blocks. `None` without `up --partitionable`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "cuts")]
     pub(crate) partitions: Option<Vec<PartitionReport>>,
@@ -91,7 +91,7 @@ pub(crate) struct EndpointAddress {
     pub(crate) port: u16,
 }
 
-/// An IP address and its name.
+/// An IP address and its DNS name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HostEntry {
     pub(crate) address: String,

@@ -37,8 +37,9 @@ async fn read_status_stream(
     mut report: impl FnMut(NodeStatus),
 ) -> Result<(), ClientError> {
     let client = NodeClient::new(address).with_timeout(Duration::from_secs(WATCH_TIMEOUT_SECONDS));
-    // There is no read timeout. A hung node keeps its last status, as on Kubernetes. The supervisor knows
-    // which processes it paused, and a newer writer supersedes a silent one.
+    // Use no read timeout, so a hung node keeps its last status, as on Kubernetes. That is safe because the
+    // supervisor knows which processes it has paused, and a writer with a newer epoch replaces an
+    // unresponsive one.
     let mut statuses = client.watch_status().await?.with_read_timeout(None);
     while let Some(status) = statuses.next().await? {
         report(status);

@@ -31,7 +31,7 @@ use requests::is_mutating;
 
 use crate::PlaygroundError;
 use crate::control::{self, ControlRequest, ControlResponse, ReplyTo};
-use crate::data_dir::LayoutError;
+use crate::data_dir::DataDirError;
 use crate::managed_process::{LifecycleState, NodeProcess, RunningProcess, StopReason};
 use crate::setup::ClusterSetup;
 use crate::startup_progress::{PROGRESS_INTERVAL, StartupProgress};
@@ -41,7 +41,7 @@ use crate::web_console;
 
 /// How long to wait for killed processes to exit.
 const KILL_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long to wait at shutdown for the last responses to be written.
+/// How long to wait at shutdown for the last responses to control requests to be written.
 const RESPONSE_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Number of log lines to quote when a process crashes.
 const CRASH_LOG_LINES: usize = 3;
@@ -70,7 +70,8 @@ enum SupervisorEvent {
         request: ControlRequest,
         reply_to: ReplyTo,
     },
-    /// A request from a running restore, which is allowed while other changes are rejected.
+    /// A request from a running restore. The supervisor accepts it even though it rejects all other changes
+    /// during the restore.
     InternalRequest {
         request: ControlRequest,
         reply_to: ReplyTo,
@@ -101,7 +102,8 @@ struct Supervisor {
     /// Number of process starts so far.
     incarnation_counter: u64,
     waiting_for_ready: Vec<ReplyTo>,
-    /// Requests waiting for a status change, each with the last report it has seen.
+    /// Control requests that wait for the cluster's status to change, each with the last status that its
+    /// client has seen.
     waiting_for_change: Vec<(StatusReport, ReplyTo)>,
     waiting_for_shutdown: Vec<ReplyTo>,
     /// Whether shutdown has been requested.
@@ -114,7 +116,7 @@ struct Supervisor {
     /// The instance that the cluster endpoint last routed to.
     last_routed_writer: Option<String>,
     announced: bool,
-    /// Set in the foreground until the cluster is ready.
+    /// Reports startup progress. Set only when running in the foreground, until the cluster is ready.
     progress: Option<StartupProgress>,
     /// The error that made the supervisor abandon the start.
     startup_error: Option<PlaygroundError>,
@@ -132,13 +134,13 @@ pub(crate) async fn run(
     let send_request = move |send_request, reply_to| {
         let _ = requests.send(SupervisorEvent::Request { request: send_request, reply_to });
     };
-    let (login, console_login) = watch::channel(web_console::login(&setup));
+    let (login, console_login) = watch::channel(web_console::console_login(&setup));
     let console_view = web_console::start(&setup, console_login, send_request);
     let mut supervisor = Supervisor {
         console_view: console_view
             .map_err(|source| PlaygroundError::System { action: "start the console", source })?,
         login,
-        data_dir_identity: setup.layout.identity(),
+        data_dir_identity: setup.layout.device_and_inode(),
         events,
         tasks: JoinSet::new(),
         response_tasks: JoinSet::new(),
@@ -182,7 +184,7 @@ pub(crate) async fn run(
         supervisor.respond(reply_to, ControlResponse::Success("all processes have stopped".into()));
     }
     let response_tasks = async { while supervisor.response_tasks.join_next().await.is_some() {} };
-    // A client that has not read its response by then is not waiting for it.
+    // A client that has not read its response within the timeout is assumed not to be waiting for it.
     let _ = time::timeout(RESPONSE_FLUSH_TIMEOUT, response_tasks).await;
     if !supervisor.is_data_dir_moved() {
         let _ = std::fs::remove_file(supervisor.setup.layout.control_socket());
@@ -194,7 +196,7 @@ impl Supervisor {
     fn listen_for_requests(&mut self) -> Result<(), PlaygroundError> {
         let path = self.setup.layout.control_socket();
         let listener =
-            control::listen(&path).map_err(LayoutError::io("listen for control requests on", &path))?;
+            control::listen(&path).map_err(DataDirError::io("listen for control requests on", &path))?;
         let events = self.events.clone();
         self.tasks.spawn(async move {
             let mut readers = JoinSet::new();
@@ -202,7 +204,8 @@ impl Supervisor {
                 tokio::select! {
                     accepted = listener.accept() => {
                         let Ok((mut stream, _)) = accepted else {
-                            // Most likely out of file descriptors, so an immediate retry would fail too.
+                            // Accepting a connection most likely failed for lack of file descriptors, so an
+                            // immediate retry would fail too.
                             time::sleep(Duration::from_millis(50)).await;
                             continue;
                         };

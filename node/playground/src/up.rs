@@ -11,9 +11,9 @@ use crate::commands::{
 };
 use crate::container::ParameterCheck;
 use crate::control::ControlError;
-use crate::data_dir::{DataDir, LayoutError, command_hint};
-use crate::default_dirs::DefaultDirs;
-use crate::manifest::{self, AcceptedManifest};
+use crate::data_dir::{DataDir, DataDirError, command_hint};
+use crate::default_dirs::DefaultDataDirs;
+use crate::manifest::{self, ValidatedManifest};
 use crate::start::ReservedCluster;
 use crate::startup_progress::{PROGRESS_INTERVAL, StartupProgress};
 use crate::status::{StatusReport, shell_quote};
@@ -34,8 +34,8 @@ pub(crate) fn up(
         if args.file.as_deref().is_some_and(manifest::is_standard_input) {
             return Err(manifest::ManifestError::StandardInputWithAws.into());
         }
-        let layout = choose_data_dir(args, data_dir, DefaultDirs::first)?;
-        make_current(&layout)?;
+        let layout = choose_data_dir(args, data_dir, DefaultDataDirs::first)?;
+        make_default_playground(&layout)?;
         return aws::up(args, port, &layout, check);
     }
     if args.supervise {
@@ -49,20 +49,20 @@ pub(crate) fn up(
     }
     let last_user = layout.record()?.and_then(|last| last.user);
     let user = args.user.clone().or(last_user).unwrap_or_else(|| DEFAULT_USER.to_owned());
-    let AcceptedManifest { manifest, cluster, .. } = accepted.clone();
+    let ValidatedManifest { manifest, cluster, .. } = accepted.clone();
     let reserved = ReservedCluster::reserve(&args, &layout, accepted)?;
     if args.supervise {
         return run(reserved, args, &layout, &user, None).map(drop);
     }
-    make_current(&layout)?;
+    make_default_playground(&layout)?;
     let progress = StartupProgress::begin(&cluster);
     if args.detach {
         // All validation errors have been reported in the foreground by now.
-        let (path, text) = (layout.accepted_manifest(), serde_json::to_string(&manifest));
+        let (path, text) = (layout.validated_manifest_path(), serde_json::to_string(&manifest));
         std::fs::write(&path, text.expect("a manifest serializes to JSON"))
-            .map_err(LayoutError::io("write", &path))?;
+            .map_err(DataDirError::io("write", &path))?;
         drop(reserved);
-        return detach(&args, cluster.name.as_str(), &layout, progress);
+        return start_detached(&args, cluster.name.as_str(), &layout, progress);
     }
     match run(reserved, args, &layout, &user, Some(progress))? {
         ShutdownCause::Signal => print_line(&format!(
@@ -79,7 +79,7 @@ pub(crate) fn up(
 fn read_manifest(
     args: &UpArgs,
     data_dir: Option<&Path>,
-) -> Result<(AcceptedManifest, DataDir), PlaygroundError> {
+) -> Result<(ValidatedManifest, DataDir), PlaygroundError> {
     // The file may be a pipe, which can be read only once.
     let file = args.accepted_manifest.as_ref().or(args.file.as_ref());
     let (manifest, origin) = match (file, &args.from_snapshot) {
@@ -93,7 +93,7 @@ fn read_manifest(
         }
     };
     if let Some(path) = &args.accepted_manifest {
-        // If this fails, `down` removes the file.
+        // If the temporary copy of the manifest cannot be removed now, `down` removes it.
         let _ = std::fs::remove_file(path);
     }
     let accepted = manifest::validate_for_playground(manifest, origin)?;
@@ -105,22 +105,23 @@ fn read_manifest(
 fn choose_data_dir(
     args: &UpArgs,
     requested: Option<&Path>,
-    choose_default: impl FnOnce(&DefaultDirs) -> Result<DataDir, LayoutError>,
-) -> Result<DataDir, LayoutError> {
+    choose_default: impl FnOnce(&DefaultDataDirs) -> Result<DataDir, DataDirError>,
+) -> Result<DataDir, DataDirError> {
     // The foreground process of `up --detach` has already chosen the directory.
     if let Some(path) = args.accepted_manifest.as_deref().and_then(Path::parent).or(requested) {
         return DataDir::at(path);
     }
-    let dirs = DefaultDirs::from_environment()?;
+    let dirs = DefaultDataDirs::from_environment()?;
     if !args.supervise {
         dirs.ensure_current_is_stopped()?;
     }
     choose_default(&dirs)
 }
 
-/// Directs later commands without `--data-dir` to this playground, if it is in a default directory.
-fn make_current(layout: &DataDir) -> Result<(), LayoutError> {
-    DefaultDirs::from_environment().map_or(Ok(()), |dirs| dirs.set_current(layout))
+/// Makes this playground the one that later commands use when `--data-dir` is omitted. Only a playground in a
+/// default directory qualifies.
+fn make_default_playground(layout: &DataDir) -> Result<(), DataDirError> {
+    DefaultDataDirs::from_environment().map_or(Ok(()), |dirs| dirs.set_current(layout))
 }
 
 /// Runs the cluster in this process until it is shut down.
@@ -134,20 +135,20 @@ fn run(
     let prepared = reserved.prepare(args, layout.clone(), user)?;
     let endpoints = prepared.pending_endpoints().open()?;
     let cause = prepared.run(progress)?;
-    // The endpoint thread exits because the supervisor has dropped the routes' sender.
+    // The endpoint thread exits because the supervisor has closed the channel that sends it routing updates.
     let _ = endpoints.join();
     Ok(cause)
 }
 
 /// Starts the supervisor in the background and waits until the cluster is ready.
-fn detach(
+fn start_detached(
     args: &UpArgs,
     cluster: &str,
     layout: &DataDir,
     mut progress: StartupProgress,
 ) -> Result<(), PlaygroundError> {
     let (started, timeout) = (Instant::now(), Duration::from_secs(args.wait));
-    let accepted = layout.accepted_manifest();
+    let accepted = layout.validated_manifest_path();
     let mut supervisor =
         start_in_background(layout, &["--accepted-manifest".as_ref(), accepted.as_os_str()])?;
     let mut last_report: Option<StatusReport> = None;
@@ -161,7 +162,7 @@ fn detach(
             Ok(report) => last_report = report.or(last_report),
             // The supervisor is not listening yet, or has exited.
             Err(
-                PlaygroundError::Layout(LayoutError::NotFound { .. })
+                PlaygroundError::Layout(DataDirError::NotFound { .. })
                 | PlaygroundError::Control(ControlError::NotRunning { .. } | ControlError::NoResponse { .. }),
             ) => std::thread::park_timeout(POLL_INTERVAL),
             // The supervisor rejects status requests only while it shuts down.

@@ -69,7 +69,7 @@ fn locate_snapshot(layout: &DataDir, snapshot: &str) -> Result<PathBuf, Playgrou
             std::path::absolute(snapshot).map_err(system_error("find the snapshot"))
         }
         Err(error @ SnapshotError::NotFound { .. }) => Err(error.into()),
-        // Verification itself reports a corrupt snapshot.
+        // Ignore an error here, because the verification step reports a corrupt snapshot.
         Ok(_) | Err(_) => Ok(snapshot.into()),
     }
 }

@@ -34,7 +34,7 @@ impl ConsoleListener {
 }
 
 /// Returns the administrator's credentials, for the console.
-pub(crate) fn login(setup: &ClusterSetup) -> ConsoleLogin {
+pub(crate) fn console_login(setup: &ClusterSetup) -> ConsoleLogin {
     let Credentials { user, password, database } = setup.credentials.clone();
     ConsoleLogin { user, password, database }
 }
@@ -42,7 +42,7 @@ pub(crate) fn login(setup: &ClusterSetup) -> ConsoleLogin {
 /// Starts the console. It shows the views sent on the returned channel and stops when the sender is dropped.
 pub(crate) fn start(
     setup: &ClusterSetup,
-    login: watch::Receiver<ConsoleLogin>,
+    console_login: watch::Receiver<ConsoleLogin>,
     send_request: impl Fn(ControlRequest, ReplyTo) + Send + Sync + 'static,
 ) -> io::Result<watch::Sender<Arc<ClusterView>>> {
     let console_listener = &setup.console;
@@ -53,7 +53,9 @@ pub(crate) fn start(
         let handler = match handler_for(action) {
             ActionHandler::Request(handler) => handler,
             ActionHandler::Command(words) => return restore_points::run_command_async(&layout, words),
-            ActionHandler::Clone { at, snapshot } => return restore_points::clone(&layout, at, snapshot),
+            ActionHandler::Clone { at, snapshot } => {
+                return restore_points::start_clone(&layout, at, snapshot);
+            }
         };
         let (reply, response) = oneshot::channel();
         send_request(handler, ReplyTo::Channel(reply));
@@ -68,8 +70,15 @@ pub(crate) fn start(
     let act = (!console_listener.read_only).then(|| Arc::new(act) as _);
     let cookie = format!("borealis-{}", console_listener.listener.local_addr()?.port());
     let (key, path) = (console_listener.key.clone(), "/".to_owned());
-    let console =
-        ConsoleConfig { cluster, run_action: act, restore_points: Some(past), login, key, cookie, path };
+    let console = ConsoleConfig {
+        cluster,
+        run_action: act,
+        restore_points: Some(past),
+        login: console_login,
+        key,
+        cookie,
+        path,
+    };
     ::console::start(console_listener.listener.try_clone()?, console)?;
     Ok(sender)
 }
@@ -77,7 +86,7 @@ pub(crate) fn start(
 /// How a console action is executed.
 enum ActionHandler {
     Request(ControlRequest),
-    /// By running a playground command with these arguments.
+    /// The action runs a `playground` command with these arguments.
     Command(Vec<String>),
     Clone {
         at: Option<String>,

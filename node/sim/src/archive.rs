@@ -1,15 +1,15 @@
 //! Simulates the archiver (`docs/rfcs/0013-archive.md`). It runs the production state machines of
 //! `node-archive` over in-memory files, which a crash may truncate at any point.
 //!
-//! The archiver follows the feed of one storage node at a time, while all other faults are injected. At the
-//! end, the archive is restored to a random point in time. The oracle checks the restored rows, and another
-//! simulation can bootstrap from them.
+//! The archiver subscribes to the decided transactions of one storage node at a time, while all other faults
+//! are injected. At the end, the archive is restored to a random point in time. The oracle checks the
+//! restored rows, and another simulation can start from them.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use node_archive::{
-    ArchiveIndex, BaseBackupInfo, ChunkContents, ChunkEncoder, ChunkEntry, Recorder, RestorePoint,
+    ArchiveIndex, BaseBackupInfo, ChangeLogRecorder, ChunkContents, ChunkEncoder, ChunkEntry, RestorePoint,
     TimeIndexEntry,
 };
 use node_core::feed::FeedSubscriber;
@@ -17,7 +17,7 @@ use node_core::ids::{BulkPayloadId, VersionVector};
 use node_core::wire::{FeedItem, Reply};
 
 use crate::Random;
-use crate::bulk_payloads::SimPayloadStore;
+use crate::bulk_payloads::SimBulkPayloadStore;
 use crate::checkpoints::VolumeCheckpoint;
 use crate::context::SimContext;
 use crate::faults::SimBug;
@@ -26,39 +26,40 @@ use crate::rows::SimRowStore;
 use crate::storage::SimStorageNode;
 use crate::world::Simulation;
 
-/// Maximum number of feed messages processed per step.
+/// Maximum number of messages with decided transactions that the archiver reads per step.
 const MESSAGES_PER_BATCH: usize = 8;
 const TIME_INDEX_INTERVAL: Micros = 60 * MS;
-/// A checkpoint request is abandoned after this time.
+/// How long the archiver waits for a storage node to respond to a checkpoint request.
 const CHECKPOINT_TIMEOUT: Micros = 1_000 * MS;
 
-/// The storage node whose feed the archiver follows.
+/// The storage node from which the archiver receives decided transactions.
 struct FeedSource {
     node: usize,
     run: u64,
     subscriber: FeedSubscriber,
-    /// The outstanding request for a time index entry: its number, its start time, and what had been
-    /// acknowledged to clients by then.
+    /// The outstanding checkpoint request, whose response maps a time to a log position: the request's
+    /// number, its start time, and the commits that had been acknowledged to clients by then.
     pending_checkpoint: Option<(u64, Micros, VersionVector)>,
 }
 
 pub(crate) struct SimArchiver {
     random: Random,
-    recorder: Recorder,
+    recorder: ChangeLogRecorder,
     source: Option<FeedSource>,
     /// The archive's storage is unreachable until this time.
     unavailable_until: Micros,
     last_indexed_at: Micros,
-    /// Chunk files by number. The last one is still being written while `chunk` is set.
+    /// The files of the archive's change log, by number. The last one is still being written while `chunk` is
+    /// set.
     files: BTreeMap<u64, Vec<u8>>,
     chunk: Option<ChunkEncoder>,
     index: ArchiveIndex,
-    records: SimPayloadStore,
+    records: SimBulkPayloadStore,
     /// Base backups, keyed by the earliest time to which they can be restored.
     base_backups: BTreeMap<RestorePoint, VolumeCheckpoint>,
     pending_base_backup: Option<VolumeCheckpoint>,
     window_ms: u64,
-    /// What had been acknowledged to clients at the time of each time index entry.
+    /// For each time in the archive's time index, the commits that had been acknowledged to clients by then.
     acknowledged: BTreeMap<RestorePoint, VersionVector>,
 }
 
@@ -68,14 +69,14 @@ impl SimArchiver {
         let window_ms = random.between(500, 6_000);
         SimArchiver {
             random,
-            recorder: Recorder::default(),
+            recorder: ChangeLogRecorder::default(),
             source: None,
             unavailable_until: 0,
             last_indexed_at: 0,
             files: BTreeMap::new(),
             chunk: None,
             index: ArchiveIndex::default(),
-            records: SimPayloadStore::default(),
+            records: SimBulkPayloadStore::default(),
             base_backups: BTreeMap::new(),
             pending_base_backup: None,
             window_ms,
@@ -121,41 +122,46 @@ impl SimArchiver {
         }
         let at = self.index.chunks.last().map_or_else(VersionVector::new, |(_, chunk)| chunk.to.clone());
         let last = self.index.chunks.iter().rev().find_map(|(_, chunk)| chunk.last.clone());
-        let newest = last.as_ref().map_or(RestorePoint::default(), |mark| mark.requested_at);
-        (self.recorder, self.source, self.pending_base_backup) = (Recorder::new(at, last), None, None);
+        let newest =
+            last.as_ref().map_or(RestorePoint::default(), |update_time_index| update_time_index.requested_at);
+        (self.recorder, self.source, self.pending_base_backup) =
+            (ChangeLogRecorder::new(at, last), None, None);
         self.base_backups.retain(|since, _| *since <= newest);
         self.index.backups.retain(|seed| seed.since <= newest);
     }
     fn skip_to(&mut self, at: VersionVector, unnoticed: bool) {
         if unnoticed {
-            // Pretend that everything in the gap was recorded.
+            // Injected bug: pretend that the transactions which the archiver missed were recorded.
             let writer_slots: Vec<_> =
                 at.iter().map(|(writer_slot, to)| FeedItem::Advance { writer_slot, to }).collect();
             return self.record_items(writer_slots);
         }
         self.finish_chunk();
         let last = self.index.chunks.iter().rev().find_map(|(_, chunk)| chunk.last.clone());
-        (self.recorder, self.pending_base_backup) = (Recorder::new(at, last), None);
+        (self.recorder, self.pending_base_backup) = (ChangeLogRecorder::new(at, last), None);
     }
     fn record_items(&mut self, items: Vec<FeedItem>) {
-        let from = self.recorder.at().clone();
+        let from = self.recorder.position().clone();
         let items = self.recorder.accept_items(items);
         if !items.is_empty() {
             self.write(&from, &ChunkEntry::Items(items));
         }
     }
     fn write_time_index_entries(&mut self) {
-        for mark in self.recorder.take_ready_entries() {
-            let at = self.recorder.at().clone();
-            self.write(&at, &ChunkEntry::TimeIndexEntry(mark.clone()));
-            if let Some(seed) = self.pending_base_backup.take_if(|seed| mark.at.covers(&seed.at)) {
-                self.index.backups.push(BaseBackupInfo { since: mark.requested_at, at: seed.at.clone() });
-                self.base_backups.insert(mark.requested_at, seed);
+        for update_time_index in self.recorder.take_ready_entries() {
+            let at = self.recorder.position().clone();
+            self.write(&at, &ChunkEntry::TimeIndexEntry(update_time_index.clone()));
+            if let Some(seed) = self.pending_base_backup.take_if(|seed| update_time_index.at.covers(&seed.at))
+            {
+                self.index
+                    .backups
+                    .push(BaseBackupInfo { since: update_time_index.requested_at, at: seed.at.clone() });
+                self.base_backups.insert(update_time_index.requested_at, seed);
             }
         }
     }
-    /// Deletes unneeded chunks and base backups, and asserts that every restorable time in the window is
-    /// still restorable.
+    /// Deletes unneeded change log files and base backups, and asserts that no time within the retention
+    /// window stops being restorable.
     fn prune(&mut self, now: RestorePoint) {
         let start = RestorePoint(now.0.saturating_sub(self.window_ms));
         let within = |spans: Vec<(RestorePoint, RestorePoint)>| -> Vec<_> {
@@ -180,7 +186,10 @@ impl SimArchiver {
         let (begin, end) = *spans.get(self.random.below(spans.len().max(1) as u64) as usize)?;
         let target_time = RestorePoint(self.random.between(begin.0, end.0));
         let begun = |(_, chunk): &(u64, node_archive::ChunkSummary)| {
-            chunk.first.as_ref().is_some_and(|mark| mark.requested_at <= target_time)
+            chunk
+                .first
+                .as_ref()
+                .is_some_and(|update_time_index| update_time_index.requested_at <= target_time)
         };
         let chunk = self
             .index
@@ -194,24 +203,36 @@ impl SimArchiver {
                 .entries
         };
         let marks = entries(self.index.chunks[chunk].0).into_iter().filter_map(|entry| match entry {
-            ChunkEntry::TimeIndexEntry(mark) if mark.requested_at <= target_time => Some(mark),
+            ChunkEntry::TimeIndexEntry(update_time_index)
+                if update_time_index.requested_at <= target_time =>
+            {
+                Some(update_time_index)
+            }
             ChunkEntry::TimeIndexEntry(_) | ChunkEntry::Items(_) => None,
         });
-        let mark = marks.last().expect("the chunk's first time index entry qualifies");
-        let plan =
-            self.index.plan_restore(mark.requested_at, chunk).expect("a time within a span is restorable");
+        let update_time_index = marks.last().expect("the chunk's first time index entry qualifies");
+        let plan = self
+            .index
+            .plan_restore(update_time_index.requested_at, chunk)
+            .expect("a time within a span is restorable");
         let mut rows = SimRowStore::new(usize::MAX);
         rows.bootstrap_from(&self.base_backups[&self.index.backups[plan.backup].since]);
         for (number, _) in &self.index.chunks[plan.chunks] {
             for entry in entries(*number) {
                 if let ChunkEntry::Items(items) = entry {
-                    let items = self.records.attach_payloads(mark.filter_items(items), rows.applied());
-                    rows.apply(items, &mark.at);
+                    let items =
+                        self.records.attach_payloads(update_time_index.filter_items(items), rows.applied());
+                    rows.apply(items, &update_time_index.at);
                 }
             }
         }
-        assert!(rows.applied() == &mark.at, "the restore to {} ended at {}", mark.at, rows.applied());
-        Some((mark, rows))
+        assert!(
+            rows.applied() == &update_time_index.at,
+            "the restore to {} ended at {}",
+            update_time_index.at,
+            rows.applied()
+        );
+        Some((update_time_index, rows))
     }
 }
 
@@ -243,7 +264,7 @@ impl Simulation {
         {
             let node = archiver.random.below(self.nodes.len() as u64) as usize;
             let (run, subscriber) =
-                (self.nodes[node].incarnation, FeedSubscriber::new(archiver.recorder.at().clone()));
+                (self.nodes[node].incarnation, FeedSubscriber::new(archiver.recorder.position().clone()));
             archiver.source = Some(FeedSource { node, run, subscriber, pending_checkpoint: None });
         }
         let Some(mut source) = archiver.source.take() else { return };
@@ -255,7 +276,7 @@ impl Simulation {
             match node.next_feed_reply(&mut source.subscriber) {
                 Some(Reply::Feed { items, .. }) => {
                     if !archiver.records.copy_payloads(&items, &node.records) {
-                        return; // Another node has the payload, or the archive will have a gap.
+                        return; // This node lacks the data of a large transaction. Either another node has it, or the archive will have a gap.
                     }
                     archiver.record_items(items);
                 }
@@ -265,7 +286,7 @@ impl Simulation {
                 _ => break,
             }
         }
-        mark(archiver, &mut source, node, &mut self.context);
+        update_time_index(archiver, &mut source, node, &mut self.context);
         archiver.write_time_index_entries();
         let now = RestorePoint(self.context.now / MS);
         if archiver.pending_base_backup.is_none() && archiver.index.needs_base_backup(now, archiver.window_ms)
@@ -279,18 +300,18 @@ impl Simulation {
         archiver.source = Some(source);
     }
 
-    /// Runs the simulation, restores the archive to a random time, and checks the rows against what had been
-    /// decided and acknowledged by then.
+    /// Runs the simulation, restores the archive to a random time, and checks the restored rows against the
+    /// transactions that had been decided and acknowledged by then.
     pub fn run_and_restore(mut self) -> (crate::SimReport, Option<VolumeCheckpoint>) {
         self.run_for(self.setup.duration_ms);
         let report = self.heal_and_check();
         let mut archiver = self.archiver.take().expect("the world has an archive");
-        let cut = archiver.restore_to_random_time().map(|(mark, rows)| {
-            let acknowledged = &archiver.acknowledged[&mark.requested_at];
+        let cut = archiver.restore_to_random_time().map(|(update_time_index, rows)| {
+            let acknowledged = &archiver.acknowledged[&update_time_index.requested_at];
             assert!(
-                mark.at.covers(acknowledged),
+                update_time_index.at.covers(acknowledged),
                 "{} does not cover {acknowledged}, which had been acknowledged to clients",
-                mark.at
+                update_time_index.at
             );
             self.context.oracle.check_checkpoint(&rows);
             self.context.oracle.last_checkpoint.take().expect("the oracle has just checked this checkpoint")
@@ -299,8 +320,9 @@ impl Simulation {
     }
 }
 
-/// Requests the position for a new time index entry, or records the response.
-fn mark(
+/// Maintains the archive's index from times to log positions: requests the storage node's current position
+/// when a new entry is due, and records the response.
+fn update_time_index(
     archiver: &mut SimArchiver,
     source: &mut FeedSource,
     node: &mut SimStorageNode,
@@ -330,9 +352,10 @@ fn mark(
     }
 }
 
-impl SimPayloadStore {
-    /// Copies the bulk payloads of large transactions. Returns false if the storage node lacks one.
-    fn copy_payloads(&mut self, items: &[FeedItem], from: &SimPayloadStore) -> bool {
+impl SimBulkPayloadStore {
+    /// Copies the data of the large transactions in `items` from a storage node. Returns false if the node
+    /// lacks the data of any of them.
+    fn copy_payloads(&mut self, items: &[FeedItem], from: &SimBulkPayloadStore) -> bool {
         let named = items.iter().filter_map(|item| match item {
             FeedItem::Commit(txn) => txn.bulk.as_ref().map(|bulk| bulk.record),
             FeedItem::Advance { .. } => None,

@@ -1,4 +1,5 @@
-//! Simulates a storage node's bulk payloads, which `node-storage` keeps in files.
+//! Simulates how a storage node stores bulk payloads: the writes of large transactions, which are uploaded in
+//! fragments before the commit. `node-storage` keeps them in files.
 //!
 //! Only complete payloads survive a crash.
 
@@ -11,22 +12,23 @@ use node_core::storable;
 use node_core::txn::SharedTxn;
 use node_core::wire::{FeedItem, Wire, WireReader};
 
-struct SimPayload {
+struct SimBulkPayload {
     total: u64,
     bytes: Vec<u8>,
 }
 
-impl SimPayload {
+impl SimBulkPayload {
     fn is_complete(&self) -> bool {
         self.bytes.len() as u64 == self.total
     }
 }
 
 #[derive(Default)]
-pub(crate) struct SimPayloadStore(BTreeMap<BulkPayloadId, SimPayload>);
+pub(crate) struct SimBulkPayloadStore(BTreeMap<BulkPayloadId, SimBulkPayload>);
 
-impl SimPayloadStore {
-    /// Stores a fragment if it continues the stored bytes. Returns how many bytes of the payload are stored.
+impl SimBulkPayloadStore {
+    /// Appends a fragment to a large transaction's data if it starts where the stored bytes end. Returns how
+    /// many bytes are now stored.
     pub(crate) fn append_fragment(
         &mut self,
         record: BulkPayloadId,
@@ -34,7 +36,7 @@ impl SimPayloadStore {
         from: u64,
         bytes: &Bytes,
     ) -> u64 {
-        let entry = self.0.entry(record).or_insert(SimPayload { total, bytes: Vec::new() });
+        let entry = self.0.entry(record).or_insert(SimBulkPayload { total, bytes: Vec::new() });
         let have = entry.bytes.len() as u64;
         if from <= have && from + bytes.len() as u64 > have {
             entry.bytes.extend_from_slice(&bytes[(have - from) as usize..]);
@@ -44,7 +46,7 @@ impl SimPayloadStore {
     pub(crate) fn stored_bytes(&self, record: BulkPayloadId) -> u64 {
         self.0.get(&record).map_or(0, |record| record.bytes.len() as u64)
     }
-    /// Returns whether the row store accepts all writes in the payload.
+    /// Returns whether the row store can hold every write of this large transaction.
     pub(crate) fn is_storable(&self, record: BulkPayloadId) -> bool {
         self.0.get(&record).is_none_or(|record| {
             let writes = Vec::get(&mut WireReader::new(Bytes::copy_from_slice(&record.bytes)));
@@ -57,8 +59,8 @@ impl SimPayloadStore {
     pub(crate) fn crash(&mut self) {
         self.0.retain(|_, record| record.is_complete());
     }
-    /// Returns a large transaction with its writes attached, or any other unchanged. Returns `None` if the
-    /// payload is missing.
+    /// Returns the transaction with its writes attached if it is a large one, whose writes are stored
+    /// separately. Other transactions are returned unchanged. Returns `None` if the writes are missing.
     pub(crate) fn with_payload(&self, txn: &SharedTxn) -> Option<SharedTxn> {
         let Some(bulk) = txn.bulk.as_ref().filter(|_| txn.writes.is_empty()) else {
             return Some(txn.clone());
@@ -69,7 +71,8 @@ impl SimPayloadStore {
             .expect("the payload is the one that was sent");
         Some(Arc::new(complete))
     }
-    /// Attaches the payloads to feed items, so that they can be applied to the row store.
+    /// Attaches the separately stored writes to each large transaction in `items`, so that it can be applied
+    /// to the row store.
     pub(crate) fn attach_payloads(&self, items: Vec<FeedItem>, applied: &VersionVector) -> Vec<FeedItem> {
         let fill =
             |item| match item {
@@ -83,7 +86,8 @@ impl SimPayloadStore {
             };
         items.into_iter().map(fill).collect()
     }
-    /// Returns the total length and one fragment of a complete payload.
+    /// Returns the total length and one fragment of a large transaction's data, if all of that data is
+    /// stored.
     pub(crate) fn read_fragment(
         &self,
         record: BulkPayloadId,

@@ -1,9 +1,9 @@
-//! Checkpoints of a volume, from which base backups are made and other simulations bootstrap
-//! (`docs/rfcs/0012-base-backups.md`).
+//! Simulates checkpoints: consistent copies of one storage node's rows, from which base backups are made and
+//! other simulations start (`docs/rfcs/0012-base-backups.md`).
 //!
 //! Storage nodes are asked for checkpoints at random times, regardless of faults. The oracle compares a
-//! checkpoint's rows with the decided history at its version vector, and with what had been acknowledged to
-//! clients when it was requested.
+//! checkpoint's rows with the transactions decided up to its version vector, and with the commits that had
+//! been acknowledged to clients when it was requested.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -19,16 +19,18 @@ use crate::rows::SimRowStore;
 use crate::storage::SimStorageNode;
 use crate::world::Simulation;
 
-/// One storage node's rows at one version vector.
+/// A consistent copy of one storage node's rows, as of one version vector.
 #[derive(Debug)]
 pub struct VolumeCheckpoint {
     pub(crate) at: VersionVector,
     pub(crate) rows: BTreeMap<Key, RowVersion>,
-    /// The purge stage and the purge horizon of the rows.
+    /// The stage of enabling tombstone purging, and the version vector up to which tombstones may have been
+    /// purged.
     pub(crate) purge: (PurgeStage, VersionVector),
-    /// The numbers of lists and padding rows in the source simulation's workload.
+    /// The numbers of list rows and of padding rows in the workload of the simulation that took the
+    /// checkpoint.
     pub(crate) shape: (u64, u64),
-    /// The highest list element already used.
+    /// The highest value that the workload has appended to any list so far.
     pub(crate) elements: u32,
 }
 
@@ -47,7 +49,7 @@ impl Simulation {
 }
 
 impl SimStorageNode {
-    /// Requests a checkpoint, which must contain everything acknowledged so far.
+    /// Requests a checkpoint of this node's rows, which must contain every commit acknowledged so far.
     pub(crate) fn request_checkpoint(&mut self, context: &mut crate::context::SimContext) -> Option<u64> {
         let acknowledged = context.oracle.acknowledged.clone();
         let live = self.live.as_mut()?;
@@ -72,7 +74,8 @@ impl SimStorageNode {
 }
 
 impl Oracle {
-    /// Asserts that a checkpoint contains exactly what was decided up to its version vector.
+    /// Asserts that a checkpoint contains exactly the rows written by the transactions that committed up to
+    /// its version vector.
     pub(crate) fn check_checkpoint(&mut self, store: &SimRowStore) {
         let (at, rows) = (store.applied(), store.latest_versions());
         let all: Vec<_> = rows.iter().map(|(key, version)| (key.clone(), version.clone())).collect();

@@ -16,19 +16,19 @@ pub(crate) struct SimContext {
     pub(crate) oracle: Oracle,
     pub(crate) injected_bug: SimBug,
     pub(crate) trace: bool,
-    /// If set, each process starts with either this release or the previous one. The choice has its own
-    /// generator, so that everything else happens as in a single-release run.
+    /// If set, each process randomly starts with either this release or the previous one. The choice uses
+    /// this separate random generator, so that the rest of the run is the same as with a single release.
     pub(crate) mixed_versions: Option<Random>,
-    /// The wire version of each process. A process without an entry uses the newest.
+    /// The wire protocol version of each process. A process without an entry uses the newest version.
     pub(crate) versions: BTreeMap<ProcessId, u8>,
-    /// A storage node has prepared its disk for purging, so no process may start with an earlier release any
-    /// more.
+    /// Whether a storage node has converted its disk for tombstone purging. After that, no process may start
+    /// with an earlier release.
     pub(crate) purge_prepared: bool,
 }
 
-/// Encodes and decodes a message. This strips the writes from a large transaction, and drops a message that
-/// the wire version does not support.
-fn round_trip<M: Wire>(message: &M, version: u8) -> Option<M> {
+/// Encodes and decodes a message, as sending it would. This removes a large transaction's writes, which
+/// travel separately. Returns `None` if the wire protocol version does not support the message.
+fn encode_and_decode<M: Wire>(message: &M, version: u8) -> Option<M> {
     let bytes = message.encode_for_version(version);
     let read =
         |bytes| M::get(&mut WireReader::with_version(bytes, version)).expect("the message was just encoded");
@@ -51,8 +51,10 @@ impl SimContext {
         let version = self.version(envelope.from.process).min(self.version(envelope.to));
         if self.oracle.workload.bulk_bytes.is_some() || version != WIRE_VERSION {
             let body = match &envelope.body {
-                MessageBody::Request(request) => round_trip(request, version).map(MessageBody::Request),
-                MessageBody::Reply(reply) => round_trip(reply, version).map(MessageBody::Reply),
+                MessageBody::Request(request) => {
+                    encode_and_decode(request, version).map(MessageBody::Request)
+                }
+                MessageBody::Reply(reply) => encode_and_decode(reply, version).map(MessageBody::Reply),
             };
             let Some(body) = body else { return };
             envelope.body = body;

@@ -1,12 +1,12 @@
-//! Simulates the disk that holds a storage node's accept log.
+//! Simulates the disk that holds a storage node's accept log, the write-ahead log of its votes and promises.
 //!
 //! Each append is one write with one checksum, and the next append starts only when it has finished. A
 //! completed write is therefore durable. After a crash, the batch in flight is either complete or torn, and a
 //! torn batch reads as absent.
 //!
-//! A flipped bit is detected by the checksum at the next start. Durable data is lost in that case, so the
-//! node counts as lost. A flipped bit in the last batch cannot be distinguished from a torn write, and the
-//! production log treats it as one, so the simulation never corrupts that batch.
+//! The checksum reveals a flipped bit at the next start. Durable data is lost in that case, so the node is
+//! treated as having lost its disk. A flipped bit in the last batch cannot be distinguished from a torn
+//! write, and the production log treats it as one, so the simulation never corrupts that batch.
 
 use std::collections::VecDeque;
 
@@ -38,7 +38,7 @@ struct LogSegment {
 pub(crate) struct SimDisk {
     segments: VecDeque<LogSegment>,
     next_generation: u64,
-    /// The batch being written, and whether it starts a new segment.
+    /// The batch of log records being written, and whether it starts a new log segment.
     writing: Option<(Vec<Bytes>, bool)>,
     segment_batches: usize,
     pub(crate) slow_until: Micros,
@@ -57,7 +57,7 @@ impl SimDisk {
             full_until: 0,
         }
     }
-    /// True if the next batch needs a new segment.
+    /// Returns whether the next batch of log records must start a new log segment.
     pub(crate) fn needs_segment(&self) -> bool {
         self.segments.back().is_none_or(|segment| segment.batches.len() >= self.segment_batches)
     }

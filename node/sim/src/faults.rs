@@ -28,7 +28,7 @@ pub struct FaultRates {
     pub slow_disk: u64,
     /// Per mille: a disk is full for a while.
     pub full_disk: u64,
-    /// Per mille: a bit of an accept log flips, which is detected at the next start.
+    /// Per mille: a bit flips in a storage node's write-ahead log, which the node detects at its next start.
     pub bit_rot: u64,
     /// Per mille: a disk is lost permanently.
     pub lost_disk: u64,
@@ -50,12 +50,14 @@ pub enum SimBug {
     None,
     /// A bug in `node-core`.
     Core(InjectedBug),
-    /// In the storage node driver: a node with an empty disk rejoins as if it had made no promises.
+    /// In the storage node driver: a node with an empty disk votes again at once, ignoring the Paxos promises
+    /// that it lost with its old disk.
     PromiseLostWithDisk,
-    /// In the network: heartbeats queue behind bulk data.
+    /// In the network: heartbeats queue behind large data transfers.
     HeartbeatBehindBulk,
-    /// In the archiver: missed history is treated as recorded.
+    /// In the archiver: transactions that it has missed are treated as recorded.
     GapUnnoticed,
-    /// In the instance: a schema change skips its barrier while the instance has a read lease.
+    /// In the instance: while it has a read lease, a schema change does not wait for in-flight commits before
+    /// it reads the table's rows.
     BarrierTrustsLease,
 }

@@ -58,10 +58,11 @@ impl InstanceClock {
     }
 }
 
-/// Identifies who waits for the state machine's responses. Sessions are identified by number.
-struct SessionRequesters;
+/// Defines how the instance's state machine identifies the requester to which it responds. In the simulation,
+/// a session is identified by its number.
+struct SimReplyHandles;
 
-impl ReplyHandles for SessionRequesters {
+impl ReplyHandles for SimReplyHandles {
     type Commit = usize;
     type ReadIndex = usize;
     type BlockRead = FetchId;
@@ -76,17 +77,17 @@ struct StorageConnection {
     records: BTreeMap<BulkPayloadId, PayloadTransfer>,
 }
 
-/// Progress of sending a bulk payload on one connection.
+/// Progress of uploading a large transaction's data on one connection.
 #[derive(Default)]
 struct PayloadTransfer {
     /// How many bytes the storage node has confirmed.
     acknowledged_bytes: u64,
-    /// How far the payload has been sent since the node was last asked for its progress.
+    /// How many bytes have been sent, as counted since the storage node was last asked how many it has.
     sent_bytes: u64,
 }
 
 impl StorageConnection {
-    /// Updates the transfer progress if the reply concerns a bulk payload.
+    /// Updates the upload progress if the reply concerns the data of a large transaction.
     fn track_reply(&mut self, reply: &Reply) {
         match reply {
             Reply::Held { record, upto } => {
@@ -96,7 +97,8 @@ impl StorageConnection {
             _ => {}
         }
     }
-    /// Asserts that payload bytes are only resent after the node was asked how many it has.
+    /// Asserts that a large transaction's data is resent only after the storage node has been asked how many
+    /// bytes it has.
     fn assert_not_resent(&mut self, request: &Request) {
         let Request::Piece { record, from, bytes, .. } = request else { return };
         let sent = self.records.entry(*record).or_default();
@@ -112,8 +114,8 @@ impl StorageConnection {
     }
 }
 
-/// A block read from storage, and the sessions that wait for it.
-struct PendingFetch {
+/// A pending read of a block of rows from storage, and the sessions that wait for it.
+struct PendingBlockRead {
     id: FetchId,
     start: Key,
     waiting: Vec<usize>,
@@ -124,25 +126,26 @@ pub(crate) struct SimInstance {
     pub(crate) index: usize,
     pub(crate) incarnation: u64,
     pub(crate) clock: InstanceClock,
-    machine: InstanceStateMachine<SessionRequesters>,
+    machine: InstanceStateMachine<SimReplyHandles>,
     /// Requests from sessions, queued until the next tick.
-    queued_requests: Vec<SessionRequest<SessionRequesters>>,
-    fetches: Vec<PendingFetch>,
+    queued_requests: Vec<SessionRequest<SimReplyHandles>>,
+    fetches: Vec<PendingBlockRead>,
     reads_until: Millis,
     linearizable_until: Millis,
-    /// The disk generations that each storage node has reported.
+    /// The disk generations that each storage node has reported. A node's disk generation increases whenever
+    /// its disk is replaced.
     reported_generations: Vec<DiskGenerations>,
     connections: Vec<Option<StorageConnection>>,
     generation: u64,
-    /// The instance has given up its writer slot permanently.
+    /// Whether the instance has given up the writer role permanently.
     pub(crate) stepped_down: bool,
     tick_at: Micros,
     pub(crate) paused_until: Micros,
     pub(crate) engine: SimEngine,
     pub(crate) sessions: Vec<SimSession>,
-    /// How far the instance has applied the decided history, as tracked by the oracle.
+    /// How far the instance has applied the decided transactions, as tracked by the oracle.
     followed: VersionVector,
-    /// Sessions start no new transactions.
+    /// Whether the instance is shutting down, so that its sessions start no new transactions.
     pub(crate) shutting_down: bool,
 }
 
@@ -151,7 +154,8 @@ fn promotion_tier(index: usize) -> u8 {
 }
 
 impl SimInstance {
-    /// Starts a new incarnation, which connects to the storage nodes and opens its clients' sessions.
+    /// Starts or restarts the instance's process, which connects to the storage nodes and opens its clients'
+    /// sessions.
     pub(crate) fn start(index: usize, run: u64, quorum: Quorum, context: &mut SimContext) -> SimInstance {
         let nodes = quorum.nodes();
         let Workload { sessions, cache_bytes, bulk_bytes, .. } = context.oracle.workload;
@@ -202,8 +206,9 @@ impl SimInstance {
     pub(crate) fn address(&self) -> IncarnationId {
         IncarnationId { process: ProcessId::Instance(self.index), incarnation: self.incarnation }
     }
-    /// Returns the stream of the writer slot that the instance holds and can write to.
-    pub(crate) fn writer_slot(&self) -> Option<StreamId> {
+    /// Returns the ID of the transaction stream (writer slot and epoch) to which the instance can write, if
+    /// it is a writer.
+    pub(crate) fn writable_stream(&self) -> Option<StreamId> {
         self.machine.writer_slot()
     }
     /// Stops scheduling the instance for a while.
@@ -211,8 +216,8 @@ impl SimInstance {
         self.paused_until = self.paused_until.max(context.now + milliseconds * MS);
         context.log(|| format!("instance {} is paused for {milliseconds} ms", self.index));
     }
-    /// Returns the connections to storage nodes. Those still in the handshake are included, because a
-    /// greeting may have arrived without being read.
+    /// Returns the connections to storage nodes. Those still in the handshake are included, because the
+    /// node's handshake reply may have arrived without being read yet.
     pub(crate) fn links(&self) -> Vec<SimConnection> {
         let link = |node: usize| {
             let generation = self.connections[node].as_ref()?.generation;
@@ -252,14 +257,15 @@ impl SimInstance {
     /// nodes are handled on arrival instead.
     pub(crate) fn tick(&mut self, context: &mut SimContext) {
         if context.now < self.tick_at {
-            return; // Superseded by an earlier tick.
+            return; // This tick was superseded by one scheduled for an earlier time.
         }
         self.tick_at = Micros::MAX;
         for ask in std::mem::take(&mut self.queued_requests) {
             self.step(Happening::Request(ask), context);
         }
         let low = self.engine.low_water_mark();
-        // Purge only in some ticks, so that some writers find a tombstone where others find no row.
+        // Purge tombstones from the cache only in some ticks, so that for a deleted key some writers find a
+        // tombstone and others find nothing.
         if self.engine.cache.may_purge(&low) && context.random.chance(PURGE_PERCENT) {
             self.engine.cache.purge(&low);
         }
@@ -286,7 +292,7 @@ impl SimInstance {
         let (here, there) = (ProcessId::Instance(self.index), ProcessId::Node(node));
         let cut = |from, to| context.net.partitioned_until(from, to, context.now).is_some();
         if cut(here, there) || cut(there, here) {
-            return; // A handshake needs both directions.
+            return; // The handshake fails unless messages pass in both directions.
         }
         self.generation += 1;
         let (generation, greeted, records) = (self.generation, false, BTreeMap::new());
@@ -331,7 +337,7 @@ impl SimInstance {
         if incarnation_of(envelope.generation) != self.incarnation {
             return;
         }
-        let bound = crate::net::ordered(&envelope.body);
+        let bound = crate::net::requires_ordering(&envelope.body);
         let MessageBody::Reply(mut reply) = envelope.body else { return };
         let of = self.connections[node].as_mut().filter(|one| one.generation == envelope.generation);
         if let (Reply::Index { lease, .. }, None) = (&mut reply, &of) {
@@ -360,7 +366,7 @@ impl SimInstance {
             && !bound
             && !uncounted
         {
-            return; // Outdated reply, which a real connection would have delivered earlier.
+            return; // Drop this outdated reply. A real connection delivers in order, so it would have arrived before the newer ones.
         }
         if self.reported_generations[node].join(&envelope.disk_generations) != self.reported_generations[node]
         {
@@ -392,11 +398,11 @@ impl SimInstance {
     // ---- state machine ----
 
     /// Queues a request for the state machine and schedules a tick.
-    fn queue_request(&mut self, ask: SessionRequest<SessionRequesters>, context: &mut SimContext) {
+    fn queue_request(&mut self, ask: SessionRequest<SimReplyHandles>, context: &mut SimContext) {
         self.queued_requests.push(ask);
         self.schedule_tick_soon(context);
     }
-    /// Finishes in-flight commits and gives up the writer slot, permanently if the instance is shutting down.
+    /// Finishes in-flight commits and gives up the writer role, permanently if the instance is shutting down.
     pub(crate) fn step_down(&mut self, context: &mut SimContext) {
         self.queue_request(
             SessionRequest::StepDown { permanent: self.shutting_down, requester: self.shutting_down },
@@ -408,21 +414,21 @@ impl SimInstance {
         self.clock.time(context.now).as_millis() < u128::from(self.reads_until)
     }
 
-    /// Returns whether a read lease makes reads of the applied state linearizable, regardless of other
-    /// writers.
+    /// Returns whether the instance holds a read lease, which makes its local reads linearizable even though
+    /// other instances write.
     fn has_read_lease(&self, context: &SimContext) -> bool {
         self.clock.time(context.now).as_millis() < u128::from(self.linearizable_until)
     }
 
-    fn step(&mut self, event: Happening<SessionRequesters>, context: &mut SimContext) {
+    fn step(&mut self, event: Happening<SimReplyHandles>, context: &mut SimContext) {
         let mut actions = Vec::new();
         self.machine.step(event, self.clock.time(context.now), &mut actions);
         for action in actions {
-            self.perform(action, context);
+            self.perform_action(action, context);
         }
     }
 
-    fn perform(&mut self, action: InstanceAction<SessionRequesters>, context: &mut SimContext) {
+    fn perform_action(&mut self, action: InstanceAction<SimReplyHandles>, context: &mut SimContext) {
         match action {
             InstanceAction::Send(node, request) => {
                 context.oracle.observe_request(&request);

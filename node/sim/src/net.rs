@@ -3,10 +3,10 @@
 //! Protocol messages are *unordered*. Each may be lost, delayed, reordered or duplicated, and one from an
 //! older connection may still arrive. A connection that has lost a message eventually breaks, as with TCP.
 //!
-//! Messages that depend on a connection (handshake, heartbeats, topology, the feed and bulk payload
-//! fragments) are *ordered*, as with TCP. A loss delays them, a partition holds them back, and a broken
-//! connection drops them. Bulk data (the feed and fragments) has its own queue, and is slow on a slow link.
-//! Partitions are directional, so requests may pass while replies do not.
+//! Messages that depend on a connection (handshake, heartbeats, topology, the feed of decided transactions,
+//! and uploads of large transactions) are *ordered*, as with TCP. A loss delays them, a partition holds them
+//! back, and a broken connection drops them. Bulk data (the feed and the uploads) has its own queue, and is
+//! slow on a slow link. Partitions are directional, so requests may pass while replies do not.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,15 +67,15 @@ fn is_bulk(body: &MessageBody) -> bool {
     }
 }
 
-/// Each incarnation of an instance gets this many connection generations, so that a reply to an older
-/// incarnation is never mistaken for a current one.
+/// Size of the range of connection numbers (generations) reserved for each start of an instance, so that a
+/// reply sent to the instance before a restart is never mistaken for a current one.
 pub(crate) const CONNECTIONS_PER_INCARNATION: u64 = 1 << 20;
 
 /// Upper bound on the process numbers encoded in a connection ID.
 const PROCESSES_MAX: u64 = 64;
 
-/// Returns the ID by which a storage node knows a connection. It encodes the peer and grows with the
-/// connection's generation.
+/// Returns the ID by which a storage node knows a connection. The ID encodes the peer, and increases with
+/// each reconnection (generation).
 pub(crate) fn encode_connection_id(from: ProcessId, generation: u64) -> ConnectionId {
     let process = match from {
         ProcessId::Node(index) => 2 * index,
@@ -84,7 +84,7 @@ pub(crate) fn encode_connection_id(from: ProcessId, generation: u64) -> Connecti
     ConnectionId(generation * PROCESSES_MAX + process as u64)
 }
 
-/// Returns the peer and the generation of a connection.
+/// Decodes a connection ID into the peer and the number (generation) of its connection.
 pub(crate) fn decode_connection_id(ConnectionId(number): ConnectionId) -> (ProcessId, u64) {
     let (process, generation) = ((number % PROCESSES_MAX) as usize, number / PROCESSES_MAX);
     (
@@ -114,10 +114,10 @@ pub(crate) struct SimConnection {
 pub(crate) struct Envelope {
     pub(crate) from: IncarnationId,
     pub(crate) to: ProcessId,
-    /// Generation of the connection that carries the message.
+    /// The number of the connection that carries the message. It increases with each reconnection.
     pub(crate) generation: u64,
-    /// For a storage node's reply, the disk generations under which it was given. A real connection sends
-    /// them once, before the first such reply.
+    /// For a storage node's reply, the disk generations (counters of disk replacements) that the node knew
+    /// when it replied. A real connection sends them only once, before the first reply to which they apply.
     pub(crate) disk_generations: DiskGenerations,
     pub(crate) body: MessageBody,
 }
@@ -141,7 +141,7 @@ pub(crate) enum SimEvent {
     InjectFaults,
     /// A storage node restarts.
     NodeStart(usize),
-    /// A storage node that is too far behind exits, to be readmitted as a new disk.
+    /// A storage node that has fallen too far behind exits, to rejoin the volume with an empty disk.
     NodeLeaves(IncarnationId),
     /// An instance starts.
     InstanceStart(usize),
@@ -157,10 +157,10 @@ pub(crate) struct SimNetwork {
     /// Partitioned directed links, and when each partition ends.
     partition: BTreeMap<(ProcessId, ProcessId), Micros>,
     /// Arrival time of the last ordered message on each directed link, separately for bulk data.
-    ordered: BTreeMap<(ProcessId, ProcessId, bool), Micros>,
+    requires_ordering: BTreeMap<(ProcessId, ProcessId, bool), Micros>,
     /// Slow directed links: when the slowdown ends, and the transfer time per kilobyte.
     slow: BTreeMap<(ProcessId, ProcessId), (Micros, Micros)>,
-    /// Heartbeats queue behind bulk data (an injected bug).
+    /// Whether heartbeats queue behind large data transfers (an injected bug).
     pub(crate) one_queue: bool,
     /// Connections that have lost a message and will therefore break.
     broken: BTreeSet<u64>,
@@ -175,7 +175,7 @@ impl SimNetwork {
             queue: BTreeMap::new(),
             next: 0,
             partition: BTreeMap::new(),
-            ordered: BTreeMap::new(),
+            requires_ordering: BTreeMap::new(),
             slow: BTreeMap::new(),
             one_queue: false,
             broken: BTreeSet::new(),
@@ -206,10 +206,10 @@ impl SimNetwork {
         let mut soon = now;
         for ((mut at, number), event) in std::mem::take(&mut self.queue) {
             match &event {
-                SimEvent::Deliver(envelope) if ordered(&envelope.body) => {
+                SimEvent::Deliver(envelope) if requires_ordering(&envelope.body) => {
                     soon += 10;
                     at = soon;
-                    self.ordered.insert(
+                    self.requires_ordering.insert(
                         (envelope.from.process, envelope.to, self.uses_bulk_queue(&envelope.body)),
                         at,
                     );
@@ -224,27 +224,29 @@ impl SimNetwork {
         }
     }
     pub(crate) fn send(&mut self, envelope: Envelope, now: Micros, random: &mut Random) {
-        if ordered(&envelope.body) {
+        if requires_ordering(&envelope.body) {
             self.send_ordered(envelope, now, random);
         } else {
             self.send_unordered(envelope, now, random);
         }
     }
 
-    /// Breaks a connection. The instance notices first, once the link allows it, and then closes its end. A
-    /// storage node relies on this: a closed connection means that the instance knows or is dead.
+    /// Breaks a connection. The instance notices first, once no partition prevents that, and then closes its
+    /// end. A storage node relies on this order: when it sees a closed connection, the instance is either
+    /// aware of that or dead.
     pub(crate) fn break_connection(&mut self, link: SimConnection, at: Micros, random: &mut Random) {
         let begin = self
             .partitioned_until(ProcessId::Node(link.node), ProcessId::Instance(link.instance), at)
             .unwrap_or(at);
         self.schedule(begin + random.below(4 * MS), SimEvent::InstanceDisconnected(link));
     }
-    /// Closes the instance's end of a connection. The storage node notices once the link allows it and all
-    /// earlier messages have arrived. Otherwise it would mistake a late handshake for a live connection.
+    /// Closes the instance's end of a connection. The storage node notices once no partition prevents that
+    /// and all earlier messages have arrived. If it noticed sooner, it would mistake a late handshake for a
+    /// live connection.
     pub(crate) fn close_from_instance(&mut self, link: SimConnection, now: Micros, random: &mut Random) {
         let (from, to) = (ProcessId::Instance(link.instance), ProcessId::Node(link.node));
         let begin = self.partitioned_until(from, to, now).unwrap_or(now);
-        let last = [false, true].map(|bulk| self.ordered.get(&(from, to, bulk)).copied());
+        let last = [false, true].map(|bulk| self.requires_ordering.get(&(from, to, bulk)).copied());
         let after_last_message = last.into_iter().flatten().max().map_or(0, |last| last + 1);
         let at = (begin + random.below(4 * MS)).max(after_last_message);
         self.schedule(at, SimEvent::NodeDisconnected { link, ended: true });
@@ -301,7 +303,7 @@ impl SimNetwork {
             at += random.between(40, 250) * MS; // Retransmitted by the transport.
         }
         let uses_bulk_queue = self.uses_bulk_queue(&envelope.body);
-        let last = self.ordered.entry((link.0, link.1, uses_bulk_queue)).or_default();
+        let last = self.requires_ordering.entry((link.0, link.1, uses_bulk_queue)).or_default();
         at = at.max(*last + 1);
         if let Some((_, kilobyte)) = self.slow.get(&link).filter(|(until, _)| *until > now)
             && is_bulk(&envelope.body)
@@ -315,7 +317,7 @@ impl SimNetwork {
 }
 
 /// Returns whether the node relies on the order of such messages within a connection.
-pub(crate) fn ordered(body: &MessageBody) -> bool {
+pub(crate) fn requires_ordering(body: &MessageBody) -> bool {
     match body {
         MessageBody::Request(request) => {
             matches!(

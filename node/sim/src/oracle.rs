@@ -7,7 +7,7 @@
 //! | a stream has no gaps: all processes agree that skipped transactions were aborted | [`Oracle::check_applied`] |
 //! | the applied transactions are causally closed | [`Oracle::check_applied`] |
 //! | a snapshot is the same wherever it is read | [`Oracle::check_read`], [`Oracle::check_block`] |
-//! | a write has seen the version that it follows, purged or not | [`Oracle::check_bases`] |
+//! | a write has seen the version that it follows, purged or not | [`Oracle::check_base_versions`] |
 //! | no lock outlives its transaction | `SimEngine::check_locks` |
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -42,7 +42,7 @@ pub struct SimReport {
     pub unavailable: u64,
     /// Transactions whose client did not learn the outcome.
     pub unknown: u64,
-    /// Reads of blocks from storage.
+    /// Number of blocks of rows that instances read from storage.
     pub fetches: u64,
     /// Committed transactions that wrote something.
     pub written: u64,
@@ -51,7 +51,7 @@ pub struct SimReport {
     pub readmitted: u64,
     /// Ballots started to recover transactions.
     pub ballots: u64,
-    /// Checkpoints taken for base backups.
+    /// Number of checkpoints (consistent copies of a storage node's rows) taken for base backups.
     pub checkpoints: u64,
     pub indexes_built: u64,
     /// Tombstones that storage nodes removed.
@@ -62,29 +62,29 @@ pub struct SimReport {
 }
 
 pub(crate) struct Oracle {
-    /// The clients' history. Each incarnation counts as a separate instance, because its successor may show
-    /// an older state.
+    /// The history of client operations. A restarted instance counts as a separate instance, because it may
+    /// show an older state than before the restart.
     pub(crate) history: History,
     pub(crate) workload: Workload,
     /// Every key that the workload can use.
     pub(crate) keys: Vec<Key>,
     pub(crate) counts: SimReport,
-    /// Clients start no new transactions.
+    /// Whether the clients have stopped starting new transactions.
     pub(crate) clients_stopped: bool,
     /// Time since which storage has been available to all instances.
     pub(crate) available_since: u64,
     /// The outcome of every decided transaction.
     pub(crate) decisions: BTreeMap<TxnId, TxnOutcome>,
     bodies: HashMap<TxnId, SharedTxn>,
-    /// Committed versions by key and height.
+    /// The committed versions, by key and version number.
     versions: BTreeMap<Key, BTreeMap<Height, (TxnId, Option<Bytes>)>>,
-    /// The last sequence number of each closed stream, as concluded by any process.
+    /// The last sequence number of each writer epoch that has ended, as concluded by any process.
     ends: BTreeMap<StreamId, Seq>,
-    /// How far each storage node has ordered the decided history.
+    /// For each storage node, the position up to which it has put the decided transactions in order.
     nodes: Vec<VersionVector>,
-    /// The bytes of each bulk payload that have been sent to any node.
+    /// For each large transaction, the bytes of its data that have been sent to any storage node.
     records: BTreeMap<BulkPayloadId, Vec<u8>>,
-    /// Transactions that received a stale vote.
+    /// Transactions that a storage node rejected because they were based on an outdated version.
     stale: BTreeSet<TxnId>,
     pub(crate) elements: u32,
     /// The latest acknowledged commit of each writer slot.
@@ -208,17 +208,17 @@ impl Oracle {
         (txn.outcome, txn.ended) = (outcome, now);
     }
 
-    // ---- streams ----
+    // ---- ordering of transactions ----
 
-    /// Checks the feed items that a storage node has put in order.
+    /// Checks the decided transactions that a storage node has put in order for its subscribers.
     pub(crate) fn record_ordered(&mut self, node: usize, items: &[FeedItem]) {
         let mut at = std::mem::take(&mut self.nodes[node]);
         self.check_applied(&mut at, items);
         self.nodes[node] = at;
     }
 
-    /// Checks the feed items that a process at position `at` applies, and advances `at`. Items that it has
-    /// already applied are skipped.
+    /// Checks the decided transactions that a process at position `at` applies, and advances `at`.
+    /// Transactions that it has already applied are skipped.
     pub(crate) fn check_applied(&mut self, at: &mut VersionVector, items: &[FeedItem]) {
         for item in items {
             match item {
@@ -242,8 +242,8 @@ impl Oracle {
         }
     }
 
-    /// Returns whether any commit lies between the positions. Aborted ones do not count, because a backlog
-    /// reports them late.
+    /// Returns whether any transaction of the writer slot committed between the two positions. Aborted
+    /// transactions do not count, because a subscriber that is catching up learns of them late.
     fn has_commit_between(&self, writer_slot: WriterSlot, from: StreamPosition, to: StreamPosition) -> bool {
         let id = |at: StreamPosition| TxnId { writer_slot, epoch: at.epoch, seq: at.seq };
         let mut between = self.decisions.range(..=id(to)).rev().take_while(|(txn, _)| **txn > id(from));
@@ -310,7 +310,7 @@ impl Oracle {
             self.check_read(key, at, rows.get(key).copied());
         }
     }
-    /// Asserts that a block from a storage node contains the correct versions.
+    /// Asserts that a block of rows from a storage node contains the correct versions.
     pub(crate) fn check_block(&self, block: &RowBlock, node: usize) {
         let inside = |key: &Key| *key >= block.start && block.end.as_ref().is_none_or(|end| key < end);
         let mut rows = block.rows.iter().map(|row| (&row.key, &row.versions[0])).peekable();
@@ -325,8 +325,8 @@ impl Oracle {
 
     // ---- final checks ----
 
-    /// Asserts that every committed write directly follows the base version that it names.
-    pub(crate) fn check_bases(&self) {
+    /// Asserts that every committed write directly follows the version that it claims to replace.
+    pub(crate) fn check_base_versions(&self) {
         for (txn, _) in self.decisions.iter().filter(|(_, outcome)| **outcome == TxnOutcome::Commit) {
             let Some(body) = self.bodies.get(txn) else { continue };
             for write in &body.writes {
@@ -353,7 +353,7 @@ impl Oracle {
         self.counts.indexes_built = check_indexes(self.committed());
     }
     /// Asserts that no row was deleted while a transaction that the deletion had not seen referenced it.
-    pub(crate) fn check_orphans(&self, rows: &BTreeMap<Key, RowVersion>) {
+    pub(crate) fn check_no_orphan_rows(&self, rows: &BTreeMap<Key, RowVersion>) {
         let writes = |txn: &SharedTxn, key: &Key| txn.writes.iter().any(|write| write.key == *key);
         let mut checked: BTreeMap<&Key, Vec<(TxnId, Height)>> = BTreeMap::new();
         for txn in self.committed() {
@@ -375,10 +375,11 @@ impl Oracle {
             rows.keys().find(|key| exists(key) && parent_key(key).is_some_and(|parent| !exists(&parent)));
         assert!(orphan.is_none(), "{orphan:?} has no parent");
     }
-    /// Asserts that every stale vote was justified by a newer version, unless the transaction could not have
-    /// been applied anyway.
-    pub(crate) fn check_stale(&self) {
-        // Only versions from other transactions count, because this one may have committed despite the vote.
+    /// Asserts that a transaction was rejected as stale only if one of its keys really had a newer version.
+    /// Transactions that the row store could not have applied anyway are exempt.
+    pub(crate) fn check_stale_rejections(&self) {
+        // Count only versions written by other transactions, because this transaction may have committed
+        // despite one node's rejection.
         let replaced = |key: &Key, base: Option<KeyVersion>, body: &SharedTxn| {
             let mut others =
                 self.versions.get(key).into_iter().flatten().filter(|(_, (by, _))| *by != body.id);
@@ -397,7 +398,8 @@ impl Oracle {
             assert!(overtaken, "{} was rejected as stale, but no version is newer than its bases", body.id);
         }
     }
-    /// Returns whether the incarnation has had an append acknowledged that began at `since` or later.
+    /// Returns whether this incarnation of an instance has acknowledged a list append that began at `since`
+    /// or later.
     pub(crate) fn has_committed_since(&self, run: u64, since: u64) -> bool {
         let acknowledged = |txn: &Transaction| {
             let mut actions = txn.operations.iter().map(|operation| &operation.action);
@@ -408,7 +410,7 @@ impl Oracle {
         recent.into_iter().any(|txn| txn.instance == run as usize && acknowledged(txn))
     }
     /// Returns the number of committed transactions that wrote something.
-    pub(crate) fn written(&self) -> u64 {
+    pub(crate) fn committed_write_count(&self) -> u64 {
         self.decisions.values().filter(|outcome| **outcome == TxnOutcome::Commit).count() as u64
     }
 }

@@ -23,17 +23,18 @@ struct RowStoreState {
     history: BTreeMap<Key, Vec<(TxnId, RowVersion)>>,
     txns: BTreeMap<TxnId, SharedTxn>,
     applied: VersionVector,
-    /// Transaction records up to this vector may have been dropped.
+    /// The stored copies of transactions up to this version vector may have been dropped.
     dropped: VersionVector,
-    /// Snapshots at or after this vector find every version that they can see.
+    /// The oldest version vector at which a read snapshot still finds every row version that is visible to
+    /// it.
     complete_from: VersionVector,
     /// Tombstones up to this vector may have been purged.
     purged: VersionVector,
 }
 
-/// The result of reading the stored history of decided transactions.
-pub(crate) enum BacklogRead {
-    /// Feed items in order, and the position that the reader reaches with them.
+/// The result of reading past transactions for a subscriber that is catching up.
+pub(crate) enum TxnBacklogResult {
+    /// The transactions in order, and the position that the subscriber reaches by applying them.
     Items(Vec<FeedItem>, VersionVector),
     /// The requested transaction records have been dropped.
     Dropped,
@@ -42,10 +43,10 @@ pub(crate) enum BacklogRead {
 pub(crate) struct SimRowStore {
     state: RowStoreState,
     durable: RowStoreState,
-    /// Changes since the durable state.
-    since: Vec<(Vec<FeedItem>, VersionVector)>,
+    /// Changes that have been applied since the rows were last made durable.
+    txns_since: Vec<(Vec<FeedItem>, VersionVector)>,
     retained_max: usize,
-    /// The purge stage. Changes to it are durable immediately.
+    /// The stage of enabling tombstone purging. A change of stage is durable immediately.
     pub(crate) stage: PurgeStage,
 }
 
@@ -97,7 +98,7 @@ impl SimRowStore {
     /// Creates an empty row store that retains about `retained_max` transaction records for lagging readers.
     pub(crate) fn new(retained_max: usize) -> SimRowStore {
         let (state, durable) = (RowStoreState::default(), RowStoreState::default());
-        SimRowStore { state, durable, since: Vec::new(), retained_max, stage: PurgeStage::Inactive }
+        SimRowStore { state, durable, txns_since: Vec::new(), retained_max, stage: PurgeStage::Inactive }
     }
     /// Durably replaces the rows with those of a checkpoint.
     pub(crate) fn bootstrap_from(&mut self, checkpoint: &VolumeCheckpoint) {
@@ -112,11 +113,11 @@ impl SimRowStore {
         };
         (self.stage, self.state.purged) = checkpoint.purge.clone();
         self.durable = self.state.clone();
-        self.since.clear();
+        self.txns_since.clear();
     }
     pub(crate) fn apply(&mut self, items: Vec<FeedItem>, low: &VersionVector) {
         self.state.apply(&items, low, self.retained_max);
-        self.since.push((items, low.clone()));
+        self.txns_since.push((items, low.clone()));
     }
     pub(crate) fn applied(&self) -> &VersionVector {
         &self.state.applied
@@ -133,7 +134,7 @@ impl SimRowStore {
     }
     /// Returns the transactions that a snapshot at `known` does not see, or `None` if some of their records
     /// were dropped.
-    pub(crate) fn since(&self, known: &VersionVector) -> Option<Vec<SharedTxn>> {
+    pub(crate) fn txns_since(&self, known: &VersionVector) -> Option<Vec<SharedTxn>> {
         let new = self.state.txns.values().filter(|txn| !known.sees(txn.id));
         known.covers(&self.state.dropped).then(|| new.cloned().collect())
     }
@@ -142,9 +143,9 @@ impl SimRowStore {
         &self.state.latest
     }
     pub(crate) fn persist(&mut self) {
-        if !self.since.is_empty() {
+        if !self.txns_since.is_empty() {
             self.durable = self.state.clone();
-            self.since.clear();
+            self.txns_since.clear();
         }
     }
     /// Makes the rows durable and removes some of the purgeable tombstones, as a compaction does. Returns how
@@ -159,13 +160,14 @@ impl SimRowStore {
         let gone = latest.extract_if(.., |_, version| is_purgeable(version, purged) && random.chance(70));
         let count = gone.map(|(key, _)| history.remove(&key)).count();
         self.durable = self.state.clone();
-        self.since.clear();
+        self.txns_since.clear();
         count as u64
     }
     pub(crate) fn purged(&self) -> &VersionVector {
         &self.state.purged
     }
-    /// Returns the purge stage and horizon to store in a base backup.
+    /// Returns the state of tombstone purging to store in a base backup: its stage, and the version vector up
+    /// to which tombstones may have been purged.
     pub(crate) fn purge_state(&self) -> (PurgeStage, VersionVector) {
         (self.stage, self.state.purged.clone())
     }
@@ -174,18 +176,19 @@ impl SimRowStore {
         self.state.latest.iter().filter(|(_, version)| version.value.is_some())
     }
     pub(crate) fn lose_power(&mut self, random: &mut Random) {
-        let kept = random.below(self.since.len() as u64 + 1) as usize;
-        self.since.truncate(kept);
+        let kept = random.below(self.txns_since.len() as u64 + 1) as usize;
+        self.txns_since.truncate(kept);
         self.state = self.durable.clone();
-        for (items, low) in &self.since {
+        for (items, low) in &self.txns_since {
             self.state.apply(items, low, self.retained_max);
         }
     }
-    /// Discards all rows to start a full copy from another node, as of `base` or later.
-    pub(crate) fn begin_copy(&mut self, base: &VersionVector) {
+    /// Discards all rows in order to copy them from another node. The copied rows will be at least as recent
+    /// as `base`.
+    pub(crate) fn begin_full_copy(&mut self, base: &VersionVector) {
         self.state =
             RowStoreState { applied: base.clone(), dropped: base.clone(), ..RowStoreState::default() };
-        self.since.clear();
+        self.txns_since.clear();
     }
     /// Stores the newest version of each copied row, unless a newer one is already stored.
     pub(crate) fn copy(&mut self, rows: &[RowVersions]) {
@@ -197,14 +200,15 @@ impl SimRowStore {
             }
         }
     }
-    /// Completes a full copy up to the vector `reach`, and makes it durable.
-    pub(crate) fn end_copy(&mut self, reach: &VersionVector) {
+    /// Completes a copy of all rows from another node, and makes it durable. The copied rows contain versions
+    /// up to `reach`.
+    pub(crate) fn end_full_copy(&mut self, reach: &VersionVector) {
         self.state.complete_from.join(reach);
         if self.stage == PurgeStage::Active {
             self.state.purged.join(reach);
         }
         self.durable = self.state.clone();
-        self.since.clear();
+        self.txns_since.clear();
     }
     pub(crate) fn wipe(&mut self) {
         *self = SimRowStore::new(self.retained_max);
@@ -256,10 +260,11 @@ impl SimRowStore {
         versions
     }
 
-    /// Returns up to `items_max` items of the decided history after `from`.
-    pub(crate) fn backlog(&self, from: &VersionVector, items_max: usize) -> BacklogRead {
+    /// Returns up to `items_max` of the decided transactions after `from`, for a subscriber that is catching
+    /// up.
+    pub(crate) fn backlog(&self, from: &VersionVector, items_max: usize) -> TxnBacklogResult {
         if !from.covers(&self.state.dropped) {
-            return BacklogRead::Dropped;
+            return TxnBacklogResult::Dropped;
         }
         let mut at = from.clone();
         let mut items = Vec::new();
@@ -290,7 +295,7 @@ impl SimRowStore {
         {
             items.push(FeedItem::Advance { writer_slot, to: at.get(writer_slot) });
         }
-        BacklogRead::Items(items, at)
+        TxnBacklogResult::Items(items, at)
     }
 
     fn next_commit(

@@ -26,7 +26,7 @@ use node_core::state_machine::{
 use node_core::txn::SharedTxn;
 use node_core::wire::{BlockRequest, FeedItem, Membership, Reply, Request, Wire, WireReader};
 
-use crate::bulk_payloads::SimPayloadStore;
+use crate::bulk_payloads::SimBulkPayloadStore;
 use crate::checkpoints::SimBaseBackup;
 use crate::context::SimContext;
 use crate::disk::{LogContents, SimDisk};
@@ -34,8 +34,8 @@ use crate::faults::SimBug;
 use crate::net::{IncarnationId, MS, Micros, ProcessId, SimEvent};
 use crate::rows::SimRowStore;
 
-/// The limits are smaller than in production, so that simulations reach them and a full copy takes several
-/// blocks.
+/// The storage node's limits. They are smaller than in production, so that simulations reach them and copying
+/// all rows to a new disk takes several requests.
 const LIMITS: StorageLimits = StorageLimits {
     undecided_max: 16,
     ahead_max: 16,
@@ -44,20 +44,20 @@ const LIMITS: StorageLimits = StorageLimits {
     stuck_bytes_max: 16_000,
     join: readmission::JoinLimits { response_timeout_ms: 1_000, settle_timeout_ms: 5_000, block_bytes: 200 },
 };
-/// How long a departed instance is still listed. It is shorter than in production, so that it expires within
-/// a simulation.
+/// How long a storage node still lists an instance that has disconnected. It is shorter than in production,
+/// so that it expires within a simulation.
 const DEPARTED_MS: Millis = 1_500;
 const TICK_INTERVAL: Micros = 50 * MS;
-/// Percentage of ticks in which the rows are purged.
+/// Percentage of ticks in which tombstones are purged from the row store.
 const PURGE_PERCENT: u64 = 10;
 const STATUS_INTERVAL: Micros = 200 * MS;
 /// How often a node checks whether its disk is full.
 const DISK_CHECK_INTERVAL: Micros = 500 * MS;
 
-/// The rows as the acceptor sees them.
+/// The view of the row store that the acceptor uses to vote on transactions.
 struct AcceptorRows<'a> {
     rows: &'a SimRowStore,
-    records: &'a SimPayloadStore,
+    records: &'a SimBulkPayloadStore,
 }
 
 impl RowLookup for AcceptorRows<'_> {
@@ -71,7 +71,7 @@ impl RowLookup for AcceptorRows<'_> {
         self.records.is_storable(record)
     }
     fn applied_since(&mut self, known: &VersionVector) -> Option<Vec<SharedTxn>> {
-        self.rows.since(known)
+        self.rows.txns_since(known)
     }
     fn purge_horizon(&mut self) -> VersionVector {
         self.rows.purged().clone()
@@ -120,15 +120,16 @@ pub(crate) struct VolatileState {
     inbox: VecDeque<StorageTask>,
     /// A log write is in progress.
     writing: bool,
-    /// Time of the next scheduled batch, if any.
+    /// Time at which the node next processes its queued tasks, if that is scheduled.
     next_batch_at: Option<Micros>,
-    /// The disk generations under which replies are currently given.
+    /// The disk generations (counters of each node's disk replacements) that the node currently attaches to
+    /// its replies.
     disk_generations: DiskGenerations,
-    /// The disk generations that each peer has reported.
+    /// The disk generations (counters of each node's disk replacements) that each peer has reported.
     peer_generations: Vec<DiskGenerations>,
     disk_full: bool,
     disk_checked: Micros,
-    /// A full copy of the rows has become durable.
+    /// Whether the rows copied from another node to a new disk have become durable.
     copied: bool,
     rows_queue: VecDeque<FeedItem>,
     /// The queued rows must be made durable once they are applied.
@@ -139,7 +140,7 @@ pub(crate) struct VolatileState {
     reads: Vec<WaitingRead>,
     low: VersionVector,
     status_at: Micros,
-    /// What had been acknowledged to clients when each checkpoint was requested.
+    /// For each checkpoint request, the commits that had been acknowledged to clients at that time.
     pub(crate) requested_checkpoints: Vec<VersionVector>,
     /// The position of each completed checkpoint, by request number.
     pub(crate) completed_checkpoints: BTreeMap<u64, VersionVector>,
@@ -151,13 +152,15 @@ pub(crate) struct SimStorageNode {
     pub(crate) incarnation: u64,
     quorum: Quorum,
     pub(crate) disk: SimDisk,
-    pub(crate) records: SimPayloadStore,
+    pub(crate) records: SimBulkPayloadStore,
     pub(crate) rows: SimRowStore,
     pub(crate) membership: Membership,
-    /// The disk's generation, which is durable like the membership.
+    /// The disk's generation, which increases when the disk is replaced. Like the node's membership, it
+    /// survives crashes.
     generation: DiskGeneration,
     pub(crate) live: Option<VolatileState>,
-    /// The base backup that the disk bootstraps from until its volume has formed.
+    /// The base backup from which the disk is initialized at each start, until the storage nodes have formed
+    /// the volume.
     pub(crate) base_backup: Option<SimBaseBackup>,
     feed_bytes: usize,
 }
@@ -173,7 +176,7 @@ impl SimStorageNode {
             incarnation: 0,
             quorum,
             disk: SimDisk::new(segment_batches),
-            records: SimPayloadStore::default(),
+            records: SimBulkPayloadStore::default(),
             rows: SimRowStore::new(retained),
             membership: Membership::Empty,
             generation: DiskGeneration::default(),
@@ -281,8 +284,8 @@ impl SimStorageNode {
         self.schedule_next_batch(context);
     }
 
-    /// Starts this incarnation's log with a checkpoint record before the node serves. If the disk is full,
-    /// the first successful write does so instead.
+    /// Starts a new log segment with a checkpoint of the acceptor's state, before the restarted node serves
+    /// requests. If the disk is full, the first successful write starts the segment instead.
     fn begin_segment(&mut self, acceptor: &Acceptor, context: &mut SimContext) -> Option<u64> {
         let checkpoint = acceptor.checkpoint_records().iter().map(Wire::to_bytes).collect();
         if self.disk.write(checkpoint, true, context.now, &mut context.random).is_some()
@@ -293,16 +296,17 @@ impl SimStorageNode {
         self.disk.newest_segment()
     }
 
-    /// Marks the node as having lost its promises, so that it stops voting.
+    /// Marks the node as having lost its Paxos promises, so that it stops voting.
     ///
-    /// It is later readmitted as a new disk; see `node_core::join`.
+    /// The node later rejoins the volume with an empty disk; see `node_core::readmission`.
     pub(crate) fn mark_lost(&mut self, reason: &str, context: &mut SimContext) {
         self.membership = membership::lost(self.membership);
         self.disk.wipe();
         context.log(|| format!("node {} is lost: {reason}", self.index));
     }
 
-    /// Initializes the disk from its base backup. This is repeated at each start until the volume has formed.
+    /// Initializes the disk from its base backup. This is repeated at each start until the storage nodes have
+    /// formed the volume.
     fn bootstrap_from(&mut self, seed: &SimBaseBackup, acceptor: &mut Acceptor) {
         self.disk.wipe();
         self.rows.bootstrap_from(seed);
@@ -371,7 +375,7 @@ impl SimStorageNode {
     pub(crate) fn lose_disk(&mut self, context: &mut SimContext) {
         self.crash(true, context);
         self.disk.wipe();
-        self.records = SimPayloadStore::default();
+        self.records = SimBulkPayloadStore::default();
         self.rows.wipe();
         if context.injected_bug != SimBug::PromiseLostWithDisk {
             self.membership = Membership::Empty;
@@ -437,8 +441,8 @@ impl SimStorageNode {
             StorageTask::PeerReply { peer, disk_generations, reply } => {
                 let Some(live) = &mut self.live else { return };
                 let newest = live.peer_generations[peer].join(&disk_generations);
-                // The replies listed here do not come from the storage thread, so their generations do not
-                // matter.
+                // These replies do not come from the peer's storage thread, so it does not matter whether
+                // their disk generations are outdated.
                 let labelled = !matches!(
                     reply,
                     Reply::StatusIs { .. }
@@ -449,7 +453,7 @@ impl SimStorageNode {
                         | Reply::Unheld { .. }
                 );
                 if newest != disk_generations && labelled {
-                    return; // Outdated reply, which a real connection would have delivered earlier.
+                    return; // Drop this outdated reply. A real connection delivers in order, so it would have arrived before the newer ones.
                 }
                 let changed = newest != std::mem::replace(&mut live.peer_generations[peer], newest);
                 self.with_state_machine(|state_machine, node, out| {
@@ -479,7 +483,7 @@ impl SimStorageNode {
         }
     }
 
-    /// Asks the storage thread for a checkpoint.
+    /// Asks the storage thread for a checkpoint, a consistent copy of the rows.
     pub(crate) fn enqueue_checkpoint(&mut self, number: u64, context: &mut SimContext) {
         self.enqueue(StorageTask::Checkpoint(number), context);
     }
@@ -498,7 +502,7 @@ impl SimStorageNode {
         act(&mut live.state_machine, &mut node, &mut live.actions);
     }
 
-    /// Schedules the next batch that the state machine needs even if no request arrives.
+    /// Schedules the next run of the storage state machine, for work that is due even if no request arrives.
     fn schedule_next_batch(&mut self, context: &mut SimContext) {
         let address = self.address();
         let Some(live) = &mut self.live else { return };
@@ -535,7 +539,8 @@ impl SimStorageNode {
         let Some(live) = &mut self.live else { return };
         let now = context.now;
         let late: Vec<WaitingRead> = live.reads.extract_if(.., |read| read.until <= now).collect();
-        // Poll peers on every tick while the volume forms, because everything else waits for that.
+        // Poll the peers on every tick until the storage nodes have formed the volume, because nothing else
+        // can proceed before that.
         let forms = matches!(self.membership, Membership::Empty | Membership::Forming(_));
         let status = forms || now >= live.status_at;
         if status {
@@ -552,7 +557,7 @@ impl SimStorageNode {
         context.net.schedule(now + TICK_INTERVAL, SimEvent::Node(address, SimStorageNode::tick));
     }
 
-    /// Occasionally purges up to the low-water mark, sooner than production does.
+    /// Occasionally purges the tombstones that no read snapshot needs, sooner than production does.
     fn purge(&mut self, context: &mut SimContext) {
         if let Some(live) = &self.live
             && self.is_member()

@@ -43,9 +43,10 @@ pub struct SimConfig {
     pub mode: ClusterMode,
     pub faults: FaultRates,
     pub injected_bug: SimBug,
-    /// If set, every transaction uses a bulk payload, sent in fragments of this size.
+    /// If set, every transaction is treated as large: its writes are uploaded before the commit, in fragments
+    /// of this size.
     pub fragment_bytes: Option<usize>,
-    /// Some transactions write what no storage node can apply.
+    /// Whether some transactions write keys that no storage node can store.
     pub invalid_keys: bool,
     /// Clients also write a table whose index is rebuilt meanwhile.
     pub schema_changes: bool,
@@ -53,9 +54,9 @@ pub struct SimConfig {
     pub mixed_versions: bool,
     /// How long clients work while faults are injected.
     pub duration_ms: u64,
-    /// Checkpoints for base backups are requested at random times.
+    /// Whether consistent copies of the rows (checkpoints for base backups) are requested at random times.
     pub checkpoints: bool,
-    /// An archiver records the decided history.
+    /// Whether an archiver records the decided transactions for point-in-time recovery.
     pub archive: bool,
     /// Print every message.
     pub trace: bool,
@@ -161,8 +162,8 @@ pub struct Simulation {
     suspended: BTreeMap<ProcessId, SuspendedProcess>,
     /// Processes that are starved of CPU: when the starvation ends, and the longest scheduling delay.
     cpu_starved: BTreeMap<ProcessId, (Micros, Micros)>,
-    /// Decides when checkpoints are requested. It is a separate generator, so that everything else happens as
-    /// in a run without checkpoints.
+    /// The random generator that decides when checkpoints are requested. It is separate from the main
+    /// generator, so that the rest of the run is the same as without checkpoints.
     pub(crate) checkpoints: Option<Random>,
     pub(crate) archiver: Option<SimArchiver>,
 }
@@ -186,7 +187,7 @@ impl Simulation {
         Simulation::build(seed, setup, version, None)
     }
 
-    /// Like [`Simulation::new`], but the disks bootstrap from a checkpoint.
+    /// Like [`Simulation::new`], but the disks start with the rows of a checkpoint from another simulation.
     pub fn from_checkpoint(seed: u64, setup: SimConfig, checkpoint: VolumeCheckpoint) -> Simulation {
         Simulation::build(seed, setup, WIRE_VERSION, Some(Rc::new(checkpoint)))
     }
@@ -436,7 +437,7 @@ impl Simulation {
         self.notify_node_down(index);
     }
 
-    /// Breaks all connections to a node. The peers notice once the links allow it.
+    /// Breaks all connections to a storage node. Each peer notices once no partition prevents that.
     fn notify_node_down(&mut self, index: usize) {
         for link in self.links().into_iter().filter(|link| link.node == index) {
             self.break_connection(link, self.context.now);

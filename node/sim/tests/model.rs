@@ -12,7 +12,7 @@ use std::thread;
 use std::time::Duration;
 
 use node_sim::model::catalogue;
-use node_sim::model::run::{CaseTier, ModelCase, ModelReport, run};
+use node_sim::model::run::{ModelCase, ModelReport, ModelTestTier, run};
 
 fn name_filter() -> String {
     std::env::var("ONLY").unwrap_or_default()
@@ -21,9 +21,9 @@ fn name_filter() -> String {
 fn selected_cases() -> Vec<ModelCase> {
     let only = name_filter();
     let tier = match std::env::var("MODEL").unwrap_or_default().as_str() {
-        "" => CaseTier::Quick,
-        "standard" => CaseTier::Standard,
-        "full" => CaseTier::Full,
+        "" => ModelTestTier::Quick,
+        "standard" => ModelTestTier::Standard,
+        "full" => ModelTestTier::Full,
         other => panic!("MODEL must be standard or full, not {other:?}"),
     };
     let chosen =
@@ -66,9 +66,10 @@ fn run_all(cases: &[ModelCase]) -> Vec<ModelReport> {
 fn the_rules_hold_and_every_injected_bug_is_detected() {
     let cases = selected_cases();
     let reports = run_all(&cases);
-    let failed: Vec<&ModelReport> = reports.iter().filter(|report| report.failure.is_some()).collect();
+    let failed: Vec<&ModelReport> =
+        reports.iter().filter(|report| report.describe_failure.is_some()).collect();
     for report in &reports {
-        if report.failure.is_some() || !name_filter().is_empty() {
+        if report.describe_failure.is_some() || !name_filter().is_empty() {
             println!("\n{}: {:?}\n{}", report.name, report.witnessed, report.trace);
         }
     }

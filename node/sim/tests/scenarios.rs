@@ -116,12 +116,12 @@ fn writer_partitioned_from_half_of_six_storage_nodes() {
             world.partition(ProcessId::Node(node), ProcessId::Instance(writer));
         }
         assert!(
-            !world.wait_for_rival(writer, 3_000),
+            !world.wait_for_competing_writer(writer, 3_000),
             "three nodes renew the lease, so the writer keeps its role"
         );
         world.partition(ProcessId::Instance(writer), ProcessId::Node(2));
         world.partition(ProcessId::Node(2), ProcessId::Instance(writer));
-        assert!(world.wait_for_rival(writer, 10_000), "a replica campaigns");
+        assert!(world.wait_for_competing_writer(writer, 10_000), "a replica campaigns");
         world.block_incoming(ProcessId::Instance(writer));
         world.run_for(3_000);
         world.finish();
@@ -278,7 +278,7 @@ fn restarted_storage_node_honours_earlier_leases() {
         world.partition(ProcessId::Node(2), ProcessId::Instance(writer));
         world.crash_node(2, false);
         world.start_node(2);
-        assert!(world.wait_for_rival(writer, 6_000), "a replica campaigns");
+        assert!(world.wait_for_competing_writer(writer, 6_000), "a replica campaigns");
         world.run_for(2_000);
         world.finish();
     }

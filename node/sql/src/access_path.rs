@@ -17,7 +17,7 @@ use node_sql_types::types::{ColumnType, StorageClass, Value};
 
 pub(crate) use self::hash_join::HashJoinKey;
 
-/// The operator of a constraint that SQLite offers.
+/// The comparison operator of a WHERE or join condition that SQLite's planner passes to a virtual table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ConstraintOp {
     Eq,
@@ -33,10 +33,11 @@ pub(crate) enum ConstraintOp {
     Other,
 }
 
-/// A constraint that SQLite offers to a virtual table.
+/// A WHERE or join condition on one column, which SQLite's planner passes to a virtual table so that it can
+/// choose an index.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Constraint {
-    /// Ordinal of the column; the number of columns for `_k`.
+    /// The column's position in the table. The hidden row key column `_k` comes after the last column.
     pub(crate) column: usize,
     pub(crate) op: ConstraintOp,
     pub(crate) usable: bool,
@@ -56,7 +57,8 @@ pub(crate) struct OrderTerm {
 /// The chosen access path, which SQLite stores for us as a 31-bit integer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AccessPath {
-    /// Position in the table's indexes, or `ROWS_BY_HIDDEN_KEY` for a table with a hidden key.
+    /// The position of the index in the table's list of indexes, or `ROWS_BY_HIDDEN_KEY` to scan a table
+    /// without a primary key.
     pub(crate) index: u8,
     /// Number of leading index columns with an equality constraint.
     pub(crate) equal: u8,
@@ -66,7 +68,7 @@ pub(crate) struct AccessPath {
     pub(crate) descending: bool,
     pub(crate) limit: bool,
     pub(crate) offset: bool,
-    /// Look up one row by its key column `_k`.
+    /// Whether the path looks up one row by its row key, which SQLite sees as the hidden column `_k`.
     pub(crate) by_key: bool,
     /// 1-based position of the IN list among the equality columns; 0 if there is none.
     pub(crate) in_position: u8,
@@ -118,7 +120,8 @@ pub(crate) struct AccessPlan {
     pub(crate) path: AccessPath,
     /// The constraints whose values are passed to the scan, in argument order.
     pub(crate) arguments: Vec<usize>,
-    /// Number of leading arguments that SQLite need not check again.
+    /// The number of leading arguments whose constraints the scan enforces, so that SQLite need not check
+    /// them again.
     pub(crate) enforced: usize,
     /// Rows are returned in the requested order.
     pub(crate) ordered: bool,
@@ -235,7 +238,8 @@ fn evaluate_index(
         let equal = constraints.iter().position(|c| {
             usable(c, column) && matches!(c.op, ConstraintOp::Eq | ConstraintOp::Is | ConstraintOp::IsNull)
         });
-        // Use at most one IN list: SQLite would try every combination of several lists.
+        // Use at most one IN list in an index lookup, because SQLite would try every combination of the
+        // values of several lists.
         let another_list = equal.is_some_and(|found| constraints[found].is_in)
             && candidate.equal.iter().any(|&i| constraints[i].is_in);
         if let Some(found) = equal.filter(|_| !another_list) {
@@ -271,7 +275,7 @@ fn evaluate_index(
 }
 
 /// Returns whether the index provides the requested order, and whether it must be scanned backwards. A column
-/// with an IN list is not constant.
+/// compared with an IN list has several values, so unlike an equality column it still affects the order.
 fn index_order(
     table: &TableDef,
     index: &IndexDef,
@@ -288,8 +292,8 @@ fn index_order(
     let constant: Vec<usize> =
         candidate.equal.iter().filter(|&&i| !constraints[i].is_in).map(|&i| constraints[i].column).collect();
     let mut sequence = index.columns.clone();
-    // Entries of a non-unique index continue with the primary key. Those of a unique index do not, and need
-    // no tiebreaker.
+    // Entries of a non-unique index end with the primary key, which orders equal values. Entries of a unique
+    // index do not contain it in their key, and need no tiebreaker.
     if !index.primary
         && !index.unique
         && let Some(primary) = table.primary().filter(|primary| table.has_current_sort_order(primary))
@@ -402,7 +406,8 @@ pub(crate) enum KeySpan {
 enum CoercedValue {
     Null,
     Exact(Value),
-    /// The value lies between this column value and the next one.
+    /// The column cannot hold the comparison value exactly. It lies between this value and the next one that
+    /// the column can hold.
     Above(Value),
     BelowAll,
     AboveAll,
@@ -470,8 +475,8 @@ fn coerce_to_column(value: &Value, ty: &ColumnType, zone: SqlTimeZone) -> Coerce
     }
 }
 
-/// Formats a datetime as a column of type `ty` stores it, or, if that would lose precision, so that it sorts
-/// correctly among the column's values.
+/// Formats a datetime in the form that a column of type `ty` stores. If that form would lose precision, uses
+/// one that still sorts correctly among the column's values.
 fn canonical_datetime(text: &str, ty: &ColumnType, zone: SqlTimeZone) -> String {
     let Some(parsed) = parse_datetime(text) else { return text.to_owned() };
     let parsed = if matches!(ty, ColumnType::Timestamp(_)) { zone.local_to_utc(parsed) } else { parsed };
@@ -485,9 +490,9 @@ fn canonical_datetime(text: &str, ty: &ColumnType, zone: SqlTimeZone) -> String 
     }
 }
 
-/// Returns the key spans for a path and its arguments (without LIMIT and OFFSET), in scan order. `zone` is
-/// the time zone of the arguments.
-pub(crate) fn spans(
+/// Returns the keys and key ranges to read for an access path and its arguments (without LIMIT and OFFSET),
+/// in scan order. `zone` is the time zone of the arguments.
+pub(crate) fn key_spans(
     table: &TableDef,
     path: AccessPath,
     arguments: &[ScanArgument],
@@ -541,7 +546,7 @@ pub(crate) fn spans(
         return all;
     }
     let ty = &table.columns[index.columns[equal]].ty;
-    bounded_span(&prefixes[0], (ty, zone), path, &arguments[equal..]).into_iter().collect()
+    range_from_bounds(&prefixes[0], (ty, zone), path, &arguments[equal..]).into_iter().collect()
 }
 
 /// Appends the encoding of `value` to `key`. Returns false if no column value can equal it.
@@ -561,7 +566,7 @@ pub(crate) fn push_equality_key(
     true
 }
 
-fn bounded_span(
+fn range_from_bounds(
     prefix: &[u8],
     (ty, zone): (&ColumnType, SqlTimeZone),
     path: AccessPath,

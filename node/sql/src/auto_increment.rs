@@ -1,8 +1,8 @@
 //! Persists AUTO_INCREMENT values whose rows have been removed.
 //!
-//! The next value is above the largest one in the table, so nothing needs to be stored while that row exists.
-//! A transaction that removes it also records its value next to the table's rows. No writer then reuses the
-//! value, even after a restart or failover.
+//! A table's next value is above the largest value in its rows, so nothing needs to be stored while the row
+//! with the largest value exists. A transaction that removes that row also records the value under a separate
+//! key of the table. No writer then reuses the value, even after a restart or failover.
 
 use bytes::Bytes;
 use node_sql_catalog::catalog::TableDef;
@@ -12,10 +12,10 @@ use node_sql_catalog::storage::row_store::{
     Isolation, Key, LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions,
 };
 
-/// The pseudo index id under which the recorded values are stored.
+/// The pseudo index id under which a table's used AUTO_INCREMENT values are recorded.
 const AUTO_INCREMENT_INDEX: u32 = 0;
-/// Recorded values are spread over this many keys by remainder, so that writers in multi-master mode do not
-/// conflict.
+/// The number of keys over which a table's used AUTO_INCREMENT values are recorded. The value modulo this
+/// number selects the key, so that writers in multi-master mode do not conflict.
 const KEY_COUNT: u64 = 16;
 
 fn counter_key(table: u32, number: u64) -> Key {
@@ -24,14 +24,15 @@ fn counter_key(table: u32, number: u64) -> Key {
     key.into()
 }
 
-/// Records that all values up to `number` have been used.
+/// Records that all AUTO_INCREMENT values of a table up to `number` have been used.
 pub(crate) fn record_used(txn: &mut dyn StoreTxn, table: u32, number: u64) -> Result<(), StoreError> {
     let value = Bytes::copy_from_slice(&number.to_be_bytes());
-    // Any key will do, so do not wait for a transaction that has locked the usual one.
+    // The value may be recorded under any of the table's counter keys, so try the next key instead of waiting
+    // for a locked one.
     for other in 0..KEY_COUNT {
         let key = counter_key(table, number.wrapping_add(other));
         match txn.lock(&key, LockWait::NoWait) {
-            // Big-endian bytes sort like the numbers.
+            // The values are stored big-endian, so comparing their bytes compares the numbers.
             Ok(recorded) => {
                 return txn.put(key, recorded.map_or(value.clone(), |recorded| recorded.max(value)));
             }
@@ -42,7 +43,7 @@ pub(crate) fn record_used(txn: &mut dyn StoreTxn, table: u32, number: u64) -> Re
     txn.put(counter_key(table, number), value)
 }
 
-/// Deletes the recorded values of a table.
+/// Deletes the records of a table's used AUTO_INCREMENT values.
 pub(crate) fn clear_recorded(txn: &mut dyn StoreTxn, table: u32) -> Result<(), StoreError> {
     for (key, _) in
         txn.scan(&index_range(table, AUTO_INCREMENT_INDEX), false, KEY_COUNT as usize, ReadMode::Latest)?
@@ -52,9 +53,10 @@ pub(crate) fn clear_recorded(txn: &mut dyn StoreTxn, table: u32) -> Result<(), S
     Ok(())
 }
 
-/// Records a value that a row is giving up, unless a larger one is committed. `high_water` caches the largest
-/// value known never to be reused, and is updated.
-pub(crate) fn retire_value(
+/// Records an AUTO_INCREMENT value that a deleted or updated row no longer holds, so that it is not reused.
+/// Does nothing if a larger value is committed. `high_water` caches the largest value that is known never to
+/// be reused, and is updated.
+pub(crate) fn record_removed_value(
     store: &dyn RowStore,
     txn: &mut dyn StoreTxn,
     table: &TableDef,

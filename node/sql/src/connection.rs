@@ -35,7 +35,7 @@ use crate::fulltext_search::{FulltextMatches, run_search};
 use crate::schema::SchemaView;
 use crate::spill::vfs;
 use crate::statement_functions::FUNCTIONS;
-use crate::virtual_table::{SharedSlot, SystemTableProvider, TableModule, register};
+use crate::virtual_table::{SharedTxnState, SystemTableProvider, TableModule, register};
 
 /// Capacity of a session's cache of prepared SQLite statements.
 const STATEMENT_CACHE_CAPACITY: usize = 128;
@@ -73,15 +73,16 @@ impl<'a> BindValues<'a> {
     }
 }
 
-/// Runs a session's translated queries on its SQLite connection.
+/// Runs a session's queries, after their translation to SQLite's dialect, on the session's SQLite connection.
 pub(crate) struct QueryEngine {
     connection: Connection,
-    pub(crate) slot: SharedSlot,
+    pub(crate) slot: SharedTxnState,
     pub(crate) context: SessionContext,
     pub(crate) store: Arc<dyn RowStore>,
     computed: SystemTableProvider,
     functions: RefCell<RegisteredFunctions>,
-    /// Registered virtual table modules, with the stamp of the definition that each was built from.
+    /// The registered virtual table modules by name, each with a number that identifies the table definition
+    /// that it was built from.
     registered: RefCell<HashMap<String, u64>>,
     /// Cached full-text search results of the running query.
     searches: RefCell<FulltextCache>,
@@ -108,7 +109,7 @@ impl QueryEngine {
         register_collations(&connection);
         let context = computed.context.clone();
         let functions = RefCell::new(RegisteredFunctions::new(&connection, &context, FUNCTIONS)?);
-        let slot = SharedSlot::default();
+        let slot = SharedTxnState::default();
         let holds = RefCell::new(MetadataLockSet::new(context.instance.clone()));
         Ok(Self {
             metadata_locks: holds,
@@ -166,7 +167,7 @@ impl QueryEngine {
         self.metadata_locks.borrow_mut().release_all();
     }
 
-    /// Returns the catalog as the session's statements see it.
+    /// Returns the catalog of databases and tables as this session sees it.
     pub(crate) fn schema_view(&self) -> SchemaView {
         self.computed.schema.view(&self.context)
     }
@@ -241,7 +242,8 @@ impl QueryEngine {
         let interrupted = |error: &rusqlite::Error| matches!(error, rusqlite::Error::SqliteFailure(failure, _) if failure.code == ErrorCode::OperationInterrupted);
         loop {
             let row = match rows.next() {
-                // An interrupted SLEEP still returns its row.
+                // A query without tables, such as `SELECT SLEEP(1)`, that is interrupted after it has
+                // returned a row ends without an error.
                 Err(error) if count > 0 && query.tables.is_empty() && interrupted(&error) => None,
                 row => row.map_err(failed)?,
             };
@@ -271,7 +273,8 @@ impl QueryEngine {
         Ok(found)
     }
 
-    /// Returns the result of a full-text search. It is cached for the query, which asks for it once per row.
+    /// Returns the result of a full-text search. The result is cached until the query ends, because SQLite
+    /// requests it once per row.
     pub(crate) fn fulltext_matches(&self, search: &str, text: &str) -> SqlResult<Arc<FulltextMatches>> {
         let known = |all: &FulltextCache| {
             let same = |found: &&CachedSearch| found.search == search && found.text == text;
@@ -291,7 +294,7 @@ impl QueryEngine {
 
     /// Evaluates a `DEFAULT (expression)`.
     pub(crate) fn evaluate_default(&self, text: &str, catalog: &dyn Catalog) -> SqlResult<Value> {
-        let translated = translated(&self.context, &format!("SELECT {text}"), catalog)?;
+        let translated = translate_in_session(&self.context, &format!("SELECT {text}"), catalog)?;
         let Statement::Query(query) = translated.statement else {
             return Err(SqlError::internal("a column default did not translate to an expression"));
         };
@@ -337,7 +340,8 @@ impl QueryEngine {
             _ => {}
         }
         let text = error.to_string();
-        // An interrupt during planning is reported with a different error code.
+        // Check whether the statement was killed, because SQLite reports an interrupt during planning with a
+        // different error code than one during execution.
         if self.context.session.lock().kill.flag().load(atomic::Ordering::SeqCst) {
             return SqlError::interrupted();
         }
@@ -350,7 +354,8 @@ impl QueryEngine {
         if text.contains("misuse of aggregate") {
             return SqlError::misused_aggregate();
         }
-        // A window frame offset that was passed as a parameter.
+        // SQLite found an invalid window frame offset at run time, because the offset was passed as a
+        // parameter.
         if text.contains("must be a non-negative") {
             let failure = "frame start or end is negative, NULL or of non-integral type";
             return SqlError::new(3586, format!("Window '<unnamed window>': {failure}"));
@@ -390,8 +395,8 @@ impl QueryEngine {
     }
 }
 
-/// Supplies the bind values beyond [`MAX_SQLITE_PARAMETERS`] to a query. Restores those of the enclosing query when
-/// dropped.
+/// Makes a query's bind values available when there are more than SQLite's limit, [`MAX_SQLITE_PARAMETERS`].
+/// When dropped, restores the excess bind values of the enclosing query.
 struct OverflowBindsGuard<'a>(&'a QueryEngine, Arc<Vec<Value>>);
 
 impl<'a> OverflowBindsGuard<'a> {
@@ -407,7 +412,8 @@ impl Drop for OverflowBindsGuard<'_> {
     }
 }
 
-/// Guard returned by [`QueryEngine::mark_tables_in_use`].
+/// Prevents stored functions and triggers from modifying a statement's tables until it is dropped. Created by
+/// [`QueryEngine::mark_tables_in_use`].
 pub(crate) struct TablesInUseGuard<'a> {
     engine: &'a QueryEngine,
     before: usize,
@@ -438,8 +444,8 @@ struct CachedSearch {
     matches: Arc<FulltextMatches>,
 }
 
-/// Makes an engine available to the functions that its query calls. Restores the previous engine when
-/// dropped.
+/// Makes a query engine available to the stored functions that its query calls. Restores the previous engine
+/// when dropped.
 struct CurrentEngineGuard<'a> {
     engine: &'a QueryEngine,
     outer: *const QueryEngine,
@@ -474,7 +480,8 @@ fn to_sqlite_value(value: &Value) -> ToSqlOutput<'_> {
         Value::Int(v) => ToSqlOutput::Borrowed(ValueRef::Integer(*v)),
         Value::UInt(v) => match i64::try_from(*v) {
             Ok(v) => ToSqlOutput::Borrowed(ValueRef::Integer(v)),
-            // Too large for a SQLite integer. As text it still compares numerically with numeric columns.
+            // The value is too large for a SQLite integer, so pass it as text, which SQLite still compares
+            // numerically with numeric columns.
             Err(_) => ToSqlOutput::Owned(rusqlite::types::Value::Text(v.to_string())),
         },
         Value::Double(v) => ToSqlOutput::Borrowed(ValueRef::Real(*v)),
@@ -528,8 +535,9 @@ fn read_cell(from: ValueRef<'_>, ty: Option<&ColumnType>, cell: &mut Value) {
     };
 }
 
-/// See [`node_sql_frontend::TranslateContext::eval_constant`].
-pub(crate) fn constant_value(sql: &str, binds: &[Value], context: &SessionContext) -> Option<Value> {
+/// Evaluates a single-value SELECT without tables, for constant folding. Returns `None` if the result depends
+/// on anything other than the bind values.
+pub(crate) fn evaluate_constant(sql: &str, binds: &[Value], context: &SessionContext) -> Option<Value> {
     if !uses_only_pure_functions(sql) {
         return None;
     }
@@ -588,7 +596,7 @@ fn configure_sqlite() {
     });
 }
 
-/// The comparison behind a SQLite collation.
+/// The comparison function that implements a SQLite collation.
 #[derive(Clone, Copy)]
 enum SqliteCollation {
     Text(ComparisonRule),
@@ -685,27 +693,28 @@ unsafe extern "C" fn compare_callback(
     catch_unwind(|| order.compare(a, b) as c_int).unwrap_or(0)
 }
 
-/// Translates a statement in the session's context.
-pub(crate) fn translated(
+/// Translates a MySQL statement to a plan, using the session's settings.
+pub(crate) fn translate_in_session(
     context: &SessionContext,
     sql: &str,
     catalog: &dyn Catalog,
 ) -> SqlResult<StatementPlan> {
-    with_translation(context, catalog, |ctx| translate(sql, ctx))
+    with_translate_context(context, catalog, |ctx| translate(sql, ctx))
 }
 
-/// Runs `body` with a translation context for the session.
-pub(crate) fn with_translation<T>(
+/// Runs `body` with the context that translates this session's MySQL statements to SQLite.
+pub(crate) fn with_translate_context<T>(
     context: &SessionContext,
     catalog: &dyn Catalog,
     body: impl FnOnce(&TranslateContext<'_>) -> T,
 ) -> T {
     let session = &context.session.lock();
     let constant = |sql: &str, binds: &[Value]| {
-        // The session is locked during translation, so evaluate constants on a copy.
+        // The session is locked while a statement is translated, so constant expressions are evaluated with a
+        // copy of its state.
         let session_copy = SessionState { strict_dml: false, ..SessionState::clone(session) };
         let (session, instance) = (Arc::new(Mutex::new(session_copy)), context.instance.clone());
-        constant_value(sql, binds, &SessionContext { session, instance })
+        evaluate_constant(sql, binds, &SessionContext { session, instance })
     };
     let host = &*context.instance.host;
     body(&TranslateContext {

@@ -19,7 +19,7 @@ use node_sql_types::temporal::format_timestamp_in_zone;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
 
-use crate::access_path::{AccessPath, KeySpan, ROWS_BY_HIDDEN_KEY, ScanArgument, spans};
+use crate::access_path::{AccessPath, KeySpan, ROWS_BY_HIDDEN_KEY, ScanArgument, key_spans};
 use crate::virtual_table::TableModule;
 
 use self::adaptive_hash_join::AdaptiveJoin;
@@ -48,7 +48,7 @@ pub(crate) struct TableScan {
     /// The session's time zone.
     zone: SqlTimeZone,
     mode: ReadMode,
-    /// See [`crate::virtual_table::TxnSlot::peeks`].
+    /// Whether the search of an UPDATE reads rows without locking them, like InnoDB's semi-consistent read.
     peeks: bool,
     /// Buffer for a TIMESTAMP converted to the session's time zone.
     in_zone: String,
@@ -56,7 +56,7 @@ pub(crate) struct TableScan {
     /// Number of rows read so far.
     read: usize,
     adaptive_hash_join: Option<Box<AdaptiveJoin>>,
-    /// The scan is probing the hash table instead of reading the store.
+    /// Whether the scan probes a join's hash table instead of reading the row store.
     uses_hash_table: bool,
 }
 
@@ -105,8 +105,8 @@ impl SystemTableRows {
     }
 }
 
-/// Returns whether a system table's filter values can match rows about `database`, or about the table `name`
-/// in it.
+/// Returns whether a scan of a system table with these filter values can match rows that describe `database`,
+/// or the table `name` in that database.
 fn filter_matches_object(
     table: &TableDef,
     by: i32,
@@ -155,7 +155,8 @@ impl TableScan {
         }
     }
 
-    /// Starts a scan. `arguments` are those of the path, followed by LIMIT and OFFSET.
+    /// Starts a scan. `arguments` holds the values of the access path's constraints, followed by LIMIT and
+    /// OFFSET.
     pub(crate) fn start(&mut self, path: AccessPath, arguments: &[ScanArgument]) -> SqlResult<()> {
         self.at = 0;
         self.rows.clear();
@@ -176,7 +177,7 @@ impl TableScan {
             slot.touched.full_scans += u64::from(is_full_scan);
             (slot.zone, slot.mode(self.module.access), slot.semi_consistent_read)
         };
-        self.spans = spans(&self.module.table, path, conditions, self.zone).into();
+        self.spans = key_spans(&self.module.table, path, conditions, self.zone).into();
         self.fetch_batch()?;
         for _ in 0..skip {
             if self.at_end() {
@@ -192,11 +193,12 @@ impl TableScan {
     pub(crate) fn start_system_table(&mut self, by: i32, filter_values: &[Value]) -> SqlResult<()> {
         self.at = 0;
         let Some(computed) = &self.module.computed else { return Ok(()) };
-        // A join restarts its inner table for every outer row.
+        // Reuse the computed rows where possible, because a join restarts the scan of its inner table for
+        // every outer row.
         let other = |only: &Vec<Value>| *only != filter_values;
         if self.computed.rows.is_none() || self.computed.only.as_ref().is_some_and(other) {
-            // Most queries scan once and ask about one table, so compute only its rows. A second scan
-            // indicates a join and computes all rows.
+            // Most queries scan a system table once and filter on one user table, so compute only the rows
+            // that describe that table. A second scan indicates a join, so it computes all rows.
             let first = self.computed.rows.is_none() && by != 0;
             let table = &*self.module.table;
             let rows = computed.rows(table, &|database, name| {
@@ -213,7 +215,7 @@ impl TableScan {
         if self.uses_hash_table {
             return self.is_probe_exhausted();
         }
-        // Only one of the two lists is ever non-empty.
+        // A scan has either stored rows or system table rows, never both, so their counts can be added.
         self.at >= self.rows.len() + self.computed.found.len()
     }
 
@@ -273,7 +275,8 @@ impl TableScan {
         }
         self.rows.truncate(self.remaining_rows);
         if for_update && txn.has_other_writers() && !self.rows.is_empty() {
-            // A table rebuild changes the row keys, so also check the definition at commit.
+            // A table rebuild changes the row keys, so also require at commit that the table's definition is
+            // unchanged.
             txn.add_read_check(&definition_key(&module.table))?;
             self.rows.iter().for_each(|(key, _)| txn.intend_write(key));
         }
@@ -311,7 +314,7 @@ impl TableScan {
         let batch_rows = self.batch.min(self.remaining_rows);
         // Index entries are read without locks; the rows are then locked and checked again.
         let scan_mode = match module.access {
-            // Rows that other transactions are inserting may be skipped too.
+            // SKIP LOCKED takes no gap lock, so it also skips rows that other transactions are inserting.
             TableAccess::SkipLocked => ReadMode::Latest,
             TableAccess::NoWait => ReadMode::GapLockNoWait,
             _ if mode == ReadMode::Optimistic => mode,
@@ -396,7 +399,7 @@ fn try_lock_row(txn: &mut dyn StoreTxn, key: &Key, access: TableAccess) -> SqlRe
     }
 }
 
-/// Converts a store error, mapping a lock timeout to the NOWAIT error where that applies.
+/// Converts a row store error to a SQL error. For a NOWAIT read, a lock timeout becomes MySQL's NOWAIT error.
 fn map_lock_error(error: StoreError, access: TableAccess) -> SqlError {
     match error {
         StoreError::LockTimeout if access == TableAccess::NoWait => SqlError::lock_nowait(),
@@ -404,8 +407,8 @@ fn map_lock_error(error: StoreError, access: TableAccess) -> SqlError {
     }
 }
 
-/// Fetches the row of an index entry. A locking read sees the latest row, which is skipped if it no longer
-/// matches the entry.
+/// Fetches the row that an index entry points to. A locking read sees the latest version of the row, and
+/// skips the row if that version no longer matches the entry.
 fn fetch_indexed_row(
     module: &TableModule,
     index: &IndexDef,

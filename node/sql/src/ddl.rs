@@ -1,25 +1,26 @@
 //! Execution of DDL statements.
 //!
-//! Each definition is a catalog row, so CREATE, DROP and ALTER are transactions on those rows. A DML
-//! statement puts a read check on its table's definition, so it commits before a schema change or not at all.
-//! A commit just before the change may not have reached this instance yet; [`DdlExecutor::barrier`] waits for
-//! it (`docs/rfcs/0015-schema-changes.md`).
+//! Each definition of a table or other object is a catalog row, so CREATE, DROP and ALTER are transactions on
+//! those rows. A DML statement commits only if its table's definition is unchanged, so it commits before a
+//! schema change or not at all. A transaction that committed just before the change may not be visible on
+//! this instance yet; [`DdlExecutor::wait_for_earlier_commits`] waits for it
+//! (`docs/rfcs/0015-schema-changes.md`).
 //!
-//! A long schema change uses several transactions, and the last one publishes it atomically
-//! ([`multi_transaction_ddl`]). The keys of a dropped table or index are recorded in a *garbage* row, and a
-//! background thread deletes them in batches.
+//! A long schema change uses several transactions, and the last one makes it visible atomically
+//! ([`multi_transaction_ddl`]). The key range of a dropped table or index is recorded in a catalog row called
+//! a *garbage* row, and a background thread deletes those keys in batches.
 
 mod accounts;
-mod algorithm;
 mod alter;
-mod check;
+mod alter_algorithm;
+mod altered_definition;
+mod check_table;
 mod events;
 mod foreign_keys;
 mod multi_transaction_ddl;
 mod partitions;
 mod rebuild;
-mod redefine;
-mod replicas;
+mod replica_metadata;
 mod stored_programs;
 mod upgrade;
 
@@ -31,7 +32,7 @@ use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::{
     COLLATION_VERSION, Catalog, DatabaseDef, ForeignKey, ReferencingForeignKey, TableDef, TableState,
 };
-use node_sql_catalog::context::Host;
+use node_sql_catalog::context::SessionHost;
 use node_sql_catalog::plan::{Ddl, TableName};
 use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_catalog::storage::catalog_rows::{
@@ -56,8 +57,8 @@ pub(crate) use accounts::resolve_roles;
 
 /// Number of keys read, deleted or written per transaction.
 const BATCH_KEYS: usize = 2_000;
-/// Maximum total size of the keys deleted in one garbage collection transaction. A full disk refuses a large
-/// transaction, even one that deletes.
+/// Maximum total size of the keys deleted in one garbage collection transaction. It is small because storage
+/// nodes with a full disk refuse large transactions, even those that only delete.
 const GC_BATCH_MAX_BYTES: usize = 128 << 10;
 /// Size of the sort buffer for the entries of a new index. They are written in key order, because random
 /// order would thrash the block cache.
@@ -74,13 +75,13 @@ pub(crate) struct DdlExecutor<'a> {
     pub(crate) options: TxnOptions,
     pub(crate) wait: LockWait,
     /// The instance that runs the statement.
-    pub(crate) host: &'a dyn Host,
+    pub(crate) host: &'a dyn SessionHost,
     pub(crate) administrator: &'a Account,
     /// Errors that IF EXISTS or IF NOT EXISTS turned into notes.
     pub(crate) notes: Vec<SqlError>,
     /// Warnings about duplicate indexes, and about values that did not fit during a table rebuild.
     pub(crate) warnings: RefCell<Vec<SqlError>>,
-    /// Strict `sql_mode`.
+    /// Whether the session's `sql_mode` is strict.
     pub(crate) strict: bool,
     /// The session's `foreign_key_checks` setting.
     pub(crate) foreign_key_checks: bool,
@@ -94,7 +95,7 @@ pub(crate) struct DdlExecutor<'a> {
     pub(crate) catalog: &'a dyn Catalog,
     /// When creating a temporary table: its internal name in the catalog.
     pub(crate) temporary: Option<String>,
-    /// The statement has left keys for garbage collection.
+    /// Whether the statement has left keys of a dropped table or index for garbage collection.
     pub(crate) has_garbage: bool,
     /// Ids of the tables on which this statement is running a multi-transaction schema change.
     pub(crate) changing_tables: Vec<u32>,
@@ -104,13 +105,14 @@ impl DdlExecutor<'_> {
     /// Executes a DDL statement and returns the number of affected rows.
     pub(crate) fn run(&mut self, ddl: &Ddl) -> SqlResult<u64> {
         let affected = self.apply(ddl)?;
-        // The client's next statement may rely on it: a tool that creates triggers and then copies the table must find
-        // every row that was written without them.
+        // Wait until all commits that used the old definition are visible, because the client's next
+        // statement may depend on them. For example, a tool that creates triggers and then copies the table
+        // must find every row that was written before the triggers existed.
         if matches!(
             ddl,
             Ddl::Alter { .. } | Ddl::Rename(_) | Ddl::CreateTrigger { .. } | Ddl::DropTrigger { .. }
         ) {
-            self.store.barrier(&self.options.killed).map_err(|error| {
+            self.store.wait_for_other_writers(&self.options.killed).map_err(|error| {
                 let reason =
                     format!("the change is committed, but earlier commits may not be visible yet: {error}");
                 StoreError::OutcomeUnknown { reason }
@@ -119,10 +121,10 @@ impl DdlExecutor<'_> {
         Ok(affected)
     }
 
-    /// Waits until every transaction that committed under the old definition is visible here. Call this after
-    /// writing a definition.
-    fn barrier(&self) -> SqlResult<()> {
-        Ok(self.store.barrier(&self.options.killed)?)
+    /// Waits until every transaction that committed under a table's old definition is visible on this
+    /// instance. Call this after writing a new definition.
+    fn wait_for_earlier_commits(&self) -> SqlResult<()> {
+        Ok(self.store.wait_for_other_writers(&self.options.killed)?)
     }
 
     fn apply(&mut self, ddl: &Ddl) -> SqlResult<u64> {
@@ -152,7 +154,8 @@ impl DdlExecutor<'_> {
             }
             Ddl::CreateTableLike { name, like, if_not_exists, temporary } => {
                 let key = table_key(&like.database, &like.table);
-                let model = self.transaction(|_, txn| definition(txn.get(&key, ReadMode::Latest)?, like))?;
+                let model = self
+                    .transaction(|_, txn| decode_table_definition(txn.get(&key, ReadMode::Latest)?, like))?;
                 let mut table = TableDef {
                     database: name.database.clone(),
                     name: name.table.clone(),
@@ -248,7 +251,9 @@ impl DdlExecutor<'_> {
             if txn.lock(&key, executor.wait)?.is_none() {
                 return Ok(None);
             }
-            // Creating an object checks its database's row. The seal makes one of the two fail.
+            // A transaction that creates an object requires its database's catalog row to be unchanged at
+            // commit. Sealing the row makes this DROP DATABASE conflict with such a transaction on another
+            // instance, so only one of them commits.
             txn.delete(key.clone())?;
             txn.seal(&key)?;
             let tables = scan_all(txn, &tables_range(name), ReadMode::Update)?;
@@ -280,8 +285,8 @@ impl DdlExecutor<'_> {
 
     // ---- tables ----
 
-    /// Creates a table, or returns false if it already exists. With `filled` (CREATE TABLE ... SELECT), the
-    /// table is removed if this instance dies before its rows are committed.
+    /// Creates a table, or returns false if it already exists. `filled` is set for CREATE TABLE ... SELECT:
+    /// the table is then removed if this instance crashes before the selected rows are committed.
     fn create_table(&mut self, mut table: TableDef, if_not_exists: bool, filled: bool) -> SqlResult<bool> {
         table.temporary.clone_from(&self.temporary);
         self.normalize_partitions(&mut table)?;
@@ -296,7 +301,7 @@ impl DdlExecutor<'_> {
                 return Ok(true);
             }
             for key in table.foreign_keys.clone() {
-                executor.register_with_parent(txn, &table, &key)?;
+                executor.register_with_parent_table(txn, &table, &key)?;
             }
             executor.require_format_support(table.format_version())?;
             assign_column_and_index_ids(&mut table);
@@ -306,10 +311,11 @@ impl DdlExecutor<'_> {
             table.created = u64::try_from(executor.now_micros / 1_000_000).unwrap_or(0);
             table.collation_version = COLLATION_VERSION;
             if let Some(stored) = &table.temporary {
-                let owned = executor.pending_record(&table, &[GarbageKeys { table: table.id, index: None }]);
+                let owned =
+                    executor.pending_ddl_record(&table, &[GarbageKeys { table: table.id, index: None }]);
                 txn.put(temporary_table_key(&table.database, stored), encode(1, &owned)?)?;
             } else if filled {
-                let unfilled = PendingDdl { created_table: true, ..executor.pending_record(&table, &[]) };
+                let unfilled = PendingDdl { created_table: true, ..executor.pending_ddl_record(&table, &[]) };
                 txn.put(pending_ddl_key(table.id), encode(1, &unfilled)?)?;
                 if executor.host.all_support_format(format_versions::UNFILLED_TABLES) {
                     table.state = TableState::Unfilled;
@@ -332,8 +338,8 @@ impl DdlExecutor<'_> {
         Err(SqlError::unsupported("new types and collations before all instances have been upgraded"))
     }
 
-    /// Creates or replaces a view. A view has no rows, but gets a table id that distinguishes its
-    /// definitions.
+    /// Creates or replaces a view. A view has no rows, but gets a table id so that a replaced view can be
+    /// told from its predecessor.
     fn create_view(&mut self, view: &TableDef, replace: bool) -> SqlResult<()> {
         self.transaction(|executor, txn| {
             let key = table_key(&view.database, &view.name);
@@ -430,13 +436,14 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
-    /// Renames tables atomically. A later pair may reuse a name that an earlier pair has freed.
+    /// Renames tables atomically. As in `RENAME TABLE a TO b, c TO a`, a later rename may reuse a name that
+    /// an earlier one has freed.
     fn rename(&mut self, pairs: &[(TableName, TableName)]) -> SqlResult<()> {
         self.transaction(|executor, txn| {
             for (from, to) in pairs {
                 // RENAME TABLE also renames views.
                 let row = txn.lock(&table_key(&from.database, &from.table), executor.wait)?;
-                let old = definition(row, from)?;
+                let old = decode_table_definition(row, from)?;
                 if old.temporary.is_some() {
                     return Err(SqlError::no_such_table(&from.database, &from.table));
                 }
@@ -487,9 +494,9 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
-    /// Checks that a foreign key's parent exists, and bumps the parent's version so that concurrent writers
-    /// notice the new child.
-    fn register_with_parent(
+    /// Checks that a foreign key's parent table exists, and increments the version of the parent's definition
+    /// so that concurrent writers notice the new child table.
+    fn register_with_parent_table(
         &mut self,
         txn: &mut dyn StoreTxn,
         table: &TableDef,
@@ -502,8 +509,9 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
-    /// Finds another table that references one of `tables`, and the position of its foreign key. Their
-    /// definitions must be locked, because adding a foreign key writes the parent's definition.
+    /// Finds another table that has a foreign key to one of `tables`, and the position of that key. The
+    /// caller must have locked the definitions of `tables`, which prevents new references, because adding a
+    /// foreign key writes the parent table's definition.
     fn find_referencing_table(&self, tables: &[&TableDef]) -> SqlResult<Option<(Arc<TableDef>, usize)>> {
         if !self.foreign_key_checks {
             return Ok(None);
@@ -524,7 +532,8 @@ impl DdlExecutor<'_> {
 
     /// Locks and returns the latest definition of a base table.
     fn lock_table(&mut self, txn: &mut dyn StoreTxn, name: &TableName) -> SqlResult<TableDef> {
-        let table = definition(txn.lock(&table_key(&name.database, &name.table), self.wait)?, name)?;
+        let table =
+            decode_table_definition(txn.lock(&table_key(&name.database, &name.table), self.wait)?, name)?;
         match table.view {
             Some(_) => Err(SqlError::wrong_object_type(&name.database, &name.table, "BASE TABLE")),
             None => Ok(table),
@@ -533,13 +542,14 @@ impl DdlExecutor<'_> {
 
     // ---- garbage collection ----
 
-    /// Deletes the keys recorded in garbage rows, in batches. Safe to run concurrently.
+    /// Deletes the keys of dropped tables and indexes, in batches. Several threads or instances may run this
+    /// concurrently.
     pub(crate) fn collect_garbage(&mut self) -> SqlResult<()> {
         self.drop_abandoned_temporary_tables()?;
         let rows = self.transaction(|_, txn| scan_all(txn, &garbage_range(), ReadMode::Latest))?;
         if !rows.is_empty() {
             // Keys that were committed just before the table or index was dropped have to be deleted too.
-            self.barrier()?;
+            self.wait_for_earlier_commits()?;
         }
         for (key, row) in rows {
             let garbage: GarbageKeys = decode(&row)?;
@@ -619,7 +629,7 @@ fn wait_if_unfilled(table: &TableDef) -> SqlResult<()> {
 }
 
 /// Decodes a table's catalog row. Fails with 1146 if there is none.
-fn definition(row: Option<Bytes>, name: &TableName) -> SqlResult<TableDef> {
+fn decode_table_definition(row: Option<Bytes>, name: &TableName) -> SqlResult<TableDef> {
     decode(&row.ok_or_else(|| SqlError::no_such_table(&name.database, &name.table))?)
 }
 

@@ -8,8 +8,9 @@ use node_sql_catalog::context::{SessionContext, SessionState};
 use node_sql_catalog::schema::stored_program::StoredProgram;
 use node_sql_types::error::SqlResult;
 
-/// Switches the session to a definer's account until dropped. This affects everything that the session does
-/// meanwhile: programs with invoker privileges, prepared statements, `information_schema` and CURRENT_USER().
+/// Switches the session to the account of a view's or stored program's definer until it is dropped.
+/// Meanwhile, that account also applies to programs with invoker privileges, prepared statements,
+/// `information_schema` and CURRENT_USER().
 pub(crate) struct DefinerContext {
     session: Arc<Mutex<SessionState>>,
     account: AccountName,

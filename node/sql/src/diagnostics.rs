@@ -5,8 +5,8 @@ use node_sql_catalog::plan::{AssignmentTarget, DiagnosticItem, GetDiagnostics};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 
-/// Returns the requested items with their targets. `condition` is the requested condition number, and
-/// `handled` is the error of the active handler.
+/// Returns the values that GET DIAGNOSTICS requests, each with the variable that receives it. `condition` is
+/// the requested condition number, and `handled` is the error that the running handler caught.
 pub(crate) fn get_diagnostics(
     request: &GetDiagnostics,
     condition: Option<&Value>,

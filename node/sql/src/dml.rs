@@ -18,7 +18,7 @@ use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::convert::{
     ColumnConverter, auto_increment_value, default_literal, implicit_default, invalid_enum_value,
 };
-use node_sql_catalog::plan::{InsertKind, Statement, WriteFilter};
+use node_sql_catalog::plan::{InsertKind, Statement, WriteTargetChecks};
 use node_sql_catalog::session::table_locks::MetadataLockMode;
 use node_sql_catalog::storage::catalog_rows::{definition_key, matches_table_version};
 use node_sql_catalog::storage::row_store::{Key, LockWait, ReadMode, RowStore};
@@ -33,7 +33,7 @@ use crate::interpreter::run;
 use crate::row_rules::RowRules;
 use crate::rows::{RowWriter, with_txn};
 use crate::schema::SchemaView;
-use crate::stored_programs::NestedRunner;
+use crate::stored_programs::FunctionOrTriggerRunner;
 
 /// The result of a DML statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -55,7 +55,7 @@ pub(crate) struct DmlExecutor<'a> {
     pub(crate) store: &'a Arc<dyn RowStore>,
     pub(crate) values: BindValues<'a>,
     pub(crate) wait: LockWait,
-    /// Strict `sql_mode`.
+    /// Whether the session's `sql_mode` is strict.
     pub(crate) strict: bool,
     /// Maximum size in bytes of a row in a LOAD DATA file.
     pub(crate) row_limit_bytes: usize,
@@ -120,7 +120,8 @@ impl<'a> DmlExecutor<'a> {
         let mut session = session.lock();
         (session.strict_dml, session.ignore_errors) = outer;
         match session.error.take() {
-            // An error recorded in the session is the root cause; the returned error is only its consequence.
+            // If the session has recorded an error, report that one: it is the root cause of the error that
+            // execution returned.
             Some(error) => Err(error),
             None => changed,
         }
@@ -143,7 +144,7 @@ impl<'a> DmlExecutor<'a> {
             && event != TriggerEvent::Delete
             && table.columns.iter().any(|column| column.generated.is_some())
         {
-            self.with_rules(table, |rules| {
+            self.with_row_rules(table, |rules| {
                 let Some(rules) = rules else { return Ok(()) };
                 let shown = |row: &[Value]| row_in_time_zone(table, row, self.zone).into_owned();
                 let mut fit =
@@ -163,7 +164,7 @@ impl<'a> DmlExecutor<'a> {
             // themselves.
             let session = &self.engine.context.session;
             let outer = std::mem::replace(&mut session.lock().strict_dml, false);
-            let ran = run(program, &mut locals, &mut NestedRunner::new(self.engine, self.catalog));
+            let ran = run(program, &mut locals, &mut FunctionOrTriggerRunner::new(self.engine, self.catalog));
             session.lock().strict_dml = outer;
             ran?;
             if before && event != TriggerEvent::Delete {
@@ -185,14 +186,15 @@ impl<'a> DmlExecutor<'a> {
         Ok(())
     }
 
-    pub(crate) fn writer<'b>(&self, table: &'b TableDef) -> RowWriter<'b>
+    pub(crate) fn row_writer<'b>(&self, table: &'b TableDef) -> RowWriter<'b>
     where
         'a: 'b,
     {
         RowWriter { store: &**self.store, slot: &self.engine.slot, table, wait: self.wait }
     }
 
-    /// Ensures that the table's definition matches the plan until the transaction commits.
+    /// Locks a table against schema changes, and ensures that the transaction commits only if the table still
+    /// has the definition that the statement was planned with.
     pub(crate) fn pin_definition(&self, table: &TableDef) -> SqlResult<()> {
         if table.id == 0 {
             let account = self.engine.context.session.lock().account_for_errors();
@@ -211,8 +213,8 @@ impl<'a> DmlExecutor<'a> {
         )
     }
 
-    /// Makes the commit conditional on the table's definition being unchanged. With `wait`, the statement is
-    /// retried after the schema change in progress has finished.
+    /// Makes the commit conditional on the table's definition being unchanged. If `wait` is set, instead
+    /// returns an error that makes the statement wait for the running schema change and then retry.
     pub(crate) fn check_definition_at_commit(&self, table: &TableDef, wait: bool) -> SqlResult<()> {
         let key = definition_key(table);
         let row = with_txn(&self.engine.slot, |txn| txn.get(&key, ReadMode::Latest))?;
@@ -271,8 +273,8 @@ impl<'a> DmlExecutor<'a> {
             .convert(value, column)
     }
 
-    /// Converts the value assigned to a column. NULL is kept for now if a BEFORE UPDATE trigger may replace
-    /// it.
+    /// Converts the value that an UPDATE assigns to a column. NULL is not yet rejected for a NOT NULL column
+    /// if a BEFORE UPDATE trigger may replace it.
     fn convert_assignment(
         &self,
         table: &TableDef,
@@ -345,7 +347,7 @@ impl<'a> DmlExecutor<'a> {
         number: usize,
         strict: bool,
     ) -> SqlResult<()> {
-        self.with_rules(table, |rules| {
+        self.with_row_rules(table, |rules| {
             let Some(rules) = rules else { return Ok(()) };
             let shown = |row: &[Value]| row_in_time_zone(table, row, self.zone).into_owned();
             let mut fit = |value, column: &ColumnDef| self.convert_value(value, column, number, strict);
@@ -353,7 +355,7 @@ impl<'a> DmlExecutor<'a> {
         })
     }
 
-    fn with_rules<T>(
+    fn with_row_rules<T>(
         &self,
         table: &Arc<TableDef>,
         body: impl FnOnce(Option<&RowRules>) -> SqlResult<T>,
@@ -371,8 +373,8 @@ impl<'a> DmlExecutor<'a> {
     }
 
     /// Enforces WITH CHECK OPTION: a row written through a view must be visible in that view.
-    fn check_views(&self, through: Option<&WriteFilter>, key: &Key) -> SqlResult<()> {
-        let Some(WriteFilter { view, checks, is_partition_list: partitions }) = through else {
+    fn enforce_view_check_option(&self, through: Option<&WriteTargetChecks>, key: &Key) -> SqlResult<()> {
+        let Some(WriteTargetChecks { view, checks, is_partition_list: partitions }) = through else {
             return Ok(());
         };
         let key = [Value::Bytes(key.to_vec())];
@@ -457,7 +459,8 @@ fn generated_column_error(table: &TableDef, column: &ColumnDef) -> SqlError {
 /// Returns the value that replaces NULL in a NOT NULL column outside strict mode.
 fn null_replacement(column: &ColumnDef) -> Value {
     match column.ty {
-        // Use the empty value; the first label is only the default for an omitted column.
+        // NULL becomes the ENUM's empty error value. The first label is used only as the default for an
+        // omitted column.
         ColumnType::Enum { ref labels, .. } => invalid_enum_value(labels).into(),
         _ => implicit_default(&column.ty),
     }

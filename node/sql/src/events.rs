@@ -1,8 +1,9 @@
-//! The event scheduler, which runs scheduled events as their definers.
+//! The event scheduler, which runs scheduled events with their definers' privileges.
 //!
-//! Every writer checks for due events once a second. The instance that first commits the record of a run
-//! executes it, so each run happens once, on any writer and across failovers. A missed run is made up for if
-//! the event is one-time or less than a minute late; otherwise the event waits for its next run.
+//! Every writer checks for due events once a second, and tries to commit a row that records the run. Only the
+//! writer whose commit succeeds executes the event, so each run happens once, even with several writers or
+//! across a failover. A missed run is executed late if the event is a one-time event or the run is less than
+//! a minute overdue. Otherwise the event waits for its next scheduled time.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,8 +23,8 @@ use crate::session::{Session, SessionInterrupt, SessionManager};
 
 /// Maximum number of events that run concurrently.
 const RUNNING_MAX: usize = 64;
-/// Id of the table that records the last run of each event. It is separate from the catalog, so a run does
-/// not invalidate plans.
+/// Id of the internal table that records the last run of each event. It is separate from the catalog, so that
+/// running an event does not invalidate cached query plans.
 const EVENT_RUNS_TABLE_ID: u32 = 1;
 
 /// Returns the key of the row that records an event's last run.
@@ -42,7 +43,7 @@ pub(crate) fn decode_last_run(row: &[u8]) -> Option<i64> {
 
 /// Tries to claim the event's run at time `due`, and returns whether this instance should execute it. An
 /// expired event is dropped or disabled.
-fn claim_run(
+fn claim_event_run(
     store: &dyn RowStore,
     stop: &KillSignal,
     event: &EventDef,
@@ -129,7 +130,7 @@ fn until_next_second() -> Duration {
 struct SchedulerLoop {
     sessions: Arc<SessionManager>,
     stop: Arc<KillSignal>,
-    /// The latest run time already handled, by event and event version.
+    /// For each event and version of its definition, the latest scheduled time that has already been handled.
     handled_runs: HashMap<(String, String, i64), i64>,
     running: Vec<(JoinHandle<()>, Arc<SessionInterrupt>)>,
 }
@@ -151,14 +152,15 @@ impl SchedulerLoop {
             {
                 continue;
             }
-            match claim_run(&*store, &self.stop, event, due, now) {
+            match claim_event_run(&*store, &self.stop, event, due, now) {
                 Ok(claimed) => {
                     self.handled_runs.insert(version, due);
                     if claimed {
                         self.spawn_event(event.clone());
                     }
                 }
-                // If another instance won the conflict, it runs the event. Otherwise the next tick retries.
+                // If the claim conflicted with another instance's, that instance runs the event. After any
+                // other error, the scheduler tries again in a second.
                 Err(error) => {
                     tracing::debug!(event = event.name, %error, "cannot claim an event run; retrying on the next tick")
                 }

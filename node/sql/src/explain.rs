@@ -42,8 +42,8 @@ impl ExplainBlock {
     }
 }
 
-/// Groups a plan into query blocks, outermost first.
-fn blocks(plan: &[PlanLine], shown: &[ExplainTable]) -> Vec<ExplainBlock> {
+/// Groups the lines of SQLite's query plan into query blocks (one per SELECT), outermost first.
+fn query_blocks(plan: &[PlanLine], shown: &[ExplainTable]) -> Vec<ExplainBlock> {
     let mut blocks = vec![ExplainBlock::new("SIMPLE")];
     // Maps each plan line to its query block, and each derived table to the block that produces it.
     let (mut block_of_line, mut derived) = (HashMap::from([(0, 0)]), HashMap::new());
@@ -70,7 +70,7 @@ fn blocks(plan: &[PlanLine], shown: &[ExplainTable]) -> Vec<ExplainBlock> {
         match words[..] {
             ["SCAN", "CONSTANT", "ROW"] => {}
             ["SCAN" | "SEARCH", name, ..] => {
-                let scan = scan(name, detail, shown, &derived, blocks[at].tables.is_empty());
+                let scan = parse_table_access(name, detail, shown, &derived, blocks[at].tables.is_empty());
                 blocks[at].tables.push(scan);
             }
             ["USE", "TEMP", "B-TREE", .., "BY"] if detail.ends_with("ORDER BY") => {
@@ -86,7 +86,7 @@ fn blocks(plan: &[PlanLine], shown: &[ExplainTable]) -> Vec<ExplainBlock> {
     blocks
 }
 
-fn scan(
+fn parse_table_access(
     name: &str,
     detail: &str,
     shown: &[ExplainTable],
@@ -104,7 +104,7 @@ fn scan(
     else {
         return full_scan(derived.get(name).map_or(alias, |block| format!("<derived{block}>")));
     };
-    // The label has the form `index equal=n ...`; see the `access_path` module.
+    // The access plan's label has the form `index equal=n ...`; the `access_path` module writes it.
     let Some((index, attributes)) = label.rsplit_once(" equal=") else {
         let access = if label == "row key" { "eq_ref" } else { "ALL" };
         return TableAccess { access, ..full_scan(alias) };
@@ -148,7 +148,7 @@ fn scan(
 pub(crate) fn estimate_examined_rows(plan: &[PlanLine]) -> u64 {
     let rows =
         |block: &ExplainBlock| block.tables.iter().filter_map(|scan| scan.rows).fold(1, u64::saturating_mul);
-    blocks(plan, &[]).iter().map(rows).fold(0, u64::saturating_add)
+    query_blocks(plan, &[]).iter().map(rows).fold(0, u64::saturating_add)
 }
 
 /// Returns the result columns of an EXPLAIN format.
@@ -175,16 +175,16 @@ pub(crate) fn rows(
     plan: &[PlanLine],
     actual: Option<(Duration, u64)>,
 ) -> Vec<Vec<Value>> {
-    let blocks = blocks(plan, &explained.tables);
+    let blocks = query_blocks(plan, &explained.tables);
     match explained.format {
-        ExplainFormat::Traditional => traditional_rows(&blocks),
+        ExplainFormat::Traditional => traditional_format_rows(&blocks),
         ExplainFormat::Json => {
-            let document = json!({ "query_block": document(&blocks, 0) });
+            let document = json!({ "query_block": query_block_json(&blocks, 0) });
             vec![vec![Value::Text(format_json(&document, ""))]]
         }
         ExplainFormat::Tree | ExplainFormat::Analyze => {
             let mut text = String::new();
-            write_tree(&blocks, 0, 0, &mut text);
+            write_tree_format(&blocks, 0, 0, &mut text);
             if let Some((time, rows)) = actual
                 && let Some(end) = text.find('\n')
             {
@@ -196,7 +196,7 @@ pub(crate) fn rows(
     }
 }
 
-fn traditional_rows(blocks: &[ExplainBlock]) -> Vec<Vec<Value>> {
+fn traditional_format_rows(blocks: &[ExplainBlock]) -> Vec<Vec<Value>> {
     let mut rows = Vec::new();
     for (block, id) in blocks.iter().zip(1_i64..) {
         let mut extra: Vec<&str> = Vec::new();
@@ -240,7 +240,7 @@ fn format_cost(rows: u64) -> String {
     format!("{:.2}", 0.25 + 0.1 * rows as f64)
 }
 
-fn document(blocks: &[ExplainBlock], at: usize) -> Json {
+fn query_block_json(blocks: &[ExplainBlock], at: usize) -> Json {
     let block = &blocks[at];
     let mut all = Map::new();
     let table = |scan: &TableAccess| {
@@ -288,7 +288,7 @@ fn document(blocks: &[ExplainBlock], at: usize) -> Json {
         all = Map::from_iter([(operation.to_owned(), Json::Object(all))]);
     }
     if !block.children.is_empty() {
-        let within = block.children.iter().map(|at| json!({ "query_block": document(blocks, *at) }));
+        let within = block.children.iter().map(|at| json!({ "query_block": query_block_json(blocks, *at) }));
         all.insert("subqueries".to_owned(), within.collect());
     }
     all.insert("select_id".to_owned(), (at + 1).into());
@@ -339,7 +339,7 @@ fn format_json(document: &Json, indent: &str) -> String {
     format!("{open}\n{within}{}\n{indent}{close}", parts.join(&format!(",\n{within}")))
 }
 
-fn write_tree(blocks: &[ExplainBlock], at: usize, mut depth: usize, text: &mut String) {
+fn write_tree_format(blocks: &[ExplainBlock], at: usize, mut depth: usize, text: &mut String) {
     let block = &blocks[at];
     let mut line = |depth: usize, what: &str| text.push_str(&format!("{}-> {what}\n", "    ".repeat(depth)));
     if at > 0 {
@@ -374,6 +374,6 @@ fn write_tree(blocks: &[ExplainBlock], at: usize, mut depth: usize, text: &mut S
         line(depth, &format!("{how} on {}{using}{rows}", scan.name));
     }
     for within in &block.children {
-        write_tree(blocks, *within, depth + usize::from(!block.tables.is_empty()), text);
+        write_tree_format(blocks, *within, depth + usize::from(!block.tables.is_empty()), text);
     }
 }

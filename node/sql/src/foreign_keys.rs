@@ -1,8 +1,9 @@
 //! Foreign key enforcement: parent checks and referential actions.
 //!
-//! Writing a child row takes a shared lock on its parent row, and changing a parent takes an exclusive lock,
-//! so neither misses the other. Across instances, the child's transaction puts a read check on the parent row
-//! and the parent's transaction seals it, so one of the two commits fails.
+//! Writing a child row takes a shared lock on its parent row, and changing a parent row takes an exclusive
+//! lock, so on one instance these operations are serialized. Locks do not reach other instances. There, the
+//! child's transaction requires the parent row to be unchanged at commit (a read check), and the parent's
+//! transaction marks its write as conflicting with such checks (a seal), so one of the two commits fails.
 
 use std::sync::Arc;
 
@@ -126,8 +127,9 @@ impl DmlExecutor<'_> {
             self.engine.lock_table(&parent, MetadataLockMode::Read)?;
             let index = find_supporting_index(&parent, &column_ordinals(&parent, &key.parent_columns))
                 .ok_or_else(missing)?;
-            // The parent's rows may be getting new keys. Another writer that deletes one afterwards seals the new key, which
-            // this transaction has not checked, so it has to commit before the change begins or after it has ended.
+            // A rebuild of the parent table gives its rows new keys. This transaction checks only the old
+            // key, so it would not conflict with another writer that deletes the parent row under the new
+            // key. It must therefore commit before the rebuild begins, or wait until the rebuild has ended.
             let moves = parent.state == TableState::ReadOnly
                 && with_txn(&self.engine.slot, |txn| Ok(txn.has_other_writers()))?;
             self.check_definition_at_commit(&parent, moves || !parent.has_current_sort_order(index))?;
@@ -201,7 +203,7 @@ impl DmlExecutor<'_> {
                 return Err(SqlError::new(3008, text));
             }
             self.pin_definition(table)?;
-            let writer = self.writer(table);
+            let writer = self.row_writer(table);
             for row_key in rows {
                 let row = with_txn(&self.engine.slot, |txn| txn.get(&row_key, ReadMode::Update))?;
                 let Some(row) = row else { continue };

@@ -1,8 +1,9 @@
-//! The write forwarding protocol (RFC 10) between a replica's session and the writer. The host provides the
-//! transport.
+//! The write forwarding protocol, with which a replica's session runs statements on the writer (RFC 10). The
+//! instance that embeds this crate provides the network transport.
 //!
-//! A request holds a statement and all session state that it can depend on. The writer responds with a stream
-//! of chunks: the client's results as they are produced, and finally the changes to the session state.
+//! A request holds a statement and all session state that the statement can depend on. The writer responds
+//! with a sequence of chunks: the client's results as they are produced, and finally the changes to the
+//! session state.
 
 use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::context::{Warning, WarningLevel};
@@ -59,17 +60,18 @@ pub(crate) struct ForwardedCondition {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum ResponseChunk {
     Columns(Vec<ColumnMeta>),
-    /// A result row; its values follow the header.
+    /// A result row. In the encoded message, its values follow the JSON header.
     Row,
     Done(StatementCompletion),
-    /// The OUT parameters of a CALL; their values follow the header.
+    /// The OUT parameters of a CALL. In the encoded message, their values follow the JSON header.
     Out(Vec<ColumnMeta>, StatementCompletion),
-    /// The end of the response; the values of the user variables follow the header.
+    /// The end of the response. In the encoded message, the values of the user variables follow the JSON
+    /// header.
     End {
         error: Option<ForwardedCondition>,
         warnings: Vec<ForwardedCondition>,
         warning_count: u64,
-        /// A transaction is open.
+        /// Whether the session has an open transaction on the writer.
         open: bool,
         carried: ForwardedSessionState,
     },

@@ -1,8 +1,9 @@
 //! Full-text search: finds the matching rows and computes their relevance.
 //!
 //! Each matched word adds `term frequency × idf²` to a row's relevance, where `idf` is the logarithm of the
-//! total row count divided by the number of rows with the word. A word that is searched twice counts as twice
-//! as common. Boolean operators add or subtract one. All of this matches InnoDB, including the rounding.
+//! total row count divided by the number of rows with the word. A word that appears twice in the search
+//! string counts as occurring in twice as many rows. Boolean operators such as `>` and `<` add one to the
+//! relevance or subtract one. All of this matches InnoDB, including the rounding.
 
 mod query_parser;
 
@@ -30,8 +31,8 @@ use query_parser::{BooleanOperator, SearchTerm, SearchTerms, parse_boolean_mode,
 const BATCH: usize = 1000;
 /// Maximum number of index entries that one search reads, about a gigabyte in memory.
 const ENTRIES_MAX: usize = 5_000_000;
-/// Tables up to this many rows are counted for every search. For larger tables the count is cached for
-/// `COUNT_CACHE_FACTOR` times as long as counting took.
+/// For relevance ranking, the rows of a table up to this size are counted on every full-text search. The row
+/// count of a larger table is cached for `COUNT_CACHE_FACTOR` times as long as counting took.
 const UNCACHED_COUNT_MAX_ROWS: u64 = 4_000;
 const COUNT_CACHE_FACTOR: u32 = 100;
 
@@ -52,7 +53,7 @@ pub(crate) fn run_search(
         return Err(SqlError::ddl_wait_timeout(table.id));
     }
     let comparison = comparison(&table, &index);
-    let mut searching = SearchExecutor {
+    let mut searching = FulltextSearchExecutor {
         engine,
         table,
         index,
@@ -80,7 +81,8 @@ pub(crate) fn run_search(
 /// Statistics of one searched word.
 struct TermStats {
     form: Vec<u8>,
-    /// Number of rows that contain the word, counted again each time the word is searched.
+    /// The number of rows that contain the word, multiplied by the number of times that the search looks the
+    /// word up.
     rows: u64,
     /// Occurrences of the word in each row.
     counts: HashMap<Key, u16>,
@@ -97,7 +99,7 @@ struct RowScore {
 
 type ScoredRows = BTreeMap<Key, RowScore>;
 
-struct SearchExecutor<'a> {
+struct FulltextSearchExecutor<'a> {
     engine: &'a QueryEngine,
     table: Arc<TableDef>,
     index: IndexDef,
@@ -110,7 +112,7 @@ struct SearchExecutor<'a> {
     read: usize,
 }
 
-impl SearchExecutor<'_> {
+impl FulltextSearchExecutor<'_> {
     /// Evaluates a list of terms: optional terms find rows, then `+` terms filter them, then `-` terms remove
     /// some.
     fn evaluate_terms(&mut self, terms: &SearchTerms) -> SqlResult<()> {
@@ -124,7 +126,7 @@ impl SearchExecutor<'_> {
         };
         for now in 0..3 {
             for (sign, part) in terms.iter().filter(|(sign, _)| phase_of(*sign) == now) {
-                // Skip terms that can only remove rows while the result is empty.
+                // While no row has been found, skip the search terms that can only remove rows.
                 if !(self.found.is_empty()
                     && (*sign == BooleanOperator::MustNot || self.narrowed && *sign == BooleanOperator::Must))
                 {
@@ -210,7 +212,8 @@ impl SearchExecutor<'_> {
         }
     }
 
-    /// Returns the word's position and the rows that contain it, or any word with that prefix.
+    /// Looks up a word, or with `is_prefix` all words that start with it. Returns its position in the
+    /// search's word list, and the keys of the matching rows.
     fn find_word(&mut self, form: Vec<u8>, is_prefix: bool) -> SqlResult<(usize, Vec<Key>)> {
         let mut prefix = word_prefix(&self.table, &self.index, &form);
         if is_prefix {
@@ -238,8 +241,8 @@ impl SearchExecutor<'_> {
         Ok((position, rows))
     }
 
-    /// Returns the positions of a phrase's words and the rows that contain it. The phrase starts at its first
-    /// indexed word.
+    /// Looks up a phrase, ignoring any words before its first indexed word. Returns the positions of its
+    /// words in the search's word list, and the keys of the rows that contain the phrase.
     fn find_phrase(&mut self, text: &str, distance: usize) -> SqlResult<(Vec<usize>, BTreeSet<Key>)> {
         let comparison = self.comparison;
         let ngram = self.index.ngram;

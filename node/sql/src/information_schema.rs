@@ -4,16 +4,16 @@
 mod accounts;
 mod columns;
 mod constraints;
-mod dictionary;
 mod events;
 mod innodb;
+mod innodb_dictionary;
 mod locks;
 mod performance_schema;
 mod processes;
 mod programs;
 mod tables;
-mod viewer;
 mod views;
+mod visibility;
 
 use std::sync::Arc;
 
@@ -37,8 +37,8 @@ pub(crate) use innodb::status as innodb_status;
 pub(crate) use programs::{charset_cells, datetime_from_seconds, event_name};
 use programs::{parameter_rows, routine_row, trigger_rows};
 use tables::{partitions, size_columns};
-pub(crate) use viewer::ViewerPrivileges;
 use views::{column_rows, view_row, view_usage_rows};
+pub(crate) use visibility::MetadataVisibility;
 
 const INFORMATION_SCHEMA: &str = "information_schema";
 
@@ -128,13 +128,13 @@ fn rows_in_utc(
     {
         return Ok(rows);
     }
-    for rows in [schema_object_rows, account_rows, server_rows] {
+    for rows in [schema_object_rows, account_rows, server_table_rows] {
         if let Some(rows) = rows(table, catalog, ctx, filter)? {
             return Ok(rows);
         }
     }
-    // All other system tables are empty: their feature does not exist, or they would be empty on an idle
-    // server.
+    // All other system tables are empty, either because Borealis lacks the feature or because they would also
+    // be empty on an idle MySQL server.
     Ok(Vec::new())
 }
 
@@ -144,18 +144,18 @@ fn schema_object_rows(
     ctx: &SessionContext,
     filter: &ObjectFilter<'_>,
 ) -> SqlResult<Option<Vec<Vec<Value>>>> {
-    let viewer = &ViewerPrivileges::for_session(catalog, ctx)?;
+    let viewer = &MetadataVisibility::for_session(catalog, ctx)?;
     Ok(Some(match table.name.as_str() {
         "COLUMNS" => column_rows(catalog, ctx, filter, viewer)?,
-        "KEY_COLUMN_USAGE" => per_table(catalog, filter, |table| {
+        "KEY_COLUMN_USAGE" => rows_per_table(catalog, filter, |table| {
             viewer.retain_visible_columns(table, 6, key_column_usage(table))
         })?,
-        "REFERENTIAL_CONSTRAINTS" => per_table(catalog, filter, referential_constraints)?,
+        "REFERENTIAL_CONSTRAINTS" => rows_per_table(catalog, filter, referential_constraints)?,
         "SCHEMATA" => schemata(catalog)?,
-        "STATISTICS" => per_table_with_stats(catalog, filter, false, statistics)?,
-        "PARTITIONS" => per_table_with_stats(catalog, filter, true, partitions)?,
+        "STATISTICS" => rows_per_table_with_stats(catalog, filter, false, statistics)?,
+        "PARTITIONS" => rows_per_table_with_stats(catalog, filter, true, partitions)?,
         "TABLES" => tables::rows(table, catalog, ctx, filter)?,
-        "CHECK_CONSTRAINTS" => per_table(catalog, filter, |table| {
+        "CHECK_CONSTRAINTS" => rows_per_table(catalog, filter, |table| {
             let row = |check: &CheckConstraint| {
                 vec![
                     "def".into(),
@@ -166,7 +166,7 @@ fn schema_object_rows(
             };
             table.checks.iter().map(row).collect()
         })?,
-        "COLUMN_STATISTICS" => per_table(catalog, filter, |table| {
+        "COLUMN_STATISTICS" => rows_per_table(catalog, filter, |table| {
             let is_there = |(column, _): &&(String, String)| table.column(column).is_some();
             let row = |(column, histogram): &(String, String)| {
                 vec![text(&table.database), text(&table.name), text(column), text(histogram)]
@@ -179,29 +179,29 @@ fn schema_object_rows(
         | "INNODB_TABLESTATS"
         | "INNODB_DATAFILES"
         | "FILES"
-        | "innodb_table_stats" => per_stored_table(catalog, filter, |stored| {
+        | "innodb_table_stats" => rows_per_base_table(catalog, filter, |stored| {
             Ok(vec![innodb::table_row(table, stored, catalog.table_stats(stored)?)])
         })?,
-        "innodb_index_stats" => per_stored_table(catalog, filter, |stored| {
+        "innodb_index_stats" => rows_per_base_table(catalog, filter, |stored| {
             Ok(innodb::index_rows(table, stored, catalog.table_stats(stored)?))
         })?,
         "INNODB_COLUMNS" | "INNODB_INDEXES" | "INNODB_FIELDS" | "INNODB_FOREIGN" | "INNODB_FOREIGN_COLS" => {
-            per_stored_table(catalog, filter, |stored| Ok(dictionary::rows(table, stored)))?
+            rows_per_base_table(catalog, filter, |stored| Ok(innodb_dictionary::rows(table, stored)))?
         }
-        "TABLE_CONSTRAINTS" => per_table(catalog, filter, table_constraints)?,
-        "VIEWS" => per_table(catalog, filter, |table| view_row(table, viewer))?,
+        "TABLE_CONSTRAINTS" => rows_per_table(catalog, filter, table_constraints)?,
+        "VIEWS" => rows_per_table(catalog, filter, |table| view_row(table, viewer))?,
         "VIEW_TABLE_USAGE" => view_usage_rows(catalog, filter, viewer, false)?,
         "VIEW_ROUTINE_USAGE" => view_usage_rows(catalog, filter, viewer, true)?,
-        "ST_GEOMETRY_COLUMNS" => per_table(catalog, filter, |table| {
+        "ST_GEOMETRY_COLUMNS" => rows_per_table(catalog, filter, |table| {
             viewer.retain_visible_columns(table, 3, geometry_columns(table))
         })?,
-        "TRIGGERS" => per_table(catalog, filter, |table| {
+        "TRIGGERS" => rows_per_table(catalog, filter, |table| {
             if viewer.can_see_triggers(table) { trigger_rows(table) } else { Vec::new() }
         })?,
         "EVENTS" => events::rows(catalog, ctx)?,
         "ROUTINES" => catalog.routines()?.iter().map(|routine| routine_row(routine, viewer)).collect(),
         "PARAMETERS" => catalog.routines()?.iter().flat_map(parameter_rows).collect(),
-        "TABLES_EXTENSIONS" => per_table(catalog, filter, |table| {
+        "TABLES_EXTENSIONS" => rows_per_table(catalog, filter, |table| {
             vec![vec!["def".into(), text(&table.database), text(&table.name)]]
         })?,
         "COLUMNS_EXTENSIONS" => column_rows(catalog, ctx, filter, viewer)?
@@ -212,7 +212,7 @@ fn schema_object_rows(
             let row = |row: Vec<Value>| row.into_iter().take(2).chain(["".into()]).collect();
             schemata(catalog)?.into_iter().map(row).collect()
         }
-        "TABLE_CONSTRAINTS_EXTENSIONS" => per_table(catalog, filter, |table| {
+        "TABLE_CONSTRAINTS_EXTENSIONS" => rows_per_table(catalog, filter, |table| {
             let row = |row: Vec<Value>| [0, 1, 2, 4].map(|position| row[position].clone()).to_vec();
             table_constraints(table).into_iter().map(row).collect()
         })?,
@@ -254,7 +254,7 @@ fn account_rows(
     }))
 }
 
-fn server_rows(
+fn server_table_rows(
     table: &TableDef,
     catalog: &dyn Catalog,
     ctx: &SessionContext,
@@ -292,7 +292,8 @@ fn server_rows(
         "data_lock_waits" => locks::lock_wait_rows(table, catalog)?,
         "global_variables" => name_value_rows(ctx.instance.variables.list()),
         "session_variables" => name_value_rows(ctx.session.lock().variables.list()),
-        // The `Com_` counters appear in SHOW STATUS, but not in these tables.
+        // The `Com_` counters appear in SHOW STATUS, but not in the `global_status` and `session_status`
+        // tables.
         "global_status" | "session_status" => {
             let mut all = status::show_status(ctx, table.name == "session_status");
             all.retain(|(name, _)| !name.starts_with("Com_"));
@@ -332,7 +333,7 @@ fn server_rows(
             .zip(1..)
             .map(|(name, id)| vec![text(name), Value::Int(id)])
             .collect(),
-        "ST_SPATIAL_REFERENCE_SYSTEMS" => reference_systems(table),
+        "ST_SPATIAL_REFERENCE_SYSTEMS" => spatial_reference_rows(table),
         _ => return Ok(None),
     }))
 }
@@ -388,7 +389,8 @@ fn name_value_rows(values: Vec<(impl Into<String>, String)>) -> Vec<Vec<Value>> 
     values.into_iter().map(|(n, v)| vec![text(n), text(v)]).collect()
 }
 
-/// Returns whether a query may need rows about a database, or about a table in it.
+/// A predicate that says whether a query on a system table may need the rows that describe a database, or a
+/// table in that database.
 pub(crate) type ObjectFilter<'a> = dyn Fn(&str, Option<&str>) -> bool + 'a;
 
 /// Returns the tables that pass the filter, including system tables. `permanent_only` excludes temporary
@@ -409,7 +411,7 @@ fn matching_tables(
     Ok(all)
 }
 
-fn per_table(
+fn rows_per_table(
     catalog: &dyn Catalog,
     filter: &ObjectFilter<'_>,
     make: impl Fn(&TableDef) -> Vec<Vec<Value>>,
@@ -418,7 +420,7 @@ fn per_table(
 }
 
 /// Collects rows for each matching base table.
-fn per_stored_table(
+fn rows_per_base_table(
     catalog: &dyn Catalog,
     filter: &ObjectFilter<'_>,
     make: impl Fn(&TableDef) -> SqlResult<Vec<Vec<Value>>>,
@@ -433,7 +435,7 @@ fn per_stored_table(
 }
 
 /// Collects rows for each matching table, passing its row statistics.
-fn per_table_with_stats(
+fn rows_per_table_with_stats(
     catalog: &dyn Catalog,
     filter: &ObjectFilter<'_>,
     permanent_only: bool,
@@ -529,7 +531,7 @@ fn schemata(catalog: &dyn Catalog) -> SqlResult<Vec<Vec<Value>>> {
 }
 
 /// Returns the rows of `st_spatial_reference_systems`.
-fn reference_systems(table: &TableDef) -> Vec<Vec<Value>> {
+fn spatial_reference_rows(table: &TableDef) -> Vec<Vec<Value>> {
     let row = |system: SpatialReferenceSystem| {
         let number = Value::Int(system.srid.into());
         let values = [("SRS_NAME", text(system.name)), ("SRS_ID", number.clone())];

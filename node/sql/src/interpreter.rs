@@ -1,8 +1,8 @@
 //! The interpreter for stored programs.
 //!
-//! It implements control flow, variables, cursors and condition handlers. SQL statements go to a
-//! [`StatementRunner`]: the session for procedures, and a runner nested in the calling statement for
-//! functions and triggers.
+//! It implements control flow, variables, cursors and condition handlers. A [`StatementRunner`] executes the
+//! program's SQL statements. For a procedure, the runner is the session. For a function or trigger, it
+//! executes them as part of the calling statement.
 
 mod signal;
 
@@ -40,7 +40,7 @@ pub(crate) fn recursion_depth(program: &StoredProgram) -> usize {
 }
 
 /// Returns whether this thread is running a stored program.
-pub(crate) fn in_program() -> bool {
+pub(crate) fn is_in_stored_program() -> bool {
     CALL_STACK.with_borrow(|calls| !calls.is_empty())
 }
 
@@ -68,7 +68,7 @@ impl Drop for CallStackGuard {
 
 /// Executes the SQL statements of a stored program.
 pub(crate) trait StatementRunner {
-    /// Translates one statement or expression of the program.
+    /// Translates one SQL statement or expression of the program to a plan.
     fn translate(&mut self, program: &StoredProgram, piece: &SqlFragment) -> SqlResult<Arc<StatementPlan>>;
     /// Runs a query and returns its row count.
     fn read(
@@ -77,10 +77,10 @@ pub(crate) trait StatementRunner {
         values: BindValues<'_>,
         on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<u64>;
-    /// Runs any other statement, or a query whose rows go to the client.
+    /// Runs a statement that is not a query, or a query whose rows are sent to the client.
     fn run(&mut self, statement: &Statement, values: BindValues<'_>) -> SqlResult<()>;
-    /// Waits until a statement can be retried. If this returns a retryable error, the enclosing statement
-    /// must be retried instead.
+    /// Waits until a failed statement of the program can be retried. If this returns a retryable error, the
+    /// statement that called the program must be retried instead.
     fn prepare_retry(&mut self, reason: RetryReason) -> SqlResult<()>;
     /// Looks up a procedure. Fails with 1305 if it does not exist.
     fn procedure(&mut self, database: &str, name: &str) -> SqlResult<Arc<CompiledRoutine>>;
@@ -113,7 +113,8 @@ pub(crate) fn call(
     }
     let mut locals = Vec::with_capacity(called.program.variables.len());
     let given = |target: &Option<AssignmentTarget>| match target {
-        // A parameter without a user variable name is returned to the client.
+        // If EXECUTE supplied an OUT parameter from a user variable, assign the result to that variable.
+        // Otherwise the result is returned to the client.
         Some(AssignmentTarget::Parameter(number)) => Some(
             values
                 .names
@@ -124,7 +125,8 @@ pub(crate) fn call(
     };
     let targets: Vec<Option<AssignmentTarget>> =
         call.arguments.iter().map(|(_, target)| given(target)).collect();
-    // An argument may have changed rows, so errors after it must not cause a retry.
+    // Evaluating an argument may call a function that changes rows. After that, an error must not cause the
+    // CALL to be retried.
     let mut has_side_effects = false;
     for ((parameter, (argument, _)), target) in parameters.iter().zip(&call.arguments).zip(&targets) {
         if parameter.mode != ParameterMode::In && target.is_none() {
@@ -192,7 +194,7 @@ pub(crate) fn run(
     let kill = session.lock().kill.clone();
     let mut run =
         Interpreter { program, locals, runner, cursors, active: Vec::new(), handled: Vec::new(), kill };
-    let flow = run.run_step(&program.body);
+    let flow = run.run_statement(&program.body);
     session.lock().variables.exit_program();
     match flow? {
         ProgramFlow::Return(value) => Ok(Some(value)),
@@ -205,14 +207,14 @@ fn is_true(value: &Value) -> bool {
 }
 
 /// Returns condition 1329 (no data), which is neither an error nor a warning but can trigger a handler.
-pub(crate) fn no_data() -> SqlError {
+pub(crate) fn no_data_condition() -> SqlError {
     SqlError::new(1329, "No data - zero rows fetched, selected, or processed")
 }
 
 impl<'p> Interpreter<'p, '_> {
-    fn run_steps(&mut self, steps: &'p [ProgramStatement]) -> SqlResult<ProgramFlow> {
+    fn run_statements(&mut self, steps: &'p [ProgramStatement]) -> SqlResult<ProgramFlow> {
         for step in steps {
-            match self.run_step(step)? {
+            match self.run_statement(step)? {
                 ProgramFlow::Next => {}
                 other => return Ok(other),
             }
@@ -220,19 +222,20 @@ impl<'p> Interpreter<'p, '_> {
         Ok(ProgramFlow::Next)
     }
 
-    fn run_step(&mut self, step: &'p ProgramStatement) -> SqlResult<ProgramFlow> {
-        // Every loop and handler runs a step, so a handler cannot keep a killed program running.
+    fn run_statement(&mut self, step: &'p ProgramStatement) -> SqlResult<ProgramFlow> {
+        // Check for KILL before every statement. Loops and handlers also pass through here, so they cannot
+        // keep a killed program running.
         self.kill.check()?;
         match step {
             ProgramStatement::Block(block) => self.run_block(block),
             ProgramStatement::If(arms, otherwise) => match self.run_first_matching_branch(arms)? {
                 Some(flow) => Ok(flow),
-                None => self.run_steps(otherwise.as_deref().unwrap_or_default()),
+                None => self.run_statements(otherwise.as_deref().unwrap_or_default()),
             },
             ProgramStatement::Case(arms, otherwise) => {
                 match (self.run_first_matching_branch(arms)?, otherwise) {
                     (Some(flow), _) => Ok(flow),
-                    (None, Some(steps)) => self.run_steps(steps),
+                    (None, Some(steps)) => self.run_statements(steps),
                     (None, None) => {
                         self.handle_error(SqlError::new(1339, "Case not found for CASE statement"))
                     }
@@ -247,7 +250,7 @@ impl<'p> Interpreter<'p, '_> {
                 Ok(value) => Ok(ProgramFlow::Return(value)),
                 Err(error) => self.handle_error(error),
             },
-            leaf => match self.run_simple_step(leaf) {
+            leaf => match self.run_simple_statement(leaf) {
                 Ok(()) => match self.last_warning() {
                     Some(warning) if matches!(leaf, ProgramStatement::Sql(_)) => {
                         match self.find_handler(&warning, true) {
@@ -262,15 +265,15 @@ impl<'p> Interpreter<'p, '_> {
         }
     }
 
-    /// Runs the first branch whose condition is true, or returns `None` if there is none. If a condition
-    /// fails, no later branch runs.
+    /// Runs the first branch whose condition is true, or returns `None` if there is none. If evaluating a
+    /// condition raises an error, no later branch runs.
     fn run_first_matching_branch(
         &mut self,
         arms: &'p [(SqlFragment, Vec<ProgramStatement>)],
     ) -> SqlResult<Option<ProgramFlow>> {
         for (condition, steps) in arms {
             match self.evaluate_condition(condition) {
-                Ok(true) => return self.run_steps(steps).map(Some),
+                Ok(true) => return self.run_statements(steps).map(Some),
                 Ok(false) => {}
                 Err(error) => return self.handle_error(error).map(Some),
             }
@@ -290,7 +293,8 @@ impl<'p> Interpreter<'p, '_> {
     fn run_block(&mut self, block: &'p Block) -> SqlResult<ProgramFlow> {
         for (slots, default) in &block.variables {
             if let Err(error) = self.declare(slots, default.as_ref()) {
-                // The block's own handlers are not active yet.
+                // Only the handlers of enclosing blocks can catch an error in a variable declaration, because
+                // this block's handlers are not active yet.
                 match self.handle_error(error)? {
                     ProgramFlow::Next => {}
                     other => return Ok(other),
@@ -299,7 +303,7 @@ impl<'p> Interpreter<'p, '_> {
         }
         let depth = self.active.len();
         self.active.push(&block.handlers);
-        let flow = self.run_steps(&block.body);
+        let flow = self.run_statements(&block.body);
         self.active.truncate(depth);
         for cursor in &block.cursors {
             self.cursors[*cursor] = None;
@@ -324,7 +328,7 @@ impl<'p> Interpreter<'p, '_> {
                 Ok(false) => return Ok(ProgramFlow::Next),
                 Err(error) => return self.handle_error(error),
             }
-            match self.run_steps(body)? {
+            match self.run_statements(body)? {
                 ProgramFlow::Next => {}
                 ProgramFlow::Iterate(of) if label == Some(&of) => {}
                 ProgramFlow::Leave(of) if label == Some(&of) => return Ok(ProgramFlow::Next),
@@ -338,8 +342,8 @@ impl<'p> Interpreter<'p, '_> {
         }
     }
 
-    /// Returns the most specific matching handler of the innermost block that has one, with that block's
-    /// depth.
+    /// Finds the innermost block that has a handler for the condition. Returns that block's nesting depth and
+    /// its most specific matching handler.
     fn find_handler(&self, error: &SqlError, warning: bool) -> Option<(usize, &'p ConditionHandler)> {
         let best = |handlers: &'p [ConditionHandler]| {
             let fit = |handler: &&'p ConditionHandler| {
@@ -360,7 +364,8 @@ impl<'p> Interpreter<'p, '_> {
             return None;
         }
         let session = self.runner.context().session.lock();
-        // MySQL does not warn of such a SET, so programs do not expect their handlers to run for it.
+        // Ignore the warning that a SET has no effect in Borealis. MySQL does not raise it, so stored
+        // programs do not expect their handlers to run for it.
         let handled =
             |warning: &&Warning| warning.level == WarningLevel::Warning && warning.code != NO_EFFECT_WARNING;
         let warning = session.warnings.iter().rfind(handled)?;
@@ -401,7 +406,7 @@ impl<'p> Interpreter<'p, '_> {
         // Errors inside a handler go to the handlers of the enclosing blocks.
         let inner = self.active.split_off(depth);
         self.handled.push(error);
-        let flow = self.run_step(&handler.step);
+        let flow = self.run_statement(&handler.step);
         self.handled.pop();
         self.active.extend(inner);
         match flow? {
@@ -410,13 +415,13 @@ impl<'p> Interpreter<'p, '_> {
         }
     }
 
-    fn run_simple_step(&mut self, step: &'p ProgramStatement) -> SqlResult<()> {
+    fn run_simple_statement(&mut self, step: &'p ProgramStatement) -> SqlResult<()> {
         let not_open = || SqlError::new(1326, "Cursor is not open");
         match step {
             ProgramStatement::Open(cursor) => self.open_cursor(*cursor),
             ProgramStatement::Fetch(cursor, slots) => {
                 let tasks = self.cursors[*cursor].as_mut().ok_or_else(not_open)?;
-                let row = tasks.next()?.ok_or_else(no_data)?.values;
+                let row = tasks.next()?.ok_or_else(no_data_condition)?.values;
                 if row.len() != slots.len() {
                     return Err(SqlError::new(1328, "Incorrect number of FETCH variables"));
                 }
@@ -496,7 +501,7 @@ impl<'p> Interpreter<'p, '_> {
         match statement {
             Statement::GetDiagnostics(request) => {
                 let condition =
-                    request.condition.as_ref().map(|number| self.one_value(number)).transpose()?;
+                    request.condition.as_ref().map(|number| self.query_single_value(number)).transpose()?;
                 let handled = self.handled.last();
                 let answers = get_diagnostics(
                     request,
@@ -517,7 +522,7 @@ impl<'p> Interpreter<'p, '_> {
                     })
                 })?;
                 self.runner.context().session.lock().row_count = found.is_some().into();
-                let Some(row) = found else { return self.raise(no_data()) };
+                let Some(row) = found else { return self.raise(no_data_condition()) };
                 targets.iter().zip(row).try_for_each(|(target, value)| self.set(target, value))
             }
             Statement::Set(items) => {
@@ -549,7 +554,9 @@ impl<'p> Interpreter<'p, '_> {
                 let value = match value {
                     SetValue::Constant(value) => value.clone(),
                     SetValue::Default => Value::Null,
-                    SetValue::Expression(query) => self.with_strict_mode(|run| run.one_value(query))?,
+                    SetValue::Expression(query) => {
+                        self.with_strict_mode(|run| run.query_single_value(query))?
+                    }
                 };
                 self.set(target, value)
             }
@@ -575,7 +582,7 @@ impl<'p> Interpreter<'p, '_> {
         Ok(())
     }
 
-    fn one_value(&mut self, query: &Query) -> SqlResult<Value> {
+    fn query_single_value(&mut self, query: &Query) -> SqlResult<Value> {
         let mut found = Value::Null;
         self.runner.read(query, bind_locals(self.locals), &mut |row| {
             found = row.first().cloned().unwrap_or(Value::Null);
@@ -587,7 +594,7 @@ impl<'p> Interpreter<'p, '_> {
     /// Evaluates an expression.
     fn evaluate(&mut self, piece: &SqlFragment) -> SqlResult<Value> {
         self.run_with_retry(piece, |run, statement| match statement {
-            Statement::Query(query) => run.one_value(query),
+            Statement::Query(query) => run.query_single_value(query),
             _ => Err(SqlError::internal("expected an expression in a stored program")),
         })
     }

@@ -9,16 +9,17 @@ use node_sql_frontend::{translate_for_column, translate_row_expression};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, Value};
 
-use crate::connection::{BindValues, QueryEngine, with_translation};
+use crate::connection::{BindValues, QueryEngine, with_translate_context};
 
-/// The translated per-row expressions of one table.
+/// The per-row expressions of one table, translated to SQLite queries.
 pub(crate) struct RowRules {
     /// Expression defaults, by column position.
     defaults: Vec<(usize, Query)>,
     generated: Vec<(usize, Query)>,
     /// Enforced CHECK constraints with their names.
     checks: Vec<(String, Query)>,
-    /// The condition that a row has a partition, and the value to report if it has none.
+    /// For a partitioned table: a query that tests whether a row belongs to any partition, and a query for
+    /// the value to show in the error if it does not.
     partition_check: Option<(Query, Query)>,
 }
 
@@ -34,16 +35,16 @@ impl RowRules {
             column.generated.is_none() && !matches!(column.default, Some(ColumnDefault::Expression(_)))
         };
         let partitioning = table.partitioning.as_ref();
-        let fits =
-            partitioning.and_then(|all| Some((all.any_partition_predicate(table)?, all.error_value_sql())));
+        let fits = partitioning
+            .and_then(|all| Some((all.any_partition_predicate(table)?, all.unmatched_value_sql())));
         if !checked && fits.is_none() && table.columns.iter().all(plain) {
             return Ok(None);
         }
         let translate = |text: &str| {
-            with_translation(&engine.context, catalog, |ctx| translate_row_expression(text, table, ctx))
+            with_translate_context(&engine.context, catalog, |ctx| translate_row_expression(text, table, ctx))
         };
         let for_column = |text: &str, column: &ColumnDef| {
-            with_translation(&engine.context, catalog, |ctx| {
+            with_translate_context(&engine.context, catalog, |ctx| {
                 translate_for_column(text, table, Some(&column.ty), ctx)
             })
         };

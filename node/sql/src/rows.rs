@@ -14,8 +14,8 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 
 use crate::access_path::ROWS_BY_HIDDEN_KEY;
-use crate::auto_increment::{largest_used, retire_value};
-use crate::virtual_table::SharedSlot;
+use crate::auto_increment::{largest_used, record_removed_value};
+use crate::virtual_table::SharedTxnState;
 
 /// A duplicate key violation.
 #[derive(Clone, Debug)]
@@ -26,18 +26,18 @@ pub(crate) struct DuplicateKey {
     pub(crate) error: SqlError,
 }
 
-/// Writes the rows of one table. The transaction slot is locked for each operation separately, because a
-/// statement may run queries in between.
+/// Writes the rows of one table. The mutex around the session's transaction is locked for each operation
+/// separately, because a statement may run queries between two operations.
 pub(crate) struct RowWriter<'a> {
     pub(crate) store: &'a dyn RowStore,
-    pub(crate) slot: &'a SharedSlot,
+    pub(crate) slot: &'a SharedTxnState,
     pub(crate) table: &'a TableDef,
     pub(crate) wait: LockWait,
 }
 
 /// Runs `body` with the open transaction.
 pub(crate) fn with_txn<T>(
-    slot: &SharedSlot,
+    slot: &SharedTxnState,
     body: impl FnOnce(&mut dyn StoreTxn) -> Result<T, StoreError>,
 ) -> SqlResult<T> {
     let mut slot = slot.lock();
@@ -68,13 +68,14 @@ pub(crate) fn delete_row(
 }
 
 impl RowWriter<'_> {
-    /// Counts a row change: under the primary key for updates and deletes, and under no index for inserts.
+    /// Records a row change in the statement's table I/O statistics. Updates and deletes are attributed to
+    /// the primary key, and inserts to no index.
     fn count_change(&self, change: RowIoCounts) {
         let by_key = self.table.primary().is_some() && change.inserted == 0;
         self.slot.lock().touched.record(self.table.id, if by_key { 0 } else { ROWS_BY_HIDDEN_KEY }, change);
     }
 
-    /// Returns the indexes that store separate entries.
+    /// Returns the indexes whose entries are stored separately from the table's rows.
     fn secondary_indexes(&self) -> impl Iterator<Item = &IndexDef> {
         self.table.indexes.iter().filter(|i| !i.primary && !i.spatial)
     }
@@ -181,7 +182,7 @@ impl RowWriter<'_> {
                 if moved || index.columns.iter().any(|column| old[*column] != new[*column]) {
                     let before = index_entries(self.table, index, old, key);
                     let after = index_entries(self.table, index, new, &new_key);
-                    // Both entry lists are sorted.
+                    // The old and the new list of index entries are both sorted.
                     let is_in = |all: &[IndexEntry], one: &IndexEntry| {
                         all.binary_search_by(|it| it.key.cmp(&one.key)).is_ok()
                     };
@@ -243,7 +244,7 @@ impl RowWriter<'_> {
             return Ok(());
         }
         let txn = slot.txn.as_mut().ok_or_else(|| SqlError::internal("no open transaction"))?;
-        retire_value(self.store, &mut **txn, self.table, (column, number), &mut high_water)?;
+        record_removed_value(self.store, &mut **txn, self.table, (column, number), &mut high_water)?;
         slot.auto_increment_high_water.insert(self.table.id, high_water);
         Ok(())
     }

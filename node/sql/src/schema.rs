@@ -57,7 +57,7 @@ struct CachedObjects {
     version: u64,
     databases: Option<Vec<DatabaseDef>>,
     routines: HashMap<Key, Arc<CompiledRoutine>>,
-    /// Foreign keys by parent table. They are loaded all at once.
+    /// Foreign keys, by the parent table that they reference. Those of all tables are loaded together.
     children: Option<HashMap<(String, String), ReferencingKeys>>,
     /// Compiled triggers, by table id and version.
     triggers: HashMap<u64, Arc<Vec<StoredProgram>>>,
@@ -91,7 +91,7 @@ impl SchemaCache {
             cache: self.clone(),
             freshness,
             killed: Arc::default(),
-            temporary: HashMap::new(),
+            temporary_table_name: HashMap::new(),
             account: self.instance.administrator.current().name.clone(),
             roles: Vec::new(),
         }
@@ -101,9 +101,9 @@ impl SchemaCache {
         let session = context.session.lock();
         SchemaView {
             cache: self.clone(),
-            freshness: session.variables.consistency(false),
+            freshness: session.variables.required_read_freshness(false),
             killed: session.kill.flag(),
-            temporary: session.temporary_tables.clone(),
+            temporary_table_name: session.temporary_tables.clone(),
             account: session.account.clone(),
             roles: session.roles.clone(),
         }
@@ -129,7 +129,7 @@ pub(crate) struct SchemaView {
     freshness: Freshness,
     killed: Arc<AtomicBool>,
     /// The session's temporary tables.
-    temporary: HashMap<(String, String), String>,
+    temporary_table_name: HashMap<(String, String), String>,
     /// The session's account and active roles.
     account: AccountName,
     roles: Vec<AccountName>,
@@ -138,7 +138,7 @@ pub(crate) struct SchemaView {
 impl SchemaView {
     /// Returns a view without the session's temporary tables, so that the tables they shadow are visible.
     pub(crate) fn without_temporary_tables(self) -> Self {
-        Self { temporary: HashMap::new(), ..self }
+        Self { temporary_table_name: HashMap::new(), ..self }
     }
 
     fn begin(&self, freshness: Freshness) -> SqlResult<Box<dyn StoreTxn>> {
@@ -154,17 +154,18 @@ impl SchemaView {
         Ok(txn)
     }
 
-    fn row(&self, key: &Key) -> SqlResult<Option<Bytes>> {
+    fn read_catalog_row(&self, key: &Key) -> SqlResult<Option<Bytes>> {
         let row = self.begin(Freshness::Local)?.get(key, ReadMode::Snapshot)?;
         if row.is_none() && self.freshness == Freshness::Global {
-            // Another instance may have just created the row.
+            // Another instance may have just created this catalog row, so look again with a cluster-wide
+            // up-to-date read.
             return Ok(self.begin(Freshness::Global)?.get(key, ReadMode::Snapshot)?);
         }
         Ok(row)
     }
 
     fn load<T: for<'a> Deserialize<'a>>(&self, key: &Key) -> SqlResult<Option<T>> {
-        self.row(key)?.as_deref().map(decode).transpose()
+        self.read_catalog_row(key)?.as_deref().map(decode).transpose()
     }
 
     fn load_all<T: for<'a> Deserialize<'a>>(&self, range: &KeyRange) -> SqlResult<Vec<T>> {
@@ -173,19 +174,19 @@ impl SchemaView {
     }
 
     /// Returns the table definitions in a key range, including the temporary tables of all sessions.
-    fn table_cache(&self, range: &KeyRange) -> SqlResult<Vec<Arc<TableDef>>> {
+    fn load_table_definitions(&self, range: &KeyRange) -> SqlResult<Vec<Arc<TableDef>>> {
         let rows = scan_all(&mut *self.begin(self.freshness)?, range, ReadMode::Snapshot)?;
         self.cache.tables.read_all(range, rows)
     }
 
     /// Returns the internal catalog name of one of the session's temporary tables.
-    fn temporary(&self, database: &str, table: &str) -> Option<&String> {
+    fn temporary_table_name(&self, database: &str, table: &str) -> Option<&String> {
         // Fast path: most sessions have no temporary tables, and this runs for every table of every
         // statement.
-        if self.temporary.is_empty() {
+        if self.temporary_table_name.is_empty() {
             return None;
         }
-        self.temporary.get(&(database.to_owned(), table.to_owned()))
+        self.temporary_table_name.get(&(database.to_owned(), table.to_owned()))
     }
 
     /// Returns the stored definition of a table, even if CREATE TABLE ... SELECT is still filling it.
@@ -195,7 +196,7 @@ impl SchemaView {
         if let Some(found) = self.cache.tables.get(&key, version) {
             return Ok(Some(found));
         }
-        let Some(row) = self.row(&key)? else { return Ok(None) };
+        let Some(row) = self.read_catalog_row(&key)? else { return Ok(None) };
         let found = self.cache.tables.read(&key, &row)?;
         if self.cache.store.catalog_version() == version {
             self.cache.tables.put(key, found.clone(), version);
@@ -220,15 +221,15 @@ impl SchemaView {
             };
             return Ok(computed.iter().filter(visible).cloned().collect());
         }
-        let mut all = self.table_cache(&tables_range(database))?;
+        let mut all = self.load_table_definitions(&tables_range(database))?;
         // This session's temporary tables shadow permanent ones; those of other sessions are hidden.
-        let own = |stored: &String| self.temporary.values().any(|own| own == stored);
+        let own = |stored: &String| self.temporary_table_name.values().any(|own| own == stored);
         all.retain(|table| match &table.temporary {
             Some(stored) => !permanent_only && own(stored),
             None if table.state == TableState::Unfilled => false,
-            None => permanent_only || self.temporary(database, &table.name).is_none(),
+            None => permanent_only || self.temporary_table_name(database, &table.name).is_none(),
         });
-        if !self.temporary.is_empty() {
+        if !self.temporary_table_name.is_empty() {
             all.sort_by(|a, b| a.name.cmp(&b.name));
         }
         if !rights.is_superuser() {
@@ -237,8 +238,9 @@ impl SchemaView {
         Ok(all)
     }
 
-    /// Resolves a program's definer and records any error from `check`. The result can be cached, because
-    /// account changes bump the catalog version.
+    /// Looks up the definer account of a stored program, and stores in `program` any error that `check` finds
+    /// in the definer's privileges. The result can be cached, because account changes bump the catalog
+    /// version.
     fn resolve_definer(
         &self,
         program: &mut StoredProgram,
@@ -299,7 +301,10 @@ impl Catalog for SchemaView {
         Ok(TableStats { next_auto_increment: (last > 0).then(|| last.saturating_add(1)), ..counts })
     }
     fn table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>> {
-        self.permanent_table(database, self.temporary(database, table).map_or(table, String::as_str))
+        self.permanent_table(
+            database,
+            self.temporary_table_name(database, table).map_or(table, String::as_str),
+        )
     }
 
     fn permanent_table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>> {
@@ -327,7 +332,7 @@ impl Catalog for SchemaView {
     }
 
     fn committed_row(&self, table: &TableDef, key: &Key) -> SqlResult<Option<Vec<Value>>> {
-        self.row(key)?.map(|row| decode_row(table, &row)).transpose()
+        self.read_catalog_row(key)?.map(|row| decode_row(table, &row)).transpose()
     }
 
     fn accounts(&self) -> SqlResult<Arc<Accounts>> {
@@ -401,13 +406,13 @@ impl Catalog for SchemaView {
     }
 
     fn all_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>> {
-        self.table_cache(&tables_range(database))
+        self.load_table_definitions(&tables_range(database))
     }
 
     fn definers(&self) -> SqlResult<HashMap<AccountName, &'static str>> {
         let mut all = HashMap::new();
         let mut add = |definer: &str, kind| _ = all.insert(AccountName::from_definer(definer), kind);
-        for table in self.table_cache(&all_tables_range())? {
+        for table in self.load_table_definitions(&all_tables_range())? {
             table.view.iter().for_each(|view| add(&view.definer, "a view"));
             table.triggers.iter().for_each(|trigger| add(&trigger.definer, "a trigger"));
         }
@@ -462,13 +467,13 @@ impl Catalog for SchemaView {
             return Ok(all.get(&name).cloned().unwrap_or_default());
         }
         let mut all: HashMap<(String, String), Vec<ReferencingForeignKey>> = HashMap::new();
-        for table in self.table_cache(&all_tables_range())? {
+        for table in self.load_table_definitions(&all_tables_range())? {
             for (key, foreign) in table.foreign_keys.iter().enumerate() {
                 let parent = (foreign.parent_database.clone(), foreign.parent_table.clone());
                 all.entry(parent).or_default().push(ReferencingForeignKey { table: table.clone(), key });
             }
         }
-        // This order decides how cascades run and which constraint an error names.
+        // The order of the foreign keys decides how cascades run and which constraint an error names.
         all.values_mut().for_each(|keys| {
             keys.sort_by(|a, b| (&a.table.database, &a.key().name).cmp(&(&b.table.database, &b.key().name)));
         });

@@ -19,9 +19,9 @@ mod instrumentation;
 mod locks;
 mod plan_cache;
 mod privileges;
+mod promotion_cleanup;
 mod settings;
 mod statement_lifecycle;
-mod takeover;
 mod temporary;
 mod time_limit;
 mod transactions;
@@ -58,12 +58,12 @@ use node_sql_types::types::{ColumnMeta, Value};
 use rusqlite::InterruptHandle;
 use serde::{Deserialize, Serialize};
 
-use crate::connection::{QueryEngine, translated};
+use crate::connection::{QueryEngine, translate_in_session};
 use crate::rows::with_txn;
 use crate::schema::{SchemaCache, SchemaView};
-use crate::virtual_table::{SharedSlot, SystemTableProvider};
+use crate::virtual_table::{SharedTxnState, SystemTableProvider};
 
-pub use forward::ForwardingHandler;
+pub use forward::ForwardedStatementHandler;
 use garbage_collector::GarbageCollector;
 use locks::ExplicitLocks;
 use plan_cache::{CachedPlan, PlanCache, PlanValidity};
@@ -79,7 +79,7 @@ pub struct StatementCompletion {
     pub warnings: u16,
     /// Informational message, such as `Rows matched: ...`.
     pub info: String,
-    /// A transaction is open after the statement.
+    /// Whether a transaction is open after the statement.
     pub in_transaction: bool,
     /// The session's `@@autocommit` setting.
     pub autocommit: bool,
@@ -144,8 +144,8 @@ impl SessionManager {
     pub fn writable(&self) -> bool {
         self.store.is_writable()
     }
-    /// Returns the account that matches a user and client host. While the volume is unreadable, only the
-    /// administrator's account exists.
+    /// Returns the account that matches a user and client host. While the cluster's storage is unreadable,
+    /// only the administrator's account is found.
     pub fn account(&self, user: &str, host: &str) -> Option<Account> {
         let found = |freshness| {
             let known = self.schema.view_at_login(freshness).accounts();
@@ -179,7 +179,7 @@ impl SessionManager {
         }
         Ok(session)
     }
-    /// Publishes this writer's write forwarding address to the replicas.
+    /// Publishes the address at which this writer accepts writes forwarded by replicas.
     pub fn publish_forwarding_address(&self, address: &ForwardingEndpoint) -> SqlResult<()> {
         self.open_internal()?.with_ddl_executor(|executor| executor.publish_forwarding_address(address))
     }
@@ -337,9 +337,9 @@ pub struct Session {
     schema: Arc<SchemaCache>,
     context: SessionContext,
     pub(crate) engine: QueryEngine,
-    slot: SharedSlot,
+    slot: SharedTxnState,
     interrupt: Arc<SessionInterrupt>,
-    /// Matched rows count as affected.
+    /// Whether an UPDATE reports matched rows instead of changed rows as affected (CLIENT_FOUND_ROWS).
     found_rows: bool,
     /// The transaction was started with BEGIN.
     explicit_transaction: bool,
@@ -376,8 +376,8 @@ pub struct Session {
     transaction_forwarded: bool,
     /// A forwarded write may not have been replicated to this instance yet.
     has_forwarded_write: bool,
-    /// The next statement arrives as text and gets its parse warnings. Prepared statements get theirs when
-    /// they are prepared.
+    /// Whether the next statement arrives as SQL text, so that its parser warnings are reported when it runs.
+    /// A prepared statement reports them when it is prepared.
     is_text: bool,
     /// The session's `performance_schema` thread, if it is instrumented.
     thread: Option<Arc<InstrumentedThread>>,
@@ -440,7 +440,7 @@ impl Session {
     pub fn table_columns(&mut self, table: &str) -> SqlResult<Vec<ColumnMeta>> {
         let quoted = |name: &str| format!("`{}`", name.replace('`', "``"));
         let database = self.database().ok_or_else(SqlError::no_database_selected)?;
-        let found = self.view().table(&database, table)?;
+        let found = self.schema_view().table(&database, table)?;
         let found = found.ok_or_else(|| SqlError::no_such_table(&database, table))?;
         let own: Vec<&ColumnDef> =
             found.columns.iter().filter(|column| column.functional_index_expression().is_none()).collect();
@@ -468,7 +468,7 @@ impl Session {
     }
     /// Sets the default database. Fails with 1049 if it does not exist.
     pub fn use_database(&mut self, name: &str) -> SqlResult<()> {
-        let found = self.view().database(name)?;
+        let found = self.schema_view().database(name)?;
         if !self.privileges()?.can_use_database(found.as_ref().map_or(name, |found| &found.name)) {
             return Err(SqlError::database_denied(self.context.session.lock().account_for_errors(), name));
         }
@@ -564,7 +564,7 @@ impl Session {
         split_first_statement(text, || self.context.session.lock().variables.sql_mode())
     }
 
-    pub(crate) fn view(&self) -> SchemaView {
+    pub(crate) fn schema_view(&self) -> SchemaView {
         self.schema.view(&self.context)
     }
 
@@ -583,7 +583,7 @@ impl Session {
             }
             PlanValidity::new(self.catalog_at_plan, &session)
         };
-        let translated = translated(&self.context, sql, &self.view())?;
+        let translated = translate_in_session(&self.context, sql, &self.schema_view())?;
         let selects = matches!(&translated.statement, Statement::Insert(insert) if matches!(insert.source, InsertSource::Select(_)));
         let counter = StatusCounter::for_statement(sql, selects);
         let digest = self.thread.as_ref().map(|_| Arc::new(self.statement_digest(sql)));
@@ -610,7 +610,7 @@ impl Session {
         TxnOptions {
             isolation,
             requested_isolation,
-            freshness: variables.consistency(self.has_forwarded_write),
+            freshness: variables.required_read_freshness(self.has_forwarded_write),
             snapshot_isolation: variables.snapshot_isolation(),
             // A READ ONLY transaction may still write temporary tables.
             read_only: read_only && session.temporary_tables.is_empty(),
@@ -653,8 +653,9 @@ impl Session {
             self.catalog_at_begin = self.store.catalog_version();
             let txn = self.store.begin(txn_options);
             let isolation = match isolation {
-                // A snapshot is enough for a single statement. It is also enough on a replica, which writes
-                // nothing and only sees states that the writer has been in.
+                // SERIALIZABLE needs no read locks for a single statement, where snapshot isolation is
+                // equivalent. The same holds on a replica, which writes nothing and only sees states that the
+                // writer has been in.
                 IsolationLevel::Serializable
                     if !self.keeps_transaction_open() || !self.store.is_writable() =>
                 {
@@ -674,8 +675,8 @@ impl Session {
         let begun = with_txn(&self.slot, |txn| txn.begin_statement());
         begun.map_err(|error| self.abort_statement(error))?;
         if self.has_forwarded_write {
-            // With SESSION consistency, taking the snapshot waits for the forwarded write. EVENTUAL does not
-            // wait.
+            // If `aurora_replica_read_consistency` is SESSION, taking the snapshot waits until the session's
+            // forwarded write has been replicated here. With EVENTUAL it does not wait.
             let taken = with_txn(&self.slot, |txn| txn.take_snapshot());
             taken.map_err(|error| self.abort_statement(error))?;
             self.has_forwarded_write = false;
@@ -702,7 +703,7 @@ impl Session {
         self.explicit_transaction || self.explicit_locks.snapshot || !self.autocommit()
     }
 
-    /// Completes a successful statement, and commits it if no transaction is open.
+    /// Completes a successful statement, and commits it unless it is part of a longer transaction.
     fn end_statement(&mut self) -> SqlResult<()> {
         if self.keeps_transaction_open() { Ok(()) } else { self.commit() }
     }
@@ -734,7 +735,7 @@ impl Session {
     /// Rolls back the open transaction and resets its settings.
     fn reset_transaction(&mut self) {
         if self.transaction_forwarded {
-            // If this fails, the writer rolls back when it notices the closed connection.
+            // If the forwarded ROLLBACK fails, the writer rolls back when it notices the closed connection.
             let _ = self.end_forwarded_transaction("ROLLBACK");
         }
         let txn = self.slot.lock().txn.take();

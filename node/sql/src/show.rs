@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 
 use node_sql_catalog::accounts::{Account, AccountName, Privileges};
 use node_sql_catalog::catalog::{
-    Catalog, CheckConstraint, ColumnDef, ColumnDefault, CreationContext, ForeignKey, IndexDef, ParameterMode,
-    RoutineParameter, TableDef, View,
+    Catalog, CheckConstraint, ColumnDef, ColumnDefault, CreationCharsets, ForeignKey, IndexDef,
+    ParameterMode, RoutineParameter, TableDef, View,
 };
 use node_sql_catalog::context::{SessionContext, WarningLevel};
 use node_sql_catalog::plan::{RoleSelection, Show};
@@ -22,14 +22,15 @@ use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use crate::ddl::resolve_roles;
 use crate::information_schema::{
-    ViewerPrivileges, charset_cells, datetime_from_seconds, event_name, innodb_status,
+    MetadataVisibility, charset_cells, datetime_from_seconds, event_name, innodb_status,
 };
 
 fn varchar_columns(names: &[&str]) -> Vec<ColumnMeta> {
     names.iter().map(|n| ColumnMeta::expression(*n, ColumnType::varchar(256))).collect()
 }
 
-/// Describes a column of an always empty result. A trailing `#` in the name means INT, and `##` means BIGINT.
+/// Builds the metadata of a column for a SHOW statement that never returns rows. A trailing `#` in `name`
+/// makes the type INT, and `##` makes it BIGINT.
 fn empty_column(name: &str) -> ColumnMeta {
     let ty = match name.matches('#').count() {
         0 => ColumnType::varchar(256),
@@ -124,7 +125,7 @@ pub(crate) fn run(
                 return Err(SqlError::no_such_table(database, table));
             };
             match &found.view {
-                Some(view) => return Ok(create_view(&found, view, ctx)),
+                Some(view) => return Ok(show_create_view(&found, view, ctx)),
                 None => {
                     let sql = create_table(
                         &found,
@@ -154,11 +155,15 @@ pub(crate) fn run(
             vec![vec![name.as_str().into(), IdentifierQuoting::for_session(ctx).apply(sql).into()]]
         }
         Show::CreateProgram { kind, database, name } => vec![match *kind {
-            "EVENT" => create_event(database, name, catalog, ctx)?,
-            "TRIGGER" => create_trigger(database, name, catalog)?,
-            _ => {
-                create_routine(kind, database, name, catalog, &ViewerPrivileges::for_session(catalog, ctx)?)?
-            }
+            "EVENT" => show_create_event(database, name, catalog, ctx)?,
+            "TRIGGER" => show_create_trigger(database, name, catalog)?,
+            _ => show_create_routine(
+                kind,
+                database,
+                name,
+                catalog,
+                &MetadataVisibility::for_session(catalog, ctx)?,
+            )?,
         }],
         Show::InnodbStatus => vec![vec!["InnoDB".into(), "".into(), innodb_status(catalog, ctx).into()]],
         Show::Volume => {
@@ -188,13 +193,13 @@ pub(crate) fn run(
                 SqlError::new(1396, format!("Operation SHOW CREATE USER failed for {name}"))
             })?;
             let heading = format!("CREATE USER for {}", account.name);
-            let sees_hash = ViewerPrivileges::for_session(catalog, ctx)?
+            let sees_hash = MetadataVisibility::for_session(catalog, ctx)?
                 .privileges
                 .on_table("mysql", "user")
                 .contains(Privileges::SELECT);
             return Ok((
                 varchar_columns(&[&heading]),
-                vec![vec![create_user(&account, as_hex, sees_hash).into()]],
+                vec![vec![show_create_user(&account, as_hex, sees_hash).into()]],
             ));
         }
         Show::Profiles => ctx.session.lock().profiles.rows(),
@@ -223,11 +228,11 @@ fn create_program_prefix(kind: &str, definer: &str, name: &str, ansi: bool) -> S
     IdentifierQuoting { ansi, always: true }.apply(begin)
 }
 
-fn program_row(values: &[&str], made_with: &CreationContext) -> Vec<Value> {
+fn program_row(values: &[&str], made_with: &CreationCharsets) -> Vec<Value> {
     values.iter().map(|&values| values.into()).chain(charset_cells(made_with)).collect()
 }
 
-fn create_event(
+fn show_create_event(
     database: &str,
     name: &str,
     catalog: &dyn Catalog,
@@ -277,7 +282,7 @@ fn account(who: Option<&AccountName>, catalog: &dyn Catalog, ctx: &SessionContex
     })
 }
 
-fn create_user(account: &Account, as_hex: bool, sees_hash: bool) -> String {
+fn show_create_user(account: &Account, as_hex: bool, sees_hash: bool) -> String {
     let credential = &account.credential;
     let mut sql = format!("CREATE USER {} IDENTIFIED WITH '{}'", account.name.quoted(), credential.plugin());
     match credential.auth_string() {
@@ -346,7 +351,7 @@ fn format_return_type(ty: &ColumnType) -> String {
     format!("{ty} CHARSET {}{collation}", info.charset)
 }
 
-fn create_trigger(database: &str, name: &str, catalog: &dyn Catalog) -> SqlResult<Vec<Value>> {
+fn show_create_trigger(database: &str, name: &str, catalog: &dyn Catalog) -> SqlResult<Vec<Value>> {
     let found = catalog.tables(database)?.into_iter().find_map(|table| {
         let trigger = table.triggers.iter().find(|trigger| trigger.name == name)?.clone();
         Some((table, trigger))
@@ -366,12 +371,12 @@ fn create_trigger(database: &str, name: &str, catalog: &dyn Catalog) -> SqlResul
 }
 
 /// Returns the SHOW CREATE row of a procedure or function.
-fn create_routine(
+fn show_create_routine(
     kind: &str,
     database: &str,
     name: &str,
     catalog: &dyn Catalog,
-    viewer: &ViewerPrivileges,
+    viewer: &MetadataVisibility,
 ) -> SqlResult<Vec<Value>> {
     let found = catalog.routine(database, name, kind == "FUNCTION")?;
     let found = found.ok_or_else(|| SqlError::does_not_exist(kind, name))?;
@@ -491,7 +496,11 @@ fn strip_database_qualifier(query: &str, database: &str) -> String {
 }
 
 /// Returns the result of SHOW CREATE VIEW.
-fn create_view(table: &TableDef, view: &View, ctx: &SessionContext) -> (Vec<ColumnMeta>, Vec<Vec<Value>>) {
+fn show_create_view(
+    table: &TableDef,
+    view: &View,
+    ctx: &SessionContext,
+) -> (Vec<ColumnMeta>, Vec<Vec<Value>>) {
     let columns = match view.columns.as_slice() {
         [] => String::new(),
         names => {
@@ -526,13 +535,13 @@ fn create_view(table: &TableDef, view: &View, ctx: &SessionContext) -> (Vec<Colu
 /// Formats a CREATE TABLE statement as MySQL 8.0 does. ANSI mode omits MySQL-specific options.
 fn create_table(table: &TableDef, next: Option<u64>, ansi: bool) -> String {
     let own = table.columns.iter().filter(|column| column.functional_index_expression().is_none());
-    let mut lines: Vec<String> = own.map(|c| column_line(table, c)).collect();
-    lines.extend(table.indexes_in_display_order().into_iter().map(|i| index_line(table, i, ansi)));
+    let mut lines: Vec<String> = own.map(|c| format_column(table, c)).collect();
+    lines.extend(table.indexes_in_display_order().into_iter().map(|i| format_index(table, i, ansi)));
     let mut foreign: Vec<&ForeignKey> = table.foreign_keys.iter().collect();
     foreign.sort_by_key(|key| key.name.to_lowercase());
     let mut checks: Vec<&CheckConstraint> = table.checks.iter().collect();
     checks.sort_by_key(|check| check.name.to_lowercase());
-    lines.extend(foreign.into_iter().map(|key| foreign_line(table, key)));
+    lines.extend(foreign.into_iter().map(|key| format_foreign_key(table, key)));
     lines.extend(checks.into_iter().map(|check| {
         let enforced = if check.enforced { "" } else { " /*!80016 NOT ENFORCED */" };
         format!(
@@ -569,7 +578,7 @@ fn create_table(table: &TableDef, next: Option<u64>, ansi: bool) -> String {
     sql
 }
 
-fn index_line(table: &TableDef, index: &IndexDef, ansi: bool) -> String {
+fn format_index(table: &TableDef, index: &IndexDef, ansi: bool) -> String {
     let shown = |(n, ordinal): (usize, &usize)| {
         let order = if index.descending.get(n) == Some(&true) { " DESC" } else { "" };
         if let Some(expression) = table.columns[*ordinal].functional_index_expression() {
@@ -601,7 +610,7 @@ fn index_line(table: &TableDef, index: &IndexDef, ansi: bool) -> String {
     line
 }
 
-fn foreign_line(table: &TableDef, key: &ForeignKey) -> String {
+fn format_foreign_key(table: &TableDef, key: &ForeignKey) -> String {
     let list = |names: &[String]| names.iter().map(|n| quote_identifier(n)).collect::<Vec<_>>().join(", ");
     let mut parent = quote_identifier(&key.parent_table);
     if key.parent_database != table.database {
@@ -618,7 +627,7 @@ fn foreign_line(table: &TableDef, key: &ForeignKey) -> String {
     line
 }
 
-fn column_line(table: &TableDef, column: &ColumnDef) -> String {
+fn format_column(table: &TableDef, column: &ColumnDef) -> String {
     let mut line = format!("  {} {}", quote_identifier(&column.name), column.ty);
     if let Some(collation) = column.ty.collation() {
         let (info, other) = (collation.info(), collation != table.collation);

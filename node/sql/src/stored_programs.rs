@@ -13,7 +13,7 @@ use node_sql_frontend::{TranslateContext, translate_program_statement};
 use node_sql_types::error::{RetryReason, SqlError, SqlResult};
 use node_sql_types::types::Value;
 
-use crate::connection::{BindValues, QueryEngine, with_current_engine, with_translation};
+use crate::connection::{BindValues, QueryEngine, with_current_engine, with_translate_context};
 use crate::definer_context::DefinerContext;
 use crate::dml::DmlExecutor;
 use crate::interpreter::{StatementRunner, recursion_depth, run};
@@ -21,20 +21,20 @@ use crate::rows::with_txn;
 use crate::schema::SchemaView;
 
 /// Executes the SQL statements of stored functions and triggers.
-pub(crate) struct NestedRunner<'a> {
+pub(crate) struct FunctionOrTriggerRunner<'a> {
     engine: &'a QueryEngine,
     view: &'a SchemaView,
-    /// The savepoints that the program has created. It cannot see others.
+    /// The savepoints that the stored function or trigger has created. It cannot see those of its caller.
     savepoints: Vec<(String, Savepoint)>,
 }
 
-impl Drop for NestedRunner<'_> {
+impl Drop for FunctionOrTriggerRunner<'_> {
     fn drop(&mut self) {
         self.engine.context.session.lock().variables.exit_program();
     }
 }
 
-impl<'a> NestedRunner<'a> {
+impl<'a> FunctionOrTriggerRunner<'a> {
     pub(crate) fn new(engine: &'a QueryEngine, view: &'a SchemaView) -> Self {
         engine.context.session.lock().variables.enter_function();
         Self { engine, view, savepoints: Vec::new() }
@@ -59,7 +59,8 @@ impl<'a> NestedRunner<'a> {
                 let value = evaluate(value)?.unwrap_or(Value::Null);
                 session().set_user_variable(name, value, decimal)
             }
-            // The calling statement has already started under the current autocommit setting.
+            // A function or trigger must not change `autocommit`, because the calling statement has already
+            // started under the current setting.
             SetItem::Variable { name, .. } if name.eq_ignore_ascii_case("autocommit") => {
                 Err(SqlError::sp_cant_set_autocommit())
             }
@@ -140,7 +141,7 @@ pub(crate) fn call_function(
             }
             None => None,
         };
-        let value = run(&found.program, &mut values, &mut NestedRunner::new(engine, &view))?;
+        let value = run(&found.program, &mut values, &mut FunctionOrTriggerRunner::new(engine, &view))?;
         let ended = || SqlError::new(1321, format!("FUNCTION {name} ended without RETURN"));
         found.convert_return_value(value.ok_or_else(ended)?, &engine.context)
     });
@@ -153,11 +154,11 @@ fn table_in_use_error(table: &TableDef) -> SqlError {
     SqlError::new(1442, format!("Can't update table '{}' {reason}", table.name))
 }
 
-impl StatementRunner for NestedRunner<'_> {
+impl StatementRunner for FunctionOrTriggerRunner<'_> {
     fn translate(&mut self, program: &StoredProgram, piece: &SqlFragment) -> SqlResult<Arc<StatementPlan>> {
         let version = self.engine.context.plan_cache_version(self.engine.store.catalog_version());
         piece.get_or_translate(version, || {
-            with_translation(&self.engine.context, self.view, |ctx| {
+            with_translate_context(&self.engine.context, self.view, |ctx| {
                 translate_program_statement(program, piece, &TranslateContext { nested: true, ..*ctx })
             })
         })

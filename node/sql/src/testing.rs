@@ -196,7 +196,7 @@ fn at(chain: &[(u64, Option<Bytes>)], snapshot: u64) -> Option<&(u64, Option<Byt
 }
 
 impl MemoryTxn {
-    fn time(&mut self, mode: ReadMode) -> u64 {
+    fn read_timestamp(&mut self, mode: ReadMode) -> u64 {
         match mode {
             ReadMode::Snapshot => {
                 let now = self.store.now.load(Ordering::SeqCst);
@@ -276,13 +276,13 @@ impl MemoryTxn {
         }
     }
 
-    fn wait(&self) -> LockWait {
+    fn lock_wait_policy(&self) -> LockWait {
         LockWait::UpTo(self.options.lock_wait)
     }
 
     /// Locks a key that must not change until the commit.
     fn check_at_commit(&mut self, key: &Key, mode: LockMode) -> Result<(), StoreError> {
-        self.acquire(key, mode, self.wait())?;
+        self.acquire(key, mode, self.lock_wait_policy())?;
         let version = self.version(key, u64::MAX);
         self.checks.entry(key.clone()).or_insert(version);
         Ok(())
@@ -305,9 +305,9 @@ impl MemoryTxn {
         }
         let mode = if value.is_some() { LockMode::Insert } else { LockMode::Exclusive };
         if !self.own.contains_key(&key) && self.read(&key, u64::MAX).is_none() {
-            self.acquire(&key, mode, self.wait())?;
+            self.acquire(&key, mode, self.lock_wait_policy())?;
         }
-        self.acquire(&key, LockMode::Exclusive, self.wait())?;
+        self.acquire(&key, LockMode::Exclusive, self.lock_wait_policy())?;
         let before = self.own.insert(key.clone(), value);
         self.undo.push((key, before));
         Ok(())
@@ -368,21 +368,21 @@ impl StoreTxn for MemoryTxn {
         Ok(())
     }
     fn take_snapshot(&mut self) -> Result<(), StoreError> {
-        self.time(ReadMode::Snapshot);
+        self.read_timestamp(ReadMode::Snapshot);
         Ok(())
     }
     fn get(&mut self, key: &Key, mode: ReadMode) -> Result<Option<Bytes>, StoreError> {
         self.note_peek(mode);
         self.store.reads.fetch_add(1, Ordering::SeqCst);
         self.lock_for(key, mode)?;
-        let time = self.time(mode);
+        let time = self.read_timestamp(mode);
         let row = self.read(key, time);
         let newest = self.version(key, u64::MAX);
         if mode == ReadMode::LockIfUnchanged && self.peeked.is_some_and(|peeked| newest > peeked) {
             return Err(StoreError::RowChanged);
         }
         if row.is_none() && matches!(mode, ReadMode::Share | ReadMode::Update) && *key >= catalog_end() {
-            self.enter(key, Some(&key_after(key)), self.wait())?;
+            self.enter(key, Some(&key_after(key)), self.lock_wait_policy())?;
             self.store.locks.lock().release_last(self.owner, key);
             self.checks.remove(key);
         }
@@ -400,14 +400,15 @@ impl StoreTxn for MemoryTxn {
         if !matches!(mode, ReadMode::Snapshot | ReadMode::Latest | ReadMode::Optimistic) {
             let found = self.scan(range, reverse, limit, ReadMode::Latest)?;
             let last = found.last().filter(|_| found.len() == limit).map(|(key, _)| key);
-            let wait = if mode == ReadMode::GapLockNoWait { LockWait::NoWait } else { self.wait() };
+            let wait =
+                if mode == ReadMode::GapLockNoWait { LockWait::NoWait } else { self.lock_wait_policy() };
             match last {
                 Some(last) if reverse => self.enter(last, range.end.as_ref(), wait)?,
                 Some(last) => self.enter(&range.start, Some(&key_after(last)), wait)?,
                 None => self.enter(&range.start, range.end.as_ref(), wait)?,
             }
         }
-        let time = self.time(mode);
+        let time = self.read_timestamp(mode);
         if range.end.as_ref().is_some_and(|end| *end <= range.start) {
             return Ok(Vec::new());
         }

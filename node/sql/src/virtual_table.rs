@@ -34,7 +34,7 @@ use crate::schema::SchemaCache;
 
 /// The open transaction and related state, shared between a session and its virtual tables.
 #[derive(Default)]
-pub(crate) struct TxnSlot {
+pub(crate) struct SessionTxnState {
     pub(crate) txn: Option<Box<dyn StoreTxn>>,
     /// The error of a failed callback. SQLite itself only receives an error code.
     pub(crate) error: Option<SqlError>,
@@ -42,10 +42,11 @@ pub(crate) struct TxnSlot {
     pub(crate) zone: SqlTimeZone,
     /// Isolation level of the open transaction. It is SERIALIZABLE only if plain reads take locks.
     pub(crate) isolation: IsolationLevel,
-    /// An UPDATE under READ COMMITTED is searching without locks, and waits only for the rows that it
-    /// changes.
+    /// Whether an UPDATE under READ COMMITTED is scanning without locks, so that it waits only for the rows
+    /// that it changes.
     pub(crate) semi_consistent_read: bool,
-    /// The tables that an UPDATE or DELETE is searching. It locks more rows there than it matches.
+    /// The IDs of the tables that the running UPDATE or DELETE is scanning. In these tables it locks more
+    /// rows than match its condition.
     pub(crate) searched: Vec<u32>,
     /// The transaction is READ ONLY, which also applies to stored functions.
     pub(crate) read_only: bool,
@@ -58,7 +59,7 @@ pub(crate) struct TxnSlot {
     pub(crate) touched: StatementTableIo,
 }
 
-impl TxnSlot {
+impl SessionTxnState {
     /// Returns the read mode for a kind of table access at the current isolation level.
     pub(crate) fn mode(&self, access: TableAccess) -> ReadMode {
         use IsolationLevel::{RepeatableRead, Serializable};
@@ -71,8 +72,8 @@ impl TxnSlot {
     }
 }
 
-/// A `TxnSlot` shared between a session and its virtual tables. Only one thread uses it at a time.
-pub(crate) type SharedSlot = Arc<Mutex<TxnSlot>>;
+/// The transaction state shared between a session and its virtual tables. Only one thread uses it at a time.
+pub(crate) type SharedTxnState = Arc<Mutex<SessionTxnState>>;
 
 /// Computes the rows of system tables.
 #[derive(Clone)]
@@ -95,7 +96,7 @@ impl SystemTableProvider {
 pub(crate) struct TableModule {
     pub(crate) table: Arc<TableDef>,
     pub(crate) access: TableAccess,
-    pub(crate) slot: SharedSlot,
+    pub(crate) slot: SharedTxnState,
     store: Arc<dyn RowStore>,
     instance: Arc<InstanceState>,
     pub(crate) computed: Option<SystemTableProvider>,
@@ -108,7 +109,7 @@ impl TableModule {
     pub(crate) fn new(
         table: Arc<TableDef>,
         access: TableAccess,
-        slot: SharedSlot,
+        slot: SharedTxnState,
         (store, instance): (Arc<dyn RowStore>, Arc<InstanceState>),
         computed: Option<SystemTableProvider>,
     ) -> SqlResult<Self> {

@@ -21,13 +21,14 @@ use tokio::time::timeout;
 use super::{HttpState, equal_in_constant_time, unauthorized};
 use crate::role::read_text;
 
-/// How long to wait for the result. After that the response is 202 and the client retries.
+/// How long an HTTP request waits for the archive's result. After that the response is 202 and the client
+/// retries.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The state of an archive that serves restore and snapshot requests.
 #[derive(Clone)]
 pub(crate) struct ArchiveApi {
-    /// Queue of the task that handles the requests in order.
+    /// Sends restore and snapshot requests to the task that handles them in order.
     pub(crate) requests: mpsc::Sender<ArchiveRequest>,
     /// Directory with the administrator's credentials, in the files `username` and `password`, which may
     /// change.

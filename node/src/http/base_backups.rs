@@ -44,7 +44,7 @@ pub(super) async fn create(State(node): State<HttpState>, body: Bytes) -> Respon
             .into_response();
     };
     let (reply, result) = oneshot::channel();
-    // If the receiver is gone, the reply channel closes too, which is handled below.
+    // If the task that creates base backups has exited, the reply channel closes too, which is handled below.
     let _ = api.requests.send(BaseBackupRequest { into, reply });
     match result.await {
         Ok(Ok(())) => (StatusCode::CREATED, "created\n").into_response(),

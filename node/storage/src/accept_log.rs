@@ -59,7 +59,8 @@ pub enum LogError {
     /// The disk lost data that had been made durable.
     #[error("{path:?} is damaged at byte {at}: the votes and promises stored there are lost")]
     Damaged { path: PathBuf, at: u64 },
-    /// A newer build wrote a segment. Nothing was changed.
+    /// A log segment was written by a newer release, in a format that this one cannot read. Nothing on the
+    /// disk was changed.
     #[error(
         "{path:?} has format {found}, and this build of borealis-node reads formats up to {LOG_FORMAT}: run \
          the version that wrote it, or a newer one"
@@ -126,7 +127,8 @@ impl AcceptLog {
             buffer: Vec::new(),
         })
     }
-    /// Deletes the directory of a log that has lost promises.
+    /// Deletes the directory of an accept log that has lost records, and so cannot be trusted to hold this
+    /// node's Paxos promises.
     pub(crate) fn discard(dir: &Path) -> Result<(), LogError> {
         ignore_not_found(std::fs::remove_dir_all(dir)).map_err(file_error("remove", dir))?;
         Ok(())
@@ -140,9 +142,9 @@ impl AcceptLog {
     }
     /// Preallocates a spare segment, so that in-flight transactions can still be decided when the disk is
     /// full. After an error, the log remains usable without a spare.
-    pub(crate) fn reserve_spare(&mut self) -> Result<(), LogError> {
+    pub(crate) fn reserve_spare_segment(&mut self) -> Result<(), LogError> {
         if self.spares.is_empty() {
-            let spare = self.take_spare(self.segment_bytes)?;
+            let spare = self.take_spare_segment(self.segment_bytes)?;
             self.spares.push(spare);
         }
         Ok(())
@@ -169,16 +171,16 @@ impl AcceptLog {
             _ => true,
         }
     }
-    /// Starts a new segment with a checkpoint and returns its generation. Older segments may be dropped once
-    /// the data that the checkpoint omits is durable elsewhere. After an error, the log is unchanged and the
-    /// call may be retried.
+    /// Starts a new segment and returns its number. The segment begins with `checkpoint`: records that repeat
+    /// the state still needed from older segments. Those may be dropped once the data that the checkpoint
+    /// omits is durable elsewhere. After an error, the log is unchanged and the call may be retried.
     pub(crate) fn start_segment(&mut self, checkpoint: &[Bytes]) -> Result<u64, LogError> {
-        // Leave as much space again after the checkpoint, so that checkpoints never make up more than half of
-        // the bytes written.
+        // Make the segment at least twice as large as the checkpoint records that start it, so that these
+        // repeated records never make up more than half of the bytes written.
         let least = if checkpoint.len() > 1 { 2 * batch_bytes(checkpoint) } else { batch_bytes(checkpoint) };
         let bytes = self.segment_bytes.max(SEGMENT_HEADER_BYTES + least);
         let generation = self.next_generation();
-        let spare = self.take_spare(bytes)?;
+        let spare = self.take_spare_segment(bytes)?;
         let mut start = segment_header(generation, self.sequence);
         if !checkpoint.is_empty() {
             encode_batch(&mut start, checkpoint, self.sequence, generation);
@@ -189,8 +191,8 @@ impl AcceptLog {
             Err(error) => {
                 match bytes == self.segment_bytes {
                     true => self.spares.push(spare),
-                    // Delete an oversized file: a retry recreates it under the same name, which would list it
-                    // as a spare twice.
+                    // Delete an oversized segment file instead of keeping it for reuse. A retry recreates it
+                    // under the same name, so it would be listed twice.
                     false => drop(std::fs::remove_file(&spare)),
                 }
                 return Err(error);
@@ -242,13 +244,14 @@ impl AcceptLog {
     fn next_generation(&self) -> u64 {
         self.segments.back().map_or(1, |segment| segment.generation + 1)
     }
-    fn take_spare(&mut self, bytes: u64) -> Result<PathBuf, LogError> {
+    fn take_spare_segment(&mut self, bytes: u64) -> Result<PathBuf, LogError> {
         if bytes == self.segment_bytes
             && let Some(spare) = self.spares.pop()
         {
             return Ok(spare);
         }
-        // Put a non-standard size into the name, so that it cannot collide with a standard spare.
+        // If the file has a non-standard size, put the size into its name, so that it cannot collide with a
+        // spare segment of the standard size.
         let size = if bytes == self.segment_bytes { String::new() } else { format!("-{bytes}") };
         let path = self.dir.join(format!("spare-{:016x}{size}-new.log", self.next_generation()));
         if let Err(error) = fill_with_zeros(&path, bytes) {
@@ -259,8 +262,8 @@ impl AcceptLog {
         Ok(path)
     }
 
-    /// Writes the header and checkpoint into the spare and then renames it, so that a segment file is never
-    /// seen incomplete.
+    /// Writes the segment's header and first batch into a preallocated spare file and then renames that file,
+    /// so that a segment is never seen incomplete.
     fn prepare_segment(&self, spare: &Path, path: &Path, start: &[u8]) -> Result<File, LogError> {
         let mut options = OpenOptions::new();
         options.write(true).custom_flags(OFlags::DSYNC.bits() as i32);

@@ -20,23 +20,25 @@ use crate::disk::{self, DiskSpace};
 use crate::reads::error_chain;
 use crate::reclaim::{ReclaimInputs, Reclaimer};
 use crate::rows::{
-    FLUSH_BYTES, HugeWriteProgress, RowRepair, RowStoreError, RowStoreFiles, RowStoreHandle, RowWriter,
+    DirectWriteProgress, FLUSH_BYTES, RowRepair, RowStoreError, RowStoreFiles, RowStoreHandle, RowWriter,
 };
 use crate::shared::{StorageContext, StorageInput};
 use crate::status::add_to_counter;
 
 /// How long decided transactions accumulate before they are applied, unless a read is waiting for them.
 const BATCH_DELAY: Duration = Duration::from_millis(10);
-/// Maximum number of feed items applied atomically.
+/// Maximum number of decided transactions applied to the row store in one atomic batch.
 const BATCH_ITEMS_MAX: usize = 1024;
-/// Approximate maximum size of the feed items applied atomically.
+/// Approximate maximum size of the decided transactions applied to the row store in one atomic batch.
 const BATCH_BYTES_MAX: usize = 4 << 20;
-/// Maximum number of queued tasks during a full copy. Each holds one copied block.
+/// Maximum number of queued tasks while this node copies all rows from a peer. Each task holds one block of
+/// copied rows.
 const TASKS_MAX: usize = 4;
-/// Above this queue size, the storage thread is delayed on every batch, in proportion to the excess. This
-/// throttles writers without stopping them while a huge transaction is written.
+/// When more than this many bytes are waiting to be applied, the storage thread is delayed on every batch, in
+/// proportion to the excess. This throttles writers without stopping them while a huge transaction is
+/// written.
 const THROTTLE_THRESHOLD_BYTES: usize = 64 << 20;
-/// Above this queue size, the storage thread blocks.
+/// When more than this many bytes are waiting to be applied, the storage thread blocks.
 const QUEUE_BYTES_MAX: usize = 512 << 20;
 /// The throttling delay when the queue is just below [`QUEUE_BYTES_MAX`].
 const THROTTLE_DELAY_MAX: Duration = Duration::from_millis(200);
@@ -48,15 +50,16 @@ const REOPEN_FREE_BYTES: u64 = 16 << 20;
 const REOPEN_TRIES_MAX: u32 = 3;
 /// Delay between attempts to reopen the row store.
 const REOPEN_PAUSE: Duration = Duration::from_secs(1);
-/// A huge transaction is written at low priority until this much is queued behind it, so that linearizable
-/// reads do not wait for an entire bulk load.
+/// A huge transaction is written at low CPU priority only until this many bytes of later transactions are
+/// waiting, so that linearizable reads do not wait for an entire bulk load.
 const LOW_PRIORITY_BACKLOG_BYTES: usize = 64 << 20;
 /// Nice value of the thread that writes a huge transaction. It gets about a tenth of the CPU time of a normal
 /// thread.
 const BACKGROUND_NICE: i32 = 10;
 /// While a huge transaction is written, waiting reads that it does not affect are released at this interval.
 const READ_RELEASE_INTERVAL: Duration = Duration::from_millis(10);
-/// Delay before space reclamation is retried if the node is not a member or its free space is unknown.
+/// Delay before disk space reclamation is retried if this node is not a voting member of the volume or its
+/// free space is unknown.
 const RECLAIM_RETRY: Duration = Duration::from_secs(1);
 const STALLED_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -64,17 +67,20 @@ const STALLED_POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) enum ApplyTask {
     /// Apply decided transactions. If the flag is set, also make everything applied so far durable.
     Items(Vec<FeedItem>, bool),
-    /// Start a full copy: discard all rows and set the applied position to this version vector.
+    /// Start copying all rows from a peer: discard the local rows and set the applied position to this
+    /// version vector.
     BeginCopy(VersionVector),
     /// Insert rows copied from a peer.
     CopyRows(Vec<RowVersions>),
-    /// Finish a full copy at this version vector, make it durable and notify the storage thread.
+    /// Finish copying all rows from a peer at this version vector, make the copy durable and notify the
+    /// storage thread.
     FinishCopy(VersionVector),
-    /// Replace rows that differ from the majority of storage nodes, and reply with their number.
+    /// Replace rows that differ from those on the majority of storage nodes, and reply with how many were
+    /// replaced.
     Repair(Vec<RowRepair>, oneshot::Sender<usize>),
     /// Flush the row store and reply with its files, for a base backup.
     ExportFiles(oneshot::Sender<Result<RowStoreFiles, RowStoreError>>),
-    /// Advance the row store to this purge stage.
+    /// Advance the row store to this stage of enabling the purge of deleted rows.
     SetPurgeStage(PurgeStage),
     /// Run the next step of the [`Reclaimer`].
     Reclaim,
@@ -82,13 +88,13 @@ pub(crate) enum ApplyTask {
 
 #[derive(Default)]
 struct ApplyQueueState {
-    /// Tasks, which take priority over `items`.
+    /// Queued maintenance and copy tasks, which run before the transactions in `items`.
     tasks: VecDeque<ApplyTask>,
     items: VecDeque<FeedItem>,
     bytes: usize,
-    /// Total size of the bulk payloads that `items` refer to.
+    /// Total size of the separately stored data of the large transactions in `items`.
     bulk_bytes: usize,
-    /// Total size of the bulk payloads in the batch being applied.
+    /// Total size of the separately stored data of the large transactions that are being applied.
     applying_bulk_bytes: usize,
     /// Number of base backups that are waiting for the queue to drain.
     pending_backups: usize,
@@ -124,7 +130,7 @@ fn throttle_delay(bytes: usize) -> Duration {
 }
 
 impl ApplyQueue {
-    /// Queues feed items, blocking the caller if the queue is too large.
+    /// Queues decided transactions for the applier thread, blocking the caller if the queue is too large.
     pub(crate) fn push(&self, items: impl Iterator<Item = FeedItem>) {
         let mut queue = self.queue.lock();
         let until = Instant::now() + throttle_delay(queue.bytes);
@@ -150,14 +156,15 @@ impl ApplyQueue {
         self.queue.lock().flush = true;
         self.changed.notify_one();
     }
-    /// Queues a full copy task, blocking while [`TASKS_MAX`] tasks are queued.
+    /// Queues one step of copying all rows from a peer, blocking while [`TASKS_MAX`] tasks are queued.
     pub(crate) fn push_copy_task(&self, task: ApplyTask) {
         let mut queue = self.queue.lock();
         while queue.tasks.len() >= TASKS_MAX && !queue.stopped {
             queue = self.drained.wait(queue);
         }
         if let ApplyTask::BeginCopy(_) = task {
-            // Items decided before the copy must not be applied to the copied rows.
+            // Transactions that were queued before the copy from a peer started must not be applied to the
+            // copied rows.
             queue.items.clear();
             (queue.bytes, queue.bulk_bytes, queue.flush) = (0, 0, false);
         }
@@ -180,7 +187,7 @@ impl ApplyQueue {
         let queue = self.queue.lock();
         queue.pending_backups == 0 && queue.bulk_bytes <= LOW_PRIORITY_BACKLOG_BYTES
     }
-    /// Returns whether any decided bulk transaction has not been applied yet.
+    /// Returns whether any large transaction has been committed but not yet applied to the row store.
     pub(crate) fn has_bulk_backlog(&self) -> bool {
         let queue = self.queue.lock();
         queue.bulk_bytes > 0 || queue.applying_bulk_bytes > 0
@@ -195,7 +202,8 @@ impl ApplyQueue {
         self.queue.lock().tasks.push_back(ApplyTask::ExportFiles(reply));
         self.changed.notify_one();
     }
-    /// Queues a change of the purge stage, ahead of any task queued later.
+    /// Queues a change to the row store's stage of purging deleted rows. It runs before any task queued
+    /// later.
     pub(crate) fn request_purge_stage(&self, stage: PurgeStage) {
         let mut queue = self.queue.lock();
         if !queue
@@ -246,9 +254,10 @@ impl ApplyQueue {
         self.queue.lock().items.len()
     }
 
-    /// Waits for the next task. Items accumulate for [`BATCH_DELAY`] unless `awaited` returns true, and a
-    /// flush follows all items queued before it. Returns [`ApplyTask::Reclaim`] once `reclaim_at` has passed,
-    /// and `None` when the queue is stopped and empty.
+    /// Waits for the applier thread's next task. Transactions are batched for [`BATCH_DELAY`], unless
+    /// `awaited` reports that a read is waiting for them. A requested flush runs after all transactions
+    /// queued before it. Returns [`ApplyTask::Reclaim`] once `reclaim_at` has passed, and `None` when the
+    /// queue is stopped and empty.
     fn next_task(&self, reclaim_at: Instant, awaited: impl Fn() -> bool) -> Option<ApplyTask> {
         let mut queue = self.queue.lock();
         queue.applying_bulk_bytes = 0;
@@ -276,11 +285,13 @@ impl ApplyQueue {
             && queue.items.len() < BATCH_ITEMS_MAX
             && !awaited()
         {
-            // An early wake-up either signals urgency or is spurious, which is harmless.
+            // If the wait ends early, either the batch has become urgent or the wake-up is spurious. Applying
+            // it early is harmless.
             queue = self.changed.wait_for(queue, BATCH_DELAY).0;
         }
         let mut bytes = 0;
-        // Count bulk payload bytes too, because they are read when the batch is applied.
+        // Count the separately stored data of large transactions too, because it is read when the batch is
+        // applied.
         let mut records = 0;
         let mut items = Vec::new();
         while items.len() < BATCH_ITEMS_MAX
@@ -336,19 +347,20 @@ pub(crate) fn run(
             }
         }
         if !matches!(batch, ApplyTask::Items(..)) {
-            // A full copy may have moved the applied position backwards, so publish it again.
+            // Copying all rows from a peer may have moved the applied position backwards, so tell the reader
+            // threads the current one.
             shared.reads.set_applied(writer.applied());
             *shared.applied.lock() = writer.applied().clone();
         }
         match batch {
             ApplyTask::FinishCopy(_) => shared.inbox.push(StorageInput::CopyFinished),
             ApplyTask::Repair(fixes, reply) => match writer.repair(&fixes) {
-                // If the scrubber has stopped waiting, its next pass finds the rows repaired.
+                // If the scrubber has stopped waiting for the reply, its next pass finds the rows repaired.
                 Ok(repaired) => drop(reply.send(repaired)),
                 // Without a reply, the scrubber retries. A full disk is detected again by the next write.
                 Err(error) => tracing::error!(error = %error_chain(&error), "failed to repair rows"),
             },
-            // If the disk is full, the next write detects that again.
+            // A full disk needs no handling here, because the next write to the row store detects it again.
             ApplyTask::ExportFiles(reply) => drop(reply.send(writer.capture_files())),
             ApplyTask::SetPurgeStage(_) => {
                 tracing::info!(stage = ?writer.purge_stage(), "purge stage changed");
@@ -399,8 +411,8 @@ fn reclaim(
     reclaimer: &mut Reclaimer,
     writer: &mut RowWriter,
 ) -> Result<Duration, RowStoreError> {
-    // Skip non-members: their rows are about to be replaced, or are being compared with peers to form a new
-    // volume.
+    // Skip reclamation if this node is not a voting member: its rows are about to be replaced, or are being
+    // compared with those of its peers to form a new volume.
     let space = disk::space(&shared.config.data_dir).ok().filter(|_| shared.is_member());
     let Some(space) = space else { return Ok(RECLAIM_RETRY) };
     let (low, delivered) = (shared.low.lock().clone(), shared.delivered.lock().clone());
@@ -417,7 +429,7 @@ pub(crate) fn is_huge(item: &FeedItem) -> bool {
 }
 
 /// Callbacks that control how a huge transaction shares the CPU with other work.
-pub(crate) struct HugeWriteHooks<'a> {
+pub(crate) struct HugeTransactionHooks<'a> {
     /// Called periodically during the write, with the items that are not applied yet.
     pub(crate) on_progress: &'a dyn Fn(&[FeedItem]),
     /// Returns whether the write may run at low priority.
@@ -425,21 +437,22 @@ pub(crate) struct HugeWriteHooks<'a> {
 }
 
 /// Hooks for a caller that waits for the whole write and has no other work.
-pub(crate) const FOREGROUND: HugeWriteHooks<'static> =
-    HugeWriteHooks { on_progress: &|_: &[FeedItem]| (), allows_low_priority: &|| false };
+pub(crate) const FOREGROUND: HugeTransactionHooks<'static> =
+    HugeTransactionHooks { on_progress: &|_: &[FeedItem]| (), allows_low_priority: &|| false };
 
-/// Applies items in order: huge transactions directly to SSTables, all others to the memtable.
+/// Applies decided transactions in order: huge ones directly to SSTables, all others to the memtable.
 pub(crate) fn apply_items(
     writer: &mut RowWriter,
     records: &BulkPayloadStore,
     items: &[FeedItem],
     low: &VersionVector,
-    hooks: &HugeWriteHooks<'_>,
+    hooks: &HugeTransactionHooks<'_>,
 ) -> Result<(), RowStoreError> {
     let mut remaining = items;
     let has_bulk_payload = |item: &FeedItem| matches!(item, FeedItem::Commit(txn) if txn.bulk.is_some());
     for items in items.chunk_by(|a, b| !has_bulk_payload(a) && !has_bulk_payload(b)) {
-        // A transaction with a bulk payload is always alone in its group.
+        // A large transaction whose data is stored in its own file is always alone in its group, so checking
+        // the first item is enough.
         let huge = is_huge(&items[0]);
         if let [FeedItem::Commit(txn)] = items
             && let Some(bulk) = &txn.bulk
@@ -455,8 +468,8 @@ pub(crate) fn apply_items(
                 ),
             };
             match written {
-                // The payload's checksum is valid, so it was sent malformed and the other storage nodes have
-                // the same bytes.
+                // The transaction's data has a valid checksum, so it was already malformed when it was sent,
+                // and the other storage nodes have the same bytes.
                 Err(RowStoreError::BulkPayload(BulkPayloadError::Decode { .. })) => {
                     writer.quarantine().add_unstorable(txn.id, &Key::new())
                 }
@@ -480,7 +493,7 @@ fn write_huge_transaction(
     records: &BulkPayloadStore,
     (txn, record): (TxnId, BulkPayloadId),
     remaining: &[FeedItem],
-    hooks: &HugeWriteHooks<'_>,
+    hooks: &HugeTransactionHooks<'_>,
 ) -> Result<(), RowStoreError> {
     let begin = || {
         run_in_background(remaining, hooks, || {
@@ -490,10 +503,12 @@ fn write_huge_transaction(
     let (mut changes, mut last) = (begin()?, Key::new());
     loop {
         let mut next_part = || changes.next_batch().map_err(RowStoreError::BulkPayload);
-        match run_in_background(remaining, hooks, || writer.write_huge(txn, &mut last, &mut next_part))? {
-            HugeWriteProgress::Partial => {}
-            HugeWriteProgress::Complete => return Ok(()),
-            HugeWriteProgress::Restart => (changes, last) = (begin()?, Key::new()),
+        match run_in_background(remaining, hooks, || {
+            writer.write_to_sstables(txn, &mut last, &mut next_part)
+        })? {
+            DirectWriteProgress::Partial => {}
+            DirectWriteProgress::Complete => return Ok(()),
+            DirectWriteProgress::Restart => (changes, last) = (begin()?, Key::new()),
         }
     }
 }
@@ -501,7 +516,7 @@ fn write_huge_transaction(
 /// Runs `work` on a separate thread, at low priority if the hooks allow it, and waits for the result.
 fn run_in_background<T: Send>(
     remaining: &[FeedItem],
-    hooks: &HugeWriteHooks<'_>,
+    hooks: &HugeTransactionHooks<'_>,
     work: impl FnOnce() -> T + Send,
 ) -> T {
     let low_priority = (hooks.allows_low_priority)();
@@ -527,14 +542,15 @@ fn run_in_background<T: Send>(
     })
 }
 
-/// Applies items and releases the reads that were waiting for them.
+/// Applies decided transactions to the row store and unblocks the reads that were waiting for them.
 fn apply_and_release_reads(
     shared: &StorageContext,
     writer: &mut RowWriter,
     items: &[FeedItem],
 ) -> Result<(), RowStoreError> {
     let low = shared.low.lock().clone();
-    // Spend at most a tenth of the time on releasing unaffected reads.
+    // Spend at most a tenth of the time on finding and unblocking reads that the unapplied transactions do
+    // not affect.
     let next = Cell::new(Instant::now());
     let on_progress = |remaining: &[FeedItem]| {
         let begin = Instant::now();
@@ -546,7 +562,7 @@ fn apply_and_release_reads(
             next.set(begin + begin.elapsed() * 10);
         }
     };
-    let hooks = HugeWriteHooks {
+    let hooks = HugeTransactionHooks {
         on_progress: &on_progress,
         allows_low_priority: &|| shared.apply_queue.allows_low_priority(),
     };
@@ -572,9 +588,10 @@ fn reopen_after_failure(
     tries: &mut u32,
 ) -> Result<Option<RowWriter>, RowStoreError> {
     let mut writer = Some(writer);
-    // Items that arrived in the meantime and need disk space, or that follow such an item.
+    // Transactions that arrive during the wait but cannot be applied yet, because they or an earlier one need
+    // disk space.
     let mut waiting = Vec::new();
-    // Starting a full copy discards the applied position and the memtable.
+    // Starting to copy all rows from a peer discards the applied position and the memtable.
     let resets_rows = matches!(batch, ApplyTask::BeginCopy(_));
     let must_hold_items =
         resets_rows || matches!(batch, ApplyTask::Items(items, _) if items.iter().any(is_huge));

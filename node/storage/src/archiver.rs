@@ -1,6 +1,7 @@
-//! The archive role: subscribes to a storage node's feed, as a replica does, and writes it to the archive
-//! with a time index (`docs/rfcs/0013-archive.md`). No write waits for the archiver. If it misses part of the
-//! feed, it records a gap and requests a new base backup.
+//! The archive role: subscribes to a storage node's stream of decided transactions, as a replica does, and
+//! writes them to the archive. A time index maps wall-clock times to positions in that stream
+//! (`docs/rfcs/0013-archive.md`). No write waits for the archiver. If it misses some transactions, it records
+//! a gap and requests a new base backup.
 //!
 //! ```text
 //! connect ─▶ get the volume ID ─▶ subscribe after the archived position ─▶ append, and index every second
@@ -41,15 +42,15 @@ pub use snapshots::SnapshotInfo;
 const TIME_INDEX_INTERVAL: Duration = Duration::from_secs(1);
 /// How often expired archive files are deleted.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(60);
-/// Only complete chunks are uploaded, so this interval determines how far the object store lags behind. An
-/// idle volume uses the longer interval.
+/// How often the current change log file is closed. Only closed files are uploaded, so this interval
+/// determines how far the object store lags behind. An idle cluster uses [`IDLE_CHUNK_INTERVAL`].
 const CHUNK_INTERVAL: Duration = Duration::from_secs(10);
 const IDLE_CHUNK_INTERVAL: Duration = Duration::from_secs(60);
 /// Files that have not been uploaded yet are kept this long beyond the retention window.
 const UPLOAD_GRACE_PERIOD: Duration = Duration::from_secs(24 * 3_600);
 /// The archiver switches to another storage node if it gets no response for this long.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time allowed for writing the final time index entry at shutdown.
+/// At shutdown, the time allowed for recording the final restore point in the archive's time index.
 const FINAL_INDEX_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// Disk space that the archive leaves free for other processes, or a tenth of the disk if that is less.
@@ -110,7 +111,8 @@ enum FollowError {
     DiskFull,
 }
 
-/// The request sources of a standalone archive, which shares no disk with the storage nodes.
+/// The listener and the command channel of an archive that shares no disk with the storage nodes and serves
+/// restores over the network.
 #[derive(Debug)]
 pub struct StandaloneArchive {
     /// Accepts connections from nodes that bootstrap from a restore point.
@@ -155,13 +157,13 @@ pub async fn run(
     let io = |source| ArchiveError::Io { action: "use", path: config.dir.clone(), source };
     std::fs::create_dir_all(&config.dir).map_err(io)?;
     let _dir_lock = disk::lock_dir(&config.dir).map_err(io)?;
-    let Some(standalone) = standalone else { return archive_feed(config, status, None, &stop).await };
+    let Some(standalone) = standalone else { return archive_transactions(config, status, None, &stop).await };
     let (backup_error, backup_error_receiver) = watch::channel(None);
     let (own, status_receiver, status_sender) = (config.clone(), status.subscribe(), status.clone());
     let (recorded, (), ()) = tokio::join!(
         async {
             let _stop = stop.clone().drop_guard();
-            archive_feed(config.clone(), status, Some(backup_error_receiver), &stop).await
+            archive_transactions(config.clone(), status, Some(backup_error_receiver), &stop).await
         },
         base_backups::run_backup_loop(&own, status_receiver, &backup_error, &stop),
         restore_server::serve(standalone, own.clone(), status_sender, stop.clone()),
@@ -169,7 +171,7 @@ pub async fn run(
     recorded
 }
 
-async fn archive_feed(
+async fn archive_transactions(
     config: ArchiveConfig,
     status: watch::Sender<ArchiveStatus>,
     backup_error: Option<watch::Receiver<Option<String>>>,
@@ -215,7 +217,7 @@ async fn archive_feed(
 struct MaintenanceState {
     pruned: Instant,
     completed: Instant,
-    /// The latest restorable state when the last chunk was completed.
+    /// The newest restorable position and time, as of when the last change log file was closed.
     restorable: (Option<VersionVector>, Option<RestorePoint>),
 }
 
@@ -225,12 +227,13 @@ struct Archiver {
     status: watch::Sender<ArchiveStatus>,
     /// Why the last base backup failed, if this process creates them.
     backup_error: Option<watch::Receiver<Option<String>>>,
-    /// The restorable time ranges of earlier volumes.
+    /// The restorable time ranges of the cluster's earlier volumes, such as the one before a backtrack.
     earlier_ranges: Vec<(RestorePoint, RestorePoint)>,
 }
 
-/// An outstanding request for a time index entry.
-struct PendingTimeRequest {
+/// An unanswered request for a storage node's committed position. The reply is recorded in the archive's time
+/// index as the restore point for `at`.
+struct TimeIndexRequest {
     id: u64,
     at: RestorePoint,
     since: Instant,
@@ -245,14 +248,14 @@ impl Archiver {
         }
     }
 
-    /// Archives a storage node's feed until an error occurs or `stop` is cancelled.
+    /// Archives the transactions that one storage node sends, until an error occurs or `stop` is cancelled.
     async fn follow(&mut self, address: &str, stop: &CancellationToken) -> Result<(), FollowError> {
         let (sender, mut receiver, volume) = tokio::select! {
             connected = self.connect(address) => connected?,
             () = stop.cancelled() => return Ok(()),
         };
-        // The volume has formed, so all its disks have bootstrapped and the recovered base backup is no
-        // longer needed.
+        // The storage nodes have formed the volume, so all their disks are initialized and the base backup
+        // restored from the object store is no longer needed.
         let needless = self.config.dir.join(RECOVERED_DIR);
         let gone = ignore_not_found(std::fs::remove_dir_all(&needless));
         gone.map_err(|source| ArchiveError::Io { action: "remove", path: needless, source })?;
@@ -267,7 +270,7 @@ impl Archiver {
         if let Some(uploader) = &self.config.uploader {
             uploader.recording.send_replace(Some(volume));
         }
-        let (mut pending, mut marks): (Option<PendingTimeRequest>, u64) = (None, 0);
+        let (mut pending, mut marks): (Option<TimeIndexRequest>, u64) = (None, 0);
         let mut maintenance = MaintenanceState {
             pruned: Instant::now(),
             completed: Instant::now(),
@@ -286,7 +289,8 @@ impl Archiver {
                     false
                 }
                 _ = ticks.tick() => true,
-                // Request a final time index entry, so that the last second is restorable too.
+                // Record one last restore point in the time index, so that the last second before shutdown is
+                // restorable too.
                 () = stop.cancelled(), if ending.is_none() => {
                     ending = Some(Instant::now());
                     pending = None;
@@ -305,7 +309,7 @@ impl Archiver {
             if pending.is_none() {
                 marks += 1;
                 sender.send(&Request::TimeIndex(marks))?;
-                pending = Some(PendingTimeRequest { id: marks, at: now(), since: Instant::now() });
+                pending = Some(TimeIndexRequest { id: marks, at: now(), since: Instant::now() });
             }
             self.run_maintenance(&mut writer, &mut maintenance)?;
             self.free_disk_space(&mut writer)?;
@@ -313,15 +317,15 @@ impl Archiver {
         }
     }
 
-    /// Completes the open chunk and prunes the archive when these are due.
+    /// Closes the current change log file for upload, and deletes expired archive files, when each is due.
     fn run_maintenance(
         &self,
         writer: &mut ArchiveWriter,
         maintenance: &mut MaintenanceState,
     ) -> Result<(), FollowError> {
         let uploader = self.config.uploader.as_ref();
-        // A write counts only once a time index entry covers it. Before that, completing the chunk would not
-        // make it restorable.
+        // Use the short interval only if new writes have become restorable. A write is restorable once the
+        // time index covers it, so closing the change log file earlier would not help.
         let every = if writer.latest_restorable_state() == maintenance.restorable {
             IDLE_CHUNK_INTERVAL
         } else {
@@ -352,7 +356,7 @@ impl Archiver {
         reply: Reply,
         address: &str,
         writer: &mut ArchiveWriter,
-        pending: &mut Option<PendingTimeRequest>,
+        pending: &mut Option<TimeIndexRequest>,
     ) -> Result<(), FollowError> {
         match reply {
             Reply::Feed { items, .. } => self.append_items(items, address, writer).await?,
@@ -376,7 +380,8 @@ impl Archiver {
         Ok(())
     }
 
-    /// Appends feed items to the archive, first fetching the bulk payload of each large transaction.
+    /// Appends decided transactions to the archive, first fetching the separately stored data of each large
+    /// one.
     async fn append_items(
         &self,
         items: Vec<FeedItem>,
@@ -403,8 +408,8 @@ impl Archiver {
         Ok(writer.append_items(small)?)
     }
 
-    /// Fetches a bulk payload over a separate connection, while the feed waits at the storage node. Returns
-    /// false if no storage node has it.
+    /// Fetches the data of a large transaction over a separate connection, while the storage node holds back
+    /// later transactions. Returns false if no storage node has the data.
     async fn fetch_bulk_payload(
         &self,
         bulk: &BulkPayloadRef,
@@ -469,7 +474,8 @@ impl Archiver {
     fn publish_status(&self, volume: u64, writer: &mut ArchiveWriter) -> Result<(), FollowError> {
         let needs_base_backup = writer.poll_base_backup(now(), self.window_ms())?.then_some(volume);
         let own = writer.restorable_ranges();
-        // After a gap, new points in time are not restorable until there is a new base backup.
+        // After a gap in the change log, new points in time are not restorable until there is a new base
+        // backup.
         let gap = !own.is_empty() && !writer.is_latest_restorable();
         let last_error =
             gap.then(|| "part of the change log is missing; a new base backup is being created".to_owned());

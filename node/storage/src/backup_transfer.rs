@@ -78,7 +78,7 @@ pub(crate) async fn fetch_base_backup(
     target_time: u64,
     into: &Path,
 ) -> Result<BaseBackup, TransferError> {
-    // An archive presents the instance certificate.
+    // An archive has no certificate of its own and presents the one for database instances.
     let role = if target_time == 0 { NodeRole::Storage } else { NodeRole::Instance };
     let (sender, mut receiver, _) = connect_as_archive(address, cluster, certificates, role).await?;
     sender.send(&Request::BaseBackup(target_time))?;
@@ -163,7 +163,9 @@ struct FragmentWriter<'a> {
 
 impl Write for FragmentWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let ready = self.runtime.block_on(async { timeout(IDLE_TIMEOUT, self.sender.ready()).await });
+        let ready = self
+            .runtime
+            .block_on(async { timeout(IDLE_TIMEOUT, self.sender.wait_for_bulk_capacity()).await });
         ready.map_err(|_| io::ErrorKind::TimedOut)?.map_err(io::Error::other)?;
         // An empty fragment would signal the end of the stream.
         if !bytes.is_empty() {

@@ -28,11 +28,11 @@ pub(crate) const BOOTSTRAP_DIR: &str = "seed";
 const ROWS_DIR: &str = "rows";
 /// Directory of a base backup that is being sent to an archive.
 const OUTGOING_DIR: &str = "leaving";
-/// Directory, within a new base backup, in which it is test-opened.
+/// Directory, within a new base backup, in which the backup is opened once to check that it is usable.
 const TRIAL_DIR: &str = "trial";
 
-/// How long a base backup waits for large transactions to be applied. This is less than the one minute after
-/// which the requester has another node write to the same directory.
+/// How long a base backup waits for large transactions to be applied. It must be under one minute, because
+/// the requester then asks another node to write the backup to the same directory.
 const BULK_APPLY_TIMEOUT: Duration = Duration::from_secs(40);
 
 #[derive(Debug, thiserror::Error)]
@@ -54,7 +54,7 @@ pub enum CreateBackupError {
     Stopping,
     #[error("the storage node has just lost its disk")]
     DiskLost,
-    /// Holds the message that the node gives for every request that it refuses because its disk is full.
+    /// The disk is full. The string is the message with which the node refuses all requests in that state.
     #[error("{0}")]
     DiskFull(String),
     #[error(transparent)]
@@ -107,7 +107,8 @@ async fn create_base_backup(shared: &Arc<StorageContext>, into: PathBuf) -> Resu
         shared.inbox.push(StorageInput::Checkpoint(Box::new(|checkpoint| drop(reply.send(checkpoint)))));
         match checkpoint.await.map_err(stopping)? {
             Ok(()) => break,
-            // Retry, because applying a multi-gigabyte transaction can outlast the checkpoint's timeout.
+            // Retry while a large transaction is being applied, because several gigabytes can take longer
+            // than the timeout for getting a consistent copy of the rows.
             Err(_)
                 if started_at.elapsed() < BULK_APPLY_TIMEOUT
                     && shared.apply_queue.has_bulk_backlog()
@@ -140,8 +141,9 @@ async fn create_base_backup(shared: &Arc<StorageContext>, into: PathBuf) -> Resu
     Ok(())
 }
 
-/// Opens a new base backup's rows as a new disk would. The journal and other small files are checksummed only
-/// when they are copied, so earlier damage shows only when they are opened.
+/// Checks a new base backup by opening its rows, as a bootstrapping storage node would. The row store's
+/// journal and other small files get their checksums only when they are copied, so damage from before the
+/// copy shows only when they are opened.
 fn verify_openable(dir: &Path) -> Result<(), CreateBackupError> {
     let backup = BaseBackup::open(dir)?;
     let trial = dir.join(TRIAL_DIR);
@@ -166,7 +168,7 @@ fn verify_openable(dir: &Path) -> Result<(), CreateBackupError> {
     cleared.map(drop).map_err(|error| CreateBackupError::RemoveTrialDir(trial, error))
 }
 
-/// Sends a base backup to a standalone archive whenever it requests one on this connection.
+/// Sends a base backup whenever the archive on this connection requests one.
 pub(crate) async fn send_backups_to_archive(shared: Arc<StorageContext>, connection: Arc<Connection>) {
     loop {
         connection.backup_requested.notified().await;
@@ -233,8 +235,9 @@ pub(crate) fn write_base_backup(
     builder.finish(manifest).map(drop)
 }
 
-/// Restores the disk's bootstrap backup into the row store, if there is one, and returns its version vector.
-/// This is repeated at every start until the volume has formed, because nothing is written before that.
+/// If the disk holds a base backup to bootstrap from, restores it into the row store and returns its version
+/// vector. This is repeated at every start until the storage nodes have formed the volume, which is safe
+/// because nothing is written before that.
 pub(crate) fn restore_bootstrap_backup(
     dir: &Path,
     membership: Membership,
@@ -246,7 +249,8 @@ pub(crate) fn restore_bootstrap_backup(
         return Ok(None);
     }
     if let Membership::Member(_) | Membership::Lost(_) = membership {
-        // The backup may be stale: a disk that has lost its votes must copy the current rows from its peers.
+        // This disk has already joined the volume, so the base backup may be stale. If the disk has lost
+        // data, it must copy the current rows from its peers instead.
         remove_bootstrap_backup(dir).map_err(unusable)?;
         return Ok(None);
     }
@@ -262,7 +266,8 @@ pub(crate) fn restore_bootstrap_backup(
     Ok(Some(at))
 }
 
-/// Deletes the bootstrap backup, which is not needed once the volume has formed.
+/// Deletes the base backup that this disk was bootstrapped from. It is not needed once the storage nodes have
+/// formed the volume.
 pub(crate) fn remove_bootstrap_backup(dir: &Path) -> io::Result<()> {
     ignore_not_found(std::fs::remove_dir_all(dir.join(BOOTSTRAP_DIR))).map(drop)
 }

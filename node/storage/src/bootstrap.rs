@@ -31,7 +31,7 @@ const DOWNLOAD_DIR: &str = "seed.new";
 const FOUNDER_FILE: &str = "founder";
 
 #[derive(Clone, Debug)]
-pub struct Bootstrap {
+pub struct DiskBootstrap {
     /// `host:port` of the archive.
     pub archive: String,
     /// Name of the cluster that the archive belongs to.
@@ -42,8 +42,8 @@ pub struct Bootstrap {
     pub name: String,
     /// Whether to overwrite the disk's contents. Otherwise the disk must be empty.
     pub overwrite: bool,
-    /// Whether the other disks have already formed the volume. With `overwrite`, this disk is then only
-    /// erased and later readmitted from them, so it does not need the archive.
+    /// Whether the other storage nodes have already formed the new volume. With `overwrite`, this disk is
+    /// then only erased and later copies the data from them, so it does not need the archive.
     pub volume_formed: bool,
 }
 
@@ -59,7 +59,7 @@ pub enum BootstrapError {
     Disk(PathBuf, #[source] io::Error),
 }
 
-impl Bootstrap {
+impl DiskBootstrap {
     /// Installs the base backup on the disk, unless this bootstrap was already applied. Safe to rerun after
     /// an interruption.
     pub async fn apply(&self, dir: &Path) -> Result<(), BootstrapError> {
@@ -76,7 +76,8 @@ impl Bootstrap {
         }
         let (volume, current_volume) = (self.new_volume_id(), membership::read_volume_id(dir));
         if self.overwrite && current_volume == Some(volume) {
-            // This disk was readmitted to the new volume.
+            // This disk has already joined the new volume by copying from its peers, so only record the
+            // bootstrap as applied.
             return write_durably(dir, APPLIED_BOOTSTRAPS_FILE, &applied_names).map_err(failed);
         }
         if self.overwrite && self.volume_formed {
@@ -93,8 +94,9 @@ impl Bootstrap {
             fetch_base_backup(&address, &self.cluster, certificates, self.target_time.0, &new).await;
         let seed = fetched.map_err(|source| BootstrapError::Transfer { address, source })?;
         tracing::info!(cluster = self.cluster, bytes = seed.manifest().total_bytes(), "base backup received");
-        // Write the founder file first, because the evidence of the previous volume is erased next and this
-        // process may be interrupted.
+        // Record in the `founder` file that this disk may join the new volume immediately. Write it first:
+        // the previous volume's files, which prove that, are erased next, and this process may be
+        // interrupted.
         if self.overwrite && current_volume.is_some() {
             write_durably(dir, FOUNDER_FILE, &format!("{volume:016x}")).map_err(failed)?;
         } else if founded_volume(dir).map_err(failed)? != Some(volume) {
@@ -110,7 +112,8 @@ impl Bootstrap {
     }
 }
 
-/// Returns the volume of which this disk is a founding member. It is set only until the disk's first start.
+/// Returns the ID of the volume that a backtrack has assigned to this disk, which joins it without waiting
+/// for the other disks. The ID is present only until the storage node's first start.
 pub(crate) fn founded_volume(dir: &Path) -> io::Result<Option<u64>> {
     let text = disk::read_if_exists(&dir.join(FOUNDER_FILE)).map_err(|error| error.source)?;
     Ok(text.and_then(|text| u64::from_str_radix(std::str::from_utf8(&text).ok()?, 16).ok()))

@@ -33,26 +33,26 @@ use node_core::txn::{SharedTxn, Txn, Write};
 use node_core::wire::{DecodeError, Wire, WireReader};
 use node_locks::{Condvar, Mutex};
 
-pub(crate) use self::copy::PayloadFileWriter;
+pub(crate) use self::file_writer::PayloadFileWriter;
 use self::key_set::PayloadKeySet;
 use crate::disk;
 
-mod copy;
+mod file_writer;
 mod key_set;
 
-/// Maximum total size of applied payloads that are retained for peers.
+/// Maximum total size of the already applied large transactions whose data files are kept for lagging peers.
 pub(crate) const RETAINED_BYTES: u64 = 256 << 20;
-/// How long a payload that no transaction refers to is kept.
+/// How long the data file of a large transaction is kept if no proposal refers to it.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
-/// A payload is synced after this many bytes, which limits how long other writes to the same disk can be
-/// delayed.
+/// The data file of a large transaction is synced after this many bytes, which limits how long other writes
+/// to the same disk can be delayed.
 const SYNC_BYTES: u64 = 4 << 20;
 const CHECKSUM_BYTES: u64 = 4;
 /// A file is deleted in steps of this size. After each step, deletion pauses for [`DELETE_PAUSE_FACTOR`]
 /// times the step's duration.
 const DELETE_STEP_BYTES: u64 = 32 << 20;
 const DELETE_PAUSE_FACTOR: u32 = 19;
-/// Read size for a payload, unless a single write is larger.
+/// How many bytes of a large transaction's data are read at a time, unless a single row change is larger.
 const READ_BATCH_BYTES: usize = 4 << 20;
 /// Approximate memory used per changed row until its transaction is decided.
 const BYTES_PER_INTENT: usize = 256;
@@ -63,10 +63,10 @@ pub enum BulkPayloadError {
     Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error("the bulk payload {path:?} is damaged")]
     Damaged { path: PathBuf },
-    /// The payload has a valid checksum but is malformed.
+    /// The large transaction's data has a valid checksum but is malformed.
     #[error("cannot decode the bulk payload {record}")]
     Decode { record: BulkPayloadId, source: DecodeError },
-    /// The write intents of undecided transactions would exceed their memory limit.
+    /// Tracking the rows changed by transactions that are still committing would exceed the memory limit.
     #[error(
         "undecided transactions change too many rows: {rows} more, {others} already, and there is memory for {max}"
     )]
@@ -89,33 +89,34 @@ impl BulkPayloadError {
 }
 
 enum PayloadState {
-    /// The payload's transaction has not committed, and may not have been proposed yet.
+    /// The large transaction has not committed, and its writer may not have requested the commit yet.
     Uncommitted,
     /// The transaction is committed but not yet durable in the row store.
     Committed(TxnId),
-    /// The transaction is durable in the row store, and the payload is kept only for peers.
+    /// The transaction is durable in the row store, and its data file is kept only for lagging peers.
     Retained(TxnId),
 }
 
 struct PayloadEntry {
     total: u64,
-    /// Number of rows that the payload changes. Counted only if votes check keys (multi-master mode).
+    /// Number of rows that the transaction changes. Counted only in multi-master mode, where storage nodes
+    /// check keys for conflicts.
     rows: u64,
     /// Number of bytes written so far.
     written_bytes: u64,
     checksum: u32,
     /// Number of bytes known to be durable.
     synced: u64,
-    /// Whether the whole payload is durable.
+    /// Whether all of the transaction's data is durable.
     complete: bool,
     state: PayloadState,
     touched: Instant,
     file: Option<Arc<File>>,
-    /// The keys parsed from the payload so far, kept until its transaction is proposed. If they are
-    /// unavailable, the proposal reads the file instead and reports any error.
+    /// The keys parsed so far from the arriving data, kept until the transaction is proposed for commit. If
+    /// they are unavailable then, the keys are read from the file instead, which also reports any error.
     key_set: Option<PayloadKeySet>,
-    /// Whether the payload is malformed or holds rows that the row store cannot store. Unknown, and false,
-    /// for payloads from before this start.
+    /// Whether the data is malformed or holds rows that the row store cannot store. Always false for data
+    /// received before this process started, which has not been checked.
     invalid: bool,
 }
 
@@ -139,11 +140,12 @@ struct PayloadQueue {
 
 pub(crate) struct BulkPayloadStore {
     dir: PathBuf,
-    /// Maximum number of rows that undecided transactions may change in total. Set only if votes check keys.
-    /// The keys are then parsed while a payload arrives, so that votes do not wait for parsing.
+    /// Maximum number of rows that undecided transactions may change in total. Set only in multi-master mode,
+    /// where storage nodes check keys for conflicts. The keys of a large transaction are then parsed while
+    /// its data arrives, so that the vote does not wait for parsing.
     rows_max: Option<u64>,
     entries: Mutex<HashMap<BulkPayloadId, PayloadEntry>>,
-    /// The payloads retained for peers, oldest first.
+    /// The large transactions whose data files are kept for lagging peers, oldest first.
     retained: Mutex<VecDeque<BulkPayloadId>>,
     queue: Mutex<PayloadQueue>,
     arrived: Condvar,
@@ -155,8 +157,9 @@ fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Bulk
 }
 
 impl BulkPayloadStore {
-    /// Opens the payload directory, creating it if necessary. Incomplete payloads are deleted and will be
-    /// sent again. `key_memory_max` limits the memory for parsed keys, and is set only if votes check keys.
+    /// Opens the directory that holds the data of large transactions, creating it if necessary. Incomplete
+    /// files are deleted, and their data will be sent again. `key_memory_max` limits the memory for parsed
+    /// keys, and is set only in multi-master mode, where keys are checked for conflicts.
     pub(crate) fn open(
         dir: &Path,
         key_memory_max: Option<usize>,
@@ -187,7 +190,8 @@ impl BulkPayloadStore {
 
     // ---- receiving ----
 
-    /// Queues a fragment for writing. The payload thread calls `callback` afterwards.
+    /// Queues a fragment of a large transaction's data. The writing thread calls `callback` after it has
+    /// written the fragment.
     pub(crate) fn push(&self, fragment: PayloadFragment, callback: WriteCallback) {
         self.queue.lock().fragments.push_back((fragment, callback));
         self.arrived.notify_one();
@@ -226,7 +230,8 @@ impl BulkPayloadStore {
         self.queue.lock().stopped = true;
         self.arrived.notify_one();
     }
-    /// Writes a fragment if it continues the stored data. Returns the number of payload bytes stored.
+    /// Writes a fragment of a large transaction's data if it directly follows the bytes already stored.
+    /// Returns the number of bytes now stored.
     fn write_fragment(&self, fragment: &PayloadFragment) -> Result<u64, BulkPayloadError> {
         let PayloadFragment { record, total, from, bytes } = fragment;
         let part = self.path(*record, "part");
@@ -266,7 +271,8 @@ impl BulkPayloadStore {
         match written {
             Ok((file, upto, checksum, synced)) => {
                 let Some(entry) = entries.get_mut(record) else {
-                    // The payload was discarded during the write.
+                    // The transaction's data was discarded while this fragment was being written, so delete
+                    // the file.
                     drop(std::fs::remove_file(self.path(*record, if complete { "rec" } else { "part" })));
                     return Ok(0);
                 };
@@ -285,8 +291,8 @@ impl BulkPayloadStore {
             }
         }
     }
-    /// Reads the row count from a payload's first fragment. Fails if undecided transactions would then change
-    /// too many rows.
+    /// Reads a large transaction's row count from the first fragment of its data. Fails if all undecided
+    /// transactions together would then change more rows than the limit.
     fn check_row_limit(
         &self,
         fragment: &PayloadFragment,
@@ -337,26 +343,28 @@ impl BulkPayloadStore {
 
     // ---- reading ----
 
-    /// Returns the number of payload bytes stored. This reaches the total only once the whole payload is
-    /// durable.
+    /// Returns how many bytes of a large transaction's data are stored. This reaches the total size only once
+    /// all of them are durable.
     pub(crate) fn stored_bytes(&self, record: BulkPayloadId) -> u64 {
         self.entries.lock().get(&record).map_or(0, |entry| entry.written_bytes)
     }
-    /// Returns false if the payload is known to be malformed or to hold rows that cannot be stored.
+    /// Returns false if a large transaction's data is known to be malformed or to hold rows that cannot be
+    /// stored.
     pub(crate) fn is_storable(&self, record: BulkPayloadId) -> bool {
         self.entries.lock().get(&record).is_none_or(|entry| !entry.invalid)
     }
-    /// Marks a payload as malformed.
+    /// Marks a large transaction's data as malformed.
     pub(crate) fn mark_invalid(&self, record: BulkPayloadId) {
         if let Some(entry) = self.entries.lock().get_mut(&record) {
             entry.invalid = true;
         }
     }
-    /// Returns whether the transaction's bulk payload, if it has one, is completely stored here.
+    /// Returns false if the transaction is large and its separately sent data is not completely stored on
+    /// this node.
     pub(crate) fn has_payload_for(&self, txn: &SharedTxn) -> bool {
         txn.bulk.as_ref().is_none_or(|bulk| self.stored_bytes(bulk.record) >= bulk.bytes)
     }
-    /// Verifies a payload's checksum and returns a reader for its writes.
+    /// Verifies the checksum of a large transaction's data file and returns a reader for its row changes.
     pub(crate) fn read_writes(&self, record: BulkPayloadId) -> Result<PayloadReader, BulkPayloadError> {
         let end = match self.entries.lock().get(&record) {
             Some(entry) if entry.complete => entry.total,
@@ -374,9 +382,9 @@ impl BulkPayloadStore {
         changes.read_header()?;
         Ok(changes)
     }
-    /// Returns a bulk transaction with its written and checked keys filled in, without values. Other
-    /// transactions are returned unchanged.
-    pub(crate) fn with_keys(&self, txn: &SharedTxn) -> Result<SharedTxn, BulkPayloadError> {
+    /// Returns a copy of a large transaction with the keys of its writes and read checks loaded, but not the
+    /// values. Other transactions are returned unchanged.
+    pub(crate) fn load_transaction_keys(&self, txn: &SharedTxn) -> Result<SharedTxn, BulkPayloadError> {
         let Some(bulk) = txn.bulk.as_ref().filter(|_| txn.writes.is_empty()) else { return Ok(txn.clone()) };
         let cached = match self.entries.lock().get_mut(&bulk.record) {
             Some(entry) if entry.complete => entry.key_set.take(),
@@ -390,7 +398,8 @@ impl BulkPayloadStore {
         let (id, deps, bulk) = (txn.id, txn.deps.clone(), txn.bulk.clone());
         Ok(Arc::new(Txn { id, deps, writes, checks, bulk }))
     }
-    /// Parses the keys from the payload file, for a payload that arrived before this node started.
+    /// Parses a large transaction's keys from its data file. This is needed for data that arrived before this
+    /// process started.
     fn read_key_set(&self, record: BulkPayloadId) -> Result<PayloadKeySet, BulkPayloadError> {
         // Verify the checksum first, so that damage is not reported as a decoding error.
         self.read_writes(record)?;
@@ -403,8 +412,8 @@ impl BulkPayloadStore {
         }
         Ok(key_set)
     }
-    /// Returns a payload's total size and the fragment at offset `from`, or `None` if the complete payload is
-    /// not here.
+    /// Returns the total size of a large transaction's data and the fragment at offset `from`, or `None` if
+    /// this node does not have all of the data.
     pub(crate) fn read_fragment(
         &self,
         record: BulkPayloadId,
@@ -426,14 +435,14 @@ impl BulkPayloadStore {
 
     // ---- retention ----
 
-    /// Records that the payload's transaction has committed and is queued for the row store.
+    /// Records that a large transaction has committed and is queued for the row store.
     pub(crate) fn mark_committed(&self, record: BulkPayloadId, txn: TxnId) {
         if let Some(entry) = self.entries.lock().get_mut(&record) {
             entry.state = PayloadState::Committed(txn);
         }
     }
-    /// Moves the payloads that are durable in the row store up to `applied` to the retained list, and trims
-    /// that list.
+    /// Records that the row store is durable up to `applied`. The data files of the large transactions up to
+    /// there are now kept only for peers, and the oldest are deleted if they exceed [`RETAINED_BYTES`].
     pub(crate) fn mark_durable(&self, applied: &VersionVector) {
         let mut entries = self.entries.lock();
         if entries.is_empty() {
@@ -451,7 +460,7 @@ impl BulkPayloadStore {
         let bytes = |record: &BulkPayloadId| entries.get(record).map_or(0, |entry| entry.total);
         let mut all: u64 = retained.iter().map(bytes).sum();
         let mut to_delete = Vec::new();
-        // Always keep the newest payload, however large, because a peer may be fetching it.
+        // Always keep the newest data file, however large, because a peer may be fetching it.
         while all > RETAINED_BYTES
             && retained.len() > 1
             && let Some(oldest) = retained.pop_front()
@@ -461,8 +470,9 @@ impl BulkPayloadStore {
         }
         to_delete.into_iter().for_each(|record| self.remove(record, &mut entries));
     }
-    /// Deletes the oldest retained payloads, down to `bytes_min`, if their transactions have been delivered
-    /// everywhere and they have not been read for `idle`.
+    /// Deletes the oldest data files that are kept for peers, until at most `bytes_min` bytes remain. A file
+    /// is deleted only if all subscribers have received its transaction (`delivered`) and it has not been
+    /// read for `idle`.
     pub(crate) fn drop_delivered(&self, delivered: &VersionVector, bytes_min: u64, idle: Duration) {
         let mut entries = self.entries.lock();
         let mut retained = self.retained.lock();
@@ -479,16 +489,17 @@ impl BulkPayloadStore {
             self.remove(oldest, &mut entries);
         }
     }
-    /// Deletes an uncommitted payload that no transaction will refer to.
+    /// Deletes the data of a large transaction that has not committed and never will.
     pub(crate) fn discard(&self, record: BulkPayloadId) {
         let mut entries = self.entries.lock();
         if entries.get(&record).is_some_and(|entry| matches!(entry.state, PayloadState::Uncommitted)) {
             self.remove(record, &mut entries);
         }
     }
-    /// Deletes payloads that have been unused for `idle` and are either uncommitted, or retained and larger
-    /// than [`RETAINED_BYTES`]. Payloads in `referenced`, which undecided transactions refer to, are kept.
-    pub(crate) fn sweep(&self, referenced: impl FnOnce() -> BTreeSet<BulkPayloadId>, idle: Duration) {
+    /// Deletes the data files that have been unused for `idle` and either belong to an uncommitted
+    /// transaction, or are kept only for peers and exceed [`RETAINED_BYTES`]. Files in `referenced`, which
+    /// undecided transactions refer to, are kept.
+    pub(crate) fn delete_unused(&self, referenced: impl FnOnce() -> BTreeSet<BulkPayloadId>, idle: Duration) {
         let mut entries = self.entries.lock();
         let unneeded = |entry: &PayloadEntry| match entry.state {
             PayloadState::Uncommitted => true,
@@ -514,7 +525,7 @@ impl BulkPayloadStore {
         }
         self.arrived.notify_one();
     }
-    /// Returns the total size of all payloads on disk.
+    /// Returns the disk space used by the data files of large transactions.
     pub(crate) fn disk_bytes(&self) -> u64 {
         self.entries.lock().values().map(|entry| entry.written_bytes).sum()
     }
@@ -527,12 +538,13 @@ fn log_delete_failure(path: &Path, error: &io::Error) {
     tracing::warn!(%error, ?path, "failed to delete an unused bulk payload; it remains until the next start");
 }
 
-/// Reads a payload's writes in batches, because the payload may not fit into memory.
+/// Reads a large transaction's row changes from its data file in batches, because they may not all fit into
+/// memory.
 pub(crate) struct PayloadReader {
     record: BulkPayloadId,
     path: PathBuf,
     file: File,
-    /// The file offset read so far. `end` is the payload's length.
+    /// The file offset up to which data has been read. Reading stops at `end`.
     offset: u64,
     end: u64,
     /// Bytes that have been read but not yet decoded.
@@ -553,7 +565,7 @@ impl PayloadReader {
             while self.remaining_writes > 0 {
                 match Write::get(&mut reader) {
                     Ok(write) => writes.push(write),
-                    // The write continues beyond the buffered bytes.
+                    // The encoded row change continues beyond the buffered bytes.
                     Err(DecodeError::Incomplete) if self.offset < self.end => break,
                     Err(source) => return Err(self.decode_error(source)),
                 }

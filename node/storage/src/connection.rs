@@ -18,6 +18,7 @@ pub(crate) struct Connection {
     pub(crate) sender: Sender<Reply>,
     /// Notified when an archive requests a base backup on this connection.
     pub(crate) backup_requested: Notify,
-    /// The storage nodes' disk generations that were last sent to this peer.
+    /// The disk generation numbers, which increase when a storage node's disk is replaced, that were last
+    /// sent to this peer.
     pub(crate) sent_generations: Mutex<DiskGenerations>,
 }

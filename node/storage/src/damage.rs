@@ -30,7 +30,8 @@ pub(crate) fn stop_for_damage(shared: &StorageContext, reason: String) {
     }
     tracing::error!(%reason, "the row store is damaged; this node is stopping and will not vote until the rows are rebuilt");
     if let Err(error) = write_marker(&shared.config.data_dir, &reason) {
-        // The node stops anyway, and the next start detects the damage again.
+        // A failure to write the marker file is only logged: the node stops anyway, and the next start
+        // detects the damage again.
         tracing::error!(%error, "failed to write the damage marker file");
     }
     shared.stop.cancel();

@@ -30,12 +30,12 @@ use crate::rows::{RowStoreError, RowStoreHandle};
 use crate::shared::{AcceptorStatus, CheckpointCallback, CheckpointError, StorageContext, StorageInput};
 use crate::status::add_to_counter;
 
-/// How often unreferenced bulk payloads are deleted.
+/// How often the data files of large transactions that are no longer in use are deleted.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 const PUBLISH_DELAY: Duration = Duration::from_millis(50);
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Transactions that free space are accepted while the free space is at least the reserve divided by this
-/// number.
+/// On a nearly full disk, transactions that free space are still accepted until the free space falls below
+/// the reserved amount divided by this number.
 const RESERVE_DIVISOR: u64 = 8;
 
 #[derive(Debug, thiserror::Error)]
@@ -46,17 +46,18 @@ pub enum DriverError {
     Readmission(#[source] LogError),
     #[error("failed to write the membership file")]
     Membership(#[source] MembershipError),
-    /// The disk's contents are no longer usable. The node must be restarted and is then readmitted as a new
-    /// disk.
+    /// The disk's contents are no longer usable. After a restart, the node rejoins the volume as a new disk
+    /// and copies the data from its peers.
     #[error("{0}; restart this storage node, and it will copy the volume from its peers")]
     RestartRequired(String),
 }
 
-/// The acceptor's view of the row store.
+/// The row store as the voting logic (the Paxos acceptor) reads it.
 pub(crate) struct AcceptorRows {
     store: RowStoreHandle,
     bulk_payloads: Arc<BulkPayloadStore>,
-    /// The first read error. No vote cast after it may be sent.
+    /// The first error in reading the row store. Votes cast after it must not be sent, because they may rest
+    /// on missing data.
     first_error: Option<RowStoreError>,
 }
 
@@ -96,9 +97,10 @@ impl RowLookup for AcceptorRows {
         self.record_error(horizon).unwrap_or_default()
     }
     fn load_large_txn(&mut self, txn: &SharedTxn) -> Option<SharedTxn> {
-        match self.bulk_payloads.with_keys(txn) {
+        match self.bulk_payloads.load_transaction_keys(txn) {
             Err(BulkPayloadError::Missing { .. }) => None,
-            // The payload's checksum is valid, so it was sent malformed and this disk is not damaged.
+            // The transaction's data has a valid checksum, so it was already malformed when it was sent, and
+            // this disk is not damaged.
             Err(BulkPayloadError::Decode { record, .. }) => {
                 self.bulk_payloads.mark_invalid(record);
                 Some(txn.clone())
@@ -127,12 +129,13 @@ impl state_machine::StorageNodeAccess for NodeContext {
 struct ReplyBuffer {
     to: Arc<Connection>,
     bytes: BytesMut,
-    /// The disk generations that the peer will know after reading this buffer.
+    /// The storage nodes' disk generation numbers that the peer will have been sent once it reads this
+    /// buffer.
     sent_generations: Option<DiskGenerations>,
 }
 
-/// The replies of one batch, by connection. When the disk generations change, a connection is sent the new
-/// ones before its next reply.
+/// The replies to one batch of requests, by connection. When a storage node's disk is replaced, each
+/// connection is sent the new disk generation numbers before its next reply.
 #[derive(Default)]
 struct OutgoingReplies {
     generations: DiskGenerations,
@@ -178,10 +181,10 @@ pub(crate) struct StorageDriver {
     pub(crate) identity: NodeIdentity,
     pub(crate) state_machine: StorageStateMachine,
     node: NodeContext,
-    /// The accept log, or `None` if the disk has lost its votes.
+    /// The accept log, or `None` if this node has lost it and has not yet rejoined the volume.
     pub(crate) log: Option<AcceptLog>,
     pub(crate) copy_progress: Option<CopyProgress>,
-    /// Callbacks of the pending checkpoint requests, by request number.
+    /// Callbacks of the pending requests for a consistent copy of the rows (a checkpoint), by request number.
     checkpoint_waiters: BTreeMap<u64, CheckpointCallback>,
     next_checkpoint: u64,
     actions: Vec<StorageAction>,
@@ -261,14 +264,15 @@ impl StorageDriver {
         Ok(())
     }
 
-    /// Sweeps bulk payloads and checks disk space when due, then passes the other threads' progress to the
-    /// state machine.
+    /// Deletes unused data files of large transactions and checks disk space when these are due, then passes
+    /// the other threads' progress to the state machine.
     fn refresh_state(&mut self, now: Instant) {
         if self.swept_at + SWEEP_INTERVAL <= now {
             self.swept_at = now;
-            self.shared
-                .bulk_payloads
-                .sweep(|| self.state_machine.acceptor().referenced_payloads(), bulk_payloads::IDLE_TIMEOUT);
+            self.shared.bulk_payloads.delete_unused(
+                || self.state_machine.acceptor().referenced_payloads(),
+                bulk_payloads::IDLE_TIMEOUT,
+            );
         }
         if self.disk_checked.is_none_or(|at| at + DISK_CHECK_INTERVAL <= now) {
             self.disk_checked = Some(now);
@@ -286,7 +290,7 @@ impl StorageDriver {
             }
             self.disk_full = full.then(|| self.shared.disk_full_message());
             if let (false, Some(log)) = (full, &mut self.log)
-                && let Err(error) = log.reserve_spare()
+                && let Err(error) = log.reserve_spare_segment()
             {
                 tracing::warn!(error = %error_chain(&error), "cannot preallocate a spare accept log segment");
             }
@@ -375,7 +379,8 @@ impl StorageDriver {
             StorageAction::Fetch(to, id, known) => {
                 if let Some(ReplyBuffer { to, .. }) = self.outgoing.find(to) {
                     let (bulk_payloads, to) = (self.shared.bulk_payloads.clone(), to.clone());
-                    // If the read is dropped, the requester retries or uses another node.
+                    // If the reader queue is full and drops this job, the requester retries or uses another
+                    // node.
                     self.shared.reads.try_submit(move |rows| {
                         send_transaction_bodies(&bulk_payloads, rows, &to, id, known)
                     });
@@ -404,7 +409,8 @@ impl StorageDriver {
                 let shared = self.shared.clone();
                 let done = move |written: Result<u64, BulkPayloadError>| match written {
                     Ok(upto) => shared.inbox.push(StorageInput::PayloadProgress { record, upto }),
-                    // The fragment is requested again after a timeout.
+                    // Only log a failed write: the fragment of the large transaction is requested again after
+                    // a timeout.
                     Err(error) => {
                         tracing::error!(error = %error_chain(&error), "failed to write a bulk payload")
                     }
@@ -547,7 +553,7 @@ impl StorageDriver {
             settled: acceptor.settled_positions(),
             undecided: acceptor.undecided_count(),
             log_bytes: self.log.as_ref().map_or(0, AcceptLog::disk_bytes),
-            refusing: self.state_machine.proposal_refusal(),
+            refusing: self.state_machine.proposal_refusal_reason(),
             generation: self.state_machine.generation().number,
         };
     }
@@ -557,7 +563,7 @@ impl StorageDriver {
     fn store_membership(&mut self, membership: Membership, generation: DiskGeneration) {
         let dir = &self.shared.config.data_dir;
         if let Err(error) = membership::store(dir, &self.identity, membership, generation) {
-            // The state machine requests the write again later.
+            // Only log the failure: the state machine requests the write of the membership file again later.
             return tracing::error!(error = %error_chain(&error), "failed to write the membership file");
         }
         match membership {
@@ -568,7 +574,8 @@ impl StorageDriver {
             Membership::Member(_) => {
                 self.shared.instances.lock().registry.on_volume_formed();
                 let dir = dir.clone();
-                // If this job is dropped, the next start deletes the base backup.
+                // If the reader queue is full and drops this deletion, the next start deletes the base
+                // backup.
                 self.shared.reads.try_submit(move |_| drop(base_backup::remove_bootstrap_backup(&dir)));
                 tracing::info!("the volume has formed");
             }

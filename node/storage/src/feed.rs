@@ -1,5 +1,5 @@
-//! The in-memory feed of recently decided transactions, shared by the storage thread and the tasks that send
-//! it to subscribers.
+//! The in-memory stream of recently decided transactions (the feed), shared by the storage thread and the
+//! tasks that send it to subscribers.
 
 use node_core::feed::{self, FEED_BYTES};
 use node_core::ids::VersionVector;
@@ -9,22 +9,23 @@ use tokio::sync::watch;
 pub(crate) struct SharedFeed(watch::Sender<feed::FeedBuffer>);
 
 impl SharedFeed {
-    /// Creates a feed that starts at the row store's applied position.
+    /// Creates an empty buffer of decided transactions that starts at the row store's applied position.
     pub(crate) fn new(begin: VersionVector) -> SharedFeed {
         SharedFeed(watch::Sender::new(feed::FeedBuffer::new(begin, FEED_BYTES)))
     }
-    /// Restarts the feed at another version vector. Subscribers notice when the next item is added.
+    /// Restarts the stream of decided transactions at another version vector. Subscribers notice when the
+    /// next transaction is added.
     pub(crate) fn reset(&self, begin: VersionVector) {
         self.0.send_if_modified(|feed| {
             feed.reset(begin);
             false
         });
     }
-    /// Appends decided items. `applied` is the row store's applied position.
+    /// Appends decided transactions. `applied` is the row store's applied position.
     pub(crate) fn push(&self, items: Vec<FeedItem>, applied: &VersionVector) {
         self.0.send_modify(|feed| feed.push(items, applied));
     }
-    /// Publishes the low-water mark to subscribers if it has changed.
+    /// Tells subscribers the oldest read snapshot still in use (the low-water mark), if it has changed.
     pub(crate) fn set_low(&self, low: &VersionVector) {
         self.0.send_if_modified(|feed| feed.set_low(low));
     }

@@ -29,11 +29,11 @@ pub(crate) const VOLUME_FORMAT: u32 = 2;
 pub(crate) const LOG_FORMAT: u32 = 4;
 /// Format version of the row store's keys and values. In this version, tombstones may have been purged.
 pub(crate) const ROWS_FORMAT: u32 = 2;
-/// The row store keeps this version, which has the same encoding, until all nodes run a build that purges.
-/// Until then, an upgrade can be rolled back.
+/// The row store's format version before deleted rows were purged. It has the same encoding, and stays in use
+/// until all nodes run a release that purges, so that until then an upgrade can be rolled back.
 pub(crate) const UNPURGED_ROWS_FORMAT: u32 = 1;
 
-/// The file in the row store's directory that holds its format version. fjall ignores it.
+/// The file in the row store's directory that holds its format version. The fjall storage engine ignores it.
 pub(crate) const ROWS_FORMAT_FILE: &str = "borealis.format";
 
 /// The disk was written by a newer build. Nothing on it was changed.

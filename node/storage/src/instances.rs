@@ -26,7 +26,7 @@ impl InstanceConnections {
     pub(crate) fn add_connection(&mut self, connection: &Arc<Connection>, now: Millis) {
         self.registry.on_connected(&connection.peer, connection.id, now);
         if let PeerIdentity::Instance { incarnation: run, .. } = connection.peer {
-            self.registry.set_version(run, connection.version);
+            self.registry.set_wire_version(run, connection.version);
         }
         self.connections.insert(connection.id, connection.clone());
     }

@@ -51,7 +51,7 @@ pub use archiver::{
 };
 pub use backup_transfer::TransferError;
 pub use base_backup::{BaseBackupRequest, CreateBackupError};
-pub use bootstrap::{Bootstrap, BootstrapError};
+pub use bootstrap::{BootstrapError, DiskBootstrap};
 pub use config::StorageConfig;
 pub use node::{StorageError, run, run_with_listener};
 pub use reads::error_chain;

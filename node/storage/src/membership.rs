@@ -120,7 +120,8 @@ pub(crate) fn read_volume_id(dir: &Path) -> Option<u64> {
     let MembershipEnvelope { content, crc32c } =
         serde_json::from_slice(&disk::read_if_exists(&dir.join(MEMBERSHIP_FILE)).ok()??).ok()?;
     let volume = u64::from_str_radix(&content.volume, 16).ok()?;
-    // ID 0 means an empty disk, or one that does not know which volume it has lost.
+    // A volume ID of 0 means that the disk is empty, or has lost its data and does not know which volume it
+    // belonged to.
     (checksum(&content) == crc32c && volume != 0).then_some(volume)
 }
 

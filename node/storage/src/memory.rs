@@ -18,7 +18,8 @@ pub fn memory_share(container_divisor: usize, host_divisor: usize) -> usize {
 }
 
 /// Returns the memory available for an instance's cached rows and open transactions: the container's limit
-/// minus an allowance for threads, statements, packets and the feed. Unlimited outside a container.
+/// minus an allowance for threads, statements, packets and incoming replicated transactions. Unlimited
+/// outside a container.
 pub fn row_memory_budget() -> usize {
     container_limit().map_or(usize::MAX, subtract_overhead)
 }

@@ -39,7 +39,7 @@ use crate::{applier, damage, disk, memory, peers, scrub, server, topology};
 
 /// How often the status is refreshed. Membership changes are published immediately.
 const STATUS_INTERVAL: Duration = Duration::from_millis(500);
-/// Number of replayed feed items applied to the row store in one batch.
+/// Number of transactions applied to the row store in one batch while the accept log is replayed.
 const REPLAY_ITEMS: usize = 1024;
 
 #[derive(Debug, thiserror::Error)]
@@ -253,7 +253,7 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<OpenedNode, St
     formats::check_data_dir(&dir)?;
     let unusable = |error| StorageError::DataDir(dir.clone(), error);
     std::fs::create_dir_all(&dir).map_err(unusable)?;
-    // Any lease granted by an earlier incarnation started before this instant.
+    // Any lease granted by a previous process on this disk started before the directory lock was acquired.
     let (dir_lock, started) = (disk::lock_dir(&dir).map_err(unusable)?, Instant::now());
     let identity = NodeIdentity { cluster: config.cluster.clone(), id: config.id, nodes, mode: config.mode };
     let (mut membership, generation) = load_membership(&dir, &identity)?;
@@ -270,7 +270,7 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<OpenedNode, St
     let records = Arc::new(BulkPayloadStore::open(&dir.join("records"), claims_max)?);
     let mut rows = AcceptorRows::new(handle.clone(), records.clone());
     let applied_before = writer.reached().clone();
-    let mut unapplied = UnappliedItems::default();
+    let mut unapplied = UnappliedTransactions::default();
     let bootstrapped = backup_vector.is_some();
     if let Some(at) = backup_vector {
         init_from_base_backup(at, &dir, &mut acceptor, &mut rows, &mut writer)?;
@@ -291,8 +291,8 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<OpenedNode, St
     if log.is_none() {
         membership = lost(membership);
         acceptor = Acceptor::new(quorum);
-        // Row store damage is not written to the membership file, because its marker file stays until the
-        // rows have been copied again.
+        // If the cause is a damaged row store, leave the membership file unchanged. The damage has its own
+        // marker file, which stays until the rows have been copied again.
         if damage.is_none() {
             membership::store(&dir, &identity, membership, generation)?;
         }
@@ -320,7 +320,8 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<OpenedNode, St
     if unapplied.items.is_empty() {
         shared.feed.reset(acceptor.ordering().ordered().clone());
     } else {
-        // The row store applies these items later, and subscribers get them from memory.
+        // The transactions that the replay deferred are applied to the row store later. Subscribers get them
+        // from memory.
         shared.apply_queue.push(unapplied.items.iter().cloned());
         shared.feed.push(unapplied.items, &applied);
     }
@@ -400,14 +401,15 @@ fn open_rows(dir: &Path, marked: bool) -> Result<(RowStore, RowWriter), StorageE
 
 /// Decided transactions that are not yet applied to the row store when the node starts voting.
 #[derive(Default)]
-struct UnappliedItems {
+struct UnappliedTransactions {
     items: Vec<FeedItem>,
-    /// Whether a full disk prevented applying the items.
+    /// Whether a full disk prevented applying the transactions.
     disk_full: bool,
 }
 
-/// Opens and replays the accept log, then starts a new segment. Items that cannot be applied now are left in
-/// `unapplied`. Returns `None` if the log has lost promises, so the node must be readmitted.
+/// Opens and replays the accept log, then starts a new segment. Transactions that cannot be applied now are
+/// left in `unapplied`. Returns `None` if the log has lost records, in which case the node must rejoin the
+/// volume as a new disk.
 fn open_log(
     dir: &Path,
     member: bool,
@@ -415,7 +417,7 @@ fn open_log(
     rows: &mut AcceptorRows,
     writer: &mut RowWriter,
     records: &BulkPayloadStore,
-    unapplied: &mut UnappliedItems,
+    unapplied: &mut UnappliedTransactions,
 ) -> Result<Option<AcceptLog>, StorageError> {
     let initial_applied = writer.applied().clone();
     let mut replay = LogReplay {
@@ -476,8 +478,9 @@ struct LogReplay<'a> {
     writer: &'a mut RowWriter,
     records: &'a BulkPayloadStore,
     items: Vec<FeedItem>,
-    /// All items from the first one that is huge or did not fit on the disk.
-    unapplied: &'a mut UnappliedItems,
+    /// The transactions whose replay is deferred: the first one that is huge or did not fit on the disk, and
+    /// all later ones.
+    unapplied: &'a mut UnappliedTransactions,
     /// The row store's applied position before the replay.
     initial_applied: VersionVector,
     first: bool,
@@ -489,8 +492,8 @@ impl LogReplay<'_> {
         if let (true, LogRecord::Checkpoint(checkpoint)) = (std::mem::take(&mut self.first), &record)
             && !self.initial_applied.covers(&checkpoint.ordered)
         {
-            // Segments are dropped only after the rows are durable, so the row store must have lost data
-            // since.
+            // Log segments are dropped only after their transactions are durable in the row store, so this
+            // gap means that the row store has lost data.
             let reason = format!(
                 "the row store ends at {}, but the accept log starts at {}: the transactions in between are lost on this node",
                 self.initial_applied, checkpoint.ordered

@@ -12,9 +12,10 @@ use crate::shared::{StorageContext, StorageInput};
 use crate::transport::{self, Receiver, Sender, TransportError};
 
 const STATUS_INTERVAL: Duration = Duration::from_millis(200);
-/// Status interval while neither node's status changes.
+/// How often this node exchanges its status with a peer while neither status changes.
 const IDLE_INTERVAL: Duration = Duration::from_secs(3);
-/// Status interval while the volume is forming, which the whole cluster waits for.
+/// How often this node exchanges its status with a peer while the storage nodes are forming a new volume. It
+/// is short, because the whole cluster waits for that.
 const FORMING_INTERVAL: Duration = Duration::from_millis(40);
 const RETRY_FIRST: Duration = Duration::from_millis(40);
 const RETRY_MAX: Duration = Duration::from_secs(1);

@@ -1,4 +1,5 @@
-//! Performs the actions that `node_core::join` decides on while a disk is being readmitted.
+//! Readmission, by which a storage node that has lost its data copies the volume from its peers and votes
+//! again. This module performs the actions that `node_core::join` decides on.
 
 use std::time::{Duration, Instant};
 
@@ -17,14 +18,14 @@ use crate::status::add_to_counter;
 
 const PROGRESS_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Timing of a full copy, for progress logging.
+/// Timing of the copy of all rows from a peer, for progress logging.
 pub(crate) struct CopyProgress {
     started_at: Instant,
     logged_at: Instant,
 }
 
 impl StorageDriver {
-    /// Periodically logs the progress of a readmission.
+    /// Periodically logs the progress of copying the volume from a peer.
     pub(crate) fn log_copy_progress(&mut self, now: Instant) {
         let Some(join) = self.state_machine.readmission() else { return };
         let progress = self.copy_progress.get_or_insert(CopyProgress { started_at: now, logged_at: now });
@@ -41,8 +42,8 @@ impl StorageDriver {
         self.shared.feed.reset(base);
     }
 
-    /// Makes the disk a member again, with a new accept log that starts with a checkpoint of the current
-    /// state.
+    /// Makes this node a voting member of the volume again, with a new accept log whose first records hold
+    /// the node's current state.
     pub(crate) fn readmit(
         &mut self,
         membership: Membership,
@@ -58,7 +59,7 @@ impl StorageDriver {
         let (log, segment) = begin().map_err(DriverError::Readmission)?;
         membership::store(dir, &self.identity, membership, generation).map_err(DriverError::Membership)?;
         if let Err(error) = damage::clear_marker(dir) {
-            // While the marker file remains, the next start copies the rows again.
+            // Only log the failure: if the damage marker file remains, the next start copies the rows again.
             tracing::error!(error = %error_chain(&error), "failed to remove the damage marker of the row store");
         }
         let bytes = self.state_machine.readmission().map_or(0, Readmission::bytes);

@@ -25,16 +25,18 @@ pub(crate) const READERS: usize = 2;
 const WAITING_MAX: usize = 10_000;
 /// Maximum number of jobs waiting for a reader thread. Further remote requests are refused.
 const JOBS_MAX: usize = 10_000;
-/// Maximum size of the transactions in one catch-up reply. The peer requests the rest again.
+/// Maximum size of the transactions in one reply to a peer that is catching up. The peer requests the
+/// remaining transactions again.
 const FETCHED_BYTES_MAX: usize = 8 << 20;
 /// How long a read waits for transactions to be applied before it is refused.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// The refusal sent to a node whose release predates purging, once the volume purges.
+/// The error sent to a node whose release cannot handle purged rows, once the volume has started to purge
+/// deleted rows.
 pub(crate) const RELEASE_TOO_OLD: &str = "the volume purges deleted rows, which this node's release does not support: upgrade it to the release of the storage nodes";
 
 enum ReadJob {
-    /// A block read for an instance.
+    /// An instance's read of a contiguous range of rows.
     Block { connection: Arc<Connection>, request: BlockRequest },
     /// Any other work that needs the row store.
     Work(Box<dyn FnOnce(&RowStoreHandle) + Send>),
@@ -93,7 +95,8 @@ impl ReaderPool {
         self.changed.notify_one();
         result.await.ok()
     }
-    /// Queues a block read. Returns true if it must wait for transactions to be applied.
+    /// Queues an instance's read of a range of rows. Returns true if the read must wait for transactions to
+    /// be applied.
     pub(crate) fn submit_block_read(
         &self,
         connection: Arc<Connection>,
@@ -131,8 +134,9 @@ impl ReaderPool {
         drop(queue);
         self.changed.notify_all();
     }
-    /// Releases waiting reads during a slow apply. `done` has been applied and `missing` is next, so a read
-    /// can proceed if nothing in `missing` touches its range.
+    /// Unblocks waiting reads while a huge transaction is being applied. `done` holds the transactions
+    /// applied so far and `missing` returns those still to apply. A read can proceed if none of the latter
+    /// touches its key range.
     pub(crate) fn release_unaffected(&self, done: &[FeedItem], missing: impl FnOnce() -> Vec<FeedItem>) {
         if !self.has_waiting_reads() {
             return;
@@ -168,8 +172,8 @@ impl ReaderPool {
             }
         }
     }
-    /// Lowers the low-water mark to cover the queued reads, so that the versions they need are kept until
-    /// they finish.
+    /// Returns `low`, the oldest read snapshot in use, lowered to cover the queued reads, so that the row
+    /// versions they need are kept until they finish.
     pub(crate) fn limit_low_water_mark(&self, low: &VersionVector) -> VersionVector {
         let queue = self.queue.lock();
         let queued = queue.jobs.iter().filter_map(|job| match job {
@@ -221,7 +225,7 @@ impl ReaderPool {
     }
 }
 
-/// Returns whether the feed item may change a row in the read's key range.
+/// Returns whether a decided transaction may change a row in the read's key range.
 fn affects_read(item: &FeedItem, BlockRequest { start, end, .. }: &BlockRequest) -> bool {
     let FeedItem::Commit(txn) = item else { return false };
     let before_end = |key: &Key| end.as_ref().is_none_or(|end| key < end);
@@ -254,8 +258,8 @@ fn read_block(
             refuse_read(connection, request.id, RELEASE_TOO_OLD)
         }
         Ok(mut block) => {
-            // Any unapplied transactions up to `at_least` do not touch these rows. See
-            // [`ReaderPool::release_unaffected`].
+            // The rows are also valid at `at_least`, because the read was allowed to run only if no unapplied
+            // transaction up to there touches them. See [`ReaderPool::release_unaffected`].
             block.at.join(&request.at_least);
             let _ = connection.sender.send_bulk(&Reply::Block(block));
         }
@@ -275,8 +279,8 @@ fn read_block(
     }
 }
 
-/// Sends a peer the outcomes and bodies of the transactions it missed. Bodies that are unavailable here or do
-/// not fit into one reply are omitted, and the peer requests them again.
+/// Sends a peer the outcomes and contents of the transactions that it missed. Contents that are unavailable
+/// here or do not fit into one reply are omitted, and the peer requests them again.
 pub(crate) fn send_transaction_bodies(
     records: &BulkPayloadStore,
     store: &RowStoreHandle,
@@ -289,12 +293,13 @@ pub(crate) fn send_transaction_bodies(
         if bytes >= FETCHED_BYTES_MAX {
             break;
         }
-        match store.read(|store| store.txn(*txn)) {
+        match store.read(|store| store.txn_record(*txn)) {
             Ok(Some(body)) if records.has_payload_for(&body) => {
                 bytes += txn_bytes(&body);
                 bodies.push(body);
             }
-            // A body is useless without its bulk payload.
+            // Omit a transaction that is not stored here, or a large one whose separately stored data is
+            // missing.
             Ok(_) => {}
             Err(error) => {
                 tracing::error!(%txn, error = %error_chain(&error), "failed to read a transaction record")
@@ -304,7 +309,7 @@ pub(crate) fn send_transaction_bodies(
     let _ = connection.sender.send_bulk(&Reply::Fetched { id, known, bodies });
 }
 
-/// Sends a peer one fragment of a bulk payload.
+/// Sends a peer one fragment of a large transaction's data.
 pub(crate) fn send_payload_fragment(
     shared: &StorageContext,
     connection: &Connection,

@@ -39,9 +39,9 @@ pub fn base_backup_time(backup: &Path) -> Option<RestorePoint> {
     BaseBackup::open(backup).ok().map(|backup| RestorePoint(backup.manifest().created_at_ms))
 }
 
-/// Builds a base backup for the latest indexed time at or before `target_time`. `into` is an empty directory.
-/// If it is on the archive's disk, files are hard-linked and need no extra space. All inputs are verified
-/// first, so the result is complete or the call fails.
+/// Builds a base backup for the latest restore point at or before `target_time`. `into` is an empty
+/// directory. If it is on the archive's disk, files are hard-linked and need no extra space. All inputs are
+/// verified first, so the result is complete or the call fails.
 pub fn rebuild(
     archive: &Path,
     target_time: RestorePoint,
@@ -121,8 +121,8 @@ pub fn read_rows(
     clear().and(read)
 }
 
-/// Hard-links the archive's bulk payloads into a private directory, because opening a payload directory
-/// deletes incomplete files.
+/// Hard-links the archive's data files of large transactions into a private directory. The archive's own
+/// directory must not be opened, because opening it deletes files that are still being written.
 fn link_bulk_payloads(source: &RestoreSource, work: &Path) -> io::Result<PathBuf> {
     let dir = work.join("records");
     std::fs::create_dir_all(&dir)?;

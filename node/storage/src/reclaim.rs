@@ -13,8 +13,8 @@ use node_core::ids::{Key, VersionVector};
 use crate::bulk_payloads::BulkPayloadStore;
 use crate::rows::{RowStoreError, RowWriter};
 
-/// Intervals between steps: normally, while disk space is low or a compaction runs, and while files are
-/// searched for garbage.
+/// Interval between disk space reclamation steps. The two shorter ones below apply while disk space is low or
+/// a compaction runs, and while files are searched for garbage.
 const STEP_INTERVAL: Duration = Duration::from_secs(5);
 const URGENT_STEP_INTERVAL: Duration = Duration::from_secs(1);
 const SEARCH_STEP_INTERVAL: Duration = Duration::from_millis(100);
@@ -23,13 +23,14 @@ const SEARCH_TIME: Duration = Duration::from_millis(20);
 /// The memtable is flushed after this time if it holds, or deletes, at least [`FLUSH_BYTES_MIN`].
 const FLUSH_AGE: Duration = Duration::from_secs(30);
 const FLUSH_BYTES_MIN: u64 = 1 << 20;
-/// The purge horizon trails the low-water mark by this time, so that in-flight proposals are not rejected.
+/// Deleted rows are purged only this long after the last read snapshot that needed them, so that transactions
+/// that are still committing are not rejected.
 const PURGE_AGE: Duration = Duration::from_secs(10);
-/// Transaction records that all subscribers have received are kept this long. The newest [`RECORD_BYTES_MIN`]
-/// are always kept.
+/// Stored transactions that all peers and the archive have received are kept this long. The newest
+/// [`RECORD_BYTES_MIN`] bytes of them are always kept.
 const RECORD_AGE: Duration = Duration::from_secs(60);
 const RECORD_BYTES_MIN: u64 = 4 << 20;
-/// Replaces the flush, purge and record ages while disk space is low.
+/// Used instead of [`FLUSH_AGE`], [`PURGE_AGE`] and [`RECORD_AGE`] while disk space is low.
 const LOW_SPACE_AGE: Duration = Duration::from_secs(2);
 /// A full compaction starts once the garbage reaches both this size and the total size divided by
 /// [`GARBAGE_DIVISOR`].
@@ -42,10 +43,10 @@ const IDLE_COMPACTED_BYTES_MAX: u64 = 4 << 30;
 /// The cooldown after a compaction is its duration times this factor, up to [`COOLDOWN_MAX`].
 const COOLDOWN_FACTOR: u32 = 100;
 const COOLDOWN_MAX: Duration = Duration::from_secs(60);
-/// If a full compaction is impossible, the files are searched again after this much new garbage (less for a
-/// small row store).
+/// If a full compaction is impossible, the search for files that hold only garbage is repeated after this
+/// much new garbage (less for a small row store).
 const SEARCH_GARBAGE_BYTES: u64 = 64 << 20;
-/// With less free space than this, a step writes nothing.
+/// With less free disk space than this, reclamation writes nothing.
 const FREE_BYTES_MIN: u64 = 1 << 20;
 
 /// The node state that a reclamation step depends on.
@@ -53,7 +54,7 @@ pub(crate) struct ReclaimInputs {
     pub(crate) now: Instant,
     /// The low-water mark: no reader uses an older snapshot.
     pub(crate) low: VersionVector,
-    /// The position up to which the feed has been delivered to all peers and the archive.
+    /// The position up to which all peers and the archive have received the decided transactions.
     pub(crate) delivered: VersionVector,
     pub(crate) free_bytes: u64,
     /// With less free space than this the node refuses writes.
@@ -71,9 +72,9 @@ impl ReclaimInputs {
 
 /// The recent values of a version vector, oldest first, each with the time it took effect.
 #[derive(Default)]
-struct VectorHistory(VecDeque<(Instant, VersionVector)>);
+struct VersionVectorHistory(VecDeque<(Instant, VersionVector)>);
 
-impl VectorHistory {
+impl VersionVectorHistory {
     /// Records the current value and returns the value from `age` ago, if known.
     fn delayed_value(
         &mut self,
@@ -97,15 +98,15 @@ impl VectorHistory {
 
 #[derive(Default)]
 pub(crate) struct Reclaimer {
-    applied: VectorHistory,
-    durable: VectorHistory,
-    low: VectorHistory,
-    delivered: VectorHistory,
+    applied: VersionVectorHistory,
+    durable: VersionVectorHistory,
+    low: VersionVectorHistory,
+    delivered: VersionVectorHistory,
     compacting_since: Option<Instant>,
     cooldown_until: Option<Instant>,
     /// Key ranges of the files that the current garbage search has not checked yet.
     unsearched: Vec<RangeInclusive<Key>>,
-    /// The amount of garbage when the last search started.
+    /// The estimated bytes of garbage when the last search for files that hold only garbage started.
     searched_garbage: u64,
 }
 
@@ -120,7 +121,8 @@ impl Reclaimer {
         let ReclaimInputs { now, low, delivered, .. } = inputs;
         let record_age = inputs.age(RECORD_AGE);
         let delivered = delivered.meet(low);
-        // The delivered position can move backwards while a storage node is unavailable.
+        // The position that all peers have received can move backwards while a storage node is unavailable,
+        // so use the lower of its delayed and current values.
         let delivered =
             self.delivered.delayed_value(&delivered, *now, record_age).map(|old| old.meet(&delivered));
         if let Some(delivered) = &delivered {
@@ -136,10 +138,10 @@ impl Reclaimer {
         let compacting = writer.is_compacting()?;
         if !compacting {
             if let Some(delivered) = &delivered {
-                writer.drop_delivered(delivered, RECORD_BYTES_MIN)?;
+                writer.drop_delivered_records(delivered, RECORD_BYTES_MIN)?;
             }
             self.compact_if_worthwhile(writer, inputs)?;
-            writer.release_files()?;
+            writer.delete_unused_files()?;
         }
         Ok(match self.unsearched.is_empty() {
             false => SEARCH_STEP_INTERVAL,
@@ -148,8 +150,8 @@ impl Reclaimer {
         })
     }
 
-    /// Flushes an old memtable. Unflushed deletions free no space, and prevent dropping log segments and bulk
-    /// payloads.
+    /// Flushes an old memtable. Unflushed deletions free no space, and prevent deleting accept log segments
+    /// and the data files of large transactions.
     fn flush_if_stale(
         &mut self,
         writer: &mut RowWriter,
@@ -188,7 +190,8 @@ impl Reclaimer {
         if possible {
             self.unsearched.clear();
         } else if self.drop_garbage_files(writer, files, garbage)? {
-            // The live rows may be much smaller than their files.
+            // A full compaction may still fit on the disk, because the live rows can be much smaller than the
+            // files that hold them.
             possible = worthwhile
                 && writer.file_and_garbage_bytes().0 <= COMPACTED_BYTES_MAX
                 && writer.live_rows_fit(free_bytes / 2)?;

@@ -56,20 +56,21 @@ pub(crate) use digest::{RangeDigest, digest};
 pub use export::{ExportError, ExportFilter, export};
 pub(crate) use handle::RowStoreHandle;
 pub(crate) use quarantine::{Quarantine, QuarantinedWrite};
-pub(crate) use writer::{FLUSH_BYTES, HugeWriteProgress, RowRepair, RowWriter};
+pub(crate) use writer::{DirectWriteProgress, FLUSH_BYTES, RowRepair, RowWriter};
 
 use compaction_filter::PurgeState;
 use memtable::{Memtable, MemtableLookup};
 
-/// Maximum size of a block, regardless of the size requested.
+/// Maximum size of the block of rows that one read returns, regardless of the size requested.
 const BLOCK_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of the transaction records kept for subscribers and peers that are behind.
 const RETAINED_BYTES: u64 = 256 << 20;
 const CACHE_BYTES: u64 = 8 << 20;
 const MEMTABLE_BYTES: u64 = 8 << 20;
 const SMALL_MEMTABLE_BYTES: u64 = 4 << 20;
-/// Target SSTable size, and the number of flushed files that one compaction merges. With small files, rows
-/// that an import appends are rarely rewritten because of the scattered index entries next to them.
+/// Settings for the SSTables that hold rows: the target file size, and the number of flushed files that one
+/// compaction merges. An import appends rows but also inserts scattered index entries. Small files keep those
+/// inserts from causing many of the appended rows to be rewritten.
 const ROW_TABLES: (u64, u8) = (16 << 20, 16);
 const RECORD_TABLES: (u64, u8) = (8 << 20, 4);
 const JOURNAL_BYTES_MAX: u64 = 64 << 20;
@@ -81,7 +82,8 @@ const LEVELS: usize = 7;
 const VALUE_HEADER_BYTES_MAX: usize = 64;
 
 const META_APPLIED: &str = "applied";
-/// Metadata key for the target vector of a running flush. Some data up to it may already be on disk.
+/// Metadata key for the version vector that a running flush is writing up to. Some data up to that vector may
+/// already be on disk.
 const META_REACHED: &str = "reached";
 /// Metadata key for the position, per writer slot, after which transaction records are kept.
 const META_RETAINED_FROM: &str = "retained-from";
@@ -96,7 +98,8 @@ const META_FORMAT: &str = "format";
 const META_PURGED: &str = "purged";
 /// Metadata key for the estimated bytes of deleted rows that await compaction.
 const META_GARBAGE: &str = "garbage";
-/// Metadata key for the first and last key of a garbage-only range whose files are being deleted.
+/// Metadata key for the first and last key of a range that holds only deleted rows, while that range's files
+/// are being deleted.
 const META_DROPPING: &str = "dropping";
 
 #[derive(Debug, thiserror::Error)]
@@ -108,8 +111,8 @@ pub enum RowStoreError {
     /// An earlier write failed, and the row store is being reopened.
     #[error("the row store in {0:?} is closed after a failed write")]
     Closed(PathBuf),
-    /// The row store lost transactions when it was reopened after a failed write. They are replayed from the
-    /// accept log at the next start.
+    /// The row store lost transactions when it was reopened after a failed write. The lost transactions are
+    /// replayed from the accept log (the write-ahead log) at the next start.
     #[error("the row store reopened at {found} instead of {had} after a failed write")]
     Regressed { had: Box<VersionVector>, found: Box<VersionVector> },
     #[error("cannot read the bulk payload of a large transaction")]
@@ -173,8 +176,8 @@ pub(crate) struct RowStore {
     purged: Arc<PurgeState>,
 }
 
-/// A batch of decided transactions read back from their records, in an applicable order, and the subscriber's
-/// position after it.
+/// A batch of decided transactions for a subscriber that is behind, read from disk or memory in an order in
+/// which they can be applied, and the subscriber's position after that batch.
 pub(crate) type Backlog = (Vec<FeedItem>, VersionVector);
 
 impl RowStore {
@@ -206,7 +209,8 @@ impl RowStore {
             path: path.to_owned(),
             latest: keyspace("latest", MEMTABLE_BYTES, ROW_TABLES)?,
             history: keyspace("history", SMALL_MEMTABLE_BYTES, ROW_TABLES)?,
-            // Use small files, because they are deleted whole. See `RowWriter::delete_dropped_files`.
+            // Keep transaction records in small files, because old records are removed by deleting whole
+            // files. See `RowWriter::delete_dropped_files`.
             txns: keyspace("txns", MEMTABLE_BYTES, RECORD_TABLES)?,
             meta: keyspace("meta", SMALL_MEMTABLE_BYTES, ROW_TABLES)?,
             memtable: memory.clone().unwrap_or_default(),
@@ -224,7 +228,8 @@ impl RowStore {
         let writer = RowWriter::new(store.clone())?;
         Ok((store, writer))
     }
-    /// Rejects a newer format version. Otherwise records the format version and returns it.
+    /// Fails if the row store's format version is newer than this build supports. Otherwise records the
+    /// format version and returns it.
     fn check_format(&self) -> Result<u32, RowStoreError> {
         // A row store from before format versions has no entry, which reads as 0.
         let found: u32 = self.read_meta(META_FORMAT, "format")?;
@@ -245,8 +250,8 @@ impl RowStore {
             None => self.meta.remove(META_FORMAT).map_err(self.store_error("change")),
         }
     }
-    /// Returns the newest version of a key, including tombstones. May return `None` for a version that is
-    /// visible at `known`.
+    /// Returns the newest version of a key, which may be a tombstone. To avoid a disk read, it may return
+    /// `None` if the snapshot `known` already sees that version.
     pub(crate) fn latest(
         &self,
         key: &Key,
@@ -282,7 +287,8 @@ impl RowStore {
         if !request.newest && !request.from.covers(&scan.complete_from) {
             return Err(RowStoreError::SnapshotTooOld);
         }
-        // Read the stage after starting the scan, so that it accounts for any tombstone that the scan misses.
+        // Check whether purging is active only after starting the scan, so that the result accounts for any
+        // tombstone that was purged before the scan could see it.
         let purged = self.purge_stage() == PurgeStage::Active;
         let mut block =
             RowBlock { id: request.id, start, end, rows: Vec::new(), at: scan.at.clone(), purged };
@@ -321,7 +327,7 @@ impl RowStore {
         Ok(block)
     }
     /// Returns the record of a committed transaction, if it is still retained.
-    pub(crate) fn txn(&self, txn: TxnId) -> Result<Option<SharedTxn>, RowStoreError> {
+    pub(crate) fn txn_record(&self, txn: TxnId) -> Result<Option<SharedTxn>, RowStoreError> {
         if let Some(record) = self.memtable.txn(txn) {
             return Ok(Some(record));
         }
@@ -337,16 +343,16 @@ impl RowStore {
         from: &VersionVector,
         bytes_max: usize,
     ) -> Result<Option<Backlog>, RowStoreError> {
-        // Read the memtable before taking the snapshot, so that records flushed in between are in the
-        // snapshot.
+        // Read the memtable before taking the LSM tree snapshot, so that transaction records flushed in
+        // between are in that snapshot.
         let end = self.memtable.applied();
         let from_memtable =
             |(writer_slot, to)| (writer_slot, to, self.memtable.txns(writer_slot, from.get(writer_slot), to));
         let newest: Vec<_> =
             end.iter().filter(|(writer_slot, to)| from.get(*writer_slot) < *to).map(from_memtable).collect();
         let snapshot = self.db.snapshot();
-        // Read the retention position after taking the snapshot, so that it accounts for any record that the
-        // snapshot lacks.
+        // Read the position of the oldest retained transaction record after taking the snapshot, so that it
+        // accounts for any record that was dropped before the snapshot.
         let retained = self.memtable.retained_from();
         let kept =
             |(writer_slot, kept_from): &(WriterSlot, StreamPosition)| from.get(*writer_slot) >= *kept_from;
@@ -362,7 +368,7 @@ impl RowStore {
         }
         let mut backlog = BacklogMerge { at: from.clone(), items: Vec::new(), bytes: 0 };
         for stream in &mut streams {
-            stream.advance(self, &mut backlog.at)?;
+            stream.load_next_record(self, &mut backlog.at)?;
         }
         while backlog.bytes < bytes_max {
             let before = backlog.items.len();
@@ -417,7 +423,7 @@ impl RowStore {
         Ok(self.get(&self.meta, name, what)?.unwrap_or_default())
     }
 
-    /// Returns the applied vector of the data on disk.
+    /// Returns the version vector of the transactions that have been applied and flushed to disk.
     fn stored_vector(&self) -> Result<VersionVector, RowStoreError> {
         self.read_meta(META_APPLIED, "applied vector")
     }
@@ -438,14 +444,15 @@ struct WriterSlotBacklog {
     writer_slot: WriterSlot,
     to: StreamPosition,
     stored: fjall::Iter,
-    /// The records from the memtable. Some may have been flushed since.
+    /// The transaction records taken from the memtable. Some may have been flushed to disk since.
     newest: std::iter::Peekable<std::vec::IntoIter<SharedTxn>>,
     next: Option<(SharedTxn, usize)>,
 }
 
 impl WriterSlotBacklog {
-    /// Loads the next record, and advances `at` over the aborted transactions before it.
-    fn advance(&mut self, store: &RowStore, at: &mut VersionVector) -> Result<(), RowStoreError> {
+    /// Loads the writer slot's next transaction record, and advances the subscriber's position `at` over the
+    /// aborted transactions before that record.
+    fn load_next_record(&mut self, store: &RowStore, at: &mut VersionVector) -> Result<(), RowStoreError> {
         self.next = None;
         let stored = match self.stored.next() {
             Some(guard) => {
@@ -469,14 +476,15 @@ impl WriterSlotBacklog {
         }
         Ok(())
     }
-    /// Moves the next record to `merge` if all its dependencies are already there. Returns whether it did.
+    /// Moves the next transaction to `merge` if all transactions that it depends on are already there.
+    /// Returns whether it was moved.
     fn emit_if_ready(&mut self, store: &RowStore, merge: &mut BacklogMerge) -> Result<bool, RowStoreError> {
         let ready = self.next.as_ref().is_some_and(|(txn, _)| merge.at.covers(&txn.deps));
         let Some((txn, bytes)) = self.next.take_if(|_| ready) else { return Ok(false) };
         merge.at.advance(self.writer_slot, txn.id.position());
         merge.items.push(FeedItem::Commit(txn));
         merge.bytes += bytes;
-        self.advance(store, &mut merge.at)?;
+        self.load_next_record(store, &mut merge.at)?;
         Ok(true)
     }
 }
@@ -510,7 +518,7 @@ fn keyspace_options(memtable: u64, table: u64, merged: u8) -> KeyspaceCreateOpti
 }
 
 fn encode(value: &impl Wire) -> BytesMut {
-    // This capacity is enough for most rows.
+    // The initial buffer capacity is enough for most encoded rows.
     let mut out = BytesMut::with_capacity(256);
     value.put(&mut WireWriter::new(&mut out));
     out

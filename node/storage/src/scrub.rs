@@ -31,11 +31,11 @@ mod files;
 
 /// Size of each file read, and the unit of rate limiting.
 const READ_BYTES: usize = 1 << 20;
-/// A pass pauses while more requests than this are queued for the storage thread.
+/// A scrub pass pauses while more requests than this are queued for the storage thread.
 const BUSY_REQUESTS: usize = 1_000;
-/// A pass pauses while more feed items than this are queued for the row store.
+/// A scrub pass pauses while more decided transactions than this are waiting to be applied to the row store.
 const BUSY_ROWS: usize = 10_000;
-/// How often a paused pass checks whether it may continue.
+/// How often a paused scrub pass checks whether it may continue.
 const PAUSE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum pause before each read, so that a permanently busy node is still scrubbed.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -43,9 +43,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// Schedule and rate limit of scrubbing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScrubConfig {
-    /// Delay from startup to the first pass.
+    /// Delay from startup to the first scrub pass.
     pub initial_delay: Duration,
-    /// Delay from the end of one pass to the start of the next.
+    /// Delay from the end of one scrub pass to the start of the next.
     pub period: Duration,
     /// Maximum read rate.
     pub bytes_per_second: u64,
@@ -86,7 +86,8 @@ impl ScrubState {
         self.status.lock().last_finding = Some(finding);
         add_to_counter(kind, 1);
     }
-    /// Removes the digest replies from a peer's `replies` and forwards them to the running pass.
+    /// Removes the replies with key range hashes from a peer's `replies` and forwards them to the running
+    /// scrub pass.
     pub(crate) fn route_digest_replies(&self, peer: StorageId, replies: &mut Vec<Reply>) {
         if !replies.iter().any(|reply| matches!(reply, Reply::DigestIs { .. })) {
             return;
@@ -94,7 +95,7 @@ impl ScrubState {
         let reply_sender = self.reply_sender.lock().clone();
         for reply in replies.extract_if(.., |reply| matches!(reply, Reply::DigestIs { .. })) {
             if let Some(reply_sender) = &reply_sender {
-                // The pass may have stopped waiting for this reply.
+                // The scrub pass may have stopped waiting for this reply.
                 let _ = reply_sender.send((peer, reply));
             }
         }
@@ -106,7 +107,8 @@ pub(crate) async fn run_scrubber(shared: Arc<StorageContext>) {
     tokio::time::sleep(shared.config.scrub.initial_delay).await;
     loop {
         if !shared.is_member() {
-            // A non-member's data is about to be replaced, and known damage should not be reported again.
+            // Postpone scrubbing while this node is not a member of the volume: its data is about to be
+            // replaced, and damage that is already known should not be reported again.
             tokio::time::sleep(shared.config.scrub.initial_delay.max(PAUSE_POLL_INTERVAL)).await;
             continue;
         }
@@ -149,12 +151,13 @@ impl ScrubThrottle {
     fn new(shared: &Arc<StorageContext>) -> ScrubThrottle {
         ScrubThrottle { shared: shared.clone(), next_read_at: Instant::now() }
     }
-    /// Accounts for `bytes` and waits as the rate limit requires. The bytes count `nodes` times, because the
-    /// peers send this node the same requests that it sends them.
-    async fn consume(&mut self, bytes: usize, nodes: usize) {
+    /// Charges `bytes` to the scrub rate limit and waits as long as the limit requires. The bytes are
+    /// multiplied by `nodes`, the number of storage nodes, because each peer's scrub pass makes this node
+    /// read the same data.
+    async fn wait_for_budget(&mut self, bytes: usize, nodes: usize) {
         add_to_counter(&self.shared.counters.scrub_bytes, bytes as u64);
         let rate = self.shared.config.scrub.bytes_per_second.max(1);
-        // Unused time does not accumulate, so there is no burst after a pause.
+        // Unused read budget does not accumulate, so there is no burst of reads after a pause.
         let delay = Duration::from_secs_f64((bytes * nodes) as f64 / rate as f64);
         self.next_read_at = self.next_read_at.max(Instant::now()) + delay;
         tokio::time::sleep_until(self.next_read_at.into()).await;

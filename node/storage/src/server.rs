@@ -30,10 +30,10 @@ use crate::transport::{IncomingConnection, TransportError};
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent connections. Each instance and each storage node uses one.
 pub(crate) const CONNECTIONS_MAX: usize = 256;
-/// Amount of the stored feed that is read at once for a subscriber that is behind.
+/// Bytes of stored transactions that are read at once for a subscriber that is behind.
 const BACKLOG_BYTES: usize = 1 << 20;
-/// The feed for an archive is batched over this interval, up to [`ARCHIVE_MESSAGE_BYTES`] per message. Waking
-/// the archive for every round of votes would cost as much as a replica does.
+/// Transactions for the archive are batched over this interval, up to [`ARCHIVE_MESSAGE_BYTES`] per message.
+/// Sending after every round of commits would make the archive as expensive as a replica.
 const ARCHIVE_BATCH_DELAY: Duration = Duration::from_millis(25);
 const ARCHIVE_MESSAGE_BYTES: usize = 256 << 10;
 
@@ -104,7 +104,7 @@ pub(crate) async fn serve(shared: Arc<StorageContext>, accepted: IncomingConnect
         end = receive_requests(&shared, &connection, first, &mut receiver, &subscription) => Some(end),
         () = shared.stop.cancelled() => None,
     };
-    // If this node closed the connection, the instance may not know that yet.
+    // Distinguish who closed the connection: if this node did, the instance may not have noticed yet.
     let closed_by_peer =
         matches!(end, Some(Ok(()) | Err(TransportError::Broken { .. }))) && !connection.sender.was_aborted();
     connection.sender.close();
@@ -232,7 +232,8 @@ fn dispatch_request(
             }
         }
         digest_request @ (Request::Digest { .. } | Request::LiveDigest { .. }) => {
-            // A non-member's rows must not count, so it does not reply and the peer compares without it.
+            // A node that is not a member of the volume does not reply, so that its rows do not count in the
+            // peer's comparison.
             if shared.is_member() {
                 let (own, connection) = (shared.clone(), connection.clone());
                 shared.reads.try_submit(move |rows| {
@@ -245,7 +246,7 @@ fn dispatch_request(
         }
         Request::Forget(record) => shared.bulk_payloads.discard(record),
         Request::Pull { record, from } => {
-            // If the job is dropped, the requester tries another node.
+            // If the read queue is full, the request is dropped and the requester tries another storage node.
             let (own, connection) = (shared.clone(), connection.clone());
             shared.reads.try_submit(move |_| send_payload_fragment(&own, &connection, record, from));
         }
@@ -269,10 +270,10 @@ fn dispatch_request(
     None
 }
 
-/// Replies to an archive's time index request with the applied vector, once that covers all transactions
-/// acknowledged so far.
+/// Replies to the archive's request for a restore point. The reply is the version vector of applied
+/// transactions, sent once it covers all transactions acknowledged so far.
 fn handle_time_index_request(shared: &Arc<StorageContext>, connection: &Arc<Connection>, id: u64) {
-    shared.archive.lock().last_contact(Instant::now());
+    shared.archive.lock().record_contact(Instant::now());
     let (own, connection) = (shared.clone(), connection.clone());
     shared.inbox.push(StorageInput::Checkpoint(Box::new(move |checkpoint| {
         if checkpoint.is_ok() {
@@ -282,7 +283,8 @@ fn handle_time_index_request(shared: &Arc<StorageContext>, connection: &Arc<Conn
     })));
 }
 
-/// Queues a bulk payload fragment for writing, and then replies with the number of bytes stored.
+/// Queues a fragment of a large transaction's data for writing, and then replies with the number of bytes
+/// stored.
 fn handle_payload_fragment(shared: &StorageContext, connection: &Arc<Connection>, fragment: PayloadFragment) {
     let (record, connection) = (fragment.record, connection.clone());
     let refusing = match shared.is_member() {
@@ -297,7 +299,8 @@ fn handle_payload_fragment(shared: &StorageContext, connection: &Arc<Connection>
     let on_written = move |written: Result<u64, BulkPayloadError>| {
         let reply = match written {
             Ok(upto) => Reply::Held { record, upto },
-            // The node still accepts other transactions, and will accept this one once others are decided.
+            // The node has no memory for this transaction's rows until other undecided transactions are
+            // decided. It still accepts other transactions.
             Err(error @ BulkPayloadError::TooManyRows { .. }) => {
                 Reply::Refused { reason: format!("storage node {id}: {error}") }
             }
@@ -311,7 +314,7 @@ fn handle_payload_fragment(shared: &StorageContext, connection: &Arc<Connection>
     shared.bulk_payloads.push(fragment, Box::new(on_written));
 }
 
-/// Streams the feed for the connection's most recent subscription until the connection closes.
+/// Streams decided transactions for the connection's most recent subscription until the connection closes.
 async fn serve_subscriptions(
     shared: Arc<StorageContext>,
     connection: Arc<Connection>,
@@ -347,7 +350,7 @@ async fn stream_feed(
     if is_archive {
         let mut archive = shared.archive.lock();
         archive.sent = subscriber.at().clone();
-        archive.last_contact(Instant::now());
+        archive.record_contact(Instant::now());
     }
     loop {
         if is_archive {
@@ -356,12 +359,12 @@ async fn stream_feed(
         let next = subscriber.next(&changed.borrow_and_update());
         match next {
             NextDelivery::Chunk(chunk) if is_archive => {
-                connection.sender.ready().await?;
+                connection.sender.wait_for_bulk_capacity().await?;
                 let gathered = subscriber.coalesce_chunks(&chunk, &changed.borrow(), ARCHIVE_MESSAGE_BYTES);
                 connection.sender.send_bulk(&gathered)?;
             }
             NextDelivery::Chunk(chunk) => {
-                connection.sender.ready().await?;
+                connection.sender.wait_for_bulk_capacity().await?;
                 let version = connection.version;
                 connection.sender.send_encoded_bulk(version, chunk.encoded(subscriber.at(), version))?;
                 subscriber.mark_sent(&chunk);
@@ -369,10 +372,10 @@ async fn stream_feed(
             NextDelivery::Reset(at) => connection.sender.send_bulk(&Reply::FeedReset { at })?,
             NextDelivery::FromRowStore(from) => match read_stored_feed(shared, from).await? {
                 Some((items, to)) => {
-                    connection.sender.ready().await?;
+                    connection.sender.wait_for_bulk_capacity().await?;
                     let low = shared.low.lock().clone();
                     connection.sender.send_bulk(&Reply::Feed { items, low })?;
-                    subscriber.mark_stored_sent(&to);
+                    subscriber.mark_backlog_sent(&to);
                 }
                 None => subscriber.history_lost(),
             },
@@ -388,7 +391,7 @@ async fn stream_feed(
     }
 }
 
-/// Reads the next batch of the feed from the row store's transaction records.
+/// Reads the next batch of decided transactions for a subscriber from the row store's transaction records.
 async fn read_stored_feed(
     shared: &StorageContext,
     from: VersionVector,

@@ -39,21 +39,22 @@ const INBOX_BYTES_MAX: usize = 64 << 20;
 /// to the normal retention limit.
 const ARCHIVE_RETENTION_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
-/// How much of this node's feed the archive has received.
+/// How much of this node's stream of decided transactions the archive has received.
 #[derive(Default)]
 pub(crate) struct ArchiveProgress {
-    /// The position sent so far. The archive may be stuck and not have processed it.
+    /// The version vector up to which transactions have been sent to the archive. A stuck archive may not
+    /// have processed them.
     pub(crate) sent: VersionVector,
-    /// The position that had been sent at the archive's last request, and the time of that request.
-    last_contact: Option<(VersionVector, Instant)>,
+    /// The value of `sent` when the archive's last request arrived, and the time of that request.
+    record_contact: Option<(VersionVector, Instant)>,
 }
 
 impl ArchiveProgress {
-    pub(crate) fn last_contact(&mut self, now: Instant) {
-        self.last_contact = Some((self.sent.clone(), now));
+    pub(crate) fn record_contact(&mut self, now: Instant) {
+        self.record_contact = Some((self.sent.clone(), now));
     }
     pub(crate) fn received(&self, now: Instant) -> Option<VersionVector> {
-        self.last_contact
+        self.record_contact
             .as_ref()
             .filter(|(_, at)| now < *at + ARCHIVE_RETENTION_TIMEOUT)
             .map(|(sent, _)| sent.clone())
@@ -70,9 +71,9 @@ pub(crate) enum StorageInput {
     PeerDown(StorageId),
     /// A read is waiting for transactions to be applied.
     ReadWaiting,
-    /// A bulk payload being fetched from a peer is now stored up to this offset.
+    /// The data of a large transaction, which is being fetched from a peer, is now stored up to this offset.
     PayloadProgress { record: BulkPayloadId, upto: u64 },
-    /// The full copy of a disk being readmitted is durable.
+    /// This node, which is rejoining the volume as a new disk, has durably copied all rows from its peers.
     CopyFinished,
     /// Requests the list of live accept log segments.
     ListLogSegments(oneshot::Sender<Vec<Segment>>),
@@ -84,10 +85,12 @@ pub(crate) enum StorageInput {
     Checkpoint(CheckpointCallback),
 }
 
-/// Called on the storage thread when a checkpoint is reached or fails. Must not block.
+/// Called on the storage thread once the row store includes all transactions that were acknowledged before
+/// the request, or with an error if that fails. Must not block.
 pub(crate) type CheckpointCallback = Box<dyn FnOnce(Result<(), CheckpointError>) + Send>;
 
-/// A failed checkpoint, with the reason that the state machine gave.
+/// The reason why the row store could not be brought up to date with all acknowledged transactions for a
+/// checkpoint.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct CheckpointError(pub(crate) String);
@@ -246,15 +249,15 @@ pub(crate) struct StorageContext {
     /// Why the row store must be rebuilt. If this is set, the node is stopping.
     pub(crate) damage: Mutex<Option<String>>,
     pub(crate) scrub: ScrubState,
-    /// The row store's applied vector.
+    /// The version vector of the transactions applied to the row store.
     pub(crate) applied: Mutex<VersionVector>,
-    /// The row store's durable applied vector.
+    /// The version vector of the transactions that are durable in the row store.
     pub(crate) durable: Mutex<VersionVector>,
     /// The low-water mark: the oldest snapshot that any instance reads.
     pub(crate) low: Mutex<VersionVector>,
-    /// The row store's durable purge stage.
+    /// How far tombstone purging has been enabled, as durably recorded in the row store.
     pub(crate) purge_stage: Mutex<PurgeStage>,
-    /// The position up to which the feed has been delivered to all peers and the archive.
+    /// The version vector up to which decided transactions have been delivered to all peers and the archive.
     pub(crate) delivered: Mutex<VersionVector>,
     pub(crate) archive: Mutex<ArchiveProgress>,
     /// Connections to the other storage nodes, by number.
@@ -329,7 +332,7 @@ impl StorageContext {
             ordered: self.feed.end(),
             applied: self.applied.lock().clone(),
             writer_slots: self.writer_slots.lock().clone(),
-            instances: self.instances.lock().registry.infos(self.to_millis(Instant::now())),
+            instances: self.instances.lock().registry.instance_infos(self.to_millis(Instant::now())),
             undecided,
             requests_queued: self.inbox.len(),
             rows_queued: self.apply_queue.len(),

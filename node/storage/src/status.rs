@@ -13,7 +13,7 @@ pub struct StorageStatus {
     pub id: StorageId,
     /// The node's membership in the volume. Only a member votes.
     pub membership: Membership,
-    /// The disk generation, which increases with each readmission.
+    /// The disk generation, which increases each time this storage node rejoins the volume as a new disk.
     pub generation: u64,
     /// A human-readable reason why the node is currently not voting, if it is not.
     pub refusing: Option<String>,
@@ -28,7 +28,7 @@ pub struct StorageStatus {
     pub undecided: usize,
     /// Number of requests queued for the storage thread.
     pub requests_queued: usize,
-    /// Number of feed items queued for the row store.
+    /// Number of decided transactions waiting to be applied to the row store.
     pub rows_queued: usize,
     /// True while the row store is unwritable because the disk is full. Reads continue.
     pub rows_waiting: bool,
@@ -38,7 +38,7 @@ pub struct StorageStatus {
     pub quarantined: Vec<String>,
     /// Bytes of the accept log on disk.
     pub log_bytes: u64,
-    /// Bytes of bulk payloads on disk.
+    /// Bytes on disk of the files that hold the changes of large transactions.
     pub bulk_payload_bytes: u64,
     /// Number of other storage nodes that this node is connected to.
     pub peers_connected: usize,

@@ -1,5 +1,5 @@
-//! Broadcasts the writer slot holders and the connected instances to all instances, and advances the
-//! low-water mark.
+//! Tells all database instances which instances are connected and which are writers, and advances the
+//! low-water mark (the oldest snapshot still in use).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,7 +30,7 @@ pub(crate) async fn run_topology_loop(shared: Arc<StorageContext>) {
         let (topology, connections, low, silence) = {
             let mut instances = shared.instances.lock();
             let topology = instances.registry.topology_update(&writer_slots, shared.to_millis(now));
-            let low = instances.registry.low(&shared.feed.end(), shared.to_millis(now)).clone();
+            let low = instances.registry.low_water_mark(&shared.feed.end(), shared.to_millis(now)).clone();
             (topology, instances.instance_connections(), low, instances.registry.any_silent)
         };
         tick = if silence { UNRESPONSIVE_CHECK_INTERVAL } else { CHECK_INTERVAL };

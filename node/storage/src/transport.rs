@@ -75,8 +75,8 @@ const READ_BYTES: usize = 16 << 10;
 /// The receiver yields after reading this much. Otherwise, while data keeps arriving, the runtime polls the
 /// same task dozens of times before any other connection.
 const YIELD_AFTER_BYTES: usize = 256 << 10;
-/// Data in the socket buffers cannot be overtaken by urgent messages, so the buffers are only large enough to
-/// keep the link busy.
+/// Limit on unsent data in the kernel's socket buffer. Urgent messages cannot overtake that data, so the
+/// socket buffers are only large enough to keep the link busy.
 const UNSENT_BYTES: u32 = 128 << 10;
 const RECEIVE_BUFFER_BYTES: usize = 512 << 10;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -142,7 +142,7 @@ struct OutboxState {
     encryptor: Option<Box<RecordEncryptor>>,
     /// Whether a TLS handshake is in progress, during which frames are held back.
     handshaking: bool,
-    /// Bytes being written to the socket. Nothing else is sent until they are.
+    /// Bytes being written to the socket. Nothing else is sent until all of them have been written.
     write_buffer: BytesMut,
     /// Frames to send next.
     frames: BytesMut,
@@ -151,7 +151,8 @@ struct OutboxState {
     bulk: VecDeque<(u8, Bytes)>,
     bulk_bytes: usize,
     bulk_offset: usize,
-    /// The socket would block, so the connection's task continues writing.
+    /// Whether the socket's buffer is full, in which case the connection's writer task sends the remaining
+    /// data.
     would_block: bool,
     /// A sender is waiting for the outbox to drain.
     has_waiter: bool,
@@ -166,7 +167,7 @@ impl OutboxState {
     fn bytes(&self) -> usize {
         self.write_buffer.len() + self.frames.len() + self.bulk_bytes
     }
-    /// Moves the next bulk data into a frame.
+    /// Moves the next part of the queued bulk (low-priority) messages into a frame.
     fn frame_next_bulk(&mut self) {
         let Some((version, first)) = self.bulk.front().cloned() else { return };
         if first.len() <= PART_BYTES {
@@ -313,7 +314,8 @@ impl Outbox {
         if queued.closed {
             return Err(ConnectionClosed);
         }
-        // A single message may exceed the outbox limit.
+        // The size limit applies only if the outbox already holds data, so that a single larger message can
+        // still be sent.
         let before = queued.bytes();
         put(&mut queued);
         if before > 0 && queued.bytes() > OUTBOX_BYTES_MAX {
@@ -388,8 +390,8 @@ impl<M: Wire> Sender<M> {
             }
         })
     }
-    /// Waits until bulk data may be queued.
-    pub async fn ready(&self) -> Result<(), ConnectionClosed> {
+    /// Waits until the outbox has drained enough for another bulk (low-priority) message to be queued.
+    pub async fn wait_for_bulk_capacity(&self) -> Result<(), ConnectionClosed> {
         loop {
             let drained = self.outbox.0.drained.notified();
             tokio::pin!(drained);
@@ -621,7 +623,7 @@ pub(crate) async fn connect_to(
             false => return Err(TransportError::UnknownProtocol(address.to_owned())),
         }
         if let Some(certificates) = certificates {
-            if tls::is_offered(&receiver.buffer) {
+            if tls::is_tls_offer(&receiver.buffer) {
                 receiver.start_tls(certificates, role).await.map_err(failed)?;
             } else if certificates.required() {
                 return Err(TransportError::Unencrypted(format!(

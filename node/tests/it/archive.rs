@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use consistency_checker::bank::{self, FinalBalances, Transfer};
-use consistency_checker::ledger::LedgerEntry;
+use consistency_checker::unique_inserts::LedgerEntry;
 use consistency_checker::{ClientOutcome, Micros};
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
@@ -96,7 +96,7 @@ fn assert_matches_history(end: &FinalBalances, attempts: &[TimedTransfer], mark:
         Transfer { entry: LedgerEntry { outcome, ..entry.clone() } }
     };
     let transfers: Vec<Transfer> = attempts.iter().map(then).collect();
-    let anomalies = bank::check(INITIAL, &transfers, &[], end);
+    let anomalies = bank::check_bank_history(INITIAL, &transfers, &[], end);
     assert!(anomalies.is_empty(), "at {mark:?}: {} such as {}", anomalies.len(), anomalies[0]);
     end.transfers.len()
 }

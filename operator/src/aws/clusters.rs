@@ -30,7 +30,7 @@ use tracing::warn;
 
 use super::instance_map::{ANNOTATION_INSTANCES, InstanceMap};
 use super::snapshots::{check_deletable, enable_archive_patch};
-use super::view::{self, ViewState};
+use super::view::{self, RdsViewState};
 use super::{endpoints, parameters};
 use crate::children::{GuardedCluster, ObservedPod, cluster_selector, observe_pod, pod_selector};
 use crate::controller::build::{
@@ -59,7 +59,7 @@ pub(super) struct KubernetesPlatform {
 
 #[derive(Default)]
 struct PlatformCache {
-    view_state: ViewState,
+    view_state: RdsViewState,
     /// The last successful listing, used while the API server is unavailable.
     last_clusters: Vec<DbCluster>,
     /// Pod IP addresses, by the DNS name of each pod's Service.
@@ -90,7 +90,8 @@ pub(super) fn annotation_patch(name: &str, value: impl Into<Value>) -> Value {
     json!({ "metadata": { "annotations": { name: value.into() } } })
 }
 
-/// Returns a patch that makes a one-shot request, even if a manifest has made the same request before.
+/// Returns a patch that sets a one-shot request annotation, such as a failover request. The request takes
+/// effect even if a manifest has made the same request before.
 pub(super) fn request_patch(current: &AuroraCluster, annotation: &str, target: &str) -> Value {
     annotation_patch(annotation, unused_request_value(current, annotation, target))
 }
@@ -222,8 +223,8 @@ impl KubernetesPlatform {
         }
     }
 
-    /// Creates the resource without instances, and then its Secret. Reconciliation is paused in between,
-    /// because the operator would otherwise generate its own password.
+    /// Creates the `AuroraCluster` without instances, and then its credentials Secret. Reconciliation is
+    /// paused in between, because the operator would otherwise generate its own password.
     async fn create_cluster(
         &self,
         name: &str,
@@ -239,7 +240,8 @@ impl KubernetesPlatform {
             Some(annotations.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
         let created = clusters.create(&PostParams::default(), &resource).await.map_err(platform_error)?;
         if let Err(cause) = self.create_secret(&desired, &created, admin).await {
-            // Delete the resource, which would otherwise stay paused forever.
+            // Creating the cluster failed, so delete the `AuroraCluster`, whose reconciliation would
+            // otherwise stay paused forever.
             clusters.delete(name, &DeleteParams::default()).await.map_err(platform_error)?;
             return Err(cause);
         }
@@ -302,8 +304,8 @@ impl KubernetesPlatform {
         ))
     }
 
-    /// Waits until a running instance has received the cluster's parameters, and returns those it rejected.
-    /// Returns none on timeout.
+    /// Waits until a running instance has received the cluster's parameters, and returns those that it
+    /// rejected. Returns an empty map on timeout.
     async fn rejected_parameters(&self, cluster: &str) -> BTreeMap<String, String> {
         let poll = async {
             let resource = self.api::<AuroraCluster>().get(cluster).await.ok()?;
@@ -385,8 +387,8 @@ impl Platform for KubernetesPlatform {
         self.runtime.block_on(self.create_cluster(&new.name, spec, admin))
     }
 
-    /// A final snapshot would be stored on the volumes being deleted, so [`check_deletable`] rejects it like
-    /// any other manual snapshot.
+    /// Deletes a cluster. A final snapshot would be stored on the volumes being deleted, so
+    /// [`check_deletable`] refuses the deletion, as it does if any other manual snapshot exists.
     fn delete(&self, cluster: &str, _: Option<&str>) -> PlatformResult {
         check_deletable(&self.list_resources()?, cluster)?;
         let last_view = self.clusters().into_iter().find(|one| one.name == cluster);
@@ -561,8 +563,8 @@ impl Platform for KubernetesPlatform {
         )
     }
 
-    /// Checks only the syntax of the name. A running instance checks whether the variable exists when the
-    /// parameters are applied.
+    /// Checks only the syntax of a parameter's name. A running instance checks whether the server variable
+    /// exists when the parameters are applied.
     fn check_parameter(&self, name: &str, value: &str) -> PlatformResult {
         let parameters = parameters::to_spec_parameters(&[(name.to_owned(), value.to_owned())].into());
         let spec = AuroraClusterSpec { parameters, ..AuroraClusterSpec::default() };

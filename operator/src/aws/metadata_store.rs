@@ -23,7 +23,7 @@ use crate::controller::observe::random_token;
 
 /// Name of the ConfigMap, and of the Secret with the access key.
 pub(super) const NAME: &str = API_KEY_SECRET;
-/// Name of the Secret with the stored user names and passwords.
+/// Name of the Secret in which the RDS API stores user names and passwords.
 const CREDENTIALS_SECRET_NAME: &str = "borealis-aws-secrets";
 /// Maximum number of RDS events to keep, because a ConfigMap is limited to 1 MiB.
 const EVENTS_MAX: usize = 1_000;

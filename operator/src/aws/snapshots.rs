@@ -164,8 +164,8 @@ impl KubernetesPlatform {
                 "the name {name} is reserved for scheduled snapshots: choose another name"
             )));
         }
-        // The operator creates each requested name only once, so clear the old request before reusing the
-        // name of a deleted snapshot.
+        // The operator creates a snapshot only once for each requested name, so clear the old request before
+        // reusing the name of a deleted snapshot.
         if created_snapshot(&self.get_resource(cluster)?) == Some(name) {
             self.patch_with_retry(cluster, |_| Ok(annotation_patch(ANNOTATION_SNAPSHOT, Value::Null)))?;
         }
@@ -194,8 +194,8 @@ impl KubernetesPlatform {
     }
 
     pub(super) fn request_snapshot_deletion(&self, identifier: &str) -> PlatformResult {
-        // Withdraw a stuck request. The operator would retry it forever, and it would block deletion of the
-        // cluster.
+        // If the operator cannot create the snapshot, withdraw the request for it. Otherwise the operator
+        // would retry forever, and the pending snapshot would block deletion of the cluster.
         let is_stuck = |one: &AuroraCluster| {
             stuck_snapshot(one).is_some_and(|name| name.eq_ignore_ascii_case(identifier))
         };
@@ -211,7 +211,8 @@ impl KubernetesPlatform {
         let (cluster, name) = self.find_snapshot(identifier)?;
         let cluster = cluster.name_any();
         check_no_dependents(&self.list_resources()?, &cluster, Some(&name))?;
-        // All deletions share one annotation, so wait until the previous one has been handled.
+        // All snapshot deletions are requested through one annotation, so wait until the operator has handled
+        // the previous deletion.
         self.wait_until(&cluster, |current| requested_name(current, ANNOTATION_DELETE_SNAPSHOT).is_none())?;
         self.patch_with_retry(&cluster, |current| {
             Ok(request_patch(current, ANNOTATION_DELETE_SNAPSHOT, &name))

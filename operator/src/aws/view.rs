@@ -16,9 +16,10 @@ use crate::children::ObservedPod;
 use crate::controller::build::DEFAULT_ADMIN_USER;
 use crate::requests::pending_request;
 
-/// State that the RDS view needs but that the resources do not record.
+/// State that is needed to describe clusters through the RDS API but that the `AuroraCluster` resources do
+/// not record.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ViewState {
+pub(super) struct RdsViewState {
     /// The pods that have been available, with their UIDs at that time. If one of them is not ready, it is
     /// rebooting rather than being created.
     served: BTreeMap<String, String>,
@@ -43,7 +44,7 @@ pub(super) fn describe_clusters(
     resources: &[AuroraCluster],
     pods: &BTreeMap<String, ObservedPod>,
     namespace: &str,
-    view_state: &mut ViewState,
+    view_state: &mut RdsViewState,
 ) -> Vec<DbCluster> {
     let valid: Vec<_> = resources
         .iter()
@@ -73,11 +74,11 @@ fn describe_cluster(
     instance_map: &InstanceMap,
     pods: &BTreeMap<String, ObservedPod>,
     namespace: &str,
-    view_state: &mut ViewState,
+    view_state: &mut RdsViewState,
 ) -> DbCluster {
     let (name, status) = (resource.name_any(), resource.status.clone().unwrap_or_default());
-    // An instance becomes available only once there is a writer, because clients write as soon as they have
-    // waited for it. It then stays available during a failover.
+    // Report an instance as available only once the cluster has a writer, because clients start writing as
+    // soon as they see that status. The instance then stays available during a failover.
     if has_ready_writer(&status) {
         let ready = instance_map.pods().filter_map(|(pod, _)| pods.get(&pod)).filter(|pod| is_serving(pod));
         view_state.served.extend(ready.map(|pod| (pod.name.clone(), pod.uid.clone())));
@@ -233,7 +234,8 @@ fn backtrack_progress(
         }
         (Some(_), _) => Some(BacktrackProgress::Requested),
         (None, _) if has_backtrack_request(resource) => Some(BacktrackProgress::Requested),
-        // The request disappeared before it left the `Preparing` stage, so it was rejected.
+        // The backtrack request disappeared before it left the `Preparing` stage, so the operator rejected
+        // it.
         (None, Some(BacktrackProgress::Requested | BacktrackProgress::Rejected)) => {
             Some(BacktrackProgress::Rejected)
         }

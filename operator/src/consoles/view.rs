@@ -18,7 +18,8 @@ pub(super) struct ClusterViewer {
     at: ClusterRef,
     mode: ClusterMode,
     read_only: bool,
-    /// Every storage node observed so far. Their number cannot change, so one without a pod is shown as dead.
+    /// The names of all storage nodes observed so far. A cluster's number of storage nodes is fixed, so a
+    /// node whose pod has disappeared is shown as dead.
     storage: BTreeSet<String>,
 }
 
@@ -102,7 +103,8 @@ fn published_writer(children: &BTreeMap<ChildRef, ObservedChild>, cluster: &Clus
     writer.split(' ').next().map(str::to_owned)
 }
 
-/// Returns the new writer while `spec.realism` delays the switch of the cluster endpoint to it.
+/// Returns the new writer if the cluster endpoint does not point to it yet because `spec.realism` simulates a
+/// delay.
 fn unpublished_writer(members: &[NodeView]) -> Option<String> {
     let writers = members.iter().filter(|node_view| is_ready_as(node_view, Role::Writer));
     let waits = writers.filter_map(|node_view| match &node_view.status {

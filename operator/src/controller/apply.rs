@@ -86,9 +86,9 @@ impl ReconcileOutcome {
         }
     }
 
-    /// Stops the plan because an annotation could not be acknowledged. A failover that the annotation
-    /// requested has not started, so it is dropped.
-    fn stop_unacknowledged(&mut self, annotation: &str) {
+    /// Skips the rest of the plan because a request annotation could not be marked as handled. If the
+    /// annotation requested a failover, that failover has not started and is dropped.
+    fn stop_on_ack_failure(&mut self, annotation: &str) {
         self.stopped_early = true;
         if annotation == ANNOTATION_FAILOVER_TO {
             self.requested_failover = None;
@@ -173,14 +173,14 @@ async fn apply_step(
         PlanStep::RemoveAnnotation(annotation) => {
             let removal = json!({ "metadata": { "annotations": { annotation: null } } });
             if !patch_cluster(context, at, &mut outcome.version, removal).await? {
-                outcome.stop_unacknowledged(annotation);
+                outcome.stop_on_ack_failure(annotation);
             }
         }
         PlanStep::RecordHandled { annotation, values } => {
             let recorded =
                 record_handled_values(context, at, &mut outcome.version, annotation, &values).await;
             if outcome.defer_error(recorded) != Some(true) {
-                outcome.stop_unacknowledged(annotation);
+                outcome.stop_on_ack_failure(annotation);
             }
         }
         PlanStep::PrepareRestorePoint { archive, target_time } => {
@@ -223,7 +223,7 @@ async fn apply_step(
         }
         PlanStep::RefreshPod { pod } => {
             outcome.awaiting_nodes = true;
-            outcome.defer_error(refresh_pod(context, at, &pod, observed).await);
+            outcome.defer_error(trigger_pod_resync(context, at, &pod, observed).await);
         }
         // All PVCs share one StorageClass, so if one expansion is rejected, all will be.
         PlanStep::ExpandClaim { .. } if outcome.expansion_error.is_some() => {}
@@ -272,8 +272,8 @@ async fn apply_object(
     object: DesiredObject,
     outcome: &mut ReconcileOutcome,
 ) -> Result<(), ApplyError> {
-    // Force the apply; otherwise one `kubectl edit` would make every later reconciliation fail with a field
-    // conflict.
+    // Force the server-side apply; otherwise one `kubectl edit` would make every later reconciliation fail
+    // with a field conflict.
     let parameters = PatchParams::apply(FIELD_MANAGER).force();
     let objects = dynamic_api(context, at, object.child.kind);
     let body = Patch::Apply(&object.body);
@@ -345,7 +345,7 @@ async fn set_pod_label(
     ignore_not_found(patched.map(|_| ())).map_err(apply_error("label pod", pod))
 }
 
-async fn refresh_pod(
+async fn trigger_pod_resync(
     context: &Context,
     at: &ClusterRef,
     pod: &str,
@@ -399,7 +399,8 @@ async fn evict_pod(context: &Context, at: &ClusterRef, pod: &str, uid: String) -
         Ok(Err(kube::Error::Api(status))) if matches!(status.code, 404 | 409) => Ok(true),
         Ok(Err(kube::Error::Api(status))) if status.code == 429 => Ok(false),
         Ok(Err(error)) => Err(apply_error("evict pod", pod)(error)),
-        // The client keeps retrying while the PodDisruptionBudget blocks the eviction, so this is a timeout.
+        // The Kubernetes client keeps retrying while the PodDisruptionBudget blocks the eviction, so a
+        // blocked eviction appears as a timeout.
         Err(_) => Ok(false),
     }
 }
@@ -440,8 +441,8 @@ async fn record_handled_values(
     let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
     let status = json!({ "handledAnnotations": { annotation: values } });
     let patch = Patch::Merge(json!({ "metadata": { "resourceVersion": version }, "status": status }));
-    // Use strict validation: an older CRD would drop the field silently, and the request would be repeated
-    // forever.
+    // Use strict field validation: an older CRD would silently drop `status.handledAnnotations`, and the
+    // annotation's request would be repeated forever.
     match clusters.patch_status(&at.name, &PatchParams::default().validation_strict(), &patch).await {
         Ok(changed) => {
             *version = changed.metadata.resource_version;
@@ -479,13 +480,14 @@ async fn request_step_down(
         let (client, authorization) = (NodeClient::for_pod(address).with_tls(trust.clone()), &authorization);
         async move { client.step_down(request, authorization).await }
     };
-    // Errors are ignored. A replica that misses the request may promote itself, as in an unplanned failover.
+    // Failures to notify the replicas are ignored. A replica that misses the notification may promote itself,
+    // as in an unplanned failover.
     let _ = futures::future::join_all(others.iter().map(|other| step_down(*other))).await;
     step_down(writer).await.map_err(NodeRequestError::Node)
 }
 
-/// Asks the archive to build a restore point. Advances the backtrack to `Stopping` once it is ready, and
-/// drops the request if the archive rejects it.
+/// Asks the archive to build the restore point for a backtrack. Advances the backtrack to `Stopping` once the
+/// restore point is ready, and abandons the backtrack if the archive rejects the request.
 async fn prepare_restore_point(
     archive: IpAddr,
     target_time: u64,
@@ -504,7 +506,7 @@ async fn prepare_restore_point(
             }
             outcome.requested_backtrack = None;
         }
-        // The next reconciliation retries.
+        // The next reconciliation sends the request to the archive again.
         Err(error) => warn!(%archive, %error, "failed to request a restore point from the archive"),
     }
 }
@@ -518,8 +520,8 @@ async fn delete_snapshot(
     desired: &ValidatedCluster,
 ) -> Result<bool, NodeRequestError> {
     if let Some(volume_snapshot) = volume_snapshot {
-        // Delete the VolumeSnapshot first. If that fails, the remaining snapshot makes the next
-        // reconciliation retry.
+        // Delete the VolumeSnapshot before the archive's snapshot. If this fails, the archive still lists the
+        // snapshot, so the next reconciliation retries.
         let child = ChildRef { kind: ChildKind::VolumeSnapshot, name: volume_snapshot };
         delete_if_owned(context, at, &child, DeleteParams::background())
             .await

@@ -63,16 +63,16 @@ impl DesiredObject {
     }
 }
 
-/// The state of a cluster's existing StatefulSets. The base templates are empty for a StatefulSet that does
-/// not exist yet.
+/// The state of a cluster's existing StatefulSets. A StatefulSet that does not exist yet has no stored base
+/// pod templates.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ExistingWorkloads {
     pub(crate) storage: BaseTemplates,
     pub(crate) instances: BaseTemplates,
     /// Size in the storage StatefulSet's volume claim template, which is immutable.
     pub(crate) volume_size: Option<String>,
-    /// Whether the storage StatefulSet is being recreated. In the meantime its base templates are stored on
-    /// the Service of the same name.
+    /// Whether the storage StatefulSet is being recreated. In the meantime, the annotation with its base pod
+    /// templates is stored on the Service of the same name.
     pub(crate) recreating_storage_set: bool,
     /// Size in the archive StatefulSet's volume claim template.
     pub(crate) archive_size: Option<String>,
@@ -82,17 +82,19 @@ pub(crate) struct ExistingWorkloads {
 
 /// Inputs for building objects that come from the cluster's current state rather than from its spec.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct PinnedState {
+pub(crate) struct ObservedBuildInputs {
     pub(crate) workloads: ExistingWorkloads,
     /// The stage of the current backtrack, once the cluster has stopped serving for it.
     pub(crate) backtrack_stage: Option<BacktrackStage>,
     /// The restore point that the storage nodes' disks still have to be initialized from.
     pub(crate) bootstrap: Option<DiskBootstrap>,
-    /// If set, the storage Service selects only the pods with this backtrack label.
+    /// If set, the storage Service selects only the pods whose backtrack label has this value, which excludes
+    /// pods that still have data from before the backtrack.
     pub(crate) storage_fence: Option<String>,
     /// Whether the archive restores the initial data from object storage or from a VolumeSnapshot.
     pub(crate) restoring: bool,
-    /// Name of the snapshot to restore from a VolumeSnapshot, which may contain several.
+    /// Name of the database snapshot to restore from a VolumeSnapshot, which may contain several database
+    /// snapshots.
     pub(crate) snapshot: Option<String>,
 }
 
@@ -104,7 +106,7 @@ pub(crate) struct ActiveComponents {
 }
 
 impl ActiveComponents {
-    fn compute(desired: &ValidatedCluster, pinned: &PinnedState) -> ActiveComponents {
+    fn compute(desired: &ValidatedCluster, pinned: &ObservedBuildInputs) -> ActiveComponents {
         let all = |instances, storage, archive| ActiveComponents { instances, storage, archive };
         if pinned.restoring && pinned.bootstrap.is_none() {
             return all(false, false, true);
@@ -123,9 +125,9 @@ impl ActiveComponents {
 }
 
 #[cfg(test)]
-impl From<ExistingWorkloads> for PinnedState {
-    fn from(workloads: ExistingWorkloads) -> PinnedState {
-        PinnedState { workloads, ..PinnedState::default() }
+impl From<ExistingWorkloads> for ObservedBuildInputs {
+    fn from(workloads: ExistingWorkloads) -> ObservedBuildInputs {
+        ObservedBuildInputs { workloads, ..ObservedBuildInputs::default() }
     }
 }
 
@@ -141,11 +143,11 @@ pub(crate) fn desired_objects(
     desired: &ValidatedCluster,
     owner: &OwnerCluster,
     settings: &OperatorSettings,
-    pinned: &PinnedState,
+    pinned: &ObservedBuildInputs,
 ) -> Vec<DesiredObject> {
     let mut objects = vec![
-        service::headless_storage(desired, owner, pinned),
-        service::headless_instances(desired, owner),
+        service::storage_headless_service(desired, owner, pinned),
+        service::instance_headless_service(desired, owner),
         workload::storage_stateful_set(desired, owner, settings, pinned),
         workload::instance_stateful_set(desired, owner, settings, pinned),
         disruption_budget::storage_budget(desired, owner),
@@ -157,7 +159,7 @@ pub(crate) fn desired_objects(
     }
     let custom_endpoints = desired.endpoints.iter().map(|custom| desired.name.custom_endpoint(&custom.name));
     objects.extend(custom_endpoints.map(|name| service::selectorless_service(desired, owner, name)));
-    objects.extend(archive::objects(desired, owner, settings, pinned));
+    objects.extend(archive::build_archive_objects(desired, owner, settings, pinned));
     objects.extend((0..desired.instances).map(|ordinal| service::instance_service(desired, owner, ordinal)));
     objects
 }

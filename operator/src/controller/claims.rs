@@ -18,13 +18,13 @@ use super::plan::{PlanStep, backtrack};
 use crate::children::{ChildKind, ChildRef, ClusterRef};
 use crate::context::Context;
 
-/// Annotation of a PVC with the backtrack, as JSON, that has not been applied to all of the cluster's disks
-/// yet.
+/// Annotation of a PVC that records, as JSON, a backtrack that has not been applied to all of the cluster's
+/// disks yet.
 const ANNOTATION_BACKTRACK: &str = "borealis.dev/incomplete-backtrack";
 /// Interval at which PVCs that need no change are listed again.
 const LIST_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A PVC whose name one of the cluster's pods uses.
+/// A PersistentVolumeClaim that one of the cluster's pods mounts, or would mount because of its name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ObservedClaim {
     pub(crate) name: String,
@@ -33,8 +33,8 @@ pub(crate) struct ObservedClaim {
 }
 
 impl ObservedClaim {
-    /// Returns whether the PVC was left by a cluster with this name or pre-created by the user. Other labels
-    /// mean that it belongs to another application.
+    /// Returns whether the cluster may use the PVC: it was left by a cluster with the same name, or
+    /// pre-created by the user. A PVC with other ownership labels belongs to another application.
     pub(crate) fn is_usable_by(&self, cluster: &ClusterName) -> bool {
         let label = |key: &str| self.labels.get(key).map(String::as_str);
         self.labels.is_empty()

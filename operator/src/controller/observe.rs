@@ -81,7 +81,8 @@ pub(crate) struct ObservedCluster {
     /// The `resourceVersion` of the observed resource.
     pub(crate) version: Option<String>,
     pub(crate) status: AuroraClusterStatus,
-    /// The one-shot annotations that come from a manifest.
+    /// The one-shot request annotations, such as a failover request, that were set by a manifest rather than
+    /// by a command.
     pub(crate) manifest: ManifestAnnotations,
     /// The target of a failover request that has not been handled.
     pub(crate) failover_to: Option<String>,
@@ -245,7 +246,8 @@ impl ObservedCluster {
         desired.hibernated && self.workloads.no_instance_pods
     }
 
-    /// Returns whether any instance is reachable. If none is, the operator itself may be partitioned.
+    /// Returns whether any instance is reachable. If none is, the operator itself may be cut off from the
+    /// network.
     pub(crate) fn reaches_any_instance(&self) -> bool {
         self.instances.iter().any(|instance| instance.live_status().is_some())
     }

@@ -41,8 +41,9 @@ pub(super) async fn restrict_to_owned(
         Ok(found) => Ok(found.is_some_and(|found| !is_owned(&found, &at.name)).then_some(child)),
         Err(error) => Err(ObserveError::Owner { name: child.name, source: Box::new(error) }),
     };
-    let foreign = try_join_all(unverified_targets(desired, observed, plan).into_iter().map(look_up)).await?;
-    Ok(drop_conflicts(desired, observed, plan, foreign.into_iter().flatten().collect()))
+    let foreign =
+        try_join_all(targets_not_known_owned(desired, observed, plan).into_iter().map(look_up)).await?;
+    Ok(drop_conflicting_steps(desired, observed, plan, foreign.into_iter().flatten().collect()))
 }
 
 /// Returns the objects that a step writes or affects. An EndpointSlice affects the Service of the same name,
@@ -54,12 +55,13 @@ fn step_targets(step: &PlanStep) -> Vec<ChildRef> {
     if child.kind == ChildKind::EndpointSlice { vec![child, service] } else { vec![child] }
 }
 
-fn unverified_targets(
+fn targets_not_known_owned(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     plan: &ReconcilePlan,
 ) -> Vec<ChildRef> {
-    // The publisher writes the cluster endpoint's EndpointSlice, but cannot report a conflict itself.
+    // Also check the cluster endpoint's EndpointSlice. The `publisher` task writes it outside the plan, and
+    // cannot report a name conflict itself.
     let published = (desired.mode == ClusterMode::SingleMaster)
         .then(|| ChildRef { kind: ChildKind::EndpointSlice, name: desired.name.cluster_endpoint() });
     let mut all: Vec<ChildRef> = plan.steps.iter().flat_map(step_targets).chain(published).collect();
@@ -69,15 +71,15 @@ fn unverified_targets(
     all
 }
 
-fn drop_conflicts(
+fn drop_conflicting_steps(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     plan: &mut ReconcilePlan,
     mut foreign: Vec<ChildRef>,
 ) -> Vec<ChildRef> {
     let mut blocked = foreign.clone();
-    // A new StatefulSet mounts any PVC with the right name. The storage nodes of a running cluster already
-    // use their PVCs.
+    // A new StatefulSet mounts any PVC with a matching name, so check who owns its PVCs. Skip that check for
+    // a running cluster's storage StatefulSet, whose pods already use their PVCs.
     let is_new_set = |child: &ChildRef| {
         child.kind == ChildKind::StatefulSet
             && !observed.children.contains_key(child)
@@ -93,7 +95,8 @@ fn drop_conflicts(
         }
     }
     if observed.workloads.is_new_cluster() && !foreign.is_empty() {
-        // Create nothing: a partial cluster is useless and would leave PVCs behind.
+        // A name conflict prevents the cluster from being created, so create none of its objects: a partial
+        // cluster is useless and would leave PVCs behind.
         plan.steps.clear();
     }
     // Certificates are useless without their CA, so a conflict on one TLS Secret blocks both.
@@ -165,8 +168,11 @@ mod tests {
         let mut observed =
             ObservedCluster { workloads: ExistingWorkloads::default(), ..observed_cluster("---") };
         let mut plan = full_plan(&observed);
-        assert!(unverified_targets(&default_spec(), &observed, &plan).contains(&service("shop-storage")));
-        let conflicts = drop_conflicts(&default_spec(), &observed, &mut plan, vec![service("shop-storage")]);
+        assert!(
+            targets_not_known_owned(&default_spec(), &observed, &plan).contains(&service("shop-storage"))
+        );
+        let conflicts =
+            drop_conflicting_steps(&default_spec(), &observed, &mut plan, vec![service("shop-storage")]);
         assert_eq!(plan.steps, []);
         let outcome = ReconcileOutcome { conflicts, ..ReconcileOutcome::default() };
         for warnings in [1, 0] {
@@ -185,7 +191,7 @@ mod tests {
         let observed = observed_cluster("xrr");
         let mut plan = full_plan(&observed);
         let before = plan.steps.len();
-        drop_conflicts(&default_spec(), &observed, &mut plan, vec![service("shop-2")]);
+        drop_conflicting_steps(&default_spec(), &observed, &mut plan, vec![service("shop-2")]);
         assert_eq!(plan.steps.len(), before - 2);
         assert!(plan.steps.iter().flat_map(step_targets).all(|child| child.name != "shop-2"));
     }
@@ -211,7 +217,7 @@ mod tests {
             let mut plan = full_plan(&observed);
             let protects = |step: &PlanStep| matches!(step, PlanStep::AnnotateClaim { annotations, .. } if annotations.to_string().contains("Prune=false"));
             assert_eq!(plan.steps.iter().any(protects), usable, "{claim:?}");
-            let conflicts = drop_conflicts(&default_spec(), &observed, &mut plan, vec![]);
+            let conflicts = drop_conflicting_steps(&default_spec(), &observed, &mut plan, vec![]);
             assert_eq!((conflicts.is_empty(), plan.steps.is_empty()), (usable, !usable), "{claim:?}");
         }
     }

@@ -67,7 +67,8 @@ pub(crate) enum PlanStep {
     DeleteSnapshot { archive: IpAddr, name: String, volume_snapshot: Option<String> },
     /// Creates a VolumeSnapshot of the archive's volume.
     CreateVolumeSnapshot(DesiredObject),
-    /// Notifies the replicas of the successor, then asks the writer of this epoch to step down.
+    /// Tells the replicas which instance should become the writer, then asks the writer of this epoch to step
+    /// down.
     StepDown { writer: IpAddr, epoch: u64, others: Vec<IpAddr>, to: Option<String> },
     /// Sends new settings to a running instance.
     SendSettings { instance: IpAddr, settings: InstanceSettings },
@@ -82,8 +83,8 @@ pub(crate) enum PlanStep {
     ExpandClaim { claim: String, to: String },
     /// Sets annotations on a PVC. A null value removes an annotation.
     AnnotateClaim { claim: String, annotations: Value },
-    /// Deletes the object but orphans its dependents. The next reconciliation recreates it, and it adopts
-    /// them.
+    /// Deletes the object but orphans its dependents. The next reconciliation recreates the object, which
+    /// then adopts the orphans.
     DeleteOrphaning(ChildRef),
     /// Emits a Kubernetes event.
     EmitEvent(ClusterEvent),
@@ -109,10 +110,10 @@ pub(super) fn choose_plan(
 ) -> ReconcilePlan {
     let spec = &desired.spec;
     if observed.paused {
-        return endpoints(spec, observed);
+        return plan_endpoints_only(spec, observed);
     }
-    let reduced =
-        backtrack::resume(spec, observed).or_else(|| desired.bootstrap.override_plan(spec, observed));
+    let reduced = backtrack::resume_backtrack(spec, observed)
+        .or_else(|| desired.bootstrap.override_plan(spec, observed));
     reduced.unwrap_or_else(|| {
         let mut startup_spec = spec.clone();
         startup_spec.parameters = settings::accepted_parameters(spec, observed);
@@ -149,9 +150,9 @@ pub(crate) fn plan(
             false => PlanStep::Create(secret),
         }));
     }
-    // This comes first, so that the PVCs record a backtrack before any disk is replaced.
+    // Annotate the PVCs first, so that they record a backtrack before any disk's data is replaced.
     steps.extend(super::claims::steps(desired, observed));
-    let orphans = obsolete_children(observed, &objects, desired);
+    let orphans = find_obsolete_children(observed, &objects, desired);
     steps.extend(objects.into_iter().filter(|object| needs_apply(observed, object)).map(PlanStep::Apply));
     steps.extend(orphans.into_iter().map(PlanStep::Delete));
     steps.extend(volumes::steps(desired, observed));
@@ -172,7 +173,7 @@ pub(crate) fn plan(
 }
 
 /// Computes a plan that updates only the endpoints and the pods' role labels.
-pub(crate) fn endpoints(desired: &ValidatedCluster, observed: &ObservedCluster) -> ReconcilePlan {
+pub(crate) fn plan_endpoints_only(desired: &ValidatedCluster, observed: &ObservedCluster) -> ReconcilePlan {
     let requested_failover = observed.status.requested_failover.clone();
     let requested_backtrack = observed.status.requested_backtrack.clone();
     ReconcilePlan {
@@ -188,7 +189,7 @@ pub(crate) fn endpoints(desired: &ValidatedCluster, observed: &ObservedCluster) 
 fn needs_apply(observed: &ObservedCluster, object: &DesiredObject) -> bool {
     let existing = observed.children.get(&object.child);
     if existing.is_some_and(|child| child.deleting) {
-        // The object is recreated once its deletion has finished.
+        // The object is being deleted, and will be recreated once the deletion has finished.
         return false;
     }
     let existing = existing.map(|child| &child.version);
@@ -200,7 +201,7 @@ fn needs_apply(observed: &ObservedCluster, object: &DesiredObject) -> bool {
 
 /// Returns the owned objects that are no longer desired, such as the endpoints of instances removed by
 /// scaling down.
-fn obsolete_children(
+fn find_obsolete_children(
     observed: &ObservedCluster,
     objects: &[DesiredObject],
     desired: &ValidatedCluster,

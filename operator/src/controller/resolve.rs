@@ -4,7 +4,7 @@
 use crds::tls::NodeTlsMode;
 use crds::validate::ValidatedCluster;
 
-use super::build::PinnedState;
+use super::build::ObservedBuildInputs;
 use super::observe::ObservedCluster;
 use super::plan::bootstrap::{BootstrapState, bootstrap_state};
 use super::plan::{backtrack, image, node_tls};
@@ -13,11 +13,11 @@ use super::volume_snapshots::SourceVolumeSnapshot;
 /// The state toward which one reconciliation moves a cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct DesiredCluster {
-    /// The effective spec. Its image and TLS mode are always set. It is also hibernated during a backtrack,
-    /// so that no instance runs.
+    /// The effective spec. Its image and TLS mode are always set. During a backtrack it is marked as
+    /// hibernated, so that no instance runs.
     pub(crate) spec: ValidatedCluster,
     pub(crate) bootstrap: BootstrapState,
-    pub(crate) pinned: PinnedState,
+    pub(crate) pinned: ObservedBuildInputs,
 }
 
 pub(crate) fn resolve(
@@ -33,7 +33,7 @@ pub(crate) fn resolve(
         BootstrapState::InitializeDisks(disks) => Some(disks.clone()),
         _ => None,
     };
-    let pinned = PinnedState {
+    let pinned = ObservedBuildInputs {
         workloads: observed.workloads.clone(),
         backtrack_stage,
         bootstrap: backtrack::disk_bootstrap(&spec, observed).or(initial_disks),

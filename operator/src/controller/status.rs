@@ -75,7 +75,7 @@ pub(crate) fn next_status(
             ClusterMode::MultiMaster => observed.instances.iter().any(ObservedInstance::accepts_writes),
         },
     };
-    let was_ready = was_ready(old) || restarts_degraded(observed);
+    let was_ready = was_ready(old) || is_backtrack_degraded(observed);
     let mut conditions = health.conditions(was_ready, observed);
     if desired.hibernated {
         conditions = hibernation::conditions(&health, observed);
@@ -107,7 +107,7 @@ pub(crate) fn next_status(
     let ineffective = parameters::warning_condition(desired, observed);
     conditions.extend(ineffective.map(|draft| draft.into_condition(old, observed.generation, observed.now)));
     let (earliest_restorable_time, latest_restorable_time) = backtrack::restorable_times(desired, observed);
-    // A backtrack reuses earlier epochs, so forget the writer and its epoch.
+    // After a backtrack, epoch numbers are reused, so clear the recorded writer and its epoch.
     let keeps_writer = desired.mode == ClusterMode::SingleMaster && active_backtrack(observed).is_none();
     AuroraClusterStatus {
         observed_generation: observed.generation,
@@ -119,7 +119,8 @@ pub(crate) fn next_status(
             .filter(|image| *image != operator_image)
             .map(|_| operator_image.to_owned()),
         ready: format!("{ready}/{}", desired.instances),
-        // While there is no writer, keep the last one; the `WriterAvailable` condition reports the loss.
+        // While there is no writer, keep the last writer in the status. The `WriterAvailable` condition
+        // reports that it was lost.
         writer: writer
             .map(|(writer, _)| writer.name.clone())
             .or_else(|| old.writer.clone())
@@ -147,7 +148,7 @@ pub(crate) fn next_status(
         handled_annotations: old.handled_annotations.clone(),
         earliest_restorable_time,
         latest_restorable_time,
-        backup: backup::summary(desired, observed),
+        backup: backup::backup_summary(desired, observed),
         snapshots: snapshots::snapshot_summaries(desired, observed),
         snapshot_made: created_snapshot(observed).map(str::to_owned),
         bootstrap_time: bootstrap::bootstrap_time(desired, observed),
@@ -191,7 +192,7 @@ fn was_ready(old: &AuroraClusterStatus) -> bool {
 
 /// Returns whether a backtrack has just finished with a pod missing. The pod may stay missing for a long
 /// time, so the phase must not be `Creating`.
-fn restarts_degraded(observed: &ObservedCluster) -> bool {
+fn is_backtrack_degraded(observed: &ObservedCluster) -> bool {
     let mut pods = observed.instances.iter().filter_map(|instance| instance.pod.as_ref());
     observed.status.phase == Phase::Backtracking.to_string()
         && (!observed.storage.iter().all(ObservedStorageNode::is_voting) || pods.any(|pod| pod.deleting))
@@ -209,12 +210,12 @@ struct ClusterHealth {
 }
 
 impl ClusterHealth {
-    fn is_complete(&self) -> bool {
+    fn is_fully_healthy(&self) -> bool {
         self.quorum && self.has_writer && self.ready >= self.instances && self.voting >= self.storage
     }
 
     fn phase(&self, was_ready: bool) -> Phase {
-        if self.is_complete() {
+        if self.is_fully_healthy() {
             Phase::Available
         } else if !was_ready {
             Phase::Creating
@@ -258,7 +259,7 @@ impl ClusterHealth {
             ConditionReason::StorageUnavailable => ConditionReason::StorageStarting,
             _ => ConditionReason::InstancesStarting,
         };
-        let is_complete = self.is_complete();
+        let is_complete = self.is_fully_healthy();
         let reason_if_missing = if was_ready { first_reason } else { starting };
         let drafts = [
             ConditionDraft {
@@ -435,7 +436,8 @@ fn storage_summary(node: &ObservedStorageNode) -> StorageNodeSummary {
     }
 }
 
-/// Returns the most recent failover. Every new epoch is one, except that of the cluster's first writer.
+/// Returns the most recent failover. Every new writer epoch counts as a failover, except the epoch of the
+/// cluster's first writer.
 fn last_failover(
     old: &AuroraClusterStatus,
     writer: Option<(&ObservedInstance, u64)>,
@@ -458,7 +460,8 @@ fn last_failover(
         from: Some(old_writer.clone()),
         to: writer.name.clone(),
         reason: reason.to_owned(),
-        // The float comes from a node, so the saturating `as` cast is intended.
+        // The duration is a float reported by a node and may be out of range, so the saturating `as` cast is
+        // intended.
         milliseconds: takeover.map(|takeover| takeover.milliseconds.max(0.0).round() as i64),
         time: format_seconds(now),
     })
@@ -562,16 +565,16 @@ pub(crate) async fn write_status(
     status: &AuroraClusterStatus,
 ) -> Result<(), kube::Error> {
     debug_assert_eq!(cluster.name_any(), at.name, "the status must be written to the observed cluster");
-    // Publish a rejection before the status, because the kubectl plugin treats a request that ends without
-    // one as a success. Publish a success after it, so that a reconciliation of a stale resource does not
-    // report it again.
+    // Publish rejection events before writing the status, because the kubectl plugin treats a request that
+    // ends without such an event as a success. Publish the `Backtracked` event after writing the status, so
+    // that a reconciliation of a stale resource does not report it again.
     let (after, before): (Vec<_>, Vec<_>) =
         outcome.events.iter().partition(|event| event.reason == EventReason::Backtracked);
     for event in transition_events(&observed.status, status).iter().chain(before) {
         publish_event(context, &cluster.object_ref(&()), event).await;
     }
-    // A reconciliation of a stale resource must not rewind a backtrack either: disks identify it by the start
-    // time of its last stage.
+    // During a backtrack, write the status only if the resource version is unchanged. A stale write could
+    // rewind the backtrack and change the start time of its last stage, by which the disks identify it.
     let backtracks = |status: &AuroraClusterStatus| {
         status.requested_backtrack.is_some() || status.incomplete_backtrack.is_some()
     };

@@ -45,8 +45,8 @@ pub(crate) struct ObservedVolumeSnapshot {
 pub(crate) enum SourceVolumeSnapshot {
     /// The VolumeSnapshot cannot be read, for this reason.
     Unreadable(String),
-    /// The VolumeSnapshot exists and the archive has no PVC yet. Holds the name of the snapshot to restore,
-    /// if it is annotated.
+    /// The VolumeSnapshot exists and the archive has no PVC yet. Holds the name of the database snapshot to
+    /// restore, if the VolumeSnapshot has an annotation with it.
     Available(Option<String>),
     /// The archive's PVC was created from the VolumeSnapshot.
     Restored(Option<String>),
@@ -178,8 +178,8 @@ pub(super) fn error_message(error: &kube::Error) -> String {
     }
 }
 
-/// Returns the name of a snapshot's VolumeSnapshot. It includes the time, so a later snapshot with the same
-/// name gets a different one.
+/// Returns the name of the VolumeSnapshot for a database snapshot. It includes the snapshot's time, so that a
+/// later snapshot with the same name gets a different VolumeSnapshot.
 pub(crate) fn volume_snapshot_name(desired: &ValidatedCluster, snapshot: &str, target_time: u64) -> String {
     let sanitize = |char: char| if char.is_ascii_alphanumeric() { char.to_ascii_lowercase() } else { '-' };
     format!("{}-{}-{target_time}", desired.name, snapshot.chars().map(sanitize).collect::<String>())

@@ -17,14 +17,15 @@ use super::ownership::is_owned;
 use crate::children::ClusterRef;
 use crate::context::Context;
 
-/// The spec's size and the claim template's size when the volumes were last found to match the spec.
+/// The storage size in the spec and the size in the StatefulSet's volume claim template, as of the last time
+/// that all volumes matched the spec.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct VerifiedSizes {
+pub(crate) struct CachedVolumeSizes {
     specified: String,
     pub(crate) template_size: String,
 }
 
-impl VerifiedSizes {
+impl CachedVolumeSizes {
     pub(crate) fn matches_spec(&self, desired: &ValidatedCluster) -> bool {
         self.specified == desired.storage_size
     }
@@ -111,10 +112,10 @@ impl ObservedVolumes {
     }
 
     /// Returns the sizes to cache, if the template and all volumes match the spec.
-    pub(crate) fn verified_sizes(&self, desired: &ValidatedCluster) -> Option<VerifiedSizes> {
+    pub(crate) fn verified_sizes(&self, desired: &ValidatedCluster) -> Option<CachedVolumeSizes> {
         let complete = !is_smaller(&self.template_size, &desired.storage_size)
             && self.claims.iter().all(|claim| claim.is_large_enough(desired));
-        complete.then(|| VerifiedSizes {
+        complete.then(|| CachedVolumeSizes {
             specified: desired.storage_size.clone(),
             template_size: self.template_size.clone(),
         })
@@ -131,7 +132,7 @@ pub(crate) async fn observe_volumes(
     context: &Context,
     at: &ClusterRef,
     desired: &ValidatedCluster,
-    settled: Option<&VerifiedSizes>,
+    settled: Option<&CachedVolumeSizes>,
 ) -> Result<Option<ObservedVolumes>, kube::Error> {
     if settled.is_some_and(|settled| settled.matches_spec(desired)) {
         return Ok(None);

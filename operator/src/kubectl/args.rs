@@ -228,7 +228,8 @@ impl PluginArgs {
 }
 
 impl PluginCommand {
-    /// Removes the cluster's name from the positional arguments, and moves a second argument into its place.
+    /// Removes the cluster's name from the positional arguments and returns it. If there is a second
+    /// positional argument, it becomes the first.
     fn take_cluster_argument(&mut self) -> Result<Option<String>, clap::Error> {
         Ok(match self {
             PluginCommand::Status { name, .. }

@@ -41,7 +41,7 @@ pub(super) fn find_writer(cluster: &AuroraCluster) -> Result<String, PluginError
     writes.ok_or_else(|| PluginError::NoWriter { cluster: cluster_name(cluster).to_owned() })
 }
 
-pub(super) fn console(
+pub(super) fn open_console(
     kubectl: &Kubectl,
     name: Option<&str>,
     port: u16,

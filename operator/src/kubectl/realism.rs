@@ -8,7 +8,7 @@ use super::client::{Kubectl, cluster_name, print_line};
 use super::error::PluginError;
 
 /// Updates the realism settings if there are arguments, and prints the resulting settings.
-pub(super) fn realism(
+pub(super) fn run_realism(
     kubectl: &Kubectl,
     name: Option<&str>,
     args: &[String],

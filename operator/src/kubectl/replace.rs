@@ -64,7 +64,8 @@ fn check_quorum_without(cluster: &AuroraCluster, node: &str) -> Result<bool, Plu
     Ok(this.voting)
 }
 
-/// Waits until every other voting node has reached the newest position that any voting node has now.
+/// Waits until every other voting storage node has caught up with the newest transactions that any voting
+/// node has now.
 fn wait_for_peers_to_catch_up(
     kubectl: &Kubectl,
     cluster: &AuroraCluster,
@@ -103,7 +104,8 @@ fn position_key(at: &WriterSlotPosition) -> (u64, u64) {
     (at.epoch, at.seq)
 }
 
-/// Raises each writer slot's position in `newest` to that of `node`.
+/// Merges the log positions that `node` reports into `newest`, keeping the higher position for each writer
+/// slot.
 fn merge_positions(newest: &mut Vec<WriterSlotPosition>, node: &StorageStatus) {
     for at in node.ordered.iter().flatten() {
         match newest.iter_mut().find(|known| known.seat == at.seat) {
@@ -114,8 +116,8 @@ fn merge_positions(newest: &mut Vec<WriterSlotPosition>, node: &StorageStatus) {
     }
 }
 
-/// Returns whether a node is voting and has reached `newest`. Older releases report no positions, so voting
-/// must suffice.
+/// Returns whether a storage node is voting and has reached the log positions in `newest`. Older releases
+/// report no positions, so their nodes count as caught up whenever they vote.
 fn has_caught_up(node: &StorageStatus, newest: &[WriterSlotPosition]) -> bool {
     let Some(positions) = &node.ordered else { return node.voting };
     node.voting

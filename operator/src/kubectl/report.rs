@@ -12,7 +12,7 @@ use super::client::{Kubectl, cluster_name, list_items, print_line, spawn_error};
 use super::error::PluginError;
 use crate::children::cluster_selector;
 
-pub(super) fn report(
+pub(super) fn write_report(
     kubectl: &Kubectl,
     name: Option<&str>,
     output: Option<&str>,
@@ -26,7 +26,8 @@ pub(super) fn report(
     let directory = std::env::temp_dir().join(format!("{title}.{}", std::process::id()));
     let files = ReportFiles { root: directory.join(&title) };
 
-    // The instance label alone also matches other applications of a Helm release with this name.
+    // Select by more than `app.kubernetes.io/instance`, because that label also matches other applications of
+    // a Helm release with the cluster's name.
     let selector = cluster_selector(name);
     let kinds = "statefulsets,services,endpointslices,poddisruptionbudgets,persistentvolumeclaims,pods";
     files.save_output("versions.txt", kubectl, &["version"])?;

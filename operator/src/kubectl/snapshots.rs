@@ -13,7 +13,8 @@ use super::status::{format_table, sleep};
 use crate::requests::unused_request_value;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long to wait for the operator to start, or to recover from a transient error.
+/// How long to wait for the operator to start handling a snapshot request, or to recover from a transient
+/// error.
 const OPERATOR_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn status(kubectl: &Kubectl, cluster: &str) -> Result<AuroraClusterStatus, PluginError> {
@@ -65,8 +66,8 @@ pub(super) fn create(kubectl: &Kubectl, selected: Option<&str>, name: &str) -> R
     }
     let requested = existing.metadata.annotations.as_ref().and_then(|all| all.get(ANNOTATION_SNAPSHOT));
     if requested.is_some_and(|requested| requested == name) {
-        // The operator creates each requested name only once, so clear the old request before reusing the
-        // name of a deleted snapshot.
+        // The operator creates a snapshot only once for each requested name, so clear the old request before
+        // reusing the name of a deleted snapshot.
         annotate(kubectl, cluster, &format!("{ANNOTATION_SNAPSHOT}-"))?;
         wait_for_status(kubectl, cluster, |status| status.snapshot_made.is_none().then_some(()))?;
     }
@@ -79,7 +80,7 @@ pub(super) fn create(kubectl: &Kubectl, selected: Option<&str>, name: &str) -> R
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) fn list(
+pub(super) fn list_snapshots(
     kubectl: &Kubectl,
     selected: Option<&str>,
     output: OutputFormat,

@@ -34,7 +34,9 @@ pub(super) fn status(
         return Err(PluginError::NoCluster);
     }
     match output {
-        OutputFormat::Table => print_line(&clusters.iter().map(describe).collect::<Vec<_>>().join("\n\n")),
+        OutputFormat::Table => {
+            print_line(&clusters.iter().map(format_status).collect::<Vec<_>>().join("\n\n"))
+        }
         OutputFormat::Json => print_json(&clusters.iter().map(to_json).collect()),
     }
     Ok(if clusters.iter().all(is_ready) { ExitCode::SUCCESS } else { ExitCode::from(2) })
@@ -57,7 +59,7 @@ fn to_json(cluster: &AuroraCluster) -> Value {
 }
 
 /// Formats a cluster's status for the terminal.
-fn describe(cluster: &AuroraCluster) -> String {
+fn format_status(cluster: &AuroraCluster) -> String {
     let Some(status) = &cluster.status else {
         return format!(
             "{}: no status yet; the operator has not reconciled this cluster",
@@ -211,7 +213,10 @@ mod tests {
     #[test]
     fn status_output_lists_writer_instances_and_storage() {
         let mut cluster = AuroraCluster::new("shop", Default::default());
-        assert_eq!(describe(&cluster), "shop: no status yet; the operator has not reconciled this cluster");
+        assert_eq!(
+            format_status(&cluster),
+            "shop: no status yet; the operator has not reconciled this cluster"
+        );
         let instance = |name: &str, role: &str| InstanceSummary {
             name: name.to_owned(),
             role: role.to_owned(),
@@ -233,7 +238,7 @@ mod tests {
             ..AuroraClusterStatus::default()
         });
         assert_eq!(
-            describe(&cluster),
+            format_status(&cluster),
             "shop: Degraded, single-master\n  not ready: 5 of 6 storage nodes are healthy\n  writer: shop-1, epoch 4\n  \
              instance  role    state      zone  lag\n  shop-0    reader  available\n  \
              shop-1    writer  available\n  storage node  healthy  zone"

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use consistency_checker::ClientOutcome;
 use consistency_checker::bank::{BalanceRead, Transfer};
-use consistency_checker::ledger::LedgerEntry;
+use consistency_checker::unique_inserts::LedgerEntry;
 
 use super::super::connect::{ClientConnection, Connector, StatementError};
 use super::super::context::RunContext;
@@ -23,7 +23,7 @@ pub(crate) struct BankHistory {
     pub(crate) totals: Vec<BalanceRead>,
 }
 
-/// Transfers money and reads balances until the run ends. A read-only client only reads balances.
+/// Transfers money and reads balances until the test run ends. A read-only client only reads balances.
 pub(crate) fn run(
     client: u32,
     mut connector: Connector<'_>,
@@ -75,7 +75,7 @@ pub(crate) fn run(
 
 type BalanceRows = Vec<(usize, i64)>;
 
-/// Reads all balances with a randomly chosen method.
+/// Reads all account balances in a randomly chosen way: in one statement, in a transaction, or with locks.
 fn read_balances(
     link: &mut ClientConnection<'_>,
     random: &mut Random,
@@ -129,7 +129,8 @@ fn move_money(
 ) -> Result<bool, StatementError> {
     link.run("BEGIN")?;
     if random.percent(50) {
-        // With snapshot isolation, a value that was read without a lock is also safe to write back.
+        // With snapshot isolation, FOR UPDATE is not needed: writing the balance back fails if another
+        // transaction has changed it since the read.
         let lock = if atomic { "" } else { " FOR UPDATE" };
         let query = format!("SELECT id, balance FROM check_accounts WHERE id IN ({from}, {to}){lock}");
         let rows: BalanceRows = link.query(&query)?;

@@ -17,28 +17,33 @@ use super::super::random::Random;
 
 /// Number of lists in use at a time.
 const ACTIVE_LISTS: u32 = 6;
-/// A list is retired after about this many append attempts.
+/// A list is replaced by a new one after about this many append attempts, to keep reads short.
 const APPENDS_MAX: u32 = 60;
 /// Maximum number of operations per transaction.
 const OPERATIONS_MAX: u64 = 4;
 
-/// The lists in use, and the counters for new elements and lists.
+/// The IDs of the lists that clients currently append to, and the counters that allocate new elements and
+/// list IDs.
 #[derive(Debug)]
 pub(crate) struct ListPool {
-    element: AtomicU32,
+    next_element: AtomicU32,
     slots: Mutex<Vec<(u32, u32)>>,
     next: AtomicU32,
 }
 
 impl ListPool {
-    /// Creates the pool with the initial lists, whose rows already exist.
+    /// Creates the pool of lists. The rows of the initial lists must already exist in the database.
     pub(crate) fn new() -> ListPool {
         let slots = (0..ACTIVE_LISTS).map(|list| (list, 0)).collect();
-        ListPool { element: AtomicU32::new(1), slots: Mutex::new(slots), next: AtomicU32::new(ACTIVE_LISTS) }
+        ListPool {
+            next_element: AtomicU32::new(1),
+            slots: Mutex::new(slots),
+            next: AtomicU32::new(ACTIVE_LISTS),
+        }
     }
 
     /// Returns the statements that create the tables and the initial lists.
-    pub(crate) fn setup() -> Vec<String> {
+    pub(crate) fn setup_statements() -> Vec<String> {
         let rows =
             (0..ACTIVE_LISTS).filter(|list| !is_row_per_element(*list)).map(|list| format!("({list}, '')"));
         vec![
@@ -49,15 +54,16 @@ impl ListPool {
         ]
     }
 
-    fn element(&self) -> u32 {
-        self.element.fetch_add(1, Ordering::Relaxed)
+    fn next_element(&self) -> u32 {
+        self.next_element.fetch_add(1, Ordering::Relaxed)
     }
 
     fn pick(&self, random: &mut Random) -> u32 {
         random.pick(&self.slots.lock().expect("the mutex is not poisoned")).0
     }
 
-    /// Counts an append. Returns true if the list should be replaced.
+    /// Counts an append to a list. Returns true if the list has grown long enough to be replaced by a new
+    /// one.
     fn count_append(&self, list: u32) -> bool {
         let mut slots = self.slots.lock().expect("the mutex is not poisoned");
         let Some(slot) = slots.iter_mut().find(|slot| slot.0 == list) else { return false };
@@ -105,7 +111,7 @@ pub(crate) fn run(
         let Some(link) = connector.connection() else { continue };
         let transaction = worker.run_transaction(link);
         context.record_outcome(client, transaction.outcome);
-        let grown: Vec<u32> = appended(&transaction).filter(|list| lists.count_append(*list)).collect();
+        let grown: Vec<u32> = appended_lists(&transaction).filter(|list| lists.count_append(*list)).collect();
         done.push(transaction);
         for list in grown {
             worker.retire_list(link, list);
@@ -114,7 +120,7 @@ pub(crate) fn run(
     done
 }
 
-fn appended(transaction: &Transaction) -> impl Iterator<Item = u32> {
+fn appended_lists(transaction: &Transaction) -> impl Iterator<Item = u32> {
     transaction.operations.iter().filter_map(|operation| match operation.action {
         ListAction::Append { list, .. } => Some(list),
         ListAction::Read { .. } => None,
@@ -306,7 +312,7 @@ impl ListClient<'_> {
         done: &mut Vec<Operation>,
         value: impl Fn(u32) -> String,
     ) -> Result<(), StatementError> {
-        let element = self.lists.element();
+        let element = self.lists.next_element();
         let update = format!("UPDATE check_lists SET elements = {} WHERE id = {list}", value(element));
         // Record the append before running it, so that the checker also verifies that a failed append is
         // invisible.
@@ -332,7 +338,7 @@ impl ListClient<'_> {
         done: &mut Vec<Operation>,
         autocommit: bool,
     ) -> Result<(), StatementError> {
-        let element = self.lists.element();
+        let element = self.lists.next_element();
         let insert = if autocommit {
             format!(
                 "INSERT INTO check_elements SELECT {list}, COALESCE(MAX(place), 0) + 1, {element} \
@@ -362,7 +368,7 @@ impl ListClient<'_> {
         let new = self.lists.next.fetch_add(1, Ordering::Relaxed);
         let made = is_row_per_element(new)
             || link.run(&format!("INSERT INTO check_lists VALUES ({new}, '')")).is_ok();
-        // If the insert failed, the old list stays in use a little longer.
+        // If the new list's row could not be inserted, the old list stays in use a little longer.
         if made {
             self.lists.replace(old, new);
         }

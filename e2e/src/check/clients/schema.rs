@@ -13,7 +13,8 @@ use super::super::random::Random;
 /// progress.
 const CHANGE_INTERVAL: Duration = Duration::from_millis(1_000);
 
-/// These statements are valid in any order. They build indexes, copy rows, or change only metadata.
+/// The schema changes that the workload chooses from. They are valid in any order, and they build indexes,
+/// copy rows, or change only metadata.
 const CHANGES: [&str; 6] = [
     "ALTER TABLE check_ledger DROP KEY by_client, ADD KEY by_client (client)",
     "ALTER TABLE check_ledger DROP KEY by_client, ADD UNIQUE KEY by_client (client, id)",
@@ -37,7 +38,8 @@ pub(crate) fn run(client: u32, mut connector: Connector<'_>, context: &RunContex
         let Some(link) = connector.connection() else { continue };
         if link.run(CHANGES[random.between(0, CHANGES.len() as u64 - 1) as usize]).is_ok() {
             changes += 1;
-            // Check now, because the next change might rebuild whatever this one corrupted.
+            // Run CHECK TABLE now, because the next schema change might rebuild the table and hide any
+            // corruption that this one caused.
             check_table_errors(link.query("CHECK TABLE check_ledger").unwrap_or_default())
                 .for_each(|error| context.record_violation(error));
         }

@@ -184,7 +184,8 @@ impl TestCluster for KubernetesCluster {
             }
         };
         let names: Vec<&str> = affected.iter().map(String::as_str).collect();
-        // A pod that is currently being replaced cannot be deleted, but that already counts as a fault.
+        // Deleting a pod fails if the pod is already being replaced. That is acceptable, because the pod is
+        // down either way.
         let words =
             [&["delete", "pod", "--wait=false", "--ignore-not-found"][..], &names[..], delete_flags].concat();
         run(&mut self.kubectl(&words))?;

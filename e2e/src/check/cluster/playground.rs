@@ -1,4 +1,4 @@
-//! Controls a playground cluster through the playground's CLI.
+//! Controls a playground (a cluster of local processes) through its command-line interface.
 
 mod restore;
 
@@ -11,7 +11,8 @@ use serde_json::Value;
 use super::super::faults::{ClusterTopology, FaultAction, FaultTargets, InjectedFault};
 use super::{ClusterEndpoints, ClusterError, Endpoint, TestCluster, retry_until_timeout, run, run_all};
 
-/// How long to retry `start`, which is rejected while the previous process is still exiting.
+/// How long to retry the playground's `start` command, which is rejected while the node's previous process is
+/// still exiting.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Options for starting a playground.
@@ -135,7 +136,7 @@ impl PlaygroundCluster {
     fn writer(&self) -> Result<String, ClusterError> {
         let state = self.state()?;
         let found = processes(&state, "instances").find(|one| one["role"] == "writer").and_then(name);
-        // During a failover there is no writer, and any instance will do as the target.
+        // During a failover there is no writer, so use any instance as the target of the fault.
         found.or_else(|| self.members.instances.first().cloned()).ok_or_else(|| unexpected_state("instances"))
     }
 
@@ -242,7 +243,8 @@ impl TestCluster for PlaygroundCluster {
 impl Drop for PlaygroundCluster {
     fn drop(&mut self) {
         if self.started {
-            // Processes that survive this are killed by the kernel when their supervisor exits.
+            // Ignore errors: if the shutdown fails, the kernel kills the remaining nodes when the
+            // playground's supervisor process exits.
             let _ = run(&mut self.command(&["down"]));
         }
     }

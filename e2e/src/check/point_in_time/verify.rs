@@ -5,17 +5,17 @@ use std::collections::HashSet;
 use std::ops::Range;
 
 use consistency_checker::bank::{self, FinalBalances, Transfer};
-use consistency_checker::ledger::LedgerEntry;
+use consistency_checker::unique_inserts::LedgerEntry;
 use consistency_checker::{Anomaly, ClientOutcome, Micros};
 
 use crate::check::clients::bank::INITIAL_BALANCE;
 
 pub(super) const SECOND: Micros = 1_000_000;
-/// Transactions acknowledged this long before the target time must be present. Time index entries are written
-/// every second, or later on a busy host.
+/// Transactions acknowledged at least this long before the target time must be present after a restore. The
+/// archive records a restore point every second, or less often on a busy host.
 pub(super) const TIME_INDEX_LAG_MAX: Micros = 4 * SECOND;
-/// Transactions begun this long after the target time must be absent. A time index entry may include commits
-/// that arrived while it was being requested.
+/// Transactions begun at least this long after the target time must be absent after a restore. A restore
+/// point may include commits that arrived while the archive was recording it.
 const TIME_INDEX_LEAD_MAX: Micros = 2 * SECOND;
 
 /// The clients' transfers before, during and after a backtrack.
@@ -33,7 +33,8 @@ fn with_outcome(outcome: ClientOutcome, transfer: &Transfer) -> Transfer {
     Transfer { entry: LedgerEntry { outcome, ..transfer.entry.clone() } }
 }
 
-/// Returns the transfers with the outcomes that they had at the target time.
+/// Returns the transfers, each with the outcome that is expected in a cluster restored to the target time:
+/// present, absent, or unknown if it ran close to that time.
 pub(super) fn outcomes_at(
     transfers: &[Vec<Transfer>],
     target_time: Micros,
@@ -41,8 +42,8 @@ pub(super) fn outcomes_at(
 ) -> Vec<Transfer> {
     let (rows, mut outcomes_at) = (rows(state), Vec::new());
     for of_client in transfers {
-        // Each client works sequentially, so everything before a restored transfer must have been restored
-        // too.
+        // Each client runs its transfers one at a time. If one of them was restored, all earlier transfers of
+        // that client must have been restored too.
         let last = of_client.iter().rposition(|transfer| rows.contains(&transfer.entry.id));
         let mut began = 0;
         for (position, transfer @ Transfer { entry }) in of_client.iter().enumerate() {
@@ -75,11 +76,11 @@ pub(super) fn oldest_missing_age(
 
 /// Checks a new cluster that was restored to the target time.
 pub(super) fn check_restored(outcomes_at: &[Transfer], state: &FinalBalances) -> Vec<Anomaly> {
-    bank::check(INITIAL_BALANCE, outcomes_at, &[], state)
+    bank::check_bank_history(INITIAL_BALANCE, outcomes_at, &[], state)
 }
 
-/// Checks the backtracked cluster. It must contain exactly the restored cluster's data, plus the transfers
-/// made after the backtrack.
+/// Checks a backtracked cluster. It must contain exactly the data of the new cluster that was restored to the
+/// same time, plus the transfers made after the backtrack.
 pub(super) fn check_backtracked(
     outcomes_at: &[Transfer],
     check_restored: &FinalBalances,
@@ -95,7 +96,8 @@ pub(super) fn check_backtracked(
     for of_client in &later.transfers {
         let (mut began, mut back) = (0, false);
         for transfer @ Transfer { entry } in of_client {
-            // Once one of a client's transfers is present, its later transfers also ran after the backtrack.
+            // A transfer that is present must have run after the backtrack, and therefore so did all later
+            // transfers of the same client.
             back |= rows.contains(&entry.id) || began > later.during.end;
             let outcome =
                 if back && entry.ended > later.during.start { entry.outcome } else { ClientOutcome::Refused };
@@ -103,7 +105,7 @@ pub(super) fn check_backtracked(
             began = entry.ended;
         }
     }
-    bank::check(INITIAL_BALANCE, &all, &[], state)
+    bank::check_bank_history(INITIAL_BALANCE, &all, &[], state)
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! One request on its own connection: TCP, optional TLS, and reading the response within the limits.
+//! Sends one HTTP request to a node on a new TCP or TLS connection, and reads the response with time and size
+//! limits.
 
 use std::io;
 use std::sync::Arc;
@@ -21,8 +22,8 @@ use tokio_rustls::client::TlsStream;
 
 use super::{ClientError, NodeClient, RESPONSE_BYTES_MAX};
 
-/// Maximum size of a node's explanation in an error. The error must fit in a Kubernetes event, which holds
-/// 1,024 bytes.
+/// Maximum size of the text from a node's error response that is included in a client error. The error must
+/// fit in a Kubernetes event, which holds 1,024 bytes.
 const EXPLANATION_BYTES_MAX: usize = 700;
 
 /// The settings for verifying a node's TLS certificate.
@@ -58,18 +59,19 @@ impl TlsTrust {
 pub(super) struct NodeResponse {
     response: Response<Incoming>,
     timeout: Duration,
-    /// The task that drives the connection. Dropping the set closes the connection.
+    /// The task that drives the HTTP connection. Dropping the `JoinSet` aborts the task and closes the
+    /// connection.
     _connection: JoinSet<hyper::Result<()>>,
 }
 
-/// Connects to the client's node, sends the request and waits for the response head.
+/// Connects to the node, sends the request and waits for the response headers.
 pub(super) async fn send(
     client: &NodeClient,
     request: Request<Full<Bytes>>,
 ) -> Result<NodeResponse, ClientError> {
     let stream = connect(client).await?;
     let Some(trust) = &client.trust else { return exchange(stream, request, client.timeout).await };
-    match within(client.timeout, trust.handshake(stream)).await? {
+    match run_with_timeout(client.timeout, trust.handshake(stream)).await? {
         Ok(stream) => exchange(stream, request, client.timeout).await,
         Err(error) if trust.required => Err(ClientError::Tls(error)),
         Err(_) => exchange(connect(client).await?, request, client.timeout).await,
@@ -77,7 +79,7 @@ pub(super) async fn send(
 }
 
 async fn connect(client: &NodeClient) -> Result<TcpStream, ClientError> {
-    let stream = within(client.timeout, TcpStream::connect(client.address)).await?;
+    let stream = run_with_timeout(client.timeout, TcpStream::connect(client.address)).await?;
     stream.map_err(|cause| ClientError::Connect { address: client.address, cause })
 }
 
@@ -89,11 +91,15 @@ async fn exchange(
     let (mut sender, driver) = http1::handshake(TokioIo::new(stream)).await.map_err(ClientError::Http)?;
     let mut connection = JoinSet::new();
     connection.spawn(driver);
-    let response = within(timeout, sender.send_request(request)).await?.map_err(ClientError::Http)?;
+    let response =
+        run_with_timeout(timeout, sender.send_request(request)).await?.map_err(ClientError::Http)?;
     Ok(NodeResponse { response, timeout, _connection: connection })
 }
 
-pub(super) async fn within<T>(timeout: Duration, step: impl Future<Output = T>) -> Result<T, ClientError> {
+pub(super) async fn run_with_timeout<T>(
+    timeout: Duration,
+    step: impl Future<Output = T>,
+) -> Result<T, ClientError> {
     tokio::time::timeout(timeout, step).await.map_err(|_| ClientError::Timeout(timeout))
 }
 
@@ -105,7 +111,7 @@ impl NodeResponse {
     /// Returns the next part of the body, or `None` at its end. There is no timeout.
     pub(super) async fn next_chunk(&mut self) -> Result<Option<Bytes>, ClientError> {
         let frame = self.response.body_mut().frame().await.transpose().map_err(ClientError::Http)?;
-        // The only other kind of frame holds trailers, which end the body.
+        // An HTTP body frame that is not data holds trailers, which mark the end of the body.
         Ok(frame.and_then(|frame| frame.into_data().ok()))
     }
 
@@ -121,7 +127,7 @@ impl NodeResponse {
             }
             Ok(body)
         };
-        within(timeout, read).await?
+        run_with_timeout(timeout, read).await?
     }
 
     pub(super) async fn text(self) -> Result<String, ClientError> {

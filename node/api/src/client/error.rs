@@ -1,4 +1,4 @@
-//! The errors of the client.
+//! The errors that requests to a node's HTTP API can return.
 
 use std::io;
 use std::net::SocketAddr;
@@ -42,7 +42,7 @@ pub enum ClientError {
     /// The response body, or one line of a status watch, exceeded the size limit.
     #[error("the node's response is larger than {RESPONSE_BYTES_MAX} bytes")]
     ResponseTooLarge,
-    /// The response body is not the JSON that the route returns.
+    /// The response body is not valid JSON of the type expected for this request.
     #[error("failed to parse the node's response: {0}")]
     InvalidJson(serde_json::Error),
 }

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io;
 use std::time::Duration;
 
-use super::connection::{NodeResponse, within};
+use super::connection::{NodeResponse, run_with_timeout};
 use super::{ClientError, RESPONSE_BYTES_MAX};
 use crate::{NodeStatus, WATCH_TIMEOUT_SECONDS};
 
@@ -36,7 +36,7 @@ impl StatusStream {
     /// Fails if the connection breaks or times out, or if a line is not a valid status.
     pub async fn next(&mut self) -> Result<Option<NodeStatus>, ClientError> {
         match self.read_timeout {
-            Some(timeout) => within(timeout, self.read_status()).await?,
+            Some(timeout) => run_with_timeout(timeout, self.read_status()).await?,
             None => self.read_status().await,
         }
     }

@@ -13,9 +13,10 @@ use crate::txn::{ReadCheck, SharedTxn, Txn, Write};
 #[derive(Clone, Copy)]
 struct KeyClaim {
     writes: bool,
-    /// Height of the base version.
+    /// The version number of the key that the transaction read or replaces.
     base: Height,
-    /// Whether the base is a purge floor, whose height does not identify the previous version.
+    /// Whether the base version is a placeholder for a key that may have been purged
+    /// ([`crate::purge::floor`]). Its version number then does not identify a real version.
     floor: bool,
 }
 
@@ -24,8 +25,9 @@ impl KeyClaim {
         let floor = is_floor(base) && !is_injected(InjectedBug::FloorComparedByHeight);
         KeyClaim { writes, base: base.map_or(Height(0), |base| base.height), floor }
     }
-    /// Returns whether the claims have the same base and at least one is a write. If either base is a floor,
-    /// they count as the same unless one transaction has seen the other.
+    /// Returns whether two claims on a key conflict: they are based on the same version, and at least one is
+    /// a write. If either is based on the placeholder for a purged key, version numbers cannot be compared,
+    /// so the bases count as equal unless one transaction has seen the other.
     fn conflicts_with(self, txn: &Txn, other_claim: KeyClaim, other: &Txn) -> bool {
         let rivals = match self.floor || other_claim.floor {
             true => !txn.deps.sees(other.id) && !other.deps.sees(txn.id),
@@ -33,7 +35,7 @@ impl KeyClaim {
         };
         (self.writes || other_claim.writes) && rivals
     }
-    /// Returns whether `version` is newer than the claim's base.
+    /// Returns whether `version` is newer than the version on which this write or read check is based.
     fn precedes(self, txn: &Txn, version: KeyVersion) -> bool {
         if self.floor { !txn.deps.sees(version.txn) } else { version.height > self.base }
     }
@@ -45,7 +47,7 @@ pub(super) struct ClaimTable {
     keys: KeyMap<SmallVec<[(SharedTxn, KeyClaim); 2]>>,
     /// Large transactions. They are not indexed by key; lookups search their sorted key lists.
     large: Vec<SharedTxn>,
-    /// Small transactions that seal at least one key.
+    /// Small transactions that seal (both write and read-check) at least one key.
     sealing: Vec<SharedTxn>,
 }
 
@@ -78,8 +80,9 @@ impl ClaimTable {
             }
         }
     }
-    /// Returns the other transactions that conflict with `txn` (only with its writes if `writes_only` is
-    /// set), including those where one seals a key that the other has checked.
+    /// Returns the other undecided transactions that conflict with `txn`, or only with its writes if
+    /// `writes_only` is set. It is also a conflict if one transaction seals (writes and read-checks) a key on
+    /// which the other has a read check.
     pub(super) fn find_conflicts(&self, txn: &Txn, writes_only: bool) -> SmallVec<[TxnId; 2]> {
         let mut found = SmallVec::new();
         let mut any_common_key = |own_claim: KeyClaim, held: &[(SharedTxn, KeyClaim)]| {
@@ -142,14 +145,15 @@ pub(super) fn is_invalidated_by(txn: &Txn, writes_only: bool, other: &Txn) -> bo
             })
 }
 
-/// Returns whether the transaction both writes and checks some key.
+/// Returns whether the transaction has both a write and a read check for the same key.
 pub(super) fn seals_any_key(txn: &Txn) -> bool {
     any_common_key(&txn.checks, &txn.writes, |_, _| true)
 }
 
-/// Returns whether `parent` seals a key that `child` has checked, without having seen `child`. The checked
-/// version need not be the parent's base: a transaction that the parent has seen, and the child's commit has
-/// not, may have changed the key in between.
+/// Returns whether `parent` seals (writes and read-checks) a key on which `child` has a read check, and
+/// `parent` has not seen `child`. For example, `parent` deletes a row that `child` references by a foreign
+/// key. The two need not have read the same version of the key, because a third transaction may have changed
+/// it in between.
 pub(super) fn breaks_seal(child: &Txn, parent: &Txn) -> bool {
     let sealed = |key: &Key| parent.checks.binary_search_by(|check| check.key.cmp(key)).is_ok();
     let older = |check: &ReadCheck, write: &Write| {
@@ -178,8 +182,8 @@ fn txns_conflict(txn: &Txn, writes_only: bool, other: &Txn) -> bool {
         || breaks_seal(other, txn)
 }
 
-/// Returns whether `condition` holds for some key in both sorted lists. Runs between common keys are skipped
-/// by exponential search, so large transactions on disjoint rows are cheap to compare.
+/// Returns whether `condition` holds for some key that is in both sorted lists. Keys that are in only one
+/// list are skipped by exponential search, so large transactions on disjoint rows are cheap to compare.
 fn any_common_key<A: Keyed, B: Keyed>(
     mut left: &[A],
     mut right: &[B],
@@ -236,7 +240,8 @@ fn claim(txn: &Txn, key: &Key) -> Option<KeyClaim> {
     find_write(txn, key).map(Keyed::claim).or_else(check)
 }
 
-/// Returns whether `version` is newer than the base on which the transaction writes or checks `key`.
+/// Returns whether `version` is newer than the version of `key` on which the transaction based its write or
+/// read check.
 pub(super) fn is_newer_than_base(txn: &Txn, writes_only: bool, key: &Key, version: KeyVersion) -> bool {
     claim(txn, key)
         .is_some_and(|own_claim| (own_claim.writes || !writes_only) && own_claim.precedes(txn, version))

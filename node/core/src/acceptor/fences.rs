@@ -1,5 +1,6 @@
-//! Fences and epoch closures: how a writer slot's next epoch starts, and how the transactions of older epochs
-//! are decided (RFC 1, section 2).
+//! The storage node's side of a writer change (RFC 1, section 2). A *fence* makes the node reject a writer
+//! slot's older epochs. An *epoch closure* then lists the transactions that those epochs left behind, with
+//! their outcomes, and starts the new epoch.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +10,12 @@ use crate::ordering::{OVER, StreamState};
 use crate::txn::SharedTxn;
 use crate::wire::{EpochClosure, FencedTxn, Promise, Reply};
 
-/// Upper bound on a stream's unsettled transactions. Storage nodes accept far fewer.
+/// Upper bound on the number of undecided transactions in one epoch of a writer slot. Storage nodes accept
+/// far fewer.
 const UNSETTLED_MAX: u64 = 1 << 20;
 
 impl Acceptor {
-    pub(super) fn fence(
+    pub(super) fn handle_fence(
         &mut self,
         writer_slot: WriterSlot,
         epoch: Epoch,
@@ -93,7 +95,7 @@ impl Acceptor {
         }
     }
 
-    pub(super) fn activate(
+    pub(super) fn accept_epoch_closure(
         &mut self,
         closure: EpochClosure,
         rows: &mut dyn RowLookup,
@@ -116,8 +118,9 @@ impl Acceptor {
         let single = single.map(|(_, state)| state.promised).max().unwrap_or_default();
         let commits = self.ordering.ahead().filter(|(_, outcome, _)| *outcome == TxnOutcome::Commit);
         let committed = commits.map(|(txn, ..)| txn).any(|txn| closure_aborts(&closure, txn));
-        // Transactions settled here may have been unsettled in the fencer's quorum, and a reader may have
-        // recovered one that the quorum did not know. Check each of them, not only the last.
+        // Reject the epoch closure if it would abort a transaction that may have committed here. The quorum
+        // that the new writer consulted may not have known the decision, or even the transaction, if a reader
+        // recovered it. So check every transaction decided here, not only the last.
         let beyond = |(id, stream): (StreamId, &StreamState)| {
             let from = settled_in_closure(&closure, id.epoch);
             (from.0.saturating_add(1)..=stream.settled.0).map(Seq).any(|seq| {
@@ -136,24 +139,24 @@ impl Acceptor {
                 promised,
             }));
         }
-        self.set_closing(closure.clone(), rows, out);
+        self.record_epoch_closure(closure.clone(), rows, out);
         out.push(AcceptorAction::Persist(LogRecord::ClosureAccepted(closure)));
         out.push(AcceptorAction::Reply(Reply::ActivateOk { writer_slot, epoch, ballot }));
     }
 
-    pub(super) fn set_closing(
+    pub(super) fn record_epoch_closure(
         &mut self,
         closure: EpochClosure,
         rows: &mut dyn RowLookup,
         out: &mut Vec<AcceptorAction>,
     ) {
-        self.decide_listed(&closure, rows, out);
+        self.decide_listed_txns(&closure, rows, out);
         self.set_fence(closure.writer_slot, closure.epoch, closure.incarnation, closure.ballot);
         let state = self.writer_slots.entry(closure.writer_slot).or_default();
         state.closures.push(closure);
     }
 
-    fn decide_listed(
+    fn decide_listed_txns(
         &mut self,
         closure: &EpochClosure,
         rows: &mut dyn RowLookup,
@@ -167,7 +170,7 @@ impl Acceptor {
         }
     }
 
-    pub(super) fn on_activated(
+    pub(super) fn on_epoch_activated(
         &mut self,
         closure: EpochClosure,
         rows: &mut dyn RowLookup,
@@ -179,8 +182,8 @@ impl Acceptor {
             return;
         }
         state.active = epoch;
-        // A rival that was granted this epoch here can no longer activate it, and must not be reported as its
-        // holder.
+        // If this node granted the same epoch to a competing instance, that instance has lost and must no
+        // longer be reported as the holder.
         if state.granted <= epoch {
             state.granted = epoch;
             state.incarnation = closure.incarnation;
@@ -190,16 +193,17 @@ impl Acceptor {
             state.closures.extract_if(.., |other| other.epoch <= epoch).collect();
         state.closures.push(closure.clone());
         out.push(AcceptorAction::PersistLazily(LogRecord::Activated(closure.clone())));
-        self.decide_listed(&closure, rows, out);
-        self.abort_unlisted(&closure, out);
+        self.decide_listed_txns(&closure, rows, out);
+        self.abort_unlisted_txns(&closure, out);
         self.retain_accepted_aborts(&dropped, &closure);
         self.ordering.open_epoch(writer_slot, epoch, &stream_ends(&closure));
         out.push(AcceptorAction::WriterSlotsChanged);
     }
 
-    /// Aborts the transactions that a chosen epoch closure does not list, including those that no node knows.
-    /// Nothing else would decide them, and the stream would never reach a later, listed transaction.
-    pub(super) fn abort_unlisted(&mut self, closure: &EpochClosure, out: &mut Vec<AcceptorAction>) {
+    /// Aborts the older epochs' transactions that a chosen epoch closure does not list, including those that
+    /// no node has seen. Nothing else would decide them, and they would block the later, listed transactions
+    /// from being applied.
+    pub(super) fn abort_unlisted_txns(&mut self, closure: &EpochClosure, out: &mut Vec<AcceptorAction>) {
         let known = self.older_epoch_txns(closure.writer_slot, closure.epoch).map(|(txn, _)| txn);
         let mut unlisted: Vec<TxnId> = known.filter(|txn| closure_aborts(closure, *txn)).collect();
         for (epoch, last) in stream_ends(closure) {
@@ -214,8 +218,9 @@ impl Acceptor {
         }
     }
 
-    /// Keeps the ABORTs implied by older closures where the new closure only says that the transaction is
-    /// settled. A recovery that runs before the outcome arrives here must still see the accepted ABORT.
+    /// Preserves the ABORTs that this node implicitly accepted through the `dropped` epoch closures, for
+    /// transactions that the new `closure` marks as decided without giving the outcome. A recovery that runs
+    /// before the outcome arrives here must still see the accepted ABORT.
     fn retain_accepted_aborts(&mut self, dropped: &[EpochClosure], closure: &EpochClosure) {
         let writer_slot = closure.writer_slot;
         for other in dropped {
@@ -246,22 +251,22 @@ pub(crate) fn closure_aborts(closure: &EpochClosure, txn: TxnId) -> bool {
         && closure.listed.binary_search_by_key(&txn, |(listed, _)| *listed).is_err()
 }
 
-/// Returns how far the epoch's stream was settled in the fencer's quorum. The closure's first entry may be
-/// `OVER`, which also covers all earlier epochs.
+/// Returns the sequence number up to which `closure` records the transactions of `epoch` as already decided.
+/// Its first entry may be `OVER` (completely finished), which also applies to all earlier epochs.
 fn settled_in_closure(closure: &EpochClosure, epoch: Epoch) -> Seq {
     let next = closure.settled.get(closure.settled.partition_point(|(of, _)| *of < epoch));
     next.filter(|(of, seq)| *of == epoch || *seq == OVER).map_or(Seq(0), |(_, seq)| *seq)
 }
 
-/// Returns whether the closure omits no more transactions than can be in flight. The bound matters because
-/// omitted transactions are processed one by one.
-pub(crate) fn is_plausible(closure: &EpochClosure) -> bool {
+/// Returns whether the epoch closure implicitly aborts no more transactions than can be in flight. The bound
+/// matters because those transactions are processed one by one.
+pub(crate) fn is_plausible_closure(closure: &EpochClosure) -> bool {
     stream_ends(closure)
         .iter()
         .all(|(epoch, last)| last.0.saturating_sub(settled_in_closure(closure, *epoch).0) <= UNSETTLED_MAX)
 }
 
-/// Returns the last sequence number of each older stream according to the closure.
+/// Returns the last sequence number of each epoch that the epoch closure ends.
 fn stream_ends(closure: &EpochClosure) -> Vec<(Epoch, Seq)> {
     let mut stream_ends: BTreeMap<Epoch, Seq> =
         closure.settled.iter().copied().filter(|(_, settled)| *settled != OVER).collect();
@@ -272,7 +277,7 @@ fn stream_ends(closure: &EpochClosure) -> Vec<(Epoch, Seq)> {
     stream_ends.into_iter().collect()
 }
 
-/// Returns the stream that starts with this epoch closure.
+/// Returns the writer slot and epoch that this epoch closure starts.
 pub(crate) fn opened_stream(closure: &EpochClosure) -> StreamId {
     StreamId { writer_slot: closure.writer_slot, epoch: closure.epoch }
 }

@@ -14,21 +14,22 @@ use super::{Acceptor, AcceptorAction, RowLookup};
 /// One record of the accept log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogRecord {
-    /// All state that is still needed from earlier records.
+    /// A snapshot of the acceptor's state, which makes all earlier log records unnecessary.
     Checkpoint(AcceptorCheckpoint),
-    /// A fast vote.
+    /// This node's vote on a proposal in the first (fast) round.
     Voted(SharedTxn, Vote),
     /// A promise to reject lower ballots, with the transaction body if the request included it.
     Promised(TxnId, Ballot, Option<SharedTxn>),
-    /// A classic accept of the outcome, with the transaction body if known.
+    /// An outcome accepted in Paxos phase 2, with the transaction body if known.
     Accepted(TxnId, Ballot, TxnOutcome, Option<SharedTxn>),
     /// A decision, with the transaction body if known.
     Decided(TxnId, TxnOutcome, Option<SharedTxn>),
-    /// A fence that grants the writer slot to an incarnation for this epoch.
+    /// The node granted the writer slot to this process for this epoch, and promised to reject older epochs.
     Fenced(WriterSlot, Epoch, Incarnation, Ballot),
-    /// An accepted epoch closure.
+    /// The node accepted an epoch closure: the final list of the transactions of a writer slot's older
+    /// epochs.
     ClosureAccepted(EpochClosure),
-    /// A chosen epoch closure.
+    /// A quorum accepted this epoch closure, so the older epochs have ended and the new one is active.
     Activated(EpochClosure),
     /// The disk generations after a storage node's disk was replaced.
     Generations(DiskGenerations),
@@ -48,13 +49,15 @@ wire_enum!(LogRecord {
 /// An acceptor's grants, promises and epoch closures for one writer slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WriterSlotState {
-    /// The highest epoch granted. The next two fields are its holder and the fence's ballot.
+    /// The highest epoch that this node has granted. `incarnation` is the process that received it, and
+    /// `ballot` is the ballot of its request.
     pub(crate) granted: Epoch,
     pub(crate) incarnation: Incarnation,
     pub(crate) ballot: Ballot,
-    /// The newest epoch whose closure is known to be chosen.
+    /// The newest epoch that is known to have started, because a quorum accepted the closure of the epochs
+    /// before it.
     pub(crate) active: Epoch,
-    /// Accepted epoch closures, starting with the one that opened `active`.
+    /// The epoch closures that this node has accepted, starting with the one that began the `active` epoch.
     pub(crate) closures: Vec<EpochClosure>,
 }
 wire_struct!(WriterSlotState { granted, incarnation, ballot, active, closures });
@@ -102,18 +105,19 @@ impl TxnState {
     }
 }
 
-/// The acceptor's complete durable state. Transactions ordered before the checkpoint must be durable in the
-/// row store before the earlier log is deleted.
+/// The acceptor's complete durable state. The log before a checkpoint may be deleted only once the
+/// transactions up to `ordered` are durable in the row store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AcceptorCheckpoint {
-    /// Everything up to this vector was passed to the row store.
+    /// All transactions up to this version vector were passed to the row store.
     pub ordered: VersionVector,
     pub(super) writer_slots: Vec<(WriterSlot, WriterSlotState)>,
     pub(super) streams: Vec<(StreamId, StreamState)>,
-    /// Transactions that are settled but cannot be applied yet.
+    /// Transactions that are decided but cannot be applied yet.
     pub(super) ahead: Vec<(TxnId, TxnOutcome, Option<SharedTxn>)>,
     pub txns: Vec<(TxnId, TxnState)>,
-    /// Committed versions that the row store may lack, learned from decisions or from the bases of proposals.
+    /// Committed key versions that the row store may not have yet. They were learned from decisions, or from
+    /// proposals that are based on them.
     pub(super) newer: Vec<(Key, KeyVersion)>,
 }
 wire_struct!(AcceptorCheckpoint { ordered, writer_slots, streams, ahead, txns, newer });
@@ -159,7 +163,8 @@ impl Acceptor {
         vec![LogRecord::Checkpoint(self.checkpoint()), LogRecord::Generations(self.generations)]
     }
 
-    /// Returns the writer slots and transactions known to this node, for a joining disk.
+    /// Returns the writer slots and transactions that this node knows, for a peer that is rejoining with a
+    /// new disk.
     pub(super) fn join_report(&self) -> JoinReport {
         JoinReport {
             writer_slots: self.checkpoint_writer_slots(),
@@ -169,14 +174,15 @@ impl Acceptor {
         }
     }
 
-    /// Returns this member's state for a joining disk, without the member's own votes and promises.
+    /// Returns this node's state, without its own votes and promises, for a peer that is rejoining with a new
+    /// disk.
     pub(crate) fn checkpoint_for_join(&self) -> AcceptorCheckpoint {
         AcceptorCheckpoint { txns: Vec::new(), ..self.checkpoint() }
     }
 
-    /// Initializes a new disk from a member's [`Acceptor::checkpoint_for_join`]. The disk is bound by all
-    /// writer slot promises in the members' reports.
-    pub(crate) fn install(
+    /// Initializes the acceptor of a new disk from a peer's [`Acceptor::checkpoint_for_join`]. It also adopts
+    /// every writer slot promise that the other storage nodes reported.
+    pub(crate) fn install_peer_checkpoint(
         &mut self,
         start: CopyStart,
         rows: &mut dyn RowLookup,
@@ -187,11 +193,12 @@ impl Acceptor {
         for (writer_slot, promised) in &start.writer_slots {
             let state = self.writer_slots.entry(*writer_slot).or_default();
             state.merge(promised);
-            // A later epoch arrives together with the closure that opened it.
+            // Keep only the epoch closures from the active epoch on. If a later epoch has started, its
+            // closure is received along with it.
             let active = state.active;
             state.closures.retain(|closure| closure.epoch >= active);
         }
-        self.drain_ordered(out);
+        self.emit_ordered_txns(out);
     }
 
     fn checkpoint_writer_slots(&self) -> Vec<(WriterSlot, WriterSlotState)> {
@@ -217,7 +224,8 @@ impl Acceptor {
         for (txn, mut state) in txns {
             state.body = state.body.map(|body| self.attach_payload_on_replay(body, rows));
             if let Some(body) = &state.body {
-                // Repeat what the vote or accept did. A promise alone does not certify the bases.
+                // A vote or an accepted COMMIT proves that the row versions on which the transaction is based
+                // are committed, so record them again. A promise alone does not prove that.
                 if state.vote.is_some() || matches!(state.accepted, Some((_, TxnOutcome::Commit))) {
                     self.learn_bases(body, rows, out);
                 }
@@ -230,9 +238,10 @@ impl Acceptor {
             }
             self.txns.insert(txn, state);
         }
-        // Earlier builds could leave unlisted transactions undecided, which stalls the stream.
+        // Earlier releases could leave the transactions that an epoch closure omits undecided, which blocks
+        // all later ones. Abort them now.
         for closure in self.closures().cloned().collect::<Vec<_>>() {
-            self.abort_unlisted(&closure, out);
+            self.abort_unlisted_txns(&closure, out);
         }
     }
 }

@@ -239,7 +239,7 @@ fn new_disk_inherits_writer_slot_promises_from_reports() {
     let (checkpoint, generations) = (member.acceptor.checkpoint_for_join(), member.acceptor.generations());
     let begin =
         CopyStart { from: StorageId(0), checkpoint, writer_slots: joiner.writer_slots(), generations };
-    new.acceptor.install(begin, &mut EmptyNode, &mut Vec::new());
+    new.acceptor.install_peer_checkpoint(begin, &mut EmptyNode, &mut Vec::new());
     let old = txn(id(0, 7), &[("x", None)], &[]);
     assert_eq!(new.request(Request::Propose(old)), vec![Reply::Fenced(id(0, 7), epoch)]);
     let rival = Request::Fence { writer_slot, epoch, incarnation: Incarnation(8), ballot: ballot(9) };

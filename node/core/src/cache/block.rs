@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 
-use super::{ReadView, SnapshotHorizon};
+use super::{ActiveSnapshots, ReadView};
 use crate::ids::{Key, TxnId, VersionVector};
 use crate::purge::is_purgeable;
 use crate::wire::RowVersion;
@@ -31,7 +31,7 @@ const ALLOCATION_OVERHEAD_BYTES: usize = 48;
 pub(super) const UNSHARED_VALUE_MIN_BYTES: usize = 16 * 1024;
 /// Fixed cost of a block: the struct, its tree entry, and its first and last key.
 const BLOCK_OVERHEAD_BYTES: usize = std::mem::size_of::<CachedBlock>() + 160;
-/// A block is not rebuilt while less than this much of its buffer is dead.
+/// A block is rebuilt only when at least this many bytes of its shared buffer are no longer referenced.
 const DEAD_MIN_BYTES: usize = 8 * 1024;
 
 /// A row with at least one version, newest first.
@@ -62,7 +62,7 @@ impl CachedRow {
 /// The result of applying a write to a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BlockApplyResult {
-    /// The block contains the version, either newly or from before.
+    /// The block now contains the written version, or already did.
     Applied,
     /// The block lacks an intermediate version and must be dropped.
     MissingVersion,
@@ -146,14 +146,14 @@ impl CachedBlock {
         &mut self,
         key: &Key,
         version: &RowVersion,
-        horizon: &SnapshotHorizon,
+        horizon: &ActiveSnapshots,
     ) -> BlockApplyResult {
         let height = version.ver.height;
         let index = self.lower_bound(key);
         match self.rows.get(index).filter(|row| row.key == *key) {
             Some(row) if row.versions[0].ver.height >= height => return BlockApplyResult::Applied,
-            // Heights may jump after a tombstone, because a writer that has purged it continues from its
-            // floor.
+            // Version numbers must be consecutive, except after a tombstone: a writer that has purged the
+            // tombstone continues from a higher number.
             Some(row) if row.versions[0].value.is_some() && row.versions[0].ver.height.0 + 1 != height.0 => {
                 return BlockApplyResult::MissingVersion;
             }
@@ -175,7 +175,7 @@ impl CachedBlock {
         BlockApplyResult::Applied
     }
 
-    fn push_version(&mut self, index: usize, version: &RowVersion, horizon: &SnapshotHorizon) {
+    fn push_version(&mut self, index: usize, version: &RowVersion, horizon: &ActiveSnapshots) {
         let version = copy_version(version);
         self.extra_bytes += unshared_value_bytes(&self.buffer, &version);
         let CachedBlock { rows, buffer, dead_bytes, extra_bytes, .. } = self;
@@ -289,7 +289,7 @@ pub(super) fn split_into_blocks(rows: &[CachedRow]) -> Vec<Range<usize>> {
 /// Removes the versions that no open or future snapshot can see, and calls `removed` for each.
 pub(super) fn prune_versions(
     versions: &mut SmallVec<[RowVersion; 1]>,
-    horizon: &SnapshotHorizon,
+    horizon: &ActiveSnapshots,
     mut removed: impl FnMut(&RowVersion),
 ) {
     if versions.len() < 2 {

@@ -14,7 +14,8 @@ const PURGE_BATCH_BLOCKS: usize = 64;
 pub(super) struct TombstoneIndex {
     /// Maps a block's first key to one of the transactions that deleted a row in it.
     blocks: BTreeMap<Key, TxnId>,
-    /// Nothing is left to purge while this is the oldest snapshot.
+    /// The oldest open snapshot at the time of the last complete purge. There is nothing to purge until it
+    /// changes.
     completed_for: Option<VersionVector>,
 }
 
@@ -32,15 +33,17 @@ impl TombstoneIndex {
 }
 
 impl Cache {
-    /// Returns whether an absent key may have had a purged version. If so, proposals need
-    /// [`crate::purge::base_on_floor`].
+    /// Returns whether tombstone purging is enabled, so that a key absent from the cache may have existed
+    /// before. If so, proposals must call [`crate::purge::base_on_floor`].
     pub fn is_purging(&self) -> bool {
         self.tombstones.is_some()
     }
 
-    /// Enables purging once the volume purges tombstones. Purging is never disabled again.
+    /// Enables tombstone purging in the cache. Called once the storage nodes have started purging, and never
+    /// undone.
     pub fn begin_purging(&mut self) {
-        // Every snapshot sees the default transaction id, so each existing block is scanned once.
+        // Mark every existing block with the default transaction id. Every snapshot sees that id, so each
+        // block is scanned for tombstones once.
         let all = || self.blocks.keys().map(|start| (start.clone(), TxnId::default())).collect();
         self.tombstones.get_or_insert_with(|| TombstoneIndex { blocks: all(), completed_for: None });
     }

@@ -132,10 +132,10 @@ struct CacheHarness {
 }
 
 impl CacheHarness {
-    fn horizon(&self) -> SnapshotHorizon {
+    fn horizon(&self) -> ActiveSnapshots {
         let mut all = self.open.clone();
         all.push(Arc::new(self.cache.applied().clone()));
-        SnapshotHorizon::new(all)
+        ActiveSnapshots::new(all)
     }
 
     fn step(&mut self, step: CacheOp) {
@@ -341,11 +341,11 @@ fn response_that_does_not_match_its_fetch_is_rejected() {
     empty_chain.rows[0].versions.clear();
     for bad in [old, elsewhere, unsorted, beyond, empty_chain] {
         let id = ask(&mut world.cache);
-        assert!(world.cache.install(id, bad, &SnapshotHorizon::default()).is_err());
+        assert!(world.cache.install(id, bad, &ActiveSnapshots::default()).is_err());
     }
     let id = ask(&mut world.cache);
-    assert_eq!(world.cache.install(id, good.clone(), &SnapshotHorizon::default()), Ok(()));
-    assert_eq!(world.cache.install(id, good, &SnapshotHorizon::default()), Err(InstallError::Invalidated));
+    assert_eq!(world.cache.install(id, good.clone(), &ActiveSnapshots::default()), Ok(()));
+    assert_eq!(world.cache.install(id, good, &ActiveSnapshots::default()), Err(InstallError::Invalidated));
 }
 
 fn rows(cache: &Cache, start: &[u8], end: Option<&[u8]>) -> Option<usize> {

@@ -19,7 +19,7 @@ use crate::ordering::OVER;
 use crate::txn::SharedTxn;
 use crate::wire::{EpochClosure, FencedTxn, Promise, Request};
 
-/// Identifies the fence attempt that a reply belongs to.
+/// Identifies the attempt to acquire a writer slot that a reply belongs to.
 type FenceId = (WriterSlot, Epoch, Ballot);
 
 pub(super) struct FenceAttempt {
@@ -28,10 +28,11 @@ pub(super) struct FenceAttempt {
     ballot: Ballot,
     since: Millis,
     sent: Millis,
-    /// When the fence was last sent to the nodes that refused it because of a lease.
+    /// When the fence request was last resent to the nodes that refused it because of the current writer's
+    /// lease.
     leased_asked_at: Millis,
     tries: u32,
-    /// Nodes that granted this epoch to a rival. The attempt continues with the other nodes.
+    /// Nodes that granted this epoch to a competing instance. The attempt continues with the other nodes.
     refused: NodeSet,
     phase: FencePhase,
 }
@@ -47,8 +48,8 @@ enum FencePhase {
     Wait {
         until: Millis,
     },
-    /// Collecting reports. `leased` holds the nodes that refuse for now because of the current writer's
-    /// lease.
+    /// Collecting the storage nodes' reports on the older epochs. `leased` holds the nodes that refuse for
+    /// now because of the current writer's lease.
     Fence {
         reports: BTreeMap<StorageId, FenceReport>,
         leased: NodeSet,
@@ -96,10 +97,10 @@ impl FenceAttempt {
 impl Coordinator {
     /// Starts acquiring the writer slot. `epoch` must be above every epoch known to be granted.
     pub(crate) fn acquire_writer_slot(&mut self, writer_slot: WriterSlot, epoch: Epoch) {
-        self.fence(writer_slot, epoch, 0, NodeSet::default());
+        self.start_fence(writer_slot, epoch, 0, NodeSet::default());
     }
 
-    fn fence(&mut self, writer_slot: WriterSlot, epoch: Epoch, tries: u32, refused: NodeSet) {
+    fn start_fence(&mut self, writer_slot: WriterSlot, epoch: Epoch, tries: u32, refused: NodeSet) {
         let (now, ballot) = (self.now, self.next_ballot());
         let phase = FencePhase::Fence { reports: BTreeMap::new(), leased: NodeSet::default() };
         self.fencing = Some(FenceAttempt {
@@ -125,7 +126,7 @@ impl Coordinator {
         let Some(fencing) = &self.fencing else { return };
         let (writer_slot, epoch, tries, refused) =
             (fencing.writer_slot, fencing.epoch, fencing.tries + 1, fencing.refused);
-        self.fence(writer_slot, epoch, tries, refused);
+        self.start_fence(writer_slot, epoch, tries, refused);
     }
 
     fn current_fence(&mut self, fence: FenceId) -> Option<&mut FenceAttempt> {
@@ -140,8 +141,8 @@ impl Coordinator {
         self.evaluate_fence_reports();
     }
 
-    /// Handles a node that still honors the current writer's lease. The fence is retried soon, or abandoned
-    /// if all nodes honor the lease.
+    /// Handles a node that refuses the fence because the current writer's lease is still valid. The fence is
+    /// retried soon, or abandoned if every node refuses for this reason.
     pub(super) fn on_fence_leased(&mut self, node: StorageId, fence: FenceId) {
         let up = self.up;
         let Some(fencing) = self.current_fence(fence) else { return };
@@ -194,11 +195,12 @@ impl Coordinator {
         for (txn, promises) in views {
             self.start_recovery_from_fence(txn, ballot, promises);
         }
-        self.activate_if_resolved();
+        self.close_epochs_if_resolved();
     }
 
-    /// Adds a resolved transaction to the epoch closure. `decided` is `None` if the body is unknown, or if
-    /// the transaction is settled but its outcome is forgotten.
+    /// Adds a recovered transaction to the epoch closure, the final list of the older epochs' transactions.
+    /// `decided` is `None` if the transaction's body is unknown, or if it was decided so long ago that its
+    /// outcome is forgotten.
     pub(super) fn on_fenced_txn_resolved(&mut self, txn: TxnId, decided: Option<(TxnOutcome, SharedTxn)>) {
         let outcome = self.resolved.get(&txn).copied();
         let Some(FenceAttempt { phase: FencePhase::Resolve { closure, waiting }, .. }) =
@@ -215,14 +217,14 @@ impl Coordinator {
                 closure.bodies.extend((outcome == TxnOutcome::Commit).then_some(body));
             }
             (None, Some(outcome)) => closure.listed.push((txn, outcome)),
-            // A node has settled the transaction and forgotten its outcome. A new set of reports will show it
-            // as settled.
+            // A node decided the transaction long ago and has forgotten its outcome. Fence again: the new
+            // reports will show that the transaction needs no recovery.
             (None, None) => return self.retry_fence(),
         }
-        self.activate_if_resolved();
+        self.close_epochs_if_resolved();
     }
 
-    fn activate_if_resolved(&mut self) {
+    fn close_epochs_if_resolved(&mut self) {
         let now = self.now;
         let Some(fencing) = self.fencing.as_mut() else { return };
         let FencePhase::Resolve { closure, waiting } = &mut fencing.phase else { return };
@@ -308,8 +310,8 @@ enum ReportedTxn {
     Undecided(BTreeMap<StorageId, Promise>),
 }
 
-/// Returns, per stream, the highest settled position in any report. An epoch that is over on one node is over
-/// on all.
+/// Returns, for each older epoch, the highest sequence number up to which any reporting node knows all
+/// decisions. An epoch that one node reports as completely finished is finished on all.
 fn max_settled(reports: &BTreeMap<StorageId, FenceReport>) -> Vec<(Epoch, Seq)> {
     let mut settled: BTreeMap<Epoch, Seq> = BTreeMap::new();
     for (epoch, seq) in reports.values().flat_map(|report| &report.settled) {
@@ -320,7 +322,8 @@ fn max_settled(reports: &BTreeMap<StorageId, FenceReport>) -> Vec<(Epoch, Seq)> 
     settled.into_iter().filter(|(epoch, _)| over.is_none_or(|over| *epoch >= over)).collect()
 }
 
-/// Returns every transaction of an older epoch that appears in a report and is beyond the settled positions.
+/// Returns the reported transactions of older epochs that the epoch closure must list: those after the
+/// position up to which everything is already decided.
 fn listed(reports: &BTreeMap<StorageId, FenceReport>, closure: &EpochClosure) -> Vec<(TxnId, ReportedTxn)> {
     let all = reports.values().flat_map(|report| report.older.keys().copied());
     let txns: BTreeSet<TxnId> = all.filter(|txn| closure_aborts(closure, *txn)).collect();

@@ -1,12 +1,13 @@
-//! Recovery of an undecided transaction by ballots (RFC 1, section 3). Any node may start one at
-//! any time.
+//! Recovery of an undecided transaction by Paxos ballots (RFC 1, section 3). Any node may start one at any
+//! time.
 //!
-//! A *view* is a quorum of promises. It forces COMMIT if its highest accepted value is COMMIT or, with no
-//! accepted value, if the nodes outside the view could complete a fast commit. Otherwise the outcome is
-//! ABORT.
+//! A *view* is the set of promises from a quorum of storage nodes. It forces COMMIT in two cases: its highest
+//! accepted value is COMMIT, or it has no accepted value and the nodes outside the view could complete a fast
+//! commit. Otherwise the outcome is ABORT.
 //!
-//! CONFLICT-FIRST: before COMMIT is proposed under the second rule, every transaction in the view whose write
-//! intent conflicts with this transaction's writes is recovered, and its ABORT is delivered.
+//! In the second case, conflicts are resolved first (the RFC's rule CONFLICT-FIRST). Before COMMIT is
+//! proposed, every transaction in the view whose write intent conflicts with this transaction's writes is
+//! recovered, and its ABORT is delivered.
 
 use std::collections::BTreeMap;
 
@@ -18,11 +19,12 @@ use crate::wire::{Promise, Request};
 
 pub(super) struct TxnRecovery {
     body: Option<SharedTxn>,
-    /// Whether every node that promised had the body. Only then are their lists of conflicting write intents
-    /// complete.
+    /// Whether every node that sent a promise had the transaction body. Only then are their lists of
+    /// conflicting write intents complete.
     body_sent: bool,
     phase: RecoveryPhase,
-    /// Whether a blocked recovery or a fence needs the outcome, so this recovery must not be cancelled.
+    /// Whether another recovery or a writer slot acquisition is waiting for the outcome, so that this
+    /// recovery must not be cancelled.
     pub(super) required: bool,
     tries: u32,
     /// When the last attempt began.
@@ -34,7 +36,7 @@ enum RecoveryPhase {
     Wait { until: Millis },
     /// Paxos phase 1: collecting promises.
     Prepare { ballot: Ballot, promises: BTreeMap<StorageId, Promise>, since: Millis, sent: Millis },
-    /// COMMIT is forced, but these conflicting transactions must be resolved first.
+    /// The promises require the outcome COMMIT, but these conflicting transactions must be decided first.
     Conflicts { ballot: Ballot, on: Vec<TxnId> },
     /// Paxos phase 2: proposing the value. `blocked` lists the transactions whose write intents block it on
     /// some node.
@@ -87,7 +89,7 @@ impl Coordinator {
             TxnRecovery { body, body_sent: false, phase, required: false, tries: 0, began: self.now },
         );
         if delay == 0 {
-            self.prepare(txn);
+            self.send_prepare(txn);
         }
     }
 
@@ -98,7 +100,8 @@ impl Coordinator {
         }
     }
 
-    /// Starts a recovery with the promises that a fence has already collected.
+    /// Starts recovering a transaction with the Paxos promises that were already collected while fencing its
+    /// epoch.
     pub(super) fn start_recovery_from_fence(
         &mut self,
         txn: TxnId,
@@ -106,9 +109,9 @@ impl Coordinator {
         promises: BTreeMap<StorageId, Promise>,
     ) {
         let body = promises.values().find_map(|promise| promise.body.clone());
-        // A node without the body could neither report conflicting write intents nor reserve the version
-        // slots. If the vote count forces COMMIT, a rival could also be forced to commit there, and the two
-        // would block each other forever.
+        // A node that lacks the transaction body could neither report conflicting write intents nor reserve
+        // the transaction's keys. If the votes then required COMMIT, they could also require it for a
+        // conflicting transaction, and the two would block each other forever.
         let body_sent = promises.values().all(|promise| promise.body.is_some());
         let phase = RecoveryPhase::Prepare { ballot, promises, since: 0, sent: self.now };
         self.recoveries
@@ -116,7 +119,7 @@ impl Coordinator {
         self.evaluate_promises(txn);
     }
 
-    fn prepare(&mut self, txn: TxnId) {
+    fn send_prepare(&mut self, txn: TxnId) {
         let ballot = self.next_ballot();
         let now = self.now;
         let Some(recovery) = self.recoveries.get_mut(&txn) else { return };
@@ -131,13 +134,14 @@ impl Coordinator {
         }));
     }
 
-    /// Restarts all active recoveries, because their replies were counted under older disk generations.
+    /// Restarts all active recoveries after a storage node's disk was replaced, because the replies counted
+    /// so far may include the old disk's.
     pub(super) fn restart_recoveries(&mut self) {
         let asked = |recovery: &TxnRecovery| !matches!(recovery.phase, RecoveryPhase::Wait { .. });
         let all: Vec<TxnId> =
             self.recoveries.iter().filter(|(_, recovery)| asked(recovery)).map(|(txn, _)| *txn).collect();
         for txn in all {
-            self.prepare(txn);
+            self.send_prepare(txn);
         }
     }
 
@@ -175,14 +179,15 @@ impl Coordinator {
             return;
         }
         let Some((value, mut first)) = self.choose_value(recovery, promises) else {
-            return self.prepare(txn);
+            return self.send_prepare(txn);
         };
         first.retain(|holder| !self.resolved.contains_key(&holder.id));
         if first.is_empty() {
             return self.send_accept(txn, ballot, value);
         }
-        // Two conflicting transactions can each be forced to COMMIT in their own view, but not in a shared
-        // view. On such a cycle both restart, and a later view includes all responding nodes.
+        // The promises of two different quorums can require COMMIT for each of two conflicting transactions,
+        // which then wait for each other. A single quorum cannot require both. So on such a cycle both
+        // recoveries restart, and a later attempt includes all responding nodes.
         let cycle = first.iter().any(|holder| self.waits_for(holder.id, txn));
         if let (false, Some(recovery)) = (cycle, self.recoveries.get_mut(&txn)) {
             recovery.phase =
@@ -203,8 +208,8 @@ impl Coordinator {
         on.contains(&target) || on.iter().any(|next| *next != waiting && self.waits_for(*next, target))
     }
 
-    /// Returns the value to propose and the conflicting transactions to resolve first. Returns `None` if the
-    /// prepare request lacked the body and must be repeated with it.
+    /// Returns the outcome to propose, and the conflicting transactions to decide first. Returns `None` if
+    /// the prepare request was sent without the transaction body and must be repeated with it.
     fn choose_value(
         &self,
         recovery: &TxnRecovery,
@@ -235,7 +240,8 @@ impl Coordinator {
         let Some(recovery) = self.recoveries.get_mut(&txn) else { return };
         let body = recovery.body.clone();
         if value == TxnOutcome::Commit && body.is_none() {
-            // Some node accepted COMMIT and therefore has the body. Retry until that node responds.
+            // Proposing COMMIT needs the transaction body. Some node accepted COMMIT and therefore has it, so
+            // retry until that node responds.
             return self.back_off(txn);
         }
         let (accepted, blocked) = (NodeSet::default(), Vec::new());
@@ -285,7 +291,8 @@ impl Coordinator {
     }
 
     /// Ends the recovery of a transaction whose outcome was decided long ago and forgotten. It has no write
-    /// intents left, but it may have committed, so recoveries that waited for it need a fresh view.
+    /// intents left, but it may have committed, so the recoveries that waited for it must collect new
+    /// promises.
     pub(super) fn on_outcome_forgotten(&mut self, txn: TxnId) {
         if self.recoveries.remove(&txn).is_some() {
             self.unblock_recoveries(txn, TxnOutcome::Commit);
@@ -303,7 +310,7 @@ impl Coordinator {
         }));
         self.out.push(CoordinatorAction::Resolved(txn, outcome));
         if self.open.contains_key(&txn) {
-            self.decide_own(txn, outcome);
+            self.decide_own_txn(txn, outcome);
         }
         self.unblock_recoveries(txn, outcome);
         self.on_fenced_txn_resolved(txn, recovery.body.map(|body| (outcome, body)));
@@ -323,10 +330,10 @@ impl Coordinator {
             let ballot = *ballot;
             on.retain(|other| *other != txn);
             let clear = on.is_empty();
-            // A committed transaction may have filled a version slot that this one writes. Only a fresh view
-            // can show that.
+            // If `txn` committed, it may have written the same key version as the waiting transaction. Only
+            // new promises can show that.
             if outcome == TxnOutcome::Commit {
-                self.prepare(id);
+                self.send_prepare(id);
             } else if clear {
                 self.send_accept(id, ballot, TxnOutcome::Commit);
             }
@@ -347,7 +354,7 @@ impl Coordinator {
         for txn in due {
             let Some(recovery) = self.recoveries.get_mut(&txn) else { continue };
             match &mut recovery.phase {
-                RecoveryPhase::Wait { until } if *until <= now => self.prepare(txn),
+                RecoveryPhase::Wait { until } if *until <= now => self.send_prepare(txn),
                 RecoveryPhase::Prepare { sent, .. } | RecoveryPhase::Accept { sent, .. }
                     if now.saturating_sub(*sent) >= RESEND_MS =>
                 {

@@ -28,17 +28,18 @@ const WINDOW_FRAGMENTS: u64 = 8;
 struct NodeUploadProgress {
     acked: u64,
     sent: u64,
-    /// Whether a probe for the node's stored length is outstanding. Nothing is sent until it is answered.
+    /// Whether the node has been asked how many bytes it has stored and has not answered yet. No fragments
+    /// are sent until it does.
     probing: bool,
-    /// Whether the node refused the payload. Until the next probe, its acknowledgements refer to earlier
-    /// fragments and are ignored.
+    /// Whether the node refused the payload. Its acknowledgements then refer to fragments sent earlier, and
+    /// are ignored until it is asked for its stored length again.
     refused: bool,
     /// Time of the last message to or from the node.
     at: Millis,
 }
 
 impl NodeUploadProgress {
-    /// Returns the state of a node that is being probed for its stored length.
+    /// Returns the upload state of a node that has just been asked how many bytes it has stored.
     fn probing(now: Millis) -> NodeUploadProgress {
         NodeUploadProgress { probing: true, at: now, ..NodeUploadProgress::default() }
     }
@@ -52,7 +53,8 @@ struct PayloadUpload {
     txn: Option<TxnId>,
     outcome: Option<TxnOutcome>,
     nodes: [NodeUploadProgress; NODES_MAX],
-    /// The highest length that each node has acknowledged. Only exceeding it counts as progress.
+    /// The most bytes that each node has ever acknowledged. An acknowledgement counts as progress only if it
+    /// exceeds this.
     max_acked: [u64; NODES_MAX],
 }
 
@@ -139,8 +141,8 @@ impl PayloadUploads {
             upload.nodes[usize::from(node.0)] = NodeUploadProgress::default();
         }
     }
-    /// Handles a node that cannot vote because it lacks the payload. If it had acknowledged all of it, it is
-    /// probed again.
+    /// Handles a node that cannot vote because it lacks a large transaction's payload. If the node had
+    /// acknowledged the whole payload, it is asked again how much it has.
     pub(super) fn on_payload_missing(
         &mut self,
         node: StorageId,
@@ -163,7 +165,7 @@ impl PayloadUploads {
                 NodeUploadProgress { refused: true, at: now, ..NodeUploadProgress::default() };
         }
     }
-    /// Sends as many fragments as fit in the node's window.
+    /// Sends payload fragments to the node until its limit of unacknowledged fragments is reached.
     fn fill_window(&mut self, node: StorageId, now: Millis, out: &mut Vec<CoordinatorAction>) {
         let (index, fragment_bytes) = (usize::from(node.0), self.fragment_bytes as u64);
         let in_flight =
@@ -244,7 +246,8 @@ impl Coordinator {
             } else if upload.outcome == Some(TxnOutcome::Abort) {
                 self.uploads.discard(record, &mut self.out);
             } else if upload.outcome == Some(TxnOutcome::Commit) && missing == 0 {
-                // Disconnected nodes fetch the payload from their peers.
+                // The upload can end now: nodes that are disconnected will fetch the payload from their
+                // peers.
                 self.uploads.payloads.remove(&record);
             }
         }
@@ -264,8 +267,8 @@ impl Coordinator {
         }
     }
 
-    /// Probes nodes that have not responded, because a message may have been lost or a refusal may have
-    /// ended.
+    /// Asks unresponsive nodes how much of the payload they have, because a message may have been lost, or a
+    /// node that refused the payload may now accept it.
     fn probe_stalled_nodes(&mut self, record: BulkPayloadId) {
         let now = self.now;
         let Some(upload) = self.uploads.payloads.get_mut(&record) else { return };

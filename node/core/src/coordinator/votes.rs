@@ -29,13 +29,14 @@ impl Coordinator {
         self.tally_votes(txn);
     }
 
-    /// Counts the fast votes of one of this instance's proposals and advances it if possible.
+    /// Counts the first-round votes on one of this instance's proposals, and decides it or starts the next
+    /// round if possible.
     pub(super) fn tally_votes(&mut self, txn: TxnId) {
         let Some(open) = self.open.get_mut(&txn) else { return };
         let fast = match open.phase {
             ProposalPhase::Fast => true,
-            // Fast votes can still decide during the second round. With enough rejects, that round also ends
-            // in ABORT.
+            // Late first-round votes can still decide the proposal during the second round. If there are
+            // enough rejects, the second round ends in ABORT too.
             ProposalPhase::SecondRound { .. } => false,
             ProposalPhase::Recovering | ProposalPhase::Decided(_) => return,
         };
@@ -46,9 +47,9 @@ impl Coordinator {
         let waited = self.now.saturating_sub(open.since);
         let able = self.up.difference(open.unable).len();
         if accepts >= f {
-            self.decide_own(txn, TxnOutcome::Commit);
+            self.decide_own_txn(txn, TxnOutcome::Commit);
         } else if self.quorum.fast_abort().is_some_and(|enough| rejects >= enough) {
-            self.decide_own(txn, TxnOutcome::Abort);
+            self.decide_own_txn(txn, TxnOutcome::Abort);
         } else if !fast {
             // Wait for the second round.
         } else if rejects > n - f && accepts + unseen < q {
@@ -58,10 +59,11 @@ impl Coordinator {
         } else if self.up.len() >= q
             && (waited >= STUCK_TIMEOUT_MS && coming == 0
                 || waited >= UNABLE_TIMEOUT_MS && able < q
-                // Without a write quorum of votes, a ballot would not get a quorum either.
+                // Start recovery only once a write quorum has voted, because otherwise the recovery would not
+                // reach a quorum either.
                 || waited >= SPLIT_VOTE_TIMEOUT_MS && accepts + rejects >= q)
         {
-            self.recover_own(txn, 0);
+            self.recover_own_txn(txn, 0);
         }
     }
 
@@ -87,7 +89,7 @@ impl Coordinator {
         }
         accepted.add(node);
         if accepted.len() >= self.quorum.write() {
-            self.decide_own(txn, value);
+            self.decide_own_txn(txn, value);
         }
     }
 
@@ -116,7 +118,7 @@ impl Coordinator {
         };
         blocked.add(node);
         if self.quorum.nodes() - blocked.len() < self.quorum.write() {
-            self.recover_own(txn, 0);
+            self.recover_own_txn(txn, 0);
         }
     }
 
@@ -125,10 +127,10 @@ impl Coordinator {
     pub(super) fn defer_to_recoverer(&mut self, txn: TxnId) {
         let Some(since) = self.open.get(&txn).map(|open| open.since) else { return };
         let pause = self.recovery_backoff(0, since);
-        self.recover_own(txn, pause);
+        self.recover_own_txn(txn, pause);
     }
 
-    pub(super) fn recover_own(&mut self, txn: TxnId, delay: Millis) {
+    pub(super) fn recover_own_txn(&mut self, txn: TxnId, delay: Millis) {
         let Some(open) = self.open.get_mut(&txn) else { return };
         if matches!(open.phase, ProposalPhase::Recovering | ProposalPhase::Decided(_)) {
             return;
@@ -147,7 +149,9 @@ impl Coordinator {
 
     pub(super) fn on_settled(&mut self, txn: TxnId, settled: SettledOutcome) {
         match settled {
-            SettledOutcome::Decided(outcome) if self.open.contains_key(&txn) => self.decide_own(txn, outcome),
+            SettledOutcome::Decided(outcome) if self.open.contains_key(&txn) => {
+                self.decide_own_txn(txn, outcome)
+            }
             SettledOutcome::Decided(outcome) => self.finish_recovery(txn, outcome),
             SettledOutcome::Unknown => {
                 self.on_outcome_forgotten(txn);
@@ -161,7 +165,7 @@ impl Coordinator {
         }
     }
 
-    pub(super) fn decide_own(&mut self, txn: TxnId, outcome: TxnOutcome) {
+    pub(super) fn decide_own_txn(&mut self, txn: TxnId, outcome: TxnOutcome) {
         let Some(open) = self.open.get_mut(&txn) else { return };
         if matches!(open.phase, ProposalPhase::Decided(_)) {
             return;
@@ -186,9 +190,9 @@ impl Coordinator {
         self.unblock_recoveries(txn, outcome);
     }
 
-    /// Applies the decided prefix of this instance's stream, as far as its dependencies are applied here. A
-    /// transaction may have read a row that is ahead of the feed, and a snapshot must not show an effect
-    /// without its cause.
+    /// Applies this instance's decided transactions to its cache in sequence, stopping at one whose
+    /// dependencies are not applied yet. A transaction may have read a row from storage that the change feed
+    /// has not delivered yet, and a snapshot must not show an effect without its cause.
     pub(super) fn apply_decided_prefix(&mut self) {
         let mut hole: Option<TxnId> = None;
         while let Some(first) = self.open.first_entry() {

@@ -19,7 +19,8 @@ const NO_QUORUM_RETRY_MS: Millis = 50;
 /// Maximum number of unfinished commits; further ones fail immediately. The session limit is lower, but
 /// commits whose clients have given up count too.
 const UNFINISHED_MAX: usize = 10_000;
-/// How long a storage node's refusal of proposals is assumed to hold before proposals are tried again.
+/// How long a storage node is assumed to keep refusing proposals after its last refusal. After that,
+/// proposals are tried again.
 const UNABLE_EXPIRY_MS: Millis = 1_500;
 /// How long storage nodes must have refused proposals before commits fail immediately. A brief refusal often
 /// only means that a decision is about to arrive.
@@ -77,7 +78,7 @@ impl<C> PendingCommits<C> {
         self.proposed.insert(self.next, waiting);
         proposal
     }
-    /// Returns the dependency vector of each pending commit.
+    /// Returns, for each pending commit, the version vector of the transactions that it has seen.
     pub(super) fn deps(&self) -> impl Iterator<Item = &VersionVector> {
         let parked = self.parked.iter().map(|(_, waiting)| waiting);
         self.proposed.values().chain(parked).map(|waiting| &waiting.proposal.deps)
@@ -88,8 +89,8 @@ impl<C> PendingCommits<C> {
             waiting.deadline = now + self.timeout;
         }
     }
-    /// Removes the commits that have timed out. Returns their requesters, with the ticket of those that the
-    /// coordinator has.
+    /// Removes the commits that have timed out and returns their requesters. A commit that was submitted to
+    /// the coordinator is returned with its ticket number.
     fn expire(&mut self, now: Millis) -> Vec<(Option<u64>, C)> {
         let late = |waiting: &PendingCommit<C>| waiting.deadline <= now;
         let proposed = self.proposed.extract_if(.., |_, waiting| late(waiting));
@@ -105,7 +106,8 @@ pub(super) struct NodeRefusals {
     pub(super) last: Option<String>,
     /// Per node, its current refusal of proposals.
     unable: Vec<Option<NodeRefusal>>,
-    /// When the next probe may be proposed while too many nodes refuse.
+    /// While too many nodes refuse proposals, the time at which the next commit may be sent to test whether
+    /// they have recovered.
     probe_at: Millis,
 }
 
@@ -127,7 +129,7 @@ impl NodeRefusals {
         NodeRefusals { last: None, unable: (0..quorum.nodes()).map(|_| None).collect(), probe_at: 0 }
     }
     /// Clears a node's refusal after it has voted.
-    pub(super) fn mark_able(&mut self, node: StorageId) {
+    pub(super) fn clear_refusal(&mut self, node: StorageId) {
         self.unable[usize::from(node.0)] = None;
     }
     /// Records that a node refuses proposals. Returns whether the reason differs from the previous one.
@@ -237,7 +239,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         }
         let own = self.coordinator.stream();
         for txn in blockers.into_iter().filter(|txn| Some(txn.stream()) != own) {
-            self.resolve(txn, out);
+            self.recover_blocking_txn(txn, out);
         }
     }
 

@@ -47,13 +47,13 @@ pub(super) struct WriterState {
     /// The highest epoch known to be granted or held.
     highest_epoch: Epoch,
     acquire_after: Millis,
-    /// The last epoch whose acquisition was logged. An epoch can take many attempts while an old lease
-    /// expires.
+    /// The last epoch whose acquisition was logged. It prevents repeated log lines, because acquiring an
+    /// epoch can take many attempts while an old lease expires.
     logged_epoch: Epoch,
     /// When the acquisition started, and when it was last logged as slow.
     acquiring_since: Option<(Millis, Millis)>,
-    /// When the previous writer's loss was detected, its name, and the reason. The next field is the epoch
-    /// that follows it.
+    /// When the loss of the previous writer was detected, that writer's name, and the reason.
+    /// `previous_writer_epoch` is the epoch that succeeds that writer.
     previous_writer: Option<(Millis, Option<String>, WriterLossReason)>,
     previous_writer_epoch: Epoch,
     /// Minimum and maximum time without a writer after a loss, to simulate Aurora's failover time.
@@ -82,7 +82,7 @@ pub(super) struct PendingStepDown<H> {
 }
 
 impl<A: ReplyHandles> InstanceStateMachine<A> {
-    /// Returns this instance's stream if it holds a writer slot that is open for writing.
+    /// Returns this instance's writer slot and epoch, if it is ready to accept writes.
     pub fn writer_slot(&self) -> Option<StreamId> {
         match self.writer_state.phase {
             WriterSlotPhase::Open(stream) => Some(stream),
@@ -130,8 +130,8 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             ClusterMode::SingleMaster => {
                 let old_holder = self.election.holder(SINGLE_MASTER_SLOT);
                 let Some(epoch) = self.election.campaign(self.now) else { return };
-                // Record the previous writer only once, because a long failover delay outlasts the storage
-                // nodes' memory of it.
+                // Record the previous writer only once per epoch, because the storage nodes may forget that
+                // instance during a long failover delay.
                 if self.writer_state.failover_delay.1 == 0 || self.writer_state.previous_writer_epoch != epoch
                 {
                     let before = old_holder.and_then(|holder| self.election.instance(holder.incarnation));
@@ -166,7 +166,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
     }
 
     /// Returns whether the simulated failover delay is still running. All candidates compute the same delay,
-    /// so the best one still goes first.
+    /// so the highest-ranked one still campaigns first.
     fn is_failover_delayed(&self, writer: u64) -> bool {
         let (min_ms, max_ms) = self.writer_state.failover_delay;
         let Some((since, Some(_), _)) = &self.writer_state.previous_writer else { return false };
@@ -194,8 +194,8 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         self.writer_state.phase = WriterSlotPhase::Opening(stream);
     }
 
-    /// Schedules a retry after losing to a competing promise or grant, with jitter to avoid colliding with
-    /// the rival again.
+    /// Schedules a retry after another instance prevented the acquisition of the writer slot. The delay is
+    /// random, to avoid colliding with that instance again.
     pub(super) fn on_acquire_failed(&mut self, granted: Epoch) {
         self.writer_state.highest_epoch = self.writer_state.highest_epoch.max(granted);
         self.writer_state.acquire_after = self.now + 10 + self.jitter() % 40;
@@ -245,7 +245,8 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
     }
     pub(super) fn prepare_succession(&mut self, me: bool) {
         match me {
-            // Cancel any cooldown, even from this instance's own recent step-down.
+            // This instance is the named successor, so it may campaign immediately, even if it stepped down
+            // recently.
             true => self.writer_state.acquire_after = self.now,
             false => self.election.defer_to_successor(self.now),
         }

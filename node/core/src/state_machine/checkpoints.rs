@@ -1,9 +1,9 @@
-//! Row store checkpoints for base backups (`docs/rfcs/0012-base-backups.md`). A checkpoint must include every commit
-//! that was acknowledged when it was requested.
+//! Decides when a storage node's rows are recent enough for a base backup (`docs/rfcs/0012-base-backups.md`).
+//! Such a state, a *checkpoint*, must include every commit that was acknowledged when it was requested.
 //!
-//! This works like a linearizable read ([`crate::read_index`]): a read quorum of members reports its
-//! transactions, and any vector in this node's row store that covers them is a valid checkpoint. No agreement
-//! is needed, and no write waits.
+//! This works like a linearizable read ([`crate::read_index`]): a read quorum of storage nodes reports its
+//! transactions, and the row store is ready once it has applied them all. No agreement is needed, and no
+//! write waits.
 
 use super::{StorageAction, StorageStateMachine};
 use crate::coordinator::Millis;
@@ -11,12 +11,13 @@ use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::read_index;
 use crate::wire::Request;
 
-/// A checkpoint request fails after this time.
+/// A base backup request fails if the row store has not caught up with all acknowledged commits within this
+/// time.
 pub(super) const CHECKPOINT_TIMEOUT_MS: Millis = 8_000;
 
 impl StorageStateMachine {
-    /// Requests a checkpoint. The result is a [`StorageAction::CheckpointReady`] or
-    /// [`StorageAction::CheckpointFailed`] with this id.
+    /// Starts waiting for the row store to include every commit acknowledged so far, for a base backup. The
+    /// result is a [`StorageAction::CheckpointReady`] or [`StorageAction::CheckpointFailed`] with this id.
     pub fn request_checkpoint(&mut self, requester: u64) {
         self.checkpoints.enqueue(requester, self.now);
     }
@@ -49,7 +50,7 @@ impl StorageStateMachine {
         };
         out.extend(reached.into_iter().map(StorageAction::CheckpointReady));
         for requester in self.checkpoints.expire(self.now) {
-            let reason = self.vote_refusal().unwrap_or_else(|| {
+            let reason = self.vote_refusal_reason().unwrap_or_else(|| {
                 "timed out waiting for a read quorum of storage nodes, or for an undecided transaction that no running instance can recover"
                     .to_owned()
             });

@@ -10,7 +10,7 @@ use crate::readmission::{self, CopyStart, JoinContext, Readmission};
 use crate::wire::{Membership, Reply, Request};
 
 impl StorageStateMachine {
-    /// Handles a reply or a generations update from another storage node.
+    /// Handles a reply from another storage node, or its announcement that a disk was replaced.
     pub fn handle_peer_reply(
         &mut self,
         peer: StorageId,
@@ -90,7 +90,7 @@ impl StorageStateMachine {
         self.purge_peers.set(peer, None);
         self.with_readmission(node, out, |join, context| join.peer_down(peer, context));
     }
-    /// Requests the next fragment of a bulk payload after its first `upto` bytes were stored.
+    /// Requests the next fragment of a large transaction's payload, after its first `upto` bytes were stored.
     pub fn on_fragment_stored(
         &mut self,
         record: BulkPayloadId,
@@ -106,7 +106,11 @@ impl StorageStateMachine {
     }
 
     /// Requests missed transactions or payloads from a peer, one request at a time.
-    pub(super) fn fetch_missed(&mut self, node: &mut dyn StorageNodeAccess, out: &mut Vec<StorageAction>) {
+    pub(super) fn fetch_missed_txns(
+        &mut self,
+        node: &mut dyn StorageNodeAccess,
+        out: &mut Vec<StorageAction>,
+    ) {
         // Do not fetch what cannot be stored. A node with too many undecided transactions still fetches,
         // because it needs their decisions.
         let takes = self.is_following() || self.is_member() && self.write_error.is_none();
@@ -114,7 +118,8 @@ impl StorageStateMachine {
             return;
         }
         let request = match self.acceptor.missing_payload(node.rows()) {
-            // Fetch payloads first, because their transactions are unusable without them.
+            // Fetch the payloads of large transactions first, because those transactions cannot be applied
+            // without them.
             Some((record, held)) => self.catch_up.next_pull(record, held, self.now),
             None => self.catch_up.next_fetch(self.acceptor.ordering(), self.now),
         };
@@ -130,7 +135,7 @@ impl StorageStateMachine {
             return None;
         }
         let (others, alike) = (self.catch_up.memberships(), self.catch_up.peers_start_at(&self.durable));
-        let next = membership::next_state(own, self.disk.id, &others, alike, self.disk.random_id)?;
+        let next = membership::next_membership(own, self.disk.id, &others, alike, self.disk.random_id)?;
         Some(StorageAction::PersistMembership(next, self.disk.generation))
     }
     /// Handles the completion of [`StorageAction::PersistMembership`].
@@ -145,11 +150,12 @@ impl StorageStateMachine {
         let joins =
             self.with_readmission(node, out, |join, context| join.on_generation_durable(generation, context));
         if let (None, Membership::Lost(_)) = (joins, membership) {
-            self.join = Some(self.begin_join());
+            self.join = Some(self.begin_readmission());
         }
     }
-    /// Returns the action to leave the volume if another disk has replaced this one, or if the missed history
-    /// is lost and the volume can spare this node.
+    /// Returns the action that makes this node leave the volume and rejoin as a new disk, if necessary. That
+    /// is the case if another disk has replaced this one, or if no peer has the transactions that this node
+    /// missed and the volume can operate without it.
     pub(super) fn leave_if_required(&mut self) -> Option<StorageAction> {
         let behind = self.catch_up.needs_full_copy(self.acceptor.ordering(), self.now);
         let Membership::Member(volume) = self.disk.membership else { return None };
@@ -174,7 +180,7 @@ impl StorageStateMachine {
     fn is_following(&self) -> bool {
         self.join.as_ref().is_some_and(Readmission::is_following)
     }
-    pub(super) fn begin_join(&self) -> Readmission {
+    pub(super) fn begin_readmission(&self) -> Readmission {
         let (quorum, limits) = (self.acceptor.quorum, self.limits.join);
         Readmission::new(
             self.disk.id,
@@ -223,7 +229,7 @@ impl StorageStateMachine {
         out.push(StorageAction::ResetRows(self.applied.clone()));
         self.discard_pending();
         let mut actions = Vec::new();
-        self.acceptor.install(begin, node.rows(), &mut actions);
+        self.acceptor.install_peer_checkpoint(begin, node.rows(), &mut actions);
         for action in actions {
             if let acceptor::AcceptorAction::Feed(items) = action {
                 self.publish_decided(items, out);
@@ -232,7 +238,8 @@ impl StorageStateMachine {
         out.push(StorageAction::SetWriterEpoch(self.writer_epoch()));
         out.push(StorageAction::WriterSlotsChanged);
     }
-    /// Discards the records and feed items that have not reached the log or the row store.
+    /// Discards the buffered log records and decided transactions that have not reached the log or the row
+    /// store.
     fn discard_pending(&mut self) {
         self.log.clear();
         self.unlogged.clear();

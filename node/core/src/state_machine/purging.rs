@@ -1,6 +1,7 @@
-//! Decides when a storage node starts purging, and which history it may delete ([`crate::purge`]).
+//! Decides when a storage node starts purging tombstones, and which old transactions it may delete
+//! ([`crate::purge`]).
 
-use super::{StorageAction, StorageNodeAccess, StorageStateMachine, instances};
+use super::{StorageAction, StorageNodeAccess, StorageStateMachine, query_instances};
 use crate::connected_instances::ConnectedInstances;
 use crate::ids::{StorageId, VersionVector};
 use crate::purge::{PurgeStage, PurgeStatus};
@@ -11,9 +12,11 @@ use crate::purge::{PurgeStage, PurgeStatus};
 pub struct DiskSpaceState {
     /// The row store's durable purge stage.
     pub stage: PurgeStage,
-    /// How far the archive has received the change log from this node, if it has recently.
+    /// The position up to which the backup archive has received this node's changes, or `None` if it has not
+    /// received any recently.
     pub archived: Option<VersionVector>,
-    /// Whether enough reserved space is left for transactions that free space.
+    /// Whether enough of the emergency disk reserve is left to accept transactions that free space, such as
+    /// deletes.
     pub reserve_available: bool,
 }
 
@@ -21,8 +24,8 @@ impl StorageStateMachine {
     pub fn set_space(&mut self, space: DiskSpaceState) {
         self.space = space;
     }
-    /// Returns the vector up to which no storage node or archive needs transaction bodies any more. It is
-    /// empty while a storage node is unavailable.
+    /// Returns the version vector up to which old transactions may be deleted, because neither a storage node
+    /// nor the archive still needs them. It is empty while a storage node is unavailable.
     pub fn history_delivered(&self) -> VersionVector {
         let durable = self.catch_up.durable_everywhere(&self.durable).unwrap_or_default();
         match self.purge_peers.archived(self.space.archived.as_ref()) {
@@ -45,7 +48,7 @@ impl StorageStateMachine {
         let upgraded = |instances: &mut ConnectedInstances| instances.all_support_purge();
         if let Some(stage) = self.purge_peers.next_stage(&self.purge_status())
             && self.is_member()
-            && instances(node, upgraded)
+            && query_instances(node, upgraded)
         {
             out.push(StorageAction::PersistPurgeStage(stage));
         }

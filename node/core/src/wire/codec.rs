@@ -217,7 +217,8 @@ impl Wire for Height {
         read_counter(from, "a height").map(Height)
     }
 }
-/// A sequence number may also be [`OVER`], the settled position of a finished stream.
+/// Decodes a sequence number as a bounded counter, but also allows [`OVER`], which marks a completely
+/// finished epoch.
 impl Wire for Seq {
     fn put(&self, out: &mut WireWriter<'_>) {
         self.0.put(out);
@@ -330,15 +331,16 @@ wire_struct!(BulkPayloadId { incarnation, number });
 wire_struct!(KeyRange { first, last });
 wire_struct!(BulkPayloadRef { record, bytes, ranges });
 
-/// Decodes a write up to its value. Returns the write and the length of the value, which follows in the
-/// input.
+/// Decodes the fields of a write that precede its value. Returns the write and the length of the value, which
+/// follows in the input.
 pub fn read_write_header(from: &mut WireReader) -> Result<(Write, u64), DecodeError> {
     let (key, base) = (Wire::get(from)?, Wire::get(from)?);
     let bytes = if Wire::get(from)? { from.read_uint()? } else { 0 };
     Ok((Write { key, base, value: None }, bytes))
 }
 
-/// Replaces the write count in a large transaction, which carries a payload reference instead.
+/// Encoded in place of the number of writes to mark a large transaction. A reference to its payload follows
+/// instead of the writes.
 const BULK_MARKER: u64 = u64::MAX;
 
 impl Wire for Txn {

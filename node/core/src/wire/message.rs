@@ -7,7 +7,7 @@
 use bytes::Bytes;
 
 use super::codec::{DecodeError, Wire, WireReader, WireWriter, wire_enum, wire_struct};
-use crate::acceptor::{AcceptorCheckpoint, is_plausible};
+use crate::acceptor::{AcceptorCheckpoint, is_plausible_closure};
 use crate::ids::{
     Ballot, BulkPayloadId, Epoch, Incarnation, Key, KeyVersion, Seq, StorageId, StreamPosition, TxnId,
     TxnOutcome, VersionVector, WriterSlot,
@@ -16,8 +16,8 @@ use crate::membership::{DiskGeneration, DiskGenerations, JoinReport};
 use crate::purge::PurgeStatus;
 use crate::txn::SharedTxn;
 
-/// The newest wire version that this build supports. A new message or field is marked with the version
-/// `since` which it exists. Any other change needs a new message.
+/// The newest wire version that this build supports. A new message or field is marked with `since` and the
+/// version that introduced it. Any other change needs a new message.
 ///
 /// Two things are the same in all versions, so that incompatible builds can report the mismatch: a frame
 /// starts with its version, and [`Reply::Refused`] is the byte 2 followed by a string.
@@ -25,8 +25,8 @@ pub const WIRE_VERSION: u8 = 6;
 /// The oldest supported wire version. It must include the previous release's, because upgrades replace one
 /// node at a time.
 pub const WIRE_OLDEST: u8 = 4;
-/// The wire version of stored data and bulk payloads, whatever version the peers use. Changing it needs a new
-/// disk format version.
+/// The wire version in which data on disk and the payloads of large transactions are encoded, whatever
+/// version the peers use. Changing it needs a new disk format version.
 pub const STORED_VERSION: u8 = 4;
 
 /// Identifies the process that opens a connection to a storage node.
@@ -47,27 +47,29 @@ wire_enum!(PeerIdentity { 1 => Instance { name, ordinal, tier, incarnation }, 2 
 pub enum InstanceRole {
     /// The instance holds a writer slot and may write.
     Writer,
-    /// The instance only follows the feed.
+    /// The instance is read-only and applies the writers' changes.
     #[default]
     Reader,
 }
 wire_enum!(InstanceRole { 1 => Writer, 2 => Reader });
 
-/// A node's fast vote on a proposal. Durable before it is sent; never changes.
+/// A storage node's first-round (fast) vote on a proposal. The vote is durable before it is sent, and never
+/// changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Vote {
-    /// No conflict. The transaction now has a write intent on its version slots at this node.
+    /// No conflict. This node now holds a write intent for the key versions that the transaction writes or
+    /// checks.
     Accept,
     /// A key has a newer committed version.
     Stale,
     /// Another undecided transaction has a conflicting write intent.
     Locked { by: TxnId },
-    /// A conflicting transaction is being recovered and has reserved a version slot.
+    /// A conflicting transaction is being recovered, and has reserved one of the same key versions.
     Reserved { by: TxnId },
 }
 wire_enum!(Vote { 1 => Accept, 2 => Stale, 3 => Locked { by }, 4 => Reserved { by } });
 
-/// What a node knows about the outcome of a settled transaction.
+/// What a storage node knows about the outcome of a decided transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SettledOutcome {
     /// The node knows the decision.
@@ -85,7 +87,7 @@ pub struct Promise {
     pub ballot: Ballot,
     /// The node's fast vote, if any: true for accept, false for reject.
     pub vote: Option<bool>,
-    /// The highest classic ballot accepted, and its value.
+    /// The highest Paxos ballot at which the node accepted an outcome, and that outcome.
     pub accepted: Option<(Ballot, TxnOutcome)>,
     /// The transaction body, if the node has it.
     pub body: Option<SharedTxn>,
@@ -94,29 +96,32 @@ pub struct Promise {
 }
 wire_struct!(Promise { txn, ballot, vote, accepted, body, holders });
 
-/// A transaction of an older epoch, as reported in the reply to a fence.
+/// A transaction of a previous writer, as a storage node reports it to the instance that is acquiring the
+/// writer slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FencedTxn {
-    /// The node's promise at the fence's ballot.
+    /// The node's Paxos promise for this transaction, at the ballot of the fence request.
     pub promise: Promise,
     /// The decision, if known.
     pub decided: Option<TxnOutcome>,
 }
 wire_struct!(FencedTxn { promise, decided });
 
-/// Closes all older epochs of a writer slot. Unsettled transactions that it does not list are aborted.
+/// The record that ends all older epochs of a writer slot when a new writer takes over. Undecided
+/// transactions of those epochs that it does not list are aborted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EpochClosure {
     pub writer_slot: WriterSlot,
-    /// The new epoch. All older epochs end with this closure.
+    /// The new epoch, which replaces all older ones.
     pub epoch: Epoch,
     /// The holder of the new epoch.
     pub incarnation: Incarnation,
-    /// The fence's ballot.
+    /// The ballot with which the new writer fenced the older epochs.
     pub ballot: Ballot,
-    /// Per older epoch, the highest position settled on some node of the fencer's quorum.
+    /// For each older epoch, the highest sequence number up to which some node of the new writer's quorum
+    /// knew all decisions.
     pub settled: Vec<(Epoch, Seq)>,
-    /// The known transactions beyond the settled positions, in order, with their outcomes.
+    /// The known transactions after the positions in `settled`, in order, with their outcomes.
     pub listed: Vec<(TxnId, TxnOutcome)>,
     /// The bodies of the committed transactions in `listed`.
     pub bodies: Vec<SharedTxn>,
@@ -135,7 +140,7 @@ impl Wire for EpochClosure {
         let (ballot, settled) = (Wire::get(from)?, Wire::get(from)?);
         let (listed, bodies) = (Wire::get(from)?, Wire::get(from)?);
         let closure = EpochClosure { writer_slot, epoch, incarnation, ballot, settled, listed, bodies };
-        match is_plausible(&closure) {
+        match is_plausible_closure(&closure) {
             true => Ok(closure),
             false => Err(DecodeError::Range { what: "an epoch closure" }),
         }
@@ -154,9 +159,11 @@ pub struct BlockRequest {
     pub bytes_max: u32,
     /// The oldest snapshot to serve. The response must include every version visible from this vector on.
     pub from: VersionVector,
-    /// Whether to return only the newest versions, for a full copy. `from` is then ignored.
+    /// Whether to return only the newest version of each row, for a storage node that copies all rows from a
+    /// peer. `from` is then ignored.
     pub newest: bool,
-    /// The response must include everything up to this vector. The node waits until it does.
+    /// The response must include all transactions up to this version vector. The storage node waits until it
+    /// has applied them.
     pub at_least: VersionVector,
 }
 wire_struct!(BlockRequest { id, start, end, reverse, bytes_max, from, newest, at_least });
@@ -177,7 +184,7 @@ pub struct RowVersions {
 }
 wire_struct!(RowVersions { key, versions });
 
-/// Rows of a contiguous key range, complete as of a vector.
+/// All rows of a contiguous key range, as of one version vector.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowBlock {
     pub id: u64,
@@ -186,7 +193,7 @@ pub struct RowBlock {
     pub end: Option<Key>,
     /// Every row in the range, in key order, with every version that may be needed.
     pub rows: Vec<RowVersions>,
-    /// The vector up to which the block includes all writes.
+    /// The version vector up to which the block includes all writes.
     pub at: VersionVector,
     /// Whether tombstones visible in the request's snapshot may have been purged ([`crate::purge`]).
     pub purged: bool,
@@ -198,7 +205,8 @@ wire_struct!(RowBlock { id, start, end, rows, at } since 6 { purged });
 pub enum FeedItem {
     /// A committed transaction.
     Commit(SharedTxn),
-    /// The writer slot is settled up to this position. Transactions that were not sent were aborted.
+    /// All transactions of the writer slot are decided up to this position. Those that were not sent as
+    /// commits were aborted.
     Advance { writer_slot: WriterSlot, to: StreamPosition },
 }
 impl FeedItem {
@@ -222,7 +230,7 @@ pub struct InstanceInfo {
     pub incarnation: Incarnation,
     /// The role that the instance last reported.
     pub role: InstanceRole,
-    /// The vector that the instance has applied.
+    /// The version vector up to which the instance has applied transactions.
     pub applied: VersionVector,
     /// The last measured replication lag, in microseconds. It is 0 for the single-master writer.
     pub lag_us: u32,
@@ -240,7 +248,7 @@ wire_struct!(InstanceInfo { name, ordinal, tier, incarnation, role, applied, lag
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WriterSlotInfo {
     pub writer_slot: WriterSlot,
-    /// The highest epoch granted. The next field is its holder.
+    /// The highest epoch granted for the writer slot. `incarnation` is the process that holds it.
     pub epoch: Epoch,
     pub incarnation: Incarnation,
     /// True once the older epochs are closed and the holder may write.
@@ -282,39 +290,41 @@ pub enum Request {
     /// An instance's promotion tier and the newest format version that it can read. Sent after the handshake
     /// and on every change.
     InstanceAttributes { tier: u8, reads: u8 },
-    /// Requests a fast vote on the transaction.
+    /// Requests a first-round (fast) vote on the transaction.
     Propose(SharedTxn),
-    /// Paxos phase 2, from the coordinator's second round or from a recoverer. A COMMIT always includes the
-    /// body.
+    /// Paxos phase 2, sent in the coordinator's second round or during recovery. A COMMIT always includes the
+    /// transaction body.
     Accept { txn: TxnId, ballot: Ballot, value: TxnOutcome, body: Option<SharedTxn> },
-    /// Paxos phase 1: requests a promise to reject lower ballots. It includes the body if the recoverer has
-    /// it.
+    /// Paxos phase 1: requests a promise to reject lower ballots. It includes the transaction body if the
+    /// sender has it.
     Prepare { txn: TxnId, ballot: Ballot, body: Option<SharedTxn> },
-    /// Announces the decision. It includes the body if the node may lack it.
+    /// Announces that the transaction committed or aborted. It includes the transaction body if the node may
+    /// lack it.
     Decide { txn: TxnId, outcome: TxnOutcome, body: Option<SharedTxn> },
     /// Requests the writer slot for an incarnation, and a promise to reject older epochs. The ballot applies
     /// to every transaction of those epochs.
     Fence { writer_slot: WriterSlot, epoch: Epoch, incarnation: Incarnation, ballot: Ballot },
-    /// Asks the node to accept an epoch closure.
+    /// Asks the node to accept the record that ends a writer slot's older epochs and starts a new one.
     Activate(EpochClosure),
-    /// Announces that a quorum has accepted the epoch closure, so it is chosen.
+    /// Announces that a quorum has accepted the end of the older epochs, so the new epoch has started.
     Activated(EpochClosure),
     /// Requests the node's committed and pending transactions, for a linearizable read. A writer includes its
     /// writer slot and epoch, and learns whether it has been fenced.
     ReadIndex { id: u64, holds: Option<(WriterSlot, Epoch)> },
-    /// In multi-master mode, asks which read lease holders lack the sender's transaction. Only nodes that
-    /// know it to be committed reply. With `late`, the leases of those holders are no longer renewed.
+    /// In multi-master mode, asks which read lease holders have not applied the sender's transaction. Only
+    /// nodes that know it to be committed reply. If `late` is set, the leases of those holders are no longer
+    /// renewed.
     Readers { txn: TxnId, late: bool },
     /// Reports a reader's applied position, which writers wait for.
     Applied(VersionVector),
-    /// Subscribes to the feed from this vector and cancels any older subscription. `number` counts the
-    /// instance's subscriptions.
+    /// Subscribes to the decided transactions after this version vector, and cancels any older subscription.
+    /// `number` counts the instance's subscriptions.
     Subscribe { number: u64, from: VersionVector },
     /// Cancels the feed subscription.
     Unsubscribe,
     /// Requests a block of rows.
     Read(BlockRequest),
-    /// Requests the outcomes and bodies of these transactions, for a peer or a recoverer.
+    /// Requests the outcomes and bodies of these transactions, for catch-up or transaction recovery.
     Fetch { id: u64, txns: Vec<TxnId> },
     /// Requests a digest of a key range at vector `at`, so that storage nodes can detect corruption. `end` is
     /// exclusive, or `None` if unbounded. With `rows`, the rows are returned too.
@@ -327,20 +337,23 @@ pub enum Request {
     /// Requests a base backup as one file. The archiver sends 0 to get the current rows. A request to the
     /// archiver carries a target time, in milliseconds since 1970.
     BaseBackup(u64),
-    /// Requests a peer's membership and progress, and reports the sender's own.
+    /// Requests a peer's membership state and how far it knows all decisions, and reports the same for the
+    /// sender.
     Status { membership: Membership, settled: Vec<(WriterSlot, Epoch, Seq)> },
-    /// Announces the current disk generations.
+    /// Announces the current disk generation of every storage node. A generation increases when the disk is
+    /// replaced.
     Generations(DiskGenerations),
     /// Announces a new disk for this storage node, and requests a report of all known transactions.
     Join(StorageId, DiskGeneration),
-    /// A joining disk's request for an initial checkpoint. The number is the request id.
+    /// Requests the acceptor state from which a storage node with a new disk starts. The number is the
+    /// request id.
     Base(u64),
     /// A fragment of a bulk payload of `total` bytes, sent before the transaction that references it. An
     /// empty fragment only asks how many bytes the node has.
     Piece { record: BulkPayloadId, total: u64, from: u64, bytes: Bytes },
-    /// Discards a bulk payload that no committed transaction will reference.
+    /// Discards the uploaded payload of a large transaction that will not commit.
     Forget(BulkPayloadId),
-    /// Requests one fragment of a bulk payload from a peer, starting at offset `from`.
+    /// Requests one fragment of a large transaction's payload from a peer, starting at offset `from`.
     Pull { record: BulkPayloadId, from: u64 },
 }
 wire_enum!(Request {
@@ -386,37 +399,41 @@ pub enum Reply {
     Beat { beat: u64, lease: u64 },
     /// The writer slot holders and the connected instances. Sent immediately on a change.
     Topology { writer_slots: Vec<WriterSlotInfo>, instances: Vec<InstanceInfo> },
-    /// A durable fast vote.
+    /// The node's first-round (fast) vote on the transaction, which is already durable.
     Voted { txn: TxnId, vote: Vote },
-    /// Not a vote: the transaction is in recovery here, and this ballot was promised.
+    /// The node does not vote, because the transaction is being recovered and the node has promised this
+    /// ballot.
     InRecovery(TxnId, Ballot),
-    /// Not a vote: the transaction's epoch was superseded by this one.
+    /// The node does not vote, because the given epoch has superseded the transaction's epoch.
     Fenced(TxnId, Epoch),
-    /// Not a vote: the node cannot accept proposals now, because its disk is full or empty, or it is
-    /// overloaded.
+    /// The node does not vote, because it cannot accept proposals now: its disk is full or has no data yet,
+    /// or it is overloaded.
     Unable { txn: TxnId, reason: String },
-    /// The transaction is settled.
+    /// The transaction has already been decided.
     Settled { txn: TxnId, settled: SettledOutcome },
-    /// The value was accepted at the ballot.
+    /// The node accepted this outcome for the transaction at this Paxos ballot.
     Accepted { txn: TxnId, ballot: Ballot, value: TxnOutcome },
     /// The ballot is refused: a higher one was promised.
     Nack { txn: TxnId, ballot: Ballot, promised: Ballot },
     /// COMMIT cannot be accepted at this ballot while these transactions have conflicting write intents here.
     Blocked(TxnId, Ballot, Vec<SharedTxn>),
-    /// COMMIT cannot be accepted at this ballot: a write of the transaction is at or below a committed version.
+    /// COMMIT cannot be accepted at this ballot, because a key that the transaction writes already has a
+    /// committed version with the same or a higher number.
     StaleSlot(TxnId, Ballot),
     /// The reply to `Prepare`.
     Promised(Promise),
-    /// The fence is accepted, with a report on the older epochs.
+    /// The node granted the writer slot and will reject its older epochs. The fields report those epochs'
+    /// transactions.
     FenceOk {
         writer_slot: WriterSlot,
         epoch: Epoch,
         ballot: Ballot,
-        /// Per older epoch, the position up to which this node has settled everything.
+        /// For each older epoch, the sequence number up to which this node knows all decisions.
         settled: Vec<(Epoch, Seq)>,
-        /// Every known transaction of an older epoch beyond those positions.
+        /// Every transaction of an older epoch that the node knows after the positions in `settled`.
         older: Vec<FencedTxn>,
-        /// The epoch closures that this node has accepted for the writer slot, which imply accepted ABORTs.
+        /// The epoch closures (final transaction lists) that this node has accepted for the writer slot.
+        /// Accepting one also accepts ABORT for the transactions that it omits.
         closures: Vec<EpochClosure>,
     },
     /// The fence is refused for now, because the current writer has a lease from this node or may have one
@@ -432,9 +449,10 @@ pub enum Reply {
         /// The highest epoch granted for the writer slot if it went to another incarnation, otherwise 0.
         granted: Epoch,
     },
-    /// The epoch closure was accepted.
+    /// The node accepted the record that ends the writer slot's older epochs.
     ActivateOk { writer_slot: WriterSlot, epoch: Epoch, ballot: Ballot },
-    /// The epoch closure is refused. `promised` is the highest ballot promised.
+    /// The node refused the record that ends the writer slot's older epochs. `promised` is the highest ballot
+    /// that it has promised.
     ActivateNack { writer_slot: WriterSlot, epoch: Epoch, ballot: Ballot, promised: Ballot },
     /// The reply to `ReadIndex`.
     Index {
@@ -448,17 +466,18 @@ pub enum Reply {
         /// The number of the read lease granted with this reply ([`crate::read_leases`]), or 0 for none.
         lease: u64,
     },
-    /// The read lease holders that may lack this transaction, which the node has. Sent with every accept and
-    /// in reply to `Readers`. `earlier` means that the node also has the stream's earlier transactions.
+    /// The read lease holders that may not have applied this transaction. Sent by a node that has the
+    /// transaction, with every accept and in reply to `Readers`. `earlier` means that the node also has the
+    /// writer's earlier transactions of that epoch.
     Readers { txn: TxnId, readers: Vec<Incarnation>, earlier: bool },
     /// Relays another instance's applied position.
     Applied { incarnation: Incarnation, applied: VersionVector },
-    /// The following feed items belong to this subscription.
+    /// The changes that the node sends from now on belong to the subscription with this number.
     Subscribed { number: u64 },
-    /// The next feed items, in order, and the low-water mark.
+    /// The next decided transactions, in apply order, and the oldest snapshot that any instance uses (`low`).
     Feed { items: Vec<FeedItem>, low: VersionVector },
-    /// The requested history is no longer available. The subscriber must drop its cache and continue from
-    /// this vector.
+    /// The requested transactions are no longer available. The subscriber must drop its cache and continue
+    /// from this version vector.
     FeedReset { at: VersionVector },
     /// The reply to `Read`.
     Block(RowBlock),
@@ -471,34 +490,36 @@ pub enum Reply {
     /// The reply to `Digest`.
     DigestIs {
         id: u64,
-        /// The digest of the rows, or `None` if the node has not reached the vector or no longer has its
-        /// versions.
+        /// The digest of the rows, or `None` if the node has not reached the requested version vector or no
+        /// longer has the row versions for it.
         digest: Option<(u64, u64)>,
         /// The rows at the requested vector, if they were requested.
         rows: Vec<RowVersions>,
     },
-    /// The reply to `TimeIndex`, with a vector that the node's row store has reached.
+    /// The reply to `TimeIndex`: a version vector that covers every commit acknowledged before the request,
+    /// and that the node's row store has applied.
     TimeIndexed { id: u64, at: VersionVector },
     /// The next bytes of the requested base backup. An empty value marks the end.
     BaseBackup(Bytes),
     /// The reply to `Status`.
     StatusIs {
         membership: Membership,
-        /// How far the node has settled each stream.
+        /// For each writer slot and epoch, the sequence number up to which the node knows all decisions.
         settled: Vec<(WriterSlot, Epoch, Seq)>,
-        /// The vector that is durable in the node's row store.
+        /// The version vector up to which the node's row store is durable.
         durable: VersionVector,
         writer_slots: Vec<WriterSlotInfo>,
-        /// The epoch closures that opened each writer slot's current epoch, for a peer that missed them.
+        /// For each writer slot, the record that ended its older epochs and started the current one, for a
+        /// peer that missed it.
         closures: Vec<EpochClosure>,
     },
-    /// A member's second reply to `Status`.
+    /// The node's progress toward tombstone purging. A voting member sends it as a second reply to `Status`.
     PurgeStatus(PurgeStatus),
     /// Sent to an instance with the heartbeat reply: the volume purges tombstones, so the instance's cache
     /// may too.
     Purging,
-    /// The disk generations under which all following replies are sent. Sent after `Welcome` and on every
-    /// change.
+    /// The disk generation of every storage node, as known to the sender. It applies to all following
+    /// replies. Sent after `Welcome` and whenever a disk is replaced.
     Generations(DiskGenerations),
     /// The reply to `Join`, with this member's report.
     JoinOk(StorageId, DiskGeneration, JoinReport),
@@ -509,10 +530,10 @@ pub enum Reply {
     /// The reply to `Piece`: how many bytes of the bulk payload the node has. The full length is reported
     /// only once it is durable.
     Held { record: BulkPayloadId, upto: u64 },
-    /// Not a vote: the transaction's bulk payload is missing or incomplete here.
+    /// The node does not vote, because it has not received the complete payload of this large transaction.
     Lacks(BulkPayloadId),
-    /// The node cannot store the bulk payload now because its disk is full or empty, or it lacks a payload
-    /// that was requested.
+    /// The node cannot store a large transaction's payload now, because its disk is full or has no data yet.
+    /// Also sent if the node does not have a requested payload.
     Unheld { record: BulkPayloadId, reason: String },
     /// The reply to `Pull`: a fragment of a bulk payload of `total` bytes.
     Piece { record: BulkPayloadId, total: u64, from: u64, bytes: Bytes },

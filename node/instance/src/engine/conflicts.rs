@@ -13,13 +13,13 @@ use node_core::purge::is_floor;
 use node_core::txn::Write;
 use node_locks::Mutex;
 
-use super::{Engine, is_catalog};
+use super::{Engine, is_catalog_key};
 
 /// Number of conflicts kept. Each has at most `KEYS_MAX` keys.
 const CONFLICTS_MAX: usize = 50;
 const KEYS_MAX: usize = 16;
 
-/// The keys that a transaction wrote, with the heights of their base versions.
+/// The keys that a transaction wrote, each with the version number that it replaced.
 pub(super) type BaseHeights = Vec<(Key, Height)>;
 
 #[derive(Debug)]
@@ -45,7 +45,8 @@ pub struct WriteConflict {
     pub winner: Option<(WriterSlot, Option<Bytes>)>,
 }
 
-/// Returns the keys and base heights to log if the transaction loses a conflict.
+/// Returns the written keys and the version numbers that they replace, to be logged if the transaction loses
+/// a conflict.
 pub(super) fn base_heights(writes: &[Write]) -> BaseHeights {
     let before = |write: &Write| Height(if is_floor(write.base) { 0 } else { write.height().0 - 1 });
     writes.iter().take(KEYS_MAX).map(|write| (write.key.clone(), before(write))).collect()
@@ -55,7 +56,7 @@ impl ConflictLog {
     /// Logs a conflict. Catalog keys are omitted, because those conflicts are retried automatically and
     /// involve no user-visible row.
     pub(super) fn record(&self, mut bases: BaseHeights, single_statement: bool) {
-        bases.retain(|(key, _)| !is_catalog(key));
+        bases.retain(|(key, _)| !is_catalog_key(key));
         if bases.is_empty() {
             return;
         }

@@ -11,7 +11,8 @@ use node_sql::row_store::StoreError;
 use super::{Engine, KILL_POLL};
 use crate::volume_api::Volume;
 
-/// The error for a transaction that was open during a feed reset.
+/// The error for a transaction that was open when the instance had to drop its cache and skip changes that
+/// were no longer available.
 pub(super) const HISTORY_GONE: &str = "the row versions that the transaction reads are no longer available";
 
 /// A fetch in progress, and its result once it has finished.
@@ -24,8 +25,8 @@ struct InFlightFetch {
 }
 
 impl InFlightFetch {
-    /// Returns whether the response will certainly include the gap's first key or, if `near` is set, very
-    /// probably will.
+    /// Returns whether this fetch will certainly return the first key of the uncached range `gap`. If `near`
+    /// is set, it is enough that it very probably will.
     fn covers(&self, gap: &CacheGap, reverse: bool, near: bool) -> bool {
         if self.reverse != reverse {
             return false;
@@ -65,9 +66,10 @@ pub(super) struct InFlightFetches {
 /// The result of handling a cache miss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FetchOutcome {
-    /// The caller installed the response, and `read` was called with the updated cache.
+    /// This session fetched the rows and added them to the cache, and the `read` callback was called with the
+    /// updated cache.
     Read,
-    /// Another session's fetch may have filled the gap, so repeat the lookup.
+    /// Another session's fetch may have cached the missing rows, so repeat the lookup.
     Retry,
 }
 
@@ -77,7 +79,7 @@ pub(super) struct ReadContext<'a> {
     pub(super) volume: &'a dyn Volume,
     pub(super) killed: &'a AtomicBool,
     /// The value of `Engine::resets` when the transaction took its snapshot or first lock, if it has either.
-    /// A reset invalidates both.
+    /// If the counter has changed since, the cache was reset, and the snapshot and locks are invalid.
     pub(super) resets: Option<u64>,
 }
 
@@ -101,9 +103,9 @@ impl Drop for FetchGuard<'_> {
 }
 
 impl Engine {
-    /// Fills a cache gap from storage, or waits for another session that is doing so. `waited` records that
-    /// the caller has already waited for a fetch that only probably covers the gap, which it does at most
-    /// once.
+    /// Fetches an uncached key range from storage, or waits for another session that is doing so. `waited`
+    /// records that the caller has already waited for a fetch that was only likely to cover the range; it
+    /// does that at most once.
     pub(super) fn fetch(
         &self,
         io: ReadContext<'_>,
@@ -117,7 +119,8 @@ impl Engine {
             // Storage no longer keeps the versions that the snapshot needs.
             return Err(StoreError::Conflict { detail: HISTORY_GONE.into() });
         }
-        // Take the low-water mark first, so that every snapshot that reads the response covers it.
+        // Read the oldest open snapshot before starting the fetch, so that no snapshot that later uses the
+        // fetched rows is older than `from`.
         let from = (*self.snapshots.low_water_mark()).clone();
         let mut entries = self.fetches.entries.lock();
         if let Some(in_flight) =

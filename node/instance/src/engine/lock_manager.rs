@@ -1,8 +1,8 @@
 //! The lock manager: a thread-safe wrapper around `node-core`'s lock table that blocks and wakes waiters.
 //!
 //! One mutex guards the table, because a deadlock can involve any keys. A waiter sleeps on the condition
-//! variable of its transaction's *inbox*. The feed thread also uses the inbox to notify a transaction that it
-//! may be doomed.
+//! variable of its transaction's *inbox*. The thread that applies other instances' commits also uses the
+//! inbox, to notify a transaction that it may have to abort.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -18,9 +18,9 @@ use node_sql::row_store::{OpenTransaction, RowLock, TxnOptions};
 
 use super::KILL_POLL;
 
-/// Notification flags. `CHANGED`: a commit changed keys that the transaction has locked, or checked keys that
-/// it has sealed. `FENCED`: the writer slot was lost. `RESET`: the feed was reset, and changes may have been
-/// missed.
+/// Notification flags. `CHANGED`: a commit changed keys that the transaction has locked, or has read checks
+/// on keys that the transaction has sealed against new references. `FENCED`: the instance lost its writer
+/// role. `RESET`: the instance skipped ahead in the change feed, and may have missed changes.
 const CHANGED: u8 = 1;
 pub(super) const FENCED: u8 = 2;
 pub(super) const RESET: u8 = 4;
@@ -42,9 +42,10 @@ struct InboxState {
 pub(super) struct TxnNotifications {
     /// The notification flags. `FENCED` and `RESET` are never cleared.
     pub(super) flags: u8,
-    /// Locked keys that were overwritten, with their new heights. Each is reported once.
+    /// Locked keys that another commit overwrote, with their new version numbers. Each is reported once.
     pub(super) changes: Vec<(Key, Height)>,
-    /// Sealed keys that a committed transaction has checked. Each is reported once.
+    /// Keys that this transaction has sealed against new references, and on which another committed
+    /// transaction has a read check. Each is reported once.
     pub(super) checked: Vec<Key>,
     /// Whether a large transaction with unknown read checks has committed. This is reported once.
     pub(super) any_checked: bool,
@@ -121,7 +122,8 @@ pub(super) struct LockManager {
     next: AtomicU64,
     /// Whether any transaction holds a gap lock.
     any_gap_locks: AtomicBool,
-    /// Whether any transaction has sealed a key.
+    /// Whether any transaction has sealed a key, which makes it conflict with other transactions' read checks
+    /// of that key.
     any_sealed: AtomicBool,
 }
 
@@ -266,7 +268,8 @@ impl LockManager {
         }
     }
 
-    /// Notifies the holders of these keys that a commit has raised them to new heights.
+    /// Notifies the transactions that hold locks on these keys that a commit has written new versions of
+    /// them.
     pub(super) fn notify_changed<'a>(&self, changes: impl Iterator<Item = (&'a Key, Height)>) {
         let inner = self.inner.lock();
         if inner.table.is_empty() {
@@ -292,16 +295,17 @@ impl LockManager {
         }
     }
 
-    /// Subscribes the owner to commits that have checked the key.
+    /// Registers the lock owner to be notified when another transaction commits with a read check on the key.
     pub(super) fn seal(&self, owner: LockOwner, key: &Key) {
         let mut inner = self.inner.lock();
         inner.sealed.entry(owner).or_default().insert(key.clone());
         self.any_sealed.store(true, Ordering::Relaxed);
     }
 
-    /// Notifies the owners that have sealed keys which this commit checked. For a large transaction, whose
-    /// read checks are unknown, all of them are notified.
-    pub(super) fn notify_checked(&self, txn: &Txn) {
+    /// Notifies the transactions that have sealed a key on which the committed `txn` has a read check. The
+    /// read checks of a large transaction are unknown, so every transaction that has sealed any key is
+    /// notified.
+    pub(super) fn notify_read_checks(&self, txn: &Txn) {
         if !self.any_sealed.load(Ordering::Relaxed) {
             return;
         }

@@ -1,9 +1,10 @@
 //! Locking reads and writes. A transaction takes the lock and then reads the newest committed version, which
 //! becomes its *base*.
 //!
-//! No other transaction on this instance can then change the key. A commit on another instance can, and it
-//! dooms this transaction, whose proposal could only be rejected. The feed thread does not know which base
-//! was read, so it posts the key and height to the transaction's inbox, and the transaction compares them.
+//! No other transaction on this instance can then change the key. A commit on another instance can, and this
+//! transaction must then abort, because the storage nodes would reject it. The thread that applies such
+//! commits does not know which version was read. It therefore posts the key and its new version number to the
+//! transaction's inbox, and the transaction compares them with its base.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use node_core::quorum::ClusterMode;
 use node_core::wire::RowVersion;
 use node_sql::row_store::{Isolation, StoreError};
 
-use super::is_catalog;
+use super::is_catalog_key;
 use super::lock_manager::{FENCED, LockWaitResult, RESET, TxnInbox, TxnNotifications};
 use super::reads::next_key;
 use super::txn::{EngineTxn, live_version};
@@ -25,14 +26,15 @@ const LOCK_BYTES: usize = 320;
 /// Memory per uncommitted write, excluding key and value: the lock, the write, its undo entry, and its copies
 /// for the storage nodes.
 const CHANGE_BYTES: usize = 700;
-/// The memory of all transactions is checked whenever one has grown by this much.
+/// The total memory of all transactions is checked whenever one transaction has grown by this much.
 const MEMORY_STEP_BYTES: usize = 256 << 10;
 
 /// A callback that requests a lock for an owner, with a timeout.
 type LockRequestFn<'a> = &'a mut dyn FnMut(&EngineTxn, (LockOwner, &TxnInbox), Duration) -> LockWaitResult;
 
 impl EngineTxn {
-    /// Processes the notifications in the transaction's inbox, and aborts the transaction if they doom it.
+    /// Processes the notifications in the transaction's inbox, and aborts the transaction if they show that
+    /// it can no longer commit.
     pub(super) fn process_notifications(&mut self) -> Result<(), StoreError> {
         let Some((_, inbox)) = &self.owner else { return Ok(()) };
         let TxnNotifications { flags, changes, checked, any_checked } = inbox.take_notifications();
@@ -42,8 +44,8 @@ impl EngineTxn {
         if flags & RESET != 0 {
             return Err(self.abort_with_conflict("changes to locked rows may have been missed".into()));
         }
-        // A sealed key conflicts only while it is still written. If the write was undone, other transactions
-        // may reference the row.
+        // Another transaction's read check conflicts with a sealed key only while this transaction still
+        // writes that key. If the write was rolled back, other transactions may reference the row.
         let mut sealed =
             self.locked.iter().filter(|(_, held)| any_checked && held.sealed).map(|(key, _)| key);
         if checked.iter().chain(&mut sealed).any(|key| self.write_set.get(key).is_some()) {
@@ -59,7 +61,8 @@ impl EngineTxn {
                     overtaken = Some(height);
                 }
                 Some(_) => {}
-                // The key is locked but its base is not recorded yet. `record_lock` compares the heights.
+                // The key is locked, but the version read under the lock is not recorded yet. Save the new
+                // version number for `record_lock` to compare.
                 None => _ = self.notified_heights.insert(key, height),
             }
         }
@@ -95,15 +98,16 @@ impl EngineTxn {
             _ => self.read_newest(key)?,
         };
         if let Some(version) = &version {
-            self.await_feed(version.ver.txn)?;
+            self.wait_until_applied(version.ver.txn)?;
         }
         self.record_lock(key, mode, check, version.as_ref())?;
         Ok(version)
     }
 
-    /// Waits until the feed has reached a version that was read. Storage can be ahead of the feed, and the
-    /// same commit may have changed a row that this transaction has locked, which only the feed reports.
-    pub(super) fn await_feed(&mut self, txn: TxnId) -> Result<(), StoreError> {
+    /// Waits until this instance has applied `txn`, which wrote a row version that was just read from
+    /// storage. Storage can be ahead of the instance, and the same commit may have changed a row that this
+    /// transaction has locked. Only applying the commit reveals that.
+    pub(super) fn wait_until_applied(&mut self, txn: TxnId) -> Result<(), StoreError> {
         let engine = &self.engine;
         if !engine.snapshots.wait_until_visible(txn, engine.config.lease_wait, &self.options.killed) {
             if self.options.killed.load(Ordering::Relaxed) {
@@ -136,11 +140,12 @@ impl EngineTxn {
         self.lock_and_read(key, LockMode::Insert, false, wait, None)
     }
 
-    /// Replaces the lock on an absent key. Under REPEATABLE READ, a gap lock blocks inserts until the
-    /// transaction ends. Gap locks do not affect other instances, so in multi-master mode the key stays
-    /// locked and the commit checks it.
+    /// Replaces the row lock on a key that turned out not to exist. Under REPEATABLE READ it becomes a gap
+    /// lock, which blocks inserts until the transaction ends. Gap locks do not affect other instances, so in
+    /// multi-master mode the key stays locked and the commit verifies that it is unchanged.
     pub(super) fn lock_absent_key(&mut self, key: &Key) -> Result<(), StoreError> {
-        if is_catalog(key) || self.engine.config.mode == ClusterMode::MultiMaster && self.uses_gap_locks() {
+        if is_catalog_key(key) || self.engine.config.mode == ClusterMode::MultiMaster && self.uses_gap_locks()
+        {
             return Ok(());
         }
         if self.uses_gap_locks() {
@@ -189,19 +194,20 @@ impl EngineTxn {
         self.lock_and_read(key, mode, false, self.options.lock_wait, None).map(|_| ())
     }
 
-    /// Locks a key that has never been written, without reading it. The feed reports any concurrent write.
+    /// Locks a key that has never been written, without reading it. If another instance writes the key
+    /// concurrently, this transaction is notified when that commit is applied.
     pub(super) fn lock_new_key(&mut self, key: &Key) -> Result<(), StoreError> {
         self.prepare_to_lock()?;
         self.acquire(key, LockMode::Insert, self.options.lock_wait)?;
         self.record_lock(key, LockMode::Insert, false, None)
     }
 
-    /// Adds a read check for the key, at the version that the transaction has read.
-    pub(super) fn check_key(&mut self, key: &Key) -> Result<(), StoreError> {
+    /// Requires the key to still be at the version that the transaction has read when it commits.
+    pub(super) fn add_read_check(&mut self, key: &Key) -> Result<(), StoreError> {
         if self.locked.get(key).is_some_and(|held| held.check) {
             return Ok(());
         }
-        let read = match is_catalog(key) {
+        let read = match is_catalog_key(key) {
             true => self.catalog_reads.get(key).copied(),
             false if self.has_snapshot() => Some(self.read_snapshot(key)?.as_ref().and_then(live_version)),
             false => None,
@@ -216,8 +222,8 @@ impl EngineTxn {
         Ok(())
     }
 
-    /// Seals a key that the transaction writes, so that it fails if another instance first commits a read
-    /// check of that key.
+    /// Seals a key that the transaction writes: the transaction fails if another instance first commits one
+    /// that depends on that key, such as an insert whose foreign key references it.
     pub(super) fn seal_key(&mut self, key: &Key) -> Result<(), StoreError> {
         if self.engine.config.mode == ClusterMode::SingleMaster {
             return Ok(());
@@ -230,8 +236,9 @@ impl EngineTxn {
         Ok(())
     }
 
-    /// Writes, unchanged, the rows that were locked with the intent to write and have not been written. A lock is otherwise
-    /// only a check in the vote, and two checks of one row do not conflict.
+    /// Rewrites, with their current values, the rows that were locked for update but not modified. Otherwise
+    /// such a lock would be only a read check at commit, and two instances' read checks of one row do not
+    /// conflict.
     pub(super) fn rewrite_locked_rows(&mut self) -> Result<(), StoreError> {
         let unwritten = |(key, held): &(&Key, &locked_keys::LockedKey)| {
             held.for_update && self.write_set.get(key).is_none()
@@ -250,7 +257,7 @@ impl EngineTxn {
             return Err(StoreError::ReadOnly);
         }
         if !self.are_prepared_locks_current() {
-            self.lock_prepared()?;
+            self.restore_prepared_locks()?;
         }
         self.before_current_read()
     }
@@ -321,11 +328,11 @@ impl EngineTxn {
     /// Returns an error if `more` additional bytes would exceed the transaction's size limit or the
     /// instance's memory.
     ///
-    /// Writes count as a client would count them: the key and value bytes of rows and index entries. Keys
-    /// that are only locked count with the memory that they use.
+    /// The size of a write is the key and value bytes of its rows and index entries, as a client would
+    /// measure it. The size of a key that is only locked is the memory that the lock uses.
     pub(super) fn enforce_size_limits(&mut self, more: usize) -> Result<(), StoreError> {
         let (changed, changed_bytes) = self.write_set.key_stats();
-        // Every changed key is locked.
+        // Changed keys are locked too, so subtract them to count the keys that are only locked.
         let locked = (self.locked.len() - changed + self.gap_lock_count) * LOCK_BYTES + self.locked_key_bytes
             - changed_bytes;
         let limit = self.options.limit.bytes();

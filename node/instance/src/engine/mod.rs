@@ -1,11 +1,12 @@
 //! An instance's transaction engine: its cache, locks and transactions.
 //!
-//! The volume thread feeds the [`Engine`], and `node-sql` reads and writes through [`EngineStore`]. Only
-//! `EngineStore` references the volume, so the volume thread can own the engine.
+//! The thread that communicates with the storage nodes (the volume thread) applies committed transactions to
+//! the [`Engine`], and `node-sql` reads and writes through [`EngineStore`]. Only `EngineStore` references the
+//! volume, so the volume thread can own the engine without a reference cycle.
 //!
 //! Lock order: in-flight fetches, the cache, then one of snapshots, row locks, or a transaction's inbox. None
-//! of these is held across a fetch, a row lock wait or a call to the volume. Only the table of prepared
-//! transactions is, and it comes before all of them.
+//! of these is held across a fetch, a row lock wait or a call to the volume. The lock on the table of
+//! prepared transactions may be held across those, and is taken before all the others.
 
 mod conflicts;
 mod fetches;
@@ -42,12 +43,13 @@ use self::snapshots::SnapshotRegistry;
 
 pub use self::store::EngineStore;
 
-/// The feed is applied in batches of this many transactions, so that readers can run in between.
+/// Committed transactions are applied to the cache in batches of this size, so that readers can run in
+/// between.
 const APPLY_BATCH_TXNS: usize = 32;
-/// A committing transaction uses this many halves of its counted memory (2.5 times), because both its write
-/// set and the encoded proposal exist. Measured with 1 kB rows.
+/// A transaction's peak memory during commit, in halves of its accounted size: 5 means 2.5 times. The write
+/// set and its encoded copy exist at the same time. Measured with 1 kB rows.
 pub(crate) const COMMIT_MEMORY_HALVES: usize = 5;
-/// How often a waiting session polls its kill flag, which has no notification.
+/// How often a waiting session checks whether it was killed. Setting the kill flag does not wake the session.
 pub(crate) const KILL_POLL: Duration = Duration::from_millis(50);
 
 /// The engine's startup configuration.
@@ -62,8 +64,8 @@ pub struct EngineConfig {
     pub memory_bytes: usize,
     /// Memory for the writes and locks of all open transactions. A statement that exceeds it fails.
     pub transactions_bytes: usize,
-    /// How long a read waits for the writer lease to be renewed, or for the feed to reach a version read from
-    /// storage.
+    /// How long a read waits for the writer lease to be renewed, or for the instance to apply the commit that
+    /// wrote a row read from storage.
     pub lease_wait: Duration,
 }
 
@@ -97,20 +99,20 @@ pub struct Engine {
     snapshots: SnapshotRegistry,
     lock_manager: LockManager,
     sequences: AutoIncrementCounters,
-    /// The held writer slot plus 1, or 0 if none is held.
+    /// The number of the writer slot that this instance holds, plus 1. It is 0 if the instance holds none.
     writer_slot: AtomicU32,
     /// How many times this instance has acquired a writer slot.
     term: AtomicU64,
     prepared: PreparedTxns,
-    /// Increases with every feed reset that may have skipped changes.
+    /// Increases whenever the cache is reset and changes may have been skipped.
     resets: AtomicU64,
     catalog_version: AtomicU64,
     /// Set while a catalog change is being published and `catalog_version` does not include it yet.
     publishing_catalog: AtomicBool,
     /// Serializes changes to the applied position.
     applying: Mutex<()>,
-    /// The first and last keys of this instance's transactions that released their locks with an unknown
-    /// outcome.
+    /// The first and last written key of each local transaction that released its locks before its outcome
+    /// was known.
     in_doubt: Mutex<HashSet<(Key, Key)>>,
     /// Approximate memory used by open transactions.
     transactions_bytes: AtomicUsize,
@@ -149,8 +151,8 @@ impl Engine {
         }
     }
 
-    /// Applies feed items in order, including this instance's own commits. Items that were already applied
-    /// are skipped.
+    /// Applies decided transactions to the cache in order, including this instance's own commits. Those that
+    /// were already applied are skipped.
     pub fn apply(&self, items: &[FeedItem]) {
         let _one = self.applying.lock();
         for batch in items.chunks(APPLY_BATCH_TXNS) {
@@ -158,8 +160,8 @@ impl Engine {
         }
     }
 
-    /// Returns a counter that increases with every catalog change. A caller that has seen the new row in a
-    /// snapshot gets the new version.
+    /// Returns a counter that increases with every catalog change. A caller whose snapshot already shows a
+    /// catalog change always gets a value that includes it.
     pub(crate) fn catalog_version(&self) -> u64 {
         while self.publishing_catalog.load(Ordering::Acquire) {
             std::thread::yield_now();
@@ -221,35 +223,38 @@ impl Engine {
                 }
             }
             cache.evict(self.cache_budget());
-            // Notify lock holders before the new rows become readable. A transaction that has locked one row
-            // and then reads another row of the same commit must learn with that read that it is doomed.
-            for txn in new.iter().filter(|txn| self.is_from_other_writer(txn) || self.take_in_doubt(txn)) {
+            // Notify lock holders before the new rows become readable. If a commit changed a row that a
+            // transaction has locked, that transaction must learn that it has to abort no later than when it
+            // reads another row of the same commit.
+            for txn in new.iter().filter(|txn| self.is_from_other_writer(txn) || self.take_in_doubt_txn(txn))
+            {
                 self.lock_manager.notify_changed(txn.writes.iter().map(|write| (&write.key, write.height())));
                 txn.bulk.iter().for_each(|bulk| self.lock_manager.notify_ranges_changed(&bulk.ranges));
-                self.lock_manager.notify_checked(txn);
+                self.lock_manager.notify_read_checks(txn);
             }
             cache.applied().clone()
         });
         let mut writes = new.iter().flat_map(|txn| &txn.writes);
         let mut ranges = new.iter().filter_map(|txn| txn.bulk.as_ref()).flat_map(|bulk| &bulk.ranges);
-        if !writes.any(|write| is_catalog(&write.key)) && !ranges.any(|of| is_catalog(&of.first)) {
+        if !writes.any(|write| is_catalog_key(&write.key)) && !ranges.any(|of| is_catalog_key(&of.first)) {
             return self.snapshots.publish(&applied);
         }
         self.publishing_catalog.store(true, Ordering::SeqCst);
         self.snapshots.publish(&applied);
-        // Increment after publishing, so that a session that sees the new version also sees the new rows.
+        // Increment the catalog version after publishing the rows, so that a session that sees the new
+        // version also sees the new rows.
         self.catalog_version.fetch_add(1, Ordering::Release);
         self.publishing_catalog.store(false, Ordering::Release);
     }
 
-    /// Drops all cached rows and continues from `at`, because the history up to there is no longer available.
-    /// Open transactions that may have missed a change are doomed.
+    /// Drops all cached rows and skips ahead to `at`, because the transactions up to there are no longer
+    /// available. Open transactions that may have missed a change will be aborted.
     pub fn reset(&self, at: &VersionVector) {
         let _one = self.applying.lock();
-        let missed = !self.snapshots.published().covers(at);
+        let missed = !self.snapshots.latest_vector().covers(at);
         if missed {
-            // Increment before the cache changes, so that a read that finds new rows under an old snapshot
-            // detects the reset.
+            // Increment the reset counter before the cache changes, so that a read that finds new rows under
+            // an old snapshot detects the reset.
             self.resets.fetch_add(1, Ordering::SeqCst);
         }
         let applied = self.update_cache(|cache| {
@@ -259,8 +264,8 @@ impl Engine {
         if missed {
             self.lock_manager.notify_all(RESET);
             self.snapshots.reset(&applied);
-            // Increment again, for transactions that read the counter in between and still got an old
-            // snapshot.
+            // Increment the reset counter again, for transactions that read it during the reset and still got
+            // an old snapshot.
             self.resets.fetch_add(1, Ordering::SeqCst);
         } else {
             self.snapshots.publish(&applied);
@@ -268,7 +273,7 @@ impl Engine {
         self.catalog_version.fetch_add(1, Ordering::Release);
     }
 
-    /// Enables tombstone purging in the cache, once the volume purges.
+    /// Enables tombstone purging in the cache. Called once the storage nodes have started purging.
     pub fn begin_purging(&self) {
         if !self.cache.read().is_purging() {
             self.cache.write().begin_purging();
@@ -283,13 +288,13 @@ impl Engine {
         }
     }
 
-    /// Returns the applied vector, which a new snapshot would get.
+    /// Returns the version vector of the applied transactions, which is what a new snapshot would see.
     pub fn applied(&self) -> VersionVector {
-        (*self.snapshots.published()).clone()
+        (*self.snapshots.latest_vector()).clone()
     }
 
-    /// Returns the oldest open snapshot, or the applied vector if none is open. Storage must keep the
-    /// versions visible there.
+    /// Returns the oldest open snapshot, or the applied position if none is open. The storage nodes must keep
+    /// the row versions that it can see.
     pub fn low_water_mark(&self) -> VersionVector {
         (*self.snapshots.low_water_mark()).clone()
     }
@@ -304,7 +309,7 @@ impl Engine {
     }
 
     /// Makes the instance read-only after it has lost its writer slot. Open transactions with locks or writes
-    /// are doomed, and lock waiters are woken.
+    /// will be aborted, and lock waiters are woken.
     pub fn fence(&self) {
         self.set_writer_slot(None);
         self.lock_manager.notify_all(FENCED);
@@ -330,7 +335,7 @@ impl Engine {
 
     /// Returns whether this is a local transaction that released its locks before it committed, and stops
     /// tracking it.
-    fn take_in_doubt(&self, txn: &Txn) -> bool {
+    fn take_in_doubt_txn(&self, txn: &Txn) -> bool {
         let mut in_doubt = self.in_doubt.lock();
         if in_doubt.is_empty() {
             return false;
@@ -356,6 +361,6 @@ impl Engine {
 }
 
 /// Returns whether the key belongs to the catalog, which has table id 0.
-fn is_catalog(key: &[u8]) -> bool {
+fn is_catalog_key(key: &[u8]) -> bool {
     key.starts_with(&[0; 4])
 }

@@ -15,7 +15,7 @@ pub(super) struct WriteSet {
     /// written the key.
     undo: Vec<(Key, Option<Option<Bytes>>)>,
     bytes: usize,
-    /// Bytes of the keys of `rows`.
+    /// Total size of the keys in `rows`, in bytes.
     key_bytes: usize,
 }
 
@@ -46,8 +46,8 @@ impl WriteSet {
         };
         self.rows.range::<[u8], _>((Bound::Included(start), end))
     }
-    /// Returns the key and value bytes of all writes. Overwritten values count too, because they are kept for
-    /// savepoints.
+    /// Returns the total size of all written keys and values. Overwritten values count too, because they are
+    /// kept for savepoints.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

@@ -21,25 +21,28 @@ use node_core::storable::KEY_BYTES_MAX;
 use node_locks::Mutex;
 use node_sql::row_store::{HIDDEN_ROW_COUNTER_FLAG, KeyRange, ReadMode, StoreError, StoreTxn, TxnOptions};
 
-use super::is_catalog;
+use super::is_catalog_key;
 use super::lock_manager::TxnInbox;
 use super::store::EngineStore;
 use super::txn::EngineTxn;
 
-/// The hidden table has a reserved id. One index holds the transaction names, and the other holds the changes
-/// by name and key.
+/// Prepared transactions are stored in a hidden table with a reserved id. One index holds the transaction
+/// names, and the other holds the changes by name and key.
 const NAMES_PREFIX: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 1];
 const CHANGES_PREFIX: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 2];
-/// The first byte of a change row gives its kind. `WRITTEN` is followed by the value.
+/// Each change of a prepared transaction is stored as a row whose first byte gives the kind of change.
+/// `WRITTEN` is followed by the new value.
 const DELETED: u8 = 0;
 const WRITTEN: u8 = 1;
-/// The key is only locked and must stay unchanged, such as a table definition.
+/// Marks a key that the prepared transaction only locked and that must stay unchanged, such as a table
+/// definition.
 const LOCKED: u8 = 2;
-/// The row holds an AUTO_INCREMENT counter's id and value, so that the next writer does not reuse the
-/// prepared values.
+/// Marks a row that holds an AUTO_INCREMENT counter's id and value, so that the next writer does not reuse
+/// values that the prepared transaction allocated.
 const COUNTER: u8 = 3;
-/// The key is too long to follow the name in the row's key. The value then holds the key's length, the key
-/// and the change, and the row's key is `NO_TABLE` followed by a sequence number.
+/// Marks a change whose key is too long to be embedded in the hidden row's key. The hidden row's value then
+/// holds the key's length, the key and the change, and the hidden row's key uses `NO_TABLE` and a sequence
+/// number instead.
 const LONG_KEY: u8 = 4;
 const NO_TABLE: [u8; 4] = [u8::MAX; 4];
 
@@ -54,13 +57,14 @@ struct PreparedLocks {
 /// The locks of all prepared transactions.
 #[derive(Debug, Default)]
 pub(super) struct PreparedTxns {
-    /// The writer term of this instance for which the locks have been restored.
+    /// The writer term (one period in which this instance is the writer) in which the prepared transactions'
+    /// locks were last restored.
     term: AtomicU64,
-    /// Whether this multi-master instance holds locks of inherited transactions, which another instance may
-    /// end at any time.
+    /// Whether this multi-master instance holds locks for prepared transactions that were cloned from a
+    /// single-master cluster. Another instance may commit or roll them back at any time.
     inherited: AtomicBool,
-    /// The locks by transaction name. This mutex is first in the lock order, and is held while the rows are
-    /// read so that both stay consistent.
+    /// The locks by transaction name. This mutex is first in the lock order. It is held while the stored
+    /// prepared transactions are read, so that the locks stay consistent with them.
     locked: Mutex<HashMap<Bytes, PreparedLocks>>,
 }
 
@@ -142,7 +146,7 @@ impl EngineTxn {
         prepared.term.load(Ordering::Acquire) == term && !prepared.inherited.load(Ordering::Acquire)
     }
 
-    pub(super) fn lock_prepared(&mut self) -> Result<(), StoreError> {
+    pub(super) fn restore_prepared_locks(&mut self) -> Result<(), StoreError> {
         let engine = self.engine.clone();
         let mut locked = engine.prepared.locked.lock();
         if self.are_prepared_locks_current() {
@@ -153,7 +157,8 @@ impl EngineTxn {
         let another = || EngineTxn::new(engine.clone(), self.volume.clone(), self.options.clone());
         let mut reader = another();
         let names = reader.prepared_names()?;
-        // In single-master mode, all existing locks date from an earlier writer term.
+        // In single-master mode, all existing locks are outdated, because they date from an earlier period in
+        // which this instance was the writer.
         let outdated = locked.extract_if(|name, _| !multi_master || !names.contains(name));
         outdated.for_each(|(_, locks)| engine.lock_manager.release(locks.owner.0));
         engine.prepared.inherited.store(multi_master && !names.is_empty(), Ordering::Release);
@@ -190,7 +195,7 @@ impl EngineTxn {
         PreparedLocks { owner, maybe_ended: ended }
     }
 
-    pub(super) fn prepare_as(&mut self, name: &[u8]) -> Result<(), StoreError> {
+    pub(super) fn prepare_with_name(&mut self, name: &[u8]) -> Result<(), StoreError> {
         self.ensure_active()?;
         self.prepare_to_lock()?;
         // The prepared state is written even for a read-only transaction.
@@ -214,7 +219,7 @@ impl EngineTxn {
             };
             put_change(key, change)?;
         }
-        for key in self.locked.keys().filter(|key| is_catalog(key) && self.write_set.get(key).is_none()) {
+        for key in self.locked.keys().filter(|key| is_catalog_key(key) && self.write_set.get(key).is_none()) {
             put_change(key, Bytes::from_static(&[LOCKED]))?;
         }
         let mut tables: Vec<[u8; 4]> =
@@ -236,8 +241,8 @@ impl EngineTxn {
         outcome
     }
 
-    /// Applies the stored changes if `commit` is set, and deletes their rows. Returns false if no such
-    /// transaction is prepared.
+    /// Commits or rolls back a prepared transaction: applies its stored changes if `commit` is set, and
+    /// deletes the rows that stored them. Returns false if no such transaction is prepared.
     fn end_prepared(&mut self, name: &[u8], commit: bool) -> Result<bool, StoreError> {
         let marker = name_key(name);
         if self.get(&marker, ReadMode::Latest)?.is_none() {
@@ -257,7 +262,7 @@ impl EngineTxn {
 }
 
 impl EngineStore {
-    /// See [`node_sql::store::Store::prepared`].
+    /// Returns the names of the prepared (XA) transactions.
     pub(super) fn prepared_names(&self, options: TxnOptions) -> Result<Vec<Bytes>, StoreError> {
         let mut txn = self.txn(options);
         let mut locked = self.engine.prepared.locked.lock();
@@ -270,8 +275,8 @@ impl EngineStore {
         Ok(names)
     }
 
-    /// See [`node_sql::store::Store::end_prepared`].
-    pub(super) fn end_prepared_as(
+    /// Commits or rolls back the prepared (XA) transaction with this name. Returns false if there is none.
+    pub(super) fn end_prepared_by_name(
         &self,
         name: &[u8],
         commit: bool,

@@ -24,7 +24,7 @@ const BATCH_VISITS: usize = 1024;
 /// Polling interval of a read that waits for the writer lease.
 const LEASE_POLL: Duration = Duration::from_millis(5);
 
-/// The range, direction, row limit and read view of a scan.
+/// The range, direction and row limit of a scan, and which row versions it sees.
 #[derive(Clone, Copy)]
 pub(super) struct ScanRequest<'a> {
     pub(super) start: &'a Key,
@@ -34,12 +34,12 @@ pub(super) struct ScanRequest<'a> {
     pub(super) view: ReadView<'a>,
 }
 
-/// The live rows that a scan found.
+/// The rows that a scan found, excluding deleted ones.
 pub(super) struct ScanResult {
     pub(super) rows: Vec<(Key, RowVersion)>,
     /// Whether the scan reached the end of its range.
     pub(super) exhausted: bool,
-    /// [`Cache::change_count`] when the scan started.
+    /// The cache's change counter ([`Cache::change_count`]) when the scan started.
     pub(super) changes: u64,
 }
 
@@ -52,7 +52,7 @@ struct ScanCursor<'a> {
 }
 
 impl ScanCursor<'_> {
-    fn step(&mut self, cache: &Cache) -> ScanEnd {
+    fn scan_cached_rows(&mut self, cache: &Cache) -> ScanEnd {
         let ScanCursor { request, start, end, rows } = self;
         let full = request.limit.min(rows.len() + BATCH_ROWS);
         let mut visits = 0;
@@ -110,7 +110,7 @@ impl Engine {
         }
     }
 
-    /// Returns the live rows of a range, up to the request's limit.
+    /// Returns the non-deleted rows of a key range, up to the request's limit.
     pub(super) fn read_range(
         &self,
         io: ReadContext<'_>,
@@ -123,13 +123,13 @@ impl Engine {
         let max_bytes = u32::try_from(self.config.cache_bytes / 16).unwrap_or(u32::MAX);
         let mut waited = false;
         loop {
-            let mut ended = cursor.step(&self.cache.read());
+            let mut ended = cursor.scan_cached_rows(&self.cache.read());
             while let ScanEnd::Gap(mut gap) = ended {
                 clip_to_table(&mut gap, request.start, request.reverse);
                 let bytes = (*prefetch).min(max_bytes).max(POINT_BYTES);
                 let mut next = None;
                 let fetched = self.fetch(io, gap, request.reverse, bytes, &mut waited, &mut |cache| {
-                    next = Some(cursor.step(cache));
+                    next = Some(cursor.scan_cached_rows(cache));
                 })?;
                 *prefetch = (*prefetch * 2).min(SCAN_BYTES_MAX);
                 waited &= fetched == FetchOutcome::Retry;
@@ -142,17 +142,17 @@ impl Engine {
         }
     }
 
-    /// Waits until the single-master writer has a valid lease, which proves that what it just read was
-    /// current. Call this after taking the snapshot or reading the row.
-    pub(super) fn await_lease(&self, io: ReadContext<'_>) -> Result<(), StoreError> {
+    /// Waits until the single-master writer has a valid lease, which proves that no other writer has made the
+    /// data just read stale. Call this after taking the snapshot or reading the row.
+    pub(super) fn wait_for_writer_lease(&self, io: ReadContext<'_>) -> Result<(), StoreError> {
         let needed = || self.config.mode == ClusterMode::SingleMaster && self.is_writer();
         if !needed() {
             return Ok(());
         }
         let deadline = Instant::now() + self.config.lease_wait;
         loop {
-            // Read the lease first: an instance that loses its writer slot becomes a reader before the lease
-            // requirement is lifted.
+            // Check the lease before the role. An instance that loses the writer role first becomes a
+            // replica, and only then does the lease check start to pass unconditionally.
             let valid = io.volume.is_lease_valid();
             if !needed() {
                 return Err(StoreError::ReadOnly);
@@ -180,8 +180,8 @@ pub(super) fn next_key(key: &Key) -> Key {
     next.freeze()
 }
 
-/// Limits a fetch to the table (the first four key bytes) in which the scan started, while the scan is in
-/// that table. Rows beyond it are rarely needed.
+/// Limits a read from storage to the table in which the scan started (the first four key bytes), while the
+/// scan is still in that table. Rows of other tables are rarely needed.
 fn clip_to_table(gap: &mut CacheGap, start: &Key, reverse: bool) {
     let Some(table) = start.first_chunk::<4>() else { return };
     if reverse {

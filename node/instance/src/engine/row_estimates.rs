@@ -12,7 +12,8 @@ use node_sql::row_store::KeyRange;
 
 use super::Engine;
 
-/// Ranges of fewer blocks than this are counted on every request.
+/// The rows of a range that spans fewer cache blocks than this are counted on every request instead of
+/// sampled.
 const EXACT_COUNT_BLOCKS: usize = 64;
 /// Sampling releases the cache lock after this many blocks.
 const BATCH_BLOCKS: usize = 1024;
@@ -91,7 +92,8 @@ impl Engine {
                     left > 0
                 });
             match blocks.last() {
-                // The next batch starts with the last block again.
+                // The next batch of cache blocks starts with this batch's last block, so do not count that
+                // block's rows yet.
                 Some((last, before)) if !finished && *last > start => (start, rows) = (last.clone(), *before),
                 _ => break,
             }

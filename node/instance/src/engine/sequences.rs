@@ -12,8 +12,8 @@ struct AutoIncrementCounter {
     last: u64,
     /// Whether the largest value in use has been loaded from the table.
     loaded: bool,
-    /// How many times the table had been renumbered when this counter started. `None` while only prepared
-    /// transactions have set the counter.
+    /// How many times the table's AUTO_INCREMENT numbering had been reset when this counter was created.
+    /// `None` while only prepared (XA) transactions have set the counter.
     renumber_count: Option<u64>,
 }
 
@@ -36,15 +36,15 @@ impl AutoIncrementCounters {
         (self.increment, self.offset)
     }
 
-    /// Reserves `count` values and returns the first. While `last_used` runs, only callers for the same table
-    /// are blocked.
+    /// Reserves `count` AUTO_INCREMENT values and returns the first. The `last_used` callback loads the
+    /// table's largest value; while it runs, only callers for the same table are blocked.
     pub(super) fn reserve(
         &self,
         table: u32,
         count: u64,
         last_used: &mut dyn FnMut() -> Result<u64, StoreError>,
     ) -> Result<u64, StoreError> {
-        let table = self.table(table);
+        let table = self.counter_for_table(table);
         let mut sequence = table.lock();
         if !sequence.loaded {
             sequence.last = sequence.last.max(last_used()?);
@@ -64,7 +64,7 @@ impl AutoIncrementCounters {
 
     /// Makes reserved values available again, unless later ones have been reserved since.
     pub(super) fn unreserve(&self, table: u32, first: u64, count: u64) {
-        let table = self.table(table);
+        let table = self.counter_for_table(table);
         let mut sequence = table.lock();
         if sequence.last == first.saturating_add(count.saturating_sub(1).saturating_mul(self.increment)) {
             sequence.last = first - 1;
@@ -73,14 +73,15 @@ impl AutoIncrementCounters {
 
     /// Ensures that future values are above `value`.
     pub(super) fn advance_to(&self, table: u32, value: u64) {
-        let table = self.table(table);
+        let table = self.counter_for_table(table);
         let mut sequence = table.lock();
         sequence.last = sequence.last.max(value);
     }
 
-    /// Resets the counter if it started before the table's `renumbered`th renumbering.
+    /// Resets the counter if the table's AUTO_INCREMENT numbering has been reset since the counter was
+    /// created. `renumbered` is the table's current number of such resets.
     pub(super) fn reset_if_renumbered(&self, table: u32, renumbered: u64) {
-        let table = self.table(table);
+        let table = self.counter_for_table(table);
         let mut sequence = table.lock();
         if *sequence.renumber_count.get_or_insert(renumbered) < renumbered {
             *sequence =
@@ -93,12 +94,12 @@ impl AutoIncrementCounters {
         self.tables.lock().clear();
     }
 
-    fn table(&self, table: u32) -> Arc<Mutex<AutoIncrementCounter>> {
+    fn counter_for_table(&self, table: u32) -> Arc<Mutex<AutoIncrementCounter>> {
         self.tables.lock().entry(table).or_default().clone()
     }
 
-    /// Returns this instance's smallest value above `last`. On overflow it returns `u64::MAX`, which no
-    /// column accepts twice.
+    /// Returns the smallest AUTO_INCREMENT value above `last` that this instance may allocate. On overflow it
+    /// returns `u64::MAX`, so that inserts fail with an out-of-range or duplicate-key error.
     fn next_after(&self, last: u64) -> u64 {
         if last < self.offset {
             return self.offset;

@@ -1,17 +1,18 @@
-//! Tracks the open snapshots and the vector that new snapshots get.
+//! Tracks the open read snapshots, and the version vector of applied transactions at which new snapshots
+//! read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use node_core::cache::SnapshotHorizon;
+use node_core::cache::ActiveSnapshots;
 use node_core::ids::{TxnId, VersionVector};
 use node_locks::{Condvar, Mutex};
 
 use super::KILL_POLL;
 
-/// An open snapshot. It must be given back to [`Snapshots::release`].
+/// An open read snapshot. It must be passed to [`SnapshotRegistry::release`] when it is no longer needed.
 #[derive(Debug)]
 pub(super) struct OpenSnapshot {
     generation: u64,
@@ -19,25 +20,26 @@ pub(super) struct OpenSnapshot {
 }
 
 #[derive(Debug, Default)]
-struct RegistryState {
+struct SnapshotRegistryState {
     published: Arc<VersionVector>,
-    /// Counts published vectors. Snapshots of the same generation share one entry in `open`.
+    /// Incremented whenever the version vector for new snapshots advances. Snapshots of the same generation
+    /// share one entry in `open`.
     generation: u64,
     open: BTreeMap<u64, (Arc<VersionVector>, usize)>,
 }
 
-/// The snapshots of one instance. Each covers those taken before it.
+/// The read snapshots of one instance. Each snapshot sees every transaction that earlier snapshots see.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotRegistry {
-    inner: Mutex<RegistryState>,
-    /// Notified whenever a new vector is published.
+    inner: Mutex<SnapshotRegistryState>,
+    /// Notified whenever the version vector for new snapshots advances.
     advanced: Condvar,
 }
 
 impl SnapshotRegistry {
     pub(super) fn take(&self) -> OpenSnapshot {
         let mut inner = self.inner.lock();
-        let RegistryState { published, generation, open } = &mut *inner;
+        let SnapshotRegistryState { published, generation, open } = &mut *inner;
         open.entry(*generation).or_insert_with(|| (published.clone(), 0)).1 += 1;
         OpenSnapshot { generation: *generation, vector: published.clone() }
     }
@@ -52,7 +54,8 @@ impl SnapshotRegistry {
         }
     }
 
-    /// Publishes the vector for new snapshots. It must cover all earlier ones.
+    /// Makes the transactions in `applied` visible to new snapshots. It must include every transaction that
+    /// is already visible.
     pub(super) fn publish(&self, applied: &VersionVector) {
         let mut inner = self.inner.lock();
         if *inner.published != *applied {
@@ -79,8 +82,9 @@ impl SnapshotRegistry {
         true
     }
 
-    /// Publishes the vector after a feed reset. Open snapshots are discarded, because storage may no longer
-    /// have their versions. Their transactions detect the reset before they use what they read.
+    /// Sets the version vector for new snapshots after replication from storage has restarted at a new
+    /// position. Open snapshots are discarded, because storage may no longer have their row versions. Their
+    /// transactions detect the restart before they use what they read.
     pub(super) fn reset(&self, applied: &VersionVector) {
         let mut inner = self.inner.lock();
         inner.open.clear();
@@ -89,22 +93,22 @@ impl SnapshotRegistry {
         self.advanced.notify_all();
     }
 
-    /// Returns the vector that a new snapshot would get.
-    pub(super) fn published(&self) -> Arc<VersionVector> {
+    /// Returns the version vector at which a new snapshot would read.
+    pub(super) fn latest_vector(&self) -> Arc<VersionVector> {
         self.inner.lock().published.clone()
     }
 
-    /// Returns the oldest open snapshot, or the published vector if none is open.
+    /// Returns the version vector of the oldest open snapshot, or that of a new snapshot if none is open.
     pub(super) fn low_water_mark(&self) -> Arc<VersionVector> {
         let inner = self.inner.lock();
         inner.open.first_key_value().map_or(&inner.published, |(_, entry)| &entry.0).clone()
     }
 
     /// Returns all snapshots that may still be read.
-    pub(super) fn horizon(&self) -> SnapshotHorizon {
+    pub(super) fn horizon(&self) -> ActiveSnapshots {
         let inner = self.inner.lock();
         let open = inner.open.values().map(|entry| entry.0.clone());
-        SnapshotHorizon::new(open.chain([inner.published.clone()]).collect())
+        ActiveSnapshots::new(open.chain([inner.published.clone()]).collect())
     }
 
     /// Returns the number of distinct open snapshots.

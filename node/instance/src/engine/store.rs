@@ -13,7 +13,8 @@ use super::Engine;
 use super::txn::EngineTxn;
 use crate::volume_api::Volume;
 
-/// An engine paired with its volume. SQL sessions read and write through it.
+/// The row store that SQL sessions read and write: the instance's engine together with its client for the
+/// storage volume.
 #[derive(Clone)]
 pub struct EngineStore {
     pub(super) engine: Arc<Engine>,
@@ -40,7 +41,7 @@ impl RowStore for EngineStore {
     }
 
     fn finish_prepared(&self, name: &[u8], commit: bool, options: TxnOptions) -> Result<bool, StoreError> {
-        self.end_prepared_as(name, commit, options)
+        self.end_prepared_by_name(name, commit, options)
     }
 
     fn open_transactions(&self) -> Vec<OpenTransaction> {
@@ -51,7 +52,7 @@ impl RowStore for EngineStore {
         self.engine.is_writer()
     }
 
-    fn barrier(&self, killed: &AtomicBool) -> Result<(), StoreError> {
+    fn wait_for_other_writers(&self, killed: &AtomicBool) -> Result<(), StoreError> {
         match self.engine.config.mode {
             ClusterMode::SingleMaster => Ok(()),
             ClusterMode::MultiMaster => self.volume.barrier(killed),
@@ -67,7 +68,8 @@ impl RowStore for EngineStore {
         if !self.engine.is_writer() {
             return Err(StoreError::ReadOnly);
         }
-        // Other writers insert values too. Hidden row numbers cannot collide: no statement can choose one.
+        // Other writers insert AUTO_INCREMENT values too, so reload the largest value in use. Hidden row IDs
+        // need no reload: no statement can choose one, so they cannot collide.
         if self.engine.config.mode == ClusterMode::MultiMaster && table & HIDDEN_ROW_COUNTER_FLAG == 0 {
             let used = last_used()?;
             self.engine.sequences.advance_to(table, used);

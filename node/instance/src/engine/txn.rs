@@ -25,7 +25,7 @@ use super::lock_manager::TxnInbox;
 use super::overlay::{WriteSet, write_bytes};
 use super::reads::{SCAN_BYTES, ScanRequest, ScanResult, next_key};
 use super::snapshots::OpenSnapshot;
-use super::{Engine, is_catalog};
+use super::{Engine, is_catalog_key};
 use crate::volume_api::{CommitError, Proposal, Volume};
 
 /// A transaction on the engine. Its lock owner and maps are allocated lazily, so that read-only transactions
@@ -35,20 +35,22 @@ pub(super) struct EngineTxn {
     pub(super) volume: Arc<dyn Volume>,
     pub(super) options: TxnOptions,
     snapshot: Option<OpenSnapshot>,
-    /// The state when the statement began searching for rows without locking them. It is an open snapshot, so
-    /// that the tombstone of a row that has moved since is not purged.
+    /// A snapshot taken when the statement began searching for rows without locking them. It stays open so
+    /// that, if a row moves to another key in the meantime, the tombstone at its old key is not purged.
     peeked: Option<OpenSnapshot>,
     /// Whether this statement has already waited for all previously acknowledged commits to be applied.
     fresh: bool,
     pub(super) write_set: WriteSet,
-    /// The locked keys whose base version is known.
+    /// The locked keys for which the committed version that a write would replace is known.
     pub(super) locked: KeyMap<LockedKey>,
-    /// New heights reported for keys that are locked but not yet recorded in `locked`.
+    /// New version numbers reported for keys that are locked but not yet recorded in `locked`.
     pub(super) notified_heights: HashMap<Key, Height>,
     pub(super) owner: Option<(LockOwner, Arc<TxnInbox>)>,
-    /// The positions of all versions read. They may be ahead of what this instance has applied.
+    /// The log positions of the transactions that wrote the row versions read so far. They may be ahead of
+    /// what this instance has applied.
     pub(super) observed: VersionVector,
-    /// The versions of the catalog rows that were read, for read checks.
+    /// The versions of the catalog rows that were read, so that the commit can verify that they are
+    /// unchanged.
     pub(super) catalog_reads: HashMap<Key, Option<KeyVersion>>,
     /// Whether some key in `locked` has [`LockedKey::for_update`] set.
     has_for_update_locks: bool,
@@ -56,9 +58,10 @@ pub(super) struct EngineTxn {
     pub(super) locked_key_bytes: usize,
     /// Number of gap-locked ranges.
     pub(super) gap_lock_count: usize,
-    /// This transaction's share of `Engine::transactions_bytes`.
+    /// The memory that this transaction has charged to `Engine::transactions_bytes`, in bytes.
     pub(super) memory: usize,
-    /// The value of `Engine::resets` before the first read.
+    /// How often replication from storage had restarted (`Engine::resets`) before the transaction's first
+    /// read.
     resets: u64,
     prefetch: u32,
     /// The error that aborted the transaction, after which it is fully rolled back.
@@ -75,7 +78,7 @@ struct ScanBatch {
     rows: Vec<(Key, RowSource)>,
     /// Where the scan continues: its new start, or its new end if reversed. `None` if the range is exhausted.
     next: Option<Key>,
-    /// See [`ScanResult::changes`].
+    /// The cache's change counter when the scan started.
     changes: u64,
 }
 
@@ -105,8 +108,9 @@ impl EngineTxn {
         }
     }
 
-    /// Returns an error if the transaction is aborted or doomed. Call this before every operation and after
-    /// every read, because rows read during a feed reset may be inconsistent.
+    /// Returns an error if the transaction is aborted, or must abort because another instance changed its
+    /// rows. Call this before every operation and after every read, because rows read while replication from
+    /// storage restarts may be inconsistent.
     pub(super) fn ensure_active(&mut self) -> Result<(), StoreError> {
         if let Some(reason) = &self.ended {
             return Err(reason.clone());
@@ -140,7 +144,7 @@ impl EngineTxn {
         self.locked.clear();
         (self.locked_key_bytes, self.gap_lock_count) = (0, 0);
         self.notified_heights.clear();
-        self.end_peek();
+        self.end_optimistic_read();
         if let Some(snapshot) = self.snapshot.take() {
             self.engine.snapshots.release(snapshot);
         }
@@ -156,14 +160,16 @@ impl EngineTxn {
         ReadContext { volume: &*self.volume, killed: &self.options.killed, resets }
     }
 
-    /// Returns `read`, or the transaction's error if it was doomed in the meantime.
-    fn unless_doomed<T>(&mut self, read: Result<T, StoreError>) -> Result<T, StoreError> {
+    /// Returns the result of a read, or an error if the transaction was aborted or lost a write conflict
+    /// during the read.
+    fn fail_if_conflicted<T>(&mut self, read: Result<T, StoreError>) -> Result<T, StoreError> {
         self.ensure_active()?;
         read
     }
 
-    /// With global freshness, waits once per statement until all previously acknowledged commits are applied.
-    fn ensure_fresh(&mut self) -> Result<(), StoreError> {
+    /// If the session's reads must see the commits of all instances, waits once per statement until all
+    /// previously acknowledged commits are applied.
+    fn wait_for_acknowledged_commits(&mut self) -> Result<(), StoreError> {
         if self.fresh {
             return Ok(());
         }
@@ -179,13 +185,13 @@ impl EngineTxn {
         if let Some(snapshot) = &self.snapshot {
             return Ok(snapshot.vector.clone());
         }
-        self.ensure_fresh()?;
+        self.wait_for_acknowledged_commits()?;
         let snapshot = self.engine.snapshots.take();
         let vector = snapshot.vector.clone();
         self.snapshot = Some(snapshot);
-        // Check the lease after taking the snapshot, which is current only if no other instance could write
-        // until now.
-        if let Err(error) = self.engine.await_lease(self.read_context()) {
+        // Check the writer lease after taking the snapshot: the snapshot is up to date only if no other
+        // instance could have become the writer before it was taken.
+        if let Err(error) = self.engine.wait_for_writer_lease(self.read_context()) {
             self.snapshot.take().into_iter().for_each(|snapshot| self.engine.snapshots.release(snapshot));
             return Err(error);
         }
@@ -198,7 +204,7 @@ impl EngineTxn {
 
     /// Prepares a current read, which returns the newest committed version.
     pub(super) fn before_current_read(&mut self) -> Result<(), StoreError> {
-        self.ensure_fresh()?;
+        self.wait_for_acknowledged_commits()?;
         if self.options.snapshot_isolation {
             self.snapshot()?;
         }
@@ -215,18 +221,18 @@ impl EngineTxn {
             self.observed.advance(version.ver.txn.writer_slot, version.ver.txn.position());
         }
         self.record_catalog_read(key, version);
-        self.engine.await_lease(self.read_context())
+        self.engine.wait_for_writer_lease(self.read_context())
     }
 
     fn record_catalog_read(&mut self, key: &Key, version: Option<&RowVersion>) {
-        if is_catalog(key) {
+        if is_catalog_key(key) {
             self.catalog_reads.insert(key.clone(), version.and_then(live_version));
         }
     }
 
     pub(super) fn read_newest(&mut self, key: &Key) -> Result<Option<RowVersion>, StoreError> {
         let version = self.engine.read_point(self.read_context(), key, ReadView::Newest);
-        let version = self.unless_doomed(version)?;
+        let version = self.fail_if_conflicted(version)?;
         self.after_current_read(key, version.as_ref())?;
         self.ensure_active()?;
         Ok(version)
@@ -235,13 +241,13 @@ impl EngineTxn {
     pub(super) fn read_snapshot(&mut self, key: &Key) -> Result<Option<RowVersion>, StoreError> {
         let snapshot = self.snapshot()?;
         let version = self.engine.read_point(self.read_context(), key, ReadView::Snapshot(&snapshot));
-        let version = self.unless_doomed(version)?;
+        let version = self.fail_if_conflicted(version)?;
         self.record_catalog_read(key, version.as_ref());
         Ok(version)
     }
 
-    /// Scans up to `limit` committed live rows and merges in the transaction's uncommitted writes, in scan
-    /// order.
+    /// Scans up to `limit` committed, non-deleted rows and merges in the transaction's uncommitted writes, in
+    /// scan order.
     fn scan_batch(
         &mut self,
         (start, end): (&Key, Option<&Key>),
@@ -258,7 +264,7 @@ impl EngineTxn {
         let mut prefetch = self.prefetch;
         let found = self.engine.read_range(self.read_context(), request, &mut prefetch);
         self.prefetch = prefetch;
-        let ScanResult { rows, exhausted, changes } = self.unless_doomed(found)?;
+        let ScanResult { rows, exhausted, changes } = self.fail_if_conflicted(found)?;
         let next = match rows.last() {
             Some((last, _)) if !exhausted => Some(if reverse { last.clone() } else { next_key(last) }),
             _ => None,
@@ -290,7 +296,7 @@ impl EngineTxn {
         // Scan first, because that determines the range to lock.
         let batch = self.scan_batch(range, reverse, limit, mode)?;
         // The catalog is protected by individual row locks and needs no gap locks.
-        if is_catalog(range.0) {
+        if is_catalog_key(range.0) {
             return Ok(batch);
         }
         let range = scanned_span(range, reverse, batch.next.as_ref());
@@ -345,13 +351,13 @@ impl EngineTxn {
         }
     }
 
-    fn begin_peek(&mut self, mode: ReadMode) {
+    fn begin_optimistic_read(&mut self, mode: ReadMode) {
         if mode == ReadMode::Optimistic && self.peeked.is_none() {
             self.peeked = Some(self.engine.snapshots.take());
         }
     }
 
-    fn end_peek(&mut self) {
+    fn end_optimistic_read(&mut self) {
         if let Some(peeked) = self.peeked.take() {
             self.engine.snapshots.release(peeked);
         }
@@ -368,7 +374,7 @@ impl EngineTxn {
             return Err(StoreError::ReadOnly);
         }
         if !is_key_storable(&key) {
-            // Such a key cannot exist, so deleting it is a no-op.
+            // A key that exceeds the length limit cannot exist, so deleting it is a no-op.
             return value.map_or(Ok(()), |_| Err(StoreError::KeyTooLong { limit: KEY_BYTES_MAX }));
         }
         if value.as_ref().is_some_and(|value| value.len() > ROW_BYTES_MAX) {
@@ -380,15 +386,17 @@ impl EngineTxn {
         Ok(())
     }
 
-    /// Returns a vector that covers every version the transaction has read, and at which its locked versions
-    /// are still the newest. Storage nodes rely on this and look only for later versions.
+    /// Returns a version vector that includes every row version the transaction has read, and at which the
+    /// versions it has locked are still the newest. Storage nodes rely on this and check only later versions
+    /// for conflicts.
     fn compute_dependencies(&mut self) -> Result<VersionVector, StoreError> {
         let observed = std::mem::take(&mut self.observed);
         for (writer_slot, StreamPosition { epoch, seq }) in observed.iter() {
-            self.await_feed(TxnId { writer_slot, epoch, seq })?;
+            self.wait_until_applied(TxnId { writer_slot, epoch, seq })?;
         }
-        let deps = (*self.engine.snapshots.published()).clone();
-        // Check after reading `deps`, because changes to locked rows are notified before they are published.
+        let deps = (*self.engine.snapshots.latest_vector()).clone();
+        // Check for conflicts after reading `deps`: a transaction is notified of changes to its locked rows
+        // before those changes become visible in `deps`.
         self.ensure_active()?;
         Ok(deps)
     }
@@ -436,7 +444,8 @@ impl EngineTxn {
             }
             Err(CommitError::Unavailable(reason)) => Err(StoreError::Unavailable { reason }),
             Err(CommitError::Unknown(reason)) => {
-                // The locks are about to be released, but the transaction may still commit.
+                // The locks are about to be released although the transaction may still commit, so record its
+                // key range as in doubt.
                 self.engine.in_doubt.lock().extend(span);
                 Err(StoreError::OutcomeUnknown { reason })
             }
@@ -456,7 +465,8 @@ fn first_and_last_key(writes: &[Write]) -> Option<(Key, Key)> {
     Some((writes.first()?.key.clone(), writes.last()?.key.clone()))
 }
 
-/// Returns the part of a range that a scan has read, given that it continues at `next`.
+/// Returns the part of a key range that a scan has already read. `next` is the key at which the scan will
+/// continue.
 fn scanned_span<'a>((start, end): KeySpan<'a>, reverse: bool, next: Option<&'a Key>) -> KeySpan<'a> {
     match next {
         Some(next) if reverse => (next, end),
@@ -488,7 +498,7 @@ impl StoreTxn for EngineTxn {
     fn begin_statement(&mut self) -> Result<(), StoreError> {
         self.ensure_active()?;
         self.fresh = false;
-        self.end_peek();
+        self.end_optimistic_read();
         self.prefetch = SCAN_BYTES;
         if self.options.isolation == Isolation::ReadCommitted
             && let Some(snapshot) = self.snapshot.take()
@@ -536,8 +546,8 @@ impl StoreTxn for EngineTxn {
                 let version = match mode {
                     ReadMode::Snapshot => self.read_snapshot(key)?,
                     _ => {
-                        self.ensure_fresh()?;
-                        self.begin_peek(mode);
+                        self.wait_for_acknowledged_commits()?;
+                        self.begin_optimistic_read(mode);
                         self.read_newest(key)?
                     }
                 };
@@ -571,10 +581,10 @@ impl StoreTxn for EngineTxn {
         self.ensure_active()?;
         match mode {
             ReadMode::Snapshot => {}
-            ReadMode::Latest | ReadMode::Optimistic => self.ensure_fresh()?,
+            ReadMode::Latest | ReadMode::Optimistic => self.wait_for_acknowledged_commits()?,
             _ => self.before_current_read()?,
         }
-        self.begin_peek(mode);
+        self.begin_optimistic_read(mode);
         let locks = !matches!(mode, ReadMode::Snapshot | ReadMode::Latest | ReadMode::Optimistic);
         let mut rows = Vec::new();
         let (mut start, mut end) = (range.start.clone(), range.end.clone());
@@ -623,7 +633,8 @@ impl StoreTxn for EngineTxn {
 
     fn put_index_entry(&mut self, key: Key, row: Key) -> Result<(), StoreError> {
         self.ensure_active()?;
-        // A row that was deleted has a version until it is purged; then the entry is based on the floor, as the row is.
+        // A deleted row keeps a version until it is purged. So a row without a version is new or purged, and
+        // its index entry can be treated in the same way: lock it as a new key, without reading it.
         if self.locked.get(&row).is_some_and(|row| row.base.is_none()) && !self.locked.contains_key(&key) {
             self.lock_new_key(&key)?;
         }
@@ -636,7 +647,7 @@ impl StoreTxn for EngineTxn {
 
     fn add_read_check(&mut self, key: &Key) -> Result<(), StoreError> {
         self.ensure_active()?;
-        self.check_key(key)
+        self.add_read_check(key)
     }
 
     fn seal(&mut self, key: &Key) -> Result<(), StoreError> {
@@ -673,7 +684,7 @@ impl StoreTxn for EngineTxn {
     fn rollback(self: Box<Self>) {}
 
     fn prepare(mut self: Box<Self>, name: &[u8]) -> Result<(), StoreError> {
-        self.prepare_as(name)
+        self.prepare_with_name(name)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Accounts and sessions for the protocol server.
+//! Authenticates accounts and opens SQL sessions for the MySQL protocol server.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,9 +16,9 @@ use node_sql::types::{ColumnMeta, Value};
 use tracing::info;
 
 use super::forward::{FORWARDING_USER, ForwardedSessionHandler};
+use super::iam_tokens::IamAccessKeys;
 use super::integer_variable;
 use super::session::SqlHandler;
-use super::tokens::TokenKeys;
 
 /// Authenticates connections and opens a SQL session for each.
 pub(super) struct SqlBackend {
@@ -26,7 +26,7 @@ pub(super) struct SqlBackend {
     pub(super) sessions: Arc<SessionManager>,
     /// The password that replicas use to forward writes to this instance.
     pub(super) forwarding_secret: Mutex<Option<String>>,
-    token_keys: TokenKeys,
+    token_keys: IamAccessKeys,
     forwarded: Arc<AtomicUsize>,
     /// Whether forwarding connections from replicas must use TLS.
     certificates_required: bool,
@@ -37,7 +37,7 @@ impl SqlBackend {
         store: Arc<dyn RowStore>,
         instance: Arc<InstanceState>,
         certificates_required: bool,
-        token_keys: TokenKeys,
+        token_keys: IamAccessKeys,
     ) -> Self {
         Self {
             sessions: Arc::new(SessionManager::new(store, Arc::clone(&instance))),
@@ -125,7 +125,7 @@ impl Backend for SqlBackend {
         salted.is_some_and(|salted| self.instance.login_cache.verify_and_cache(&salted, password))
     }
     fn verify_token(&self, user: &str, reached: Option<SocketAddr>, token: &[u8]) -> bool {
-        let refused = self.token_keys.check(token, user, reached, now_seconds()).err();
+        let refused = self.token_keys.verify_token(token, user, reached, now_seconds()).err();
         if let Some(why) = refused {
             info!(user, why, "rejected an IAM authentication token");
         }

@@ -17,13 +17,13 @@ use node_mysql::{
 use node_sql::context::KillSignal;
 use node_sql::error::{SqlError, SqlResult};
 use node_sql::forward::{ForwardRequestError, Forwarder, ForwardingEndpoint};
-use node_sql::session::{ForwardingHandler, SessionInterrupt, SessionManager};
+use node_sql::session::{ForwardedStatementHandler, SessionInterrupt, SessionManager};
 use node_storage::certificates::{Certificates, NodeRole};
 
 use super::backend::to_mysql_error;
 
-/// The user name that replicas log in with. It is not an account; its password is the secret that the writer
-/// publishes.
+/// The user name with which replicas log in to the writer to forward writes. It is not a real account; its
+/// password is a secret that the writer publishes to the replicas.
 pub(super) const FORWARDING_USER: &str = "borealis.forward";
 /// Prefix of the command that interrupts the statement on the writer's connection with the given id.
 const INTERRUPT_COMMAND: &[u8] = b"interrupt ";
@@ -58,7 +58,8 @@ impl ForwardingConnections {
             certificates.client_config(),
             certificates.names().for_role(NodeRole::Instance).clone(),
         ))) {
-            // A writer that has no cluster certificate yet presents a different one.
+            // A writer without a cluster certificate presents another certificate, which fails verification.
+            // Retry without TLS, unless TLS is required.
             Err(PeerError::ConnectionLost(error))
                 if !certificates.required() && error.kind() == ErrorKind::InvalidData =>
             {
@@ -175,7 +176,7 @@ impl Forwarder for ForwardingConnection {
 
 /// Executes the forwarded requests of one replica session on the writer.
 pub(super) struct ForwardedSessionHandler {
-    deputy: ForwardingHandler,
+    deputy: ForwardedStatementHandler,
     interrupt: Arc<DeferredInterrupt>,
     /// Interrupts the connection with the given id.
     kill: Box<dyn Fn(u64) + Send>,
@@ -183,7 +184,7 @@ pub(super) struct ForwardedSessionHandler {
     open: Arc<AtomicUsize>,
 }
 
-/// Interrupts a session that is created only when the first request arrives.
+/// An interrupt handle for a forwarded session, which does not exist until the first request arrives.
 #[derive(Default)]
 struct DeferredInterrupt(Mutex<Option<Arc<SessionInterrupt>>>);
 
@@ -201,7 +202,8 @@ impl Interrupt for DeferredInterrupt {
 }
 
 impl ForwardedSessionHandler {
-    /// Opens a handler. `open` counts the open handlers, and error 1040 is returned beyond `limit`.
+    /// Creates the handler for a forwarding connection. `open` counts these connections; more than `limit`
+    /// fail with error 1040 (too many connections).
     pub(super) fn open(
         sessions: Arc<SessionManager>,
         info: &ConnectionInfo,
@@ -209,7 +211,7 @@ impl ForwardedSessionHandler {
         idle: Duration,
         (open, limit): (&Arc<AtomicUsize>, usize),
     ) -> Result<Self, MysqlError> {
-        let deputy = ForwardingHandler::new(sessions, info.id.into());
+        let deputy = ForwardedStatementHandler::new(sessions, info.id.into());
         let handler = Self { deputy, interrupt: Arc::default(), kill, idle, open: open.clone() };
         if open.fetch_add(1, Ordering::Relaxed) >= limit {
             let text = "Not enough connections on writer to handle your request";

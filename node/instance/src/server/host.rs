@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use node_core::ids::{Incarnation, VersionVector, WriterSlot};
 use node_core::wire::InstanceInfo;
 use node_mysql::ConnectionRegistry;
-use node_sql::context::{Host, ProcessInfo, ReplicaHostStatus};
+use node_sql::context::{ProcessInfo, ReplicaHostStatus, SessionHost};
 use node_sql::error::{SqlError, SqlResult};
 use node_sql::faults::InjectedFault;
 use node_sql::format_versions;
@@ -30,7 +30,7 @@ pub(super) struct ServerHost {
     pub(super) forwarding: Arc<ForwardingConnections>,
 }
 
-impl Host for ServerHost {
+impl SessionHost for ServerHost {
     fn server_id(&self) -> String {
         self.server_id.clone()
     }
@@ -38,7 +38,7 @@ impl Host for ServerHost {
         self.multi_master
     }
     fn writer_term(&self) -> u64 {
-        // Use the epoch, because a writer that lost and reacquired its writer slot counts as a new writer.
+        // Use the epoch, because an instance that lost and regained the writer role counts as a new writer.
         let writer_slot = self.volume.status().borrow().writer_slot;
         if self.multi_master { self.incarnation.0 } else { writer_slot.map_or(0, |(_, epoch)| epoch.0) }
     }
@@ -102,7 +102,8 @@ impl Host for ServerHost {
                 self.volume.disk_faults.inject(fault.clone());
                 Ok(())
             }
-            // Replicas receive this fault through a catalog row.
+            // Nothing to do here: a replica fault is written to the catalog, and reaches the replicas through
+            // replication.
             InjectedFault::Replicas(_) => Ok(()),
         }
     }
@@ -137,8 +138,8 @@ impl Host for ServerHost {
         all.into_iter().map(|(name, value)| (name.to_owned(), value.to_string())).collect()
     }
     fn connect_to_writer(&self, endpoint: &ForwardingEndpoint) -> SqlResult<Box<dyn Forwarder>> {
-        // A volume created from another volume's rows contains that volume's forwarding address, whose writer
-        // would accept the connection.
+        // Ignore a forwarding address from before the current writer's epoch. A clone inherits its source
+        // cluster's address, and that cluster's writer would accept the connection.
         let writer = self.volume.status().borrow().writer.as_ref().map_or(u64::MAX, |(_, epoch)| epoch.0);
         if (1..writer).contains(&endpoint.writer_term) {
             return Err(SqlError::new(1429, "There is no writer yet"));
@@ -160,7 +161,7 @@ fn to_process_info(of: node_mysql::ProcessInfo) -> ProcessInfo {
     }
 }
 
-/// Formats a replica's incarnation as a UUID, for use as its session id.
+/// Formats the random ID of a replica's process as a UUID, for use as its session id.
 fn replica_session_id(incarnation: Incarnation) -> String {
     let incarnation = incarnation.0;
     format!(

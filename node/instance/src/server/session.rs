@@ -86,7 +86,7 @@ fn open_session(sessions: &SessionManager, info: &ConnectionInfo) -> SqlResult<S
 /// Writes SQL results to the client.
 struct ClientResultSink<'a> {
     out: &'a mut dyn ResultWriter,
-    /// See [`Session::results_collation`].
+    /// The collation id reported for result strings, and its maximum bytes per character.
     collation: (u16, u32),
     /// The character set for strings, if it is not UTF-8.
     charset: Option<Charset>,
@@ -94,7 +94,7 @@ struct ClientResultSink<'a> {
     in_result_set: bool,
     /// The protocol error that stopped the output. It takes precedence over the resulting SQL error.
     protocol_error: Option<MysqlError>,
-    /// See [`SqlHandler::writable`].
+    /// Whether the instance was a writer when the client connected.
     writable: bool,
 }
 
@@ -177,7 +177,7 @@ impl ResultSink for ClientResultSink<'_> {
         if let Some(charset) = self.charset {
             return self.write_row_in_charset(charset, values);
         }
-        // Most rows are narrow: no allocation for them.
+        // Avoid a heap allocation for rows with at most this many columns, which is the common case.
         const NARROW: usize = 16;
         let result = if values.len() <= NARROW {
             let mut all = [node_mysql::Value::Null; NARROW];
@@ -318,7 +318,7 @@ impl Handler for SqlHandler {
     fn debug(&self) -> Result<(), MysqlError> {
         // Omit the statements, which may contain passwords.
         for ProcessInfo { id, user, host, command, seconds, .. } in
-            self.session.debug().map_err(to_mysql_error)?
+            self.session.debug_process_list().map_err(to_mysql_error)?
         {
             tracing::info!(
                 connection = id,

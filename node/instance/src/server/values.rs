@@ -4,9 +4,8 @@ use node_mysql::{Column, Parameter};
 use node_sql::charset::Charset;
 use node_sql::types::{ColumnMeta, ColumnType, Value};
 
-/// Builds the protocol's definition of a result column. For `results`, see [`Session::results_collation`].
-///
-/// [`Session::results_collation`]: node_sql::session::Session::results_collation
+/// Builds the protocol's definition of a result column. `results` is the collation id reported for result
+/// strings, and its maximum bytes per character.
 pub(super) fn column_definition(meta: &ColumnMeta, results: (u16, u32)) -> Column<'_> {
     // MySQL reports 31 decimals for computed strings, meaning "not fixed".
     const NOT_FIXED_DECIMALS: u8 = 31;

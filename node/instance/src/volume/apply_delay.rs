@@ -1,7 +1,8 @@
-//! Delays a replica's feed to simulate replication lag.
+//! Simulates replication lag by delaying the committed transactions that a replica receives from storage.
 //!
-//! Read index replies are delayed equally. Otherwise the replica would see what it lacks and conclude that
-//! its feed source has failed. This also makes the measured lag match the simulated one.
+//! Replies that report the storage nodes' latest positions are delayed equally. Otherwise the replica would
+//! notice that it is behind and conclude that the storage node it replicates from has failed. This also makes
+//! the measured lag match the simulated one.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -10,7 +11,7 @@ use node_core::feed::item_bytes;
 use node_core::ids::StorageId;
 use node_core::wire::Reply;
 
-/// Maximum size of the delayed feed. Beyond it, items are delivered early.
+/// Maximum total size of the delayed transactions. Beyond it, they are delivered early.
 const BYTES_MAX: usize = 64 << 20;
 
 /// A delayed reply and the connection that it arrived on.
@@ -29,7 +30,8 @@ pub(super) struct DelayQueue {
 }
 
 impl DelayQueue {
-    /// Queues a feed or read index reply. Any other reply is returned for immediate delivery.
+    /// Queues a reply that carries committed transactions or a storage node's latest positions. Any other
+    /// reply is returned for immediate delivery.
     pub(super) fn delay(
         &mut self,
         node: StorageId,

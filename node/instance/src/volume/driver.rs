@@ -28,21 +28,22 @@ use super::apply_delay::{DelayQueue, DelayedReply};
 use super::faults::{DiskFaults, ReplicaFaults};
 use super::group_commit::GroupCommit;
 use super::links::{EVENTS_MAX, LinkConfig, LinkEvent, maintain_link};
-use super::quorum_log::QuorumLog;
+use super::quorum_log::QuorumLossLogger;
 use super::write_trace::{TraceRegistry, WriteTracer};
 use super::{COMMIT_TIMEOUT, READ_TIMEOUT, SessionChannels, VolumeCounters, VolumeHandle, VolumeSharedState};
 use crate::engine::Engine;
-use crate::realism::SharedRealismSettings;
 use crate::role::InstanceConfig;
+use crate::simulated_delays::SharedSimulatedDelays;
 
-/// Time limit for one batch.
+/// Time limit for handling one batch of events.
 const BATCH_TIME_MAX: Duration = Duration::from_millis(20);
 const BUSY_INTERVAL: Duration = Duration::from_millis(5);
 const IDLE_INTERVAL: Duration = Duration::from_millis(250);
-/// Batch interval while commits wait for group commit.
+/// How often the event loop runs while commits are queued for group commit.
 const GROUP_COMMIT_INTERVAL: Duration = Duration::from_millis(1);
-/// How long a single-master writer's decisions wait to share a frame with other requests. Only replicas wait
-/// for them, and sent alone they cost the storage nodes as much as a commit.
+/// How long a single-master writer buffers commit decisions so that they can be sent together with other
+/// requests. Only replicas wait for the decisions, and a decision sent alone costs the storage nodes as much
+/// as a commit.
 const DECISIONS_DELAY: Duration = Duration::from_millis(2);
 
 /// A storage node connection and its send buffer.
@@ -73,13 +74,15 @@ struct VolumeDriver {
     replica_faults: ReplicaFaults,
     delayed: DelayQueue,
     tracer: WriteTracer,
-    /// Since when decisions have been buffered. `urgent` is set if other requests are buffered too.
+    /// When the oldest unsent commit decision was buffered. `urgent` is set if other requests are buffered
+    /// too.
     decisions_since: Option<Instant>,
     urgent: bool,
-    quorum_log: QuorumLog,
+    quorum_log: QuorumLossLogger,
 }
 
-/// Starts the volume thread, which feeds the engine until its stop token is cancelled.
+/// Starts the thread that communicates with the storage nodes and passes their updates to the engine. It runs
+/// until its stop token is cancelled.
 pub fn start(
     config: &InstanceConfig,
     incarnation: Incarnation,
@@ -96,7 +99,7 @@ pub fn start(
         reads_until: AtomicU64::new(u64::MAX),
         read_lease_until: AtomicU64::new(0),
         tier: AtomicU8::new(config.tier),
-        realism: SharedRealismSettings::default(),
+        realism: SharedSimulatedDelays::default(),
     });
     let handle = VolumeHandle {
         requests: request_sender,
@@ -125,7 +128,7 @@ pub fn start(
         tracer: WriteTracer::default(),
         decisions_since: None,
         urgent: false,
-        quorum_log: QuorumLog::new(quorum),
+        quorum_log: QuorumLossLogger::new(quorum),
         name: config.name.clone(),
         tier: config.tier,
         mode: config.mode,
@@ -192,7 +195,7 @@ impl VolumeDriver {
                     () = tokio::time::sleep(interval) => {}
                 }
             } else {
-                // Yield, because the link tasks run on this thread too.
+                // Yield, because the tasks that serve the storage node connections run on this thread too.
                 tokio::task::yield_now().await;
                 if stop.is_cancelled() {
                     break;
@@ -207,8 +210,8 @@ impl VolumeDriver {
             while let Ok(request) = self.requests.try_recv() {
                 queued_requests.push_back(request);
             }
-            // Heartbeats are sent at the end of a batch, so under load the remaining work waits for the next
-            // one.
+            // Limit the time spent on one batch of events, because heartbeats are sent only at its end. Under
+            // load, the remaining events wait for the next batch.
             let end = Instant::now() + BATCH_TIME_MAX;
             while let Some(event) = link_events.pop_front() {
                 self.handle_link_event(event);
@@ -222,22 +225,24 @@ impl VolumeDriver {
                     SessionRequest::Commit(Proposal { bulk: None, .. }, _) => commits.push_back(request),
                     // Submit the commits that arrived before the step-down request.
                     SessionRequest::StepDown { .. } => {
-                        commits.drain(..).for_each(|commit| self.step(InstanceEvent::Request(commit)));
-                        self.step(InstanceEvent::Request(request));
+                        commits
+                            .drain(..)
+                            .for_each(|commit| self.handle_event(InstanceEvent::Request(commit)));
+                        self.handle_event(InstanceEvent::Request(request));
                     }
-                    request => self.step(InstanceEvent::Request(request)),
+                    request => self.handle_event(InstanceEvent::Request(request)),
                 }
                 if Instant::now() >= end {
                     break;
                 }
             }
             if group_commit.should_send(commits.len(), self.machine.proposed_count(), Instant::now()) {
-                commits.drain(..).for_each(|commit| self.step(InstanceEvent::Request(commit)));
+                commits.drain(..).for_each(|commit| self.handle_event(InstanceEvent::Request(commit)));
             }
             self.end_batch();
         }
         for node in (0..).map(StorageId).take(self.connections.len()) {
-            self.step(InstanceEvent::NodeDown(node));
+            self.handle_event(InstanceEvent::NodeDown(node));
         }
         links.wait().await;
     }
@@ -252,18 +257,19 @@ impl VolumeDriver {
                     sender,
                     out: BytesMut::new(),
                 });
-                self.perform(InstanceAction::Send(node, self.attributes_request()));
-                self.step(InstanceEvent::NodeUp { node, near });
+                self.perform_action(InstanceAction::Send(node, self.attributes_request()));
+                self.handle_event(InstanceEvent::NodeUp { node, near });
             }
             LinkEvent::Down { node, generation, connection } => {
-                if self.is_current(node, generation) {
-                    self.step(InstanceEvent::NodeDown(node));
+                if self.is_current_connection(node, generation) {
+                    self.handle_event(InstanceEvent::NodeDown(node));
                 }
-                // Close the connection only now, because the storage node then releases its lease.
+                // Close the connection only after the state machine has handled the disconnect, because
+                // closing makes the storage node release this instance's lease.
                 drop(connection);
             }
             LinkEvent::Replies { node, generation, replies } => {
-                if self.is_current(node, generation) {
+                if self.is_current_connection(node, generation) {
                     let at_once = self.delayed.is_empty() && self.simulated_lag().is_zero();
                     for reply in replies {
                         if let Reply::Voted { txn, vote } = &reply {
@@ -274,7 +280,7 @@ impl VolumeDriver {
                             false => self.delayed.delay(node, generation, reply, Instant::now()),
                         };
                         if let Some(reply) = reply {
-                            self.step(InstanceEvent::NodeReply(node, reply));
+                            self.handle_event(InstanceEvent::NodeReply(node, reply));
                         }
                     }
                 }
@@ -309,32 +315,32 @@ impl VolumeDriver {
         }
         let (lag, now) = (self.simulated_lag(), Instant::now());
         while let Some(DelayedReply { node, generation, reply, .. }) = self.delayed.pop_due(lag, now) {
-            if self.is_current(node, generation) {
-                self.step(InstanceEvent::NodeReply(node, reply));
+            if self.is_current_connection(node, generation) {
+                self.handle_event(InstanceEvent::NodeReply(node, reply));
             }
         }
     }
 
-    fn is_current(&self, node: StorageId, generation: u64) -> bool {
+    fn is_current_connection(&self, node: StorageId, generation: u64) -> bool {
         let connection = self.connections[usize::from(node.0)].as_ref();
         connection.is_some_and(|connection| connection.generation == generation)
     }
 
-    fn step(&mut self, event: InstanceEvent<SessionChannels>) {
+    fn handle_event(&mut self, event: InstanceEvent<SessionChannels>) {
         let mut actions = std::mem::take(&mut self.actions);
         self.machine.step(event, self.shared.started.elapsed(), &mut actions);
         for action in actions.drain(..) {
-            self.perform(action);
+            self.perform_action(action);
         }
         self.actions = actions;
     }
 
-    fn perform(&mut self, action: InstanceAction<SessionChannels>) {
+    fn perform_action(&mut self, action: InstanceAction<SessionChannels>) {
         match action {
             InstanceAction::Send(node, request) => {
                 let Some(connection) = &mut self.connections[usize::from(node.0)] else { return };
                 match request {
-                    // A closed connection is reported by its link task.
+                    // Ignore a send error: the connection's own task reports that it has closed.
                     Request::Piece { .. } => drop(connection.sender.send_bulk(&request)),
                     request => {
                         self.urgent = true;
@@ -378,7 +384,8 @@ impl VolumeDriver {
                 }
             }
             InstanceAction::Reset(at) => self.engine.reset(&at),
-            // The engine only retains versions for its own snapshots.
+            // The cluster-wide oldest snapshot is irrelevant here: the engine keeps old row versions only for
+            // its own snapshots.
             InstanceAction::LowWater(_) => {}
             InstanceAction::Purging => self.engine.begin_purging(),
             InstanceAction::ReadsUntil(until) => self.shared.reads_until.store(until, Ordering::Release),
@@ -427,8 +434,8 @@ impl VolumeDriver {
         }
     }
 
-    /// Returns the attributes sent after the handshake. A storage node of the previous release ignores them,
-    /// and learns a new promotion tier only at the next handshake.
+    /// Returns the request that sends this instance's attributes after the handshake. A storage node of the
+    /// previous release ignores it, and learns a new promotion tier only at the next handshake.
     fn attributes_request(&self) -> Request {
         Request::InstanceAttributes { tier: self.tier, reads: format_versions::MAX_SUPPORTED }
     }
@@ -437,7 +444,7 @@ impl VolumeDriver {
     fn sync_promotion_tier(&mut self) {
         let now = self.shared.tier.load(Ordering::Relaxed);
         if std::mem::replace(&mut self.tier, now) != now {
-            self.perform(InstanceAction::Broadcast(self.attributes_request()));
+            self.perform_action(InstanceAction::Broadcast(self.attributes_request()));
         }
     }
 
@@ -446,10 +453,10 @@ impl VolumeDriver {
         let (min_ms, max_ms) = self.shared.realism.failover();
         self.machine.set_failover_delay(min_ms, max_ms);
         if self.replica_faults.is_failing() {
-            self.step(InstanceEvent::SuspendFeed);
+            self.handle_event(InstanceEvent::SuspendFeed);
         }
         let low = self.engine.low_water_mark();
-        self.step(InstanceEvent::EndOfBatch { low: low.clone() });
+        self.handle_event(InstanceEvent::EndOfBatch { low: low.clone() });
         self.send_queued();
         self.engine.purge(&low);
         self.shared.counters.reproposed.store(self.machine.reproposal_count(), Ordering::Relaxed);
@@ -469,8 +476,8 @@ impl VolumeDriver {
         (self.urgent, self.decisions_since) = (false, None);
         for one in self.connections.iter_mut().flatten().filter(|one| !one.out.is_empty()) {
             let bytes = one.out.split();
-            // A closed connection is reported by its link task. Unsent requests are repeated on the next
-            // connection.
+            // Ignore a send error: the connection's own task reports that it has closed. Unsent requests are
+            // repeated on the next connection.
             let _ = one.sender.send_encoded(one.version, &bytes);
         }
     }

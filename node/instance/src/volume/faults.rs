@@ -1,8 +1,8 @@
 //! Fault injection for `ALTER SYSTEM SIMULATE …`, applied on this instance.
 //!
 //! Time is divided into slices, and a 30 % fault is active in 30 of 100 slices. During such a slice, a
-//! storage node with a failed disk is disconnected, a congested one responds late, and a failed replica
-//! ignores the feed.
+//! storage node with a failed disk is disconnected, a congested one responds late, and a failed replica stops
+//! applying replicated transactions.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -58,7 +58,8 @@ impl DiskFaults {
         let random_fraction = active.random_fraction(DISK_SLICE, node.0);
         (is_target && random_fraction < fault.fraction).then(|| match fault.delay {
             None => DiskFaultEffect::Fails,
-            // Reuse the random number, rescaled to the fault's share, to pick the delay.
+            // The random number is below the fault's probability. Rescale it to the range from 0 to 1, and
+            // reuse it to pick the delay.
             Some((min, max)) => {
                 DiskFaultEffect::Delayed(min + (max - min).mul_f64(random_fraction / fault.fraction))
             }
@@ -74,7 +75,8 @@ impl ReplicaFaults {
     pub(super) fn inject(&mut self, fault: ReplicaFault) {
         self.0 = Some(ActiveFault::new(fault));
     }
-    /// Returns whether the replica ignores the feed in the current time slice.
+    /// Returns whether the replica simulates a failure, by not applying replicated transactions, in the
+    /// current time slice.
     pub(super) fn is_failing(&mut self) -> bool {
         self.0.take_if(|active| active.began.elapsed() >= active.fault.duration);
         self.0.as_ref().is_some_and(|active| active.random_fraction(REPLICA_SLICE, 0) < active.fault.fraction)

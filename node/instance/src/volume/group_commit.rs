@@ -2,24 +2,25 @@
 //!
 //! Each voting round costs every storage node a synchronous disk write, however many commits it carries. With
 //! few CPUs that is most of a commit's cost. Commits that arrive during a round are therefore sent with the
-//! next one, which waits briefly for the previous round's clients as long as they tend to return. A lone
-//! committer never waits.
+//! next one. The next round also waits briefly for the previous round's clients to commit again, as long as
+//! such waits have been paying off. A lone committer never waits.
 
 use std::time::{Duration, Instant};
 
-/// Maximum time that a commit waits for the round in flight.
+/// Maximum time that a commit waits for the previous group of commits to finish.
 const ROUND_WAIT_MAX: Duration = Duration::from_millis(5);
-/// Maximum time after a round ends that the next one waits for its clients to commit again.
+/// After a group of commits finishes, how long the next group waits at most for the same clients to commit
+/// again.
 const REJOIN_WAIT_MAX: Duration = Duration::from_millis(2);
-/// Number of rounds that are sent without waiting after a wait was useless.
+/// After waiting for more commits has brought none, this many commit groups are sent without waiting.
 const BACKOFF_ROUNDS: u32 = 8;
 
 pub(super) struct GroupCommit {
     /// When the oldest queued commit started waiting.
     since: Option<Instant>,
-    /// Commits sent since the last time that none was in flight.
+    /// Number of commits sent since the last time that no commit was in flight.
     sent: usize,
-    /// Number of commits expected for the next round, which waits for them until `until`.
+    /// Number of commits expected in the next group. The group waits for them until the deadline in `until`.
     expected: usize,
     until: Instant,
     backoff_rounds: u32,

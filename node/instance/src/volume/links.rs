@@ -13,7 +13,8 @@ use tracing::{debug, info};
 
 use super::faults::{DiskFaultEffect, DiskFaults};
 
-/// An event from a link task. `generation` distinguishes successive connections to one node.
+/// An event on the connection to a storage node. `generation` distinguishes successive connections to one
+/// node.
 pub(super) enum LinkEvent {
     /// The node is connected, is a voting member, and accepts requests.
     Up { node: StorageId, generation: u64, sender: Sender<Request>, zone: String },
@@ -30,10 +31,10 @@ enum LinkError {
     Connect(#[from] TransportError),
     #[error(transparent)]
     Closed(#[from] ConnectionClosed),
-    /// Holds the result of [`TransportError::incompatibility_reason`].
+    /// The storage node is incompatible with this instance, for the given reason.
     #[error("{0}")]
     Incompatible(String),
-    /// Holds the reason that the storage node sent.
+    /// The storage node refused the connection, for the given reason.
     #[error("{0}")]
     Refused(String),
     #[error("the storage node closed the connection during the handshake")]
@@ -52,8 +53,8 @@ enum LinkError {
     Stopping,
 }
 
-/// Maximum number of frames queued for the volume thread. When the queue is full, the links stop reading,
-/// which applies backpressure to the storage nodes.
+/// Maximum number of storage node messages queued for the volume thread. When the queue is full, the
+/// connections stop reading, which applies backpressure to the storage nodes.
 pub(super) const EVENTS_MAX: usize = 256;
 
 #[derive(Clone)]
@@ -146,7 +147,7 @@ async fn run_connection(
             None => {}
         }
         if !welcomed {
-            let zone = check_welcome(node, replies.first())?;
+            let zone = check_handshake_reply(node, replies.first())?;
             replies.remove(0);
             welcomed = true;
             debug!(node = node.0, "storage node connected");
@@ -173,7 +174,7 @@ async fn run_connection(
     Err(LinkError::ClosedDuringHandshake)
 }
 
-fn check_welcome(expected: StorageId, reply: Option<&Reply>) -> Result<String, LinkError> {
+fn check_handshake_reply(expected: StorageId, reply: Option<&Reply>) -> Result<String, LinkError> {
     match reply {
         Some(Reply::Welcome { id, .. }) if *id != expected => {
             Err(LinkError::WrongNode { found: *id, expected })
@@ -224,9 +225,9 @@ mod tests {
 
     fn send_welcome(server: &transport::IncomingConnection) {
         let (id, membership) = (StorageId(0), Membership::Member(1));
-        let check_welcome =
+        let check_handshake_reply =
             Reply::Welcome { id, incarnation: Incarnation(2), membership, zone: String::new() };
-        server.sender.send(&check_welcome).expect("open");
+        server.sender.send(&check_handshake_reply).expect("open");
     }
 
     /// Otherwise the node would be considered connected and never be reconnected.
@@ -269,10 +270,10 @@ mod tests {
             tokio::task::yield_now().await;
             assert!(sent < 200, "the link reads on and on");
         }
-        assert!(futures::FutureExt::now_or_never(server.sender.ready()).is_none());
+        assert!(futures::FutureExt::now_or_never(server.sender.wait_for_bulk_capacity()).is_none());
         // Consuming the events unblocks the storage node.
         let taken = tokio::spawn(async move { while events.recv().await.is_some() {} });
-        server.sender.ready().await.expect("room again");
+        server.sender.wait_for_bulk_capacity().await.expect("room again");
         stop.cancel();
         link.await.expect("no panic");
         taken.await.expect("no panic");

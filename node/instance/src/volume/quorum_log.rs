@@ -11,21 +11,21 @@ enum QuorumState {
     Lost,
 }
 
-pub(super) struct QuorumLog {
+pub(super) struct QuorumLossLogger {
     quorum: Quorum,
     state: QuorumState,
 }
 
-impl QuorumLog {
-    pub(super) fn new(quorum: Quorum) -> QuorumLog {
-        QuorumLog { quorum, state: QuorumState::Connecting }
+impl QuorumLossLogger {
+    pub(super) fn new(quorum: Quorum) -> QuorumLossLogger {
+        QuorumLossLogger { quorum, state: QuorumState::Connecting }
     }
 
     pub(super) fn update(&mut self, connected: usize) {
         let (needed, total) = (self.quorum.write(), self.quorum.nodes());
         if connected >= needed {
             if self.state == QuorumState::Lost {
-                // A warning, so that a log filtered to warnings also shows the end of the outage.
+                // Log this as a warning, so that a log filtered to warnings also shows the end of the outage.
                 warn!(connected, needed, total, "write quorum restored");
             }
             self.state = QuorumState::Available;

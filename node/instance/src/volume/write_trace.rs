@@ -1,5 +1,5 @@
-//! Traces the votes and decision of individual writes on request, and records when feed items were applied.
-//! With no request pending, tracing costs one flag check per proposal.
+//! Traces the storage nodes' votes and the commit decision of individual writes on request, and records when
+//! replicated transactions were applied. With no request pending, tracing costs one flag check per commit.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,9 +11,9 @@ use node_core::txn::Txn;
 use node_core::wire::FeedItem;
 use tokio::sync::oneshot;
 
-/// A trace may be replaced if its write is not decided within this time.
+/// A new trace may replace a running one whose write has neither committed nor aborted within this time.
 const TRACE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Number of apply times that are kept.
+/// How many timestamps of recently applied transactions are kept.
 const APPLY_TIMES_MAX: usize = 1024;
 
 /// The votes and decision of one traced write.
@@ -24,14 +24,15 @@ pub struct WriteTrace {
     pub begun: SystemTime,
     pub rows: usize,
     pub bytes: usize,
-    /// Each vote's node, its latency, and whether it was an accept.
+    /// For each vote on the write: the storage node, the latency, and whether the node accepted the write.
     pub votes: Vec<(StorageId, Duration, bool)>,
     /// Time from the proposal to the decision.
     pub decided_after: Duration,
     pub committed: bool,
 }
 
-/// Trace subscribers and recent apply times, shared with the volume thread.
+/// The subscribers waiting for a write trace, and the times at which recent transactions were applied. Shared
+/// with the volume thread.
 #[derive(Debug, Default)]
 pub(super) struct TraceRegistry {
     requested: AtomicBool,
@@ -50,12 +51,13 @@ impl TraceRegistry {
         receiver
     }
 
-    /// Returns when this instance applied the writer slot up to `position`, or `None` if that was too long
-    /// ago or has not happened yet.
+    /// Returns when this instance applied one writer's transactions up to `position`, or `None` if that was
+    /// too long ago or has not happened yet.
     pub(super) fn apply_time(&self, writer_slot: WriterSlot, position: StreamPosition) -> Option<SystemTime> {
         let apply_times = self.apply_times.lock().unwrap_or_else(PoisonError::into_inner);
         let first = apply_times.iter().position(|(_, of, to)| *of == writer_slot && *to >= position)?;
-        // A position covered by the oldest entry may have been applied at any earlier time.
+        // If the oldest recorded entry already includes the position, the position may have been applied at
+        // any earlier time, so the time is unknown.
         (first > 0).then(|| apply_times[first].0)
     }
 

@@ -21,8 +21,8 @@ use crate::snapshots::SnapshotDir;
 /// A notification to the thread that updates the RDS service.
 pub(super) enum ClusterNotification {
     Changed,
-    /// The named cluster has started and accepts control requests. It has none of the state from earlier
-    /// requests.
+    /// The named cluster has started and accepts control requests. It has lost any state that was set by
+    /// control requests before the restart.
     Started(String),
     Shutdown,
 }
@@ -31,12 +31,12 @@ pub(super) struct PlaygroundPlatform {
     pub(super) root: DataDir,
     pub(super) api_dir: DataDir,
     pub(super) parameter_check: ParameterCheck,
-    /// Whether there is a single cluster that a container runs, with clients on other hosts.
+    /// Whether the RDS API serves the single cluster of a container, whose clients are on other hosts.
     pub(super) adopted: bool,
     notifications: mpsc::Sender<ClusterNotification>,
     /// Arguments of `up` common to all clusters.
     arguments: Vec<String>,
-    all: Arc<Mutex<BTreeMap<String, ClusterRunner>>>,
+    lock_runners: Arc<Mutex<BTreeMap<String, ClusterRunner>>>,
 }
 
 /// Returns the directories that hold, or once held, a cluster.
@@ -76,19 +76,19 @@ impl PlaygroundPlatform {
             parameter_check: check,
             notifications,
             arguments,
-            all: Arc::default(),
+            lock_runners: Arc::default(),
             root,
         };
         for cluster_dir in cluster_dirs(&clusters.root) {
             let record = cluster_dir.record()?.expect("a cluster directory has a record");
             let runner = clusters.new_runner(record.cluster, cluster_dir, ResourceState::Stopped)?;
-            clusters.all().insert(runner.name.clone(), runner);
+            clusters.lock_runners().insert(runner.name.clone(), runner);
         }
         Ok(clusters)
     }
 
     /// Manages the single cluster of a directory, which is already running or about to start.
-    pub(super) fn adopt(
+    pub(super) fn attach_to_cluster(
         root: DataDir,
         cluster: &str,
         check: ParameterCheck,
@@ -101,18 +101,18 @@ impl PlaygroundPlatform {
             parameter_check: check,
             notifications,
             arguments,
-            all,
+            lock_runners: all,
             root,
         };
         let runner =
             clusters.new_runner(cluster.to_owned(), clusters.root.clone(), ResourceState::Starting)?;
         runner.enqueue(ClusterJob::Adopt);
-        clusters.all().insert(cluster.to_owned(), runner);
+        clusters.lock_runners().insert(cluster.to_owned(), runner);
         Ok(clusters)
     }
 
-    /// Rejects an operation that requires this process to own the clusters. `instead` tells the user the
-    /// alternative.
+    /// Rejects an operation that is unavailable in a container, where the RDS API does not manage the
+    /// cluster's lifecycle. `instead` tells the user the alternative.
     pub(super) fn reject_in_container(&self, instead: &str) -> PlatformResult {
         if self.adopted {
             Err(PlatformError::Unsupported(format!("not supported in a container: {instead}")))
@@ -131,17 +131,21 @@ impl PlaygroundPlatform {
             .map_err(system_error("start a thread"))
     }
 
-    pub(super) fn all(&self) -> MutexGuard<'_, BTreeMap<String, ClusterRunner>> {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn lock_runners(&self) -> MutexGuard<'_, BTreeMap<String, ClusterRunner>> {
+        self.lock_runners.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn runner(&self, cluster: &str) -> PlatformResult<ClusterRunner> {
-        self.all().get(cluster).cloned().ok_or_else(|| PlatformError::ClusterNotFound(cluster.to_owned()))
+        self.lock_runners()
+            .get(cluster)
+            .cloned()
+            .ok_or_else(|| PlatformError::ClusterNotFound(cluster.to_owned()))
     }
 
-    /// Returns a handle to the map of runners, so that a background job can remove one.
+    /// Returns a shared handle to the map of cluster runners, so that a background job can remove a cluster
+    /// from it.
     pub(super) fn shared_runners(&self) -> Arc<Mutex<BTreeMap<String, ClusterRunner>>> {
-        self.all.clone()
+        self.lock_runners.clone()
     }
 
     /// Starts the manifest's cluster and all clusters that were running before, and waits until they are
@@ -151,16 +155,16 @@ impl PlaygroundPlatform {
         if let Some(file) = &args.file {
             let (manifest, origin) = manifest::read(Some(file), None)?;
             let name = manifest::validate_for_playground(manifest, origin)?.cluster.name.as_str().to_owned();
-            if !self.all().contains_key(&name) {
+            if !self.lock_runners().contains_key(&name) {
                 let runner =
                     self.new_runner(name.clone(), self.dir_for_new_cluster(&name), ResourceState::Creating)?;
-                self.all().insert(name.clone(), runner);
+                self.lock_runners().insert(name.clone(), runner);
             }
             named = Some((name, vec!["--file".to_owned(), file.display().to_string()]));
         }
         let rejected = |error: PlatformError| PlaygroundError::Rejected(error.to_string());
         let (done, started) = mpsc::channel();
-        let names: Vec<String> = self.all().keys().cloned().collect();
+        let names: Vec<String> = self.lock_runners().keys().cloned().collect();
         for name in names {
             let from_manifest = named.as_ref().filter(|(from_manifest, _)| *from_manifest == name);
             if from_manifest.is_some() || !self.stopped_marker(&name).exists() {
@@ -190,7 +194,8 @@ impl PlaygroundPlatform {
         self.api_dir.root().join(format!("{cluster}.stopped"))
     }
 
-    /// Queues a start of the cluster with these extra arguments of `up`. `prepare` runs first.
+    /// Queues a start of the cluster with these extra arguments for `up`. The `prepare` task runs first, for
+    /// example to restore the cluster's data from a snapshot.
     pub(super) fn enqueue_start(
         &self,
         cluster: &str,
@@ -210,17 +215,18 @@ impl PlaygroundPlatform {
     /// Stops all clusters and waits for them to exit.
     pub(super) fn stop_all(&self) {
         let (done, ended) = mpsc::channel();
-        for runner in self.all().values() {
+        for runner in self.lock_runners().values() {
             runner.enqueue(ClusterJob::Shutdown(done.clone()));
         }
         drop(done);
-        // Each runner drops its clone of the sender when its cluster has stopped.
+        // Wait until the channel closes: each cluster's worker thread drops its sender when the cluster has
+        // stopped.
         for () in ended {}
     }
 
     /// Returns the directory for a new cluster: the data directory itself if no cluster uses it yet.
     pub(super) fn dir_for_new_cluster(&self, name: &str) -> DataDir {
-        let taken = self.all().values().any(|runner| runner.layout.root() == self.root.root());
+        let taken = self.lock_runners().values().any(|runner| runner.layout.root() == self.root.root());
         match taken {
             false => self.root.clone(),
             true => DataDir::at(&self.root.clusters_dir().join(name)).expect("the path is absolute"),
@@ -228,7 +234,7 @@ impl PlaygroundPlatform {
     }
 
     /// Builds and validates the manifest for a cluster requested through the API.
-    pub(super) fn manifest(new: &NewCluster) -> PlatformResult<AuroraClusterManifest> {
+    pub(super) fn build_manifest(new: &NewCluster) -> PlatformResult<AuroraClusterManifest> {
         let (mut manifest, _) = manifest::read(None, None).map_err(PlatformError::backend)?;
         manifest.metadata.name.clone_from(&new.name);
         let spec = &mut manifest.spec;

@@ -20,7 +20,7 @@ use crate::backup_commands::bootstrap_from_snapshot;
 use crate::container::ParameterError;
 use crate::control::ControlRequest;
 use crate::custom_endpoints::CustomEndpointSpec;
-use crate::data_dir::{DataDir, LayoutError};
+use crate::data_dir::{DataDir, DataDirError};
 use crate::manifest;
 use crate::point_in_time;
 use crate::snapshots::SnapshotDir;
@@ -31,7 +31,7 @@ const ZONES: [&str; 3] = ["zone-1", "zone-2", "zone-3"];
 
 impl Platform for PlaygroundPlatform {
     fn clusters(&self) -> Vec<DbCluster> {
-        self.all().values().map(|runner| to_db_cluster(runner, self.adopted)).collect()
+        self.lock_runners().values().map(|runner| to_db_cluster(runner, self.adopted)).collect()
     }
 
     fn writer(&self, cluster: &str) -> Option<(String, u16)> {
@@ -48,7 +48,7 @@ impl Platform for PlaygroundPlatform {
         self.reject_in_container(
             "a container runs one cluster; start another container for another cluster",
         )?;
-        let manifest = PlaygroundPlatform::manifest(&new)?;
+        let manifest = PlaygroundPlatform::build_manifest(&new)?;
         let file = self.api_dir.root().join(format!("{}.json", new.name));
         fs::write(&file, serde_json::to_string(&manifest).expect("plain data serialises"))
             .map_err(PlatformError::backend)?;
@@ -118,7 +118,7 @@ impl Platform for PlaygroundPlatform {
         let runner = self
             .new_runner(new.name.clone(), cluster_dir, ResourceState::Creating)
             .map_err(PlatformError::backend)?;
-        self.all().insert(new.name.clone(), runner);
+        self.lock_runners().insert(new.name.clone(), runner);
         self.enqueue_start(&new.name, extra_arguments, prepare)
     }
 
@@ -273,7 +273,7 @@ impl Platform for PlaygroundPlatform {
     }
 
     fn delete_snapshot(&self, name: &str) -> PlatformResult {
-        if self.snapshotting().contains(name) && self.find_snapshot_dir(name).is_none() {
+        if self.snapshots_in_progress().contains(name) && self.find_snapshot_dir(name).is_none() {
             return Err(PlatformError::SnapshotIncomplete);
         }
         let _ = fs::remove_file(self.snapshot_password_file(name));
@@ -284,7 +284,7 @@ impl Platform for PlaygroundPlatform {
 
     fn snapshots(&self) -> SnapshotListing {
         // Read the pending snapshots first, so that one that completes in between is not reported as failed.
-        let creating = self.snapshotting();
+        let creating = self.snapshots_in_progress();
         let Ok(all) = self.snapshot_dirs().iter().map(SnapshotDir::list).collect::<Result<Vec<_>, _>>()
         else {
             return SnapshotListing::Unknown;
@@ -296,8 +296,8 @@ impl Platform for PlaygroundPlatform {
 
 impl PlaygroundPlatform {
     /// Returns the names of the snapshots being created.
-    fn snapshotting(&self) -> BTreeSet<String> {
-        self.all().values().flat_map(|runner| runner.observed().snapshotting.clone()).collect()
+    fn snapshots_in_progress(&self) -> BTreeSet<String> {
+        self.lock_runners().values().flat_map(|runner| runner.observed().snapshotting.clone()).collect()
     }
 
     /// Returns the path of the file that holds the password of the snapshot's source cluster.
@@ -311,7 +311,7 @@ fn record_settings_while_stopped(
     layout: &DataDir,
     parameters: Option<&BTreeMap<String, String>>,
     tiers: &BTreeMap<String, u8>,
-) -> Result<(), LayoutError> {
+) -> Result<(), DataDirError> {
     let Some(mut record) = layout.record()? else { return Ok(()) };
     if let Some(parameters) = parameters {
         record.spec.parameters = manifest::to_spec_parameters(parameters);

@@ -24,25 +24,27 @@ use crate::status::{ProcessState, StatusReport};
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between attempts to reach a starting cluster.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The latest restorable time advances every second without a change notification, so the status is refreshed
-/// at this interval.
+/// How often a cluster's status is refreshed. Polling is needed because the latest restorable time advances
+/// every second without a change notification.
 const STATUS_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A long-running operation, queued for the cluster's worker thread.
 pub(super) enum ClusterJob {
-    /// Starts watching a cluster that is run elsewhere, as soon as it accepts control requests.
+    /// Starts watching the status of a cluster that this worker did not start, as soon as the cluster accepts
+    /// control requests.
     Adopt,
-    /// Runs the preparation task, then starts the cluster with these arguments of `up`.
+    /// Runs the task that sets up the cluster's data, such as restoring a snapshot, then starts the cluster
+    /// with these arguments for `up`.
     Start(Vec<String>, FallibleTask),
     Stop,
-    /// Stops the cluster, then drops the sender.
+    /// Stops the cluster, then signals completion by dropping the channel sender.
     Shutdown(mpsc::Sender<()>),
-    /// Drops the sender once all earlier jobs are done.
+    /// Signals that all earlier jobs are done by dropping the channel sender.
     Barrier(mpsc::Sender<()>),
     /// Creates the named snapshot, which stays in [`ObservedCluster::snapshotting`] until the job ends.
     Snapshot(String),
-    /// Stops the cluster and deletes its data. No later job runs. Does nothing if the final snapshot is
-    /// missing.
+    /// Stops the cluster and deletes its data. No later job runs. Does nothing if a final snapshot was
+    /// requested but does not exist.
     Delete {
         final_snapshot: Option<String>,
         remove: FallibleTask,
@@ -209,7 +211,7 @@ impl JobWorker {
                         lock(&self.observed).state = ResourceState::Failed;
                     })
                 }
-                ClusterJob::Adopt => self.adopt(None),
+                ClusterJob::Adopt => self.wait_and_watch_status(None),
                 ClusterJob::Stop => self.stop(ResourceState::Stopped),
                 ClusterJob::Shutdown(done) => {
                     let stopped = self.stop(ResourceState::Stopped);
@@ -276,7 +278,7 @@ impl JobWorker {
             }
             let _ = self.notifications.send(ClusterNotification::Changed);
         }
-        // The job channel is closed, so the process is about to exit.
+        // The job channel is closed, so the process is about to exit. Stop the cluster first.
         let _ = self.stop(ResourceState::Stopped);
     }
 
@@ -289,11 +291,11 @@ impl JobWorker {
             .args(["up", "--supervise"])
             .args(arguments);
         let child = process::spawn(command, None, log).map_err(RunnerError::Spawn)?;
-        self.adopt(Some(child))
+        self.wait_and_watch_status(Some(child))
     }
 
     /// Waits until the cluster accepts control requests, then starts watching its status.
-    fn adopt(&mut self, mut child: Option<Child>) -> PlatformResult {
+    fn wait_and_watch_status(&mut self, mut child: Option<Child>) -> PlatformResult {
         let began = Instant::now();
         let report = loop {
             match control::send_request(
@@ -342,7 +344,7 @@ impl JobWorker {
     }
 }
 
-/// Applies every status change until the cluster stops.
+/// Copies every status change of the cluster into its observed state, until the cluster stops.
 fn watch_status(
     layout: &DataDir,
     observed: &Mutex<ObservedCluster>,

@@ -6,13 +6,13 @@
 
 use std::path::Path;
 
-use crate::data_dir::{DataDir, LayoutError};
+use crate::data_dir::{DataDir, DataDirError};
 
 /// Returns the data directory, and a warning if it is not the requested one.
 pub(super) fn choose_data_dir(
     default_dir: &Path,
     requested: Option<&str>,
-) -> Result<(DataDir, Option<String>), LayoutError> {
+) -> Result<(DataDir, Option<String>), DataDirError> {
     let default_dir = DataDir::at(default_dir)?;
     let Some(requested) = requested else { return Ok((default_dir, None)) };
     let requested = DataDir::at(Path::new(requested))?;
@@ -25,11 +25,11 @@ pub(super) fn choose_data_dir(
                 .to_owned()
         }
         false => match requested.create_and_lock() {
-            Ok(_) | Err(LayoutError::AlreadyRunning { .. }) => return Ok((requested, None)),
-            Err(LayoutError::NotADataDir { .. }) => {
+            Ok(_) | Err(DataDirError::AlreadyRunning { .. }) => return Ok((requested, None)),
+            Err(DataDirError::NotADataDir { .. }) => {
                 "the directory contains other files; specify an empty one".to_owned()
             }
-            Err(LayoutError::Io { action, path, source }) => format!("cannot {action} {path:?}: {source}"),
+            Err(DataDirError::Io { action, path, source }) => format!("cannot {action} {path:?}: {source}"),
             Err(error) => return Err(error),
         },
     };

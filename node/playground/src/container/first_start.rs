@@ -20,8 +20,8 @@ use super::settings::{InitSettings, RootPassword};
 use super::{ContainerError, INTERNAL_USER, InstanceAddress};
 use crate::PlaygroundError;
 use crate::control::{self, ControlError, ControlRequest, ControlResponse};
-use crate::data_dir::{LayoutError, random_password};
-use crate::start::PendingEndpoints;
+use crate::data_dir::{DataDirError, random_password};
+use crate::start::UnopenedEndpoints;
 use crate::status::StatusReport;
 
 /// Interval between checks of whether the supervisor accepts control requests.
@@ -41,7 +41,8 @@ docker_process_sql() {
 . "$0"
 "#;
 
-/// The endpoint thread, or `None` if the cluster stopped before the endpoints opened.
+/// The result of container initialization: the thread that serves the endpoints, or `None` if the cluster
+/// stopped before the endpoints opened.
 pub(super) type InitResult = Result<Option<JoinHandle<()>>, PlaygroundError>;
 
 /// Initializes the cluster after its processes start and before its endpoints open.
@@ -62,7 +63,7 @@ impl Initializer {
     pub(super) fn run(
         self,
         first: Option<InitSettings>,
-        pending_endpoints: PendingEndpoints,
+        pending_endpoints: UnopenedEndpoints,
         outcome: &Sender<InitResult>,
     ) {
         let opened = self.initialize_and_open_endpoints(first, pending_endpoints);
@@ -78,7 +79,7 @@ impl Initializer {
     fn initialize_and_open_endpoints(
         &self,
         first: Option<InitSettings>,
-        pending_endpoints: PendingEndpoints,
+        pending_endpoints: UnopenedEndpoints,
     ) -> InitResult {
         let Some(report) = self.wait_until_ready(&pending_endpoints)? else { return Ok(None) };
         let writer = report.instances.iter().find(|instance| instance.role == Role::Writer);
@@ -112,7 +113,7 @@ impl Initializer {
                 }
             };
             first.statements(&password).into_iter().try_for_each(&mut run)?;
-            for path in scripts(&self.scripts).map_err(LayoutError::io("read", &self.scripts))? {
+            for path in scripts(&self.scripts).map_err(DataDirError::io("read", &self.scripts))? {
                 let client = ScriptRunner {
                     port: address.port(),
                     password: &password,
@@ -122,7 +123,7 @@ impl Initializer {
             }
             first.final_statement().into_iter().try_for_each(&mut run)?;
             std::fs::remove_file(&self.in_progress_marker)
-                .map_err(LayoutError::io("remove", &self.in_progress_marker))?;
+                .map_err(DataDirError::io("remove", &self.in_progress_marker))?;
             println!("[Note] [Entrypoint]: MySQL init process done. Ready for start up.");
         }
         let endpoints = pending_endpoints.open()?;
@@ -135,7 +136,7 @@ impl Initializer {
     /// Waits until all processes are ready. Returns `None` if the cluster stops first.
     fn wait_until_ready(
         &self,
-        pending_endpoints: &PendingEndpoints,
+        pending_endpoints: &UnopenedEndpoints,
     ) -> Result<Option<StatusReport>, PlaygroundError> {
         while !pending_endpoints.is_cluster_stopped() {
             match control::send_request(&self.socket, &ControlRequest::WaitUntilReady, READY_REQUEST_TIMEOUT)
@@ -158,8 +159,8 @@ fn redact_password(statement: &str) -> &str {
     statement.split(" IDENTIFIED BY ").next().unwrap_or(statement)
 }
 
-/// Prints the exact readiness line of MySQL 8.0. Testcontainers and many scripts wait for it and skip its
-/// first occurrence.
+/// Prints the exact "ready for connections" line of MySQL 8.0. Testcontainers and many scripts wait for its
+/// second occurrence.
 fn log_ready_for_connections(version: &str, port: u16) {
     eprintln!(
         "[System] [MY-010931] [Server] /usr/sbin/mysqld: ready for connections. Version: '{version}'  socket: ''  port: {port}  MySQL Community Server - GPL."

@@ -17,8 +17,8 @@ pub enum ParameterError {
 /// Checks that a parameter exists and accepts the value.
 pub type ParameterCheck = fn(name: &str, value: &str) -> Result<(), ParameterError>;
 
-/// Options for addresses, paths and the user of the process, which the container controls. Only `datadir` and
-/// `port` have an effect.
+/// MySQL options that set addresses, paths and the operating system user. The container controls these
+/// itself, so only `datadir` and `port` have an effect.
 const PROCESS_OPTIONS: [&str; 10] = [
     "basedir",
     "bind_address",

@@ -39,14 +39,14 @@ fn frozen_instance(name: &str) -> (RouteTarget, HandoffReceiver) {
     (RouteTarget { name: name.into(), handoff: Arc::new(handoff) }, handoff_receiver)
 }
 
-fn routes(writer: Option<&RouteTarget>, replicas: &[&RouteTarget]) -> Routes {
+fn routes(writer: Option<&RouteTarget>, replicas: &[&RouteTarget]) -> EndpointRoutes {
     let replicas: Vec<RouteTarget> = replicas.iter().map(|one| (*one).clone()).collect();
     let instances = writer.into_iter().chain(&replicas).cloned().collect();
-    Routes { writer: writer.cloned(), stale_writer: None, replicas, instances }
+    EndpointRoutes { writer: writer.cloned(), stale_writer: None, replicas, instances }
 }
 
 /// Starts a cluster endpoint and a reader endpoint, and returns their addresses.
-fn endpoints(routes: &watch::Sender<Routes>) -> (SocketAddr, SocketAddr) {
+fn endpoints(routes: &watch::Sender<EndpointRoutes>) -> (SocketAddr, SocketAddr) {
     let listener = || TcpListener::bind("127.0.0.1:0").expect("a port");
     let (cluster, reader) = (listener(), listener());
     let address = |of: &TcpListener| of.local_addr().expect("an address");
@@ -119,7 +119,7 @@ fn frozen_writer_connections_close_after_failover() {
 #[test]
 fn stale_endpoint_routes_to_old_writer_and_keeps_those_connections() {
     let (a, b) = (instance("a"), instance("b"));
-    let slow = Routes { stale_writer: Some("a".into()), ..routes(Some(&b.backend), &[&a.backend]) };
+    let slow = EndpointRoutes { stale_writer: Some("a".into()), ..routes(Some(&b.backend), &[&a.backend]) };
     let (sender, _keep) = watch::channel(slow.clone());
     let (cluster, reader) = endpoints(&sender);
     let (name, mut stays) = greeting(cluster);
@@ -130,7 +130,7 @@ fn stale_endpoint_routes_to_old_writer_and_keeps_those_connections() {
     assert_eq!(greeting(reader).0, "a");
     stays.write_all(&[1, 0, 0, 1, 0]).expect("still open");
     assert_eq!(read_packet(&mut stays)[0], 0xff, "it is answered");
-    sender.send_replace(Routes { instances: vec![b.backend.clone()], ..slow });
+    sender.send_replace(EndpointRoutes { instances: vec![b.backend.clone()], ..slow });
     assert_eq!(
         read_packet(&mut connect(cluster))[..3],
         [0xff, 0x1d, 0x04],
@@ -141,7 +141,7 @@ fn stale_endpoint_routes_to_old_writer_and_keeps_those_connections() {
 #[test]
 fn connection_waits_for_a_writer() {
     let a = instance("a");
-    let (sender, _keep) = watch::channel(Routes::default());
+    let (sender, _keep) = watch::channel(EndpointRoutes::default());
     let (cluster, _) = endpoints(&sender);
     let waiting = std::thread::spawn(move || greeting(cluster).0);
     sender.send_replace(routes(Some(&a.backend), &[]));
@@ -150,7 +150,7 @@ fn connection_waits_for_a_writer() {
 
 #[test]
 fn connection_is_rejected_with_an_error_if_no_writer_appears() {
-    let (sender, _keep) = watch::channel(Routes::default());
+    let (sender, _keep) = watch::channel(EndpointRoutes::default());
     let (cluster, _) = endpoints(&sender);
     let mut stream = connect(cluster);
     let refused = read_packet(&mut stream);

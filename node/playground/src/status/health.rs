@@ -1,4 +1,4 @@
-//! Summarizes a status report in one line: whether the cluster accepts writes, and what is missing.
+//! Summarizes a status report in one line: whether the cluster accepts writes, and which nodes are down.
 
 use std::fmt;
 
@@ -45,14 +45,14 @@ impl StatusReport {
     }
 
     /// Describes the lost write quorum, if too few storage nodes are ready.
-    pub(crate) fn quorum_loss(&self) -> Option<String> {
+    pub(crate) fn describe_quorum_loss(&self) -> Option<String> {
         let (ready, all, needed) = (self.ready_storage_nodes(), self.storage.len(), self.write_quorum());
         (ready < needed)
             .then(|| format!("{ready} of {all} storage nodes are ready, and the write quorum needs {needed}"))
     }
 
     pub(crate) fn health(&self) -> Health {
-        if let Some(reason) = self.outage() {
+        if let Some(reason) = self.write_outage_reason() {
             return Health { state: HealthState::Unavailable, summary: format!("{reason}.") };
         }
         let mut summary = match self.writer() {
@@ -80,8 +80,8 @@ impl StatusReport {
     }
 
     /// Returns the reason why writes fail, if they do.
-    fn outage(&self) -> Option<String> {
-        if let Some(loss) = self.quorum_loss() {
+    fn write_outage_reason(&self) -> Option<String> {
+        if let Some(loss) = self.describe_quorum_loss() {
             return Some(format!("writes fail because {loss}"));
         }
         let ready = self.storage.iter().filter(|node| node.state == ProcessState::Ready);

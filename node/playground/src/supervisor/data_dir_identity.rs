@@ -15,7 +15,7 @@ const PASSWORD_INTERVAL: Duration = Duration::from_secs(1);
 impl Supervisor {
     /// Whether the data directory is no longer at the path where the cluster was started.
     pub(super) fn is_data_dir_moved(&self) -> bool {
-        self.setup.layout.identity() != self.data_dir_identity
+        self.setup.layout.device_and_inode() != self.data_dir_identity
     }
 
     pub(super) fn data_dir_moved_message(&self) -> String {
@@ -26,7 +26,7 @@ impl Supervisor {
         )
     }
 
-    /// Reads the password file now and at every interval.
+    /// Reads the password file, and schedules the next read.
     pub(super) fn poll_password_file(&mut self) {
         // Reap finished timers, which would otherwise pile up in an idle cluster.
         while self.tasks.try_join_next().is_some() {}
@@ -40,7 +40,7 @@ impl Supervisor {
         let Ok(Some(password)) = self.setup.layout.stored_password() else { return };
         if password != self.setup.credentials.password && !self.is_data_dir_moved() {
             self.setup.credentials.password = password;
-            self.login.send_replace(web_console::login(&self.setup));
+            self.login.send_replace(web_console::console_login(&self.setup));
             self.publish_state();
         }
     }

@@ -28,7 +28,8 @@ impl Supervisor {
         while self.response_tasks.try_join_next().is_some() {}
         let observed = observe_instances(&self.setup.processes);
         if self.restoring && observed.is_empty() {
-            // The restored volume reuses epochs, and its first writer has no predecessor.
+            // A restored volume reuses old epoch numbers, so forget the highest epoch and the previous
+            // writer.
             (self.highest_epoch, self.last_routed_writer) = (0, None);
         }
         self.highest_epoch = self.highest_epoch.max(routes::highest_writer_epoch(&observed));
@@ -134,8 +135,8 @@ impl Supervisor {
                 name: name.to_owned(),
             }),
         );
-        // In single-master mode, report only the routed instance as the writer. The last status of a dead or
-        // paused instance could otherwise show a second one.
+        // In single-master mode, report as the writer only the instance that the cluster endpoint routes to.
+        // Otherwise the last status of a dead or paused instance could show a second writer.
         let writer = self.setup.routes.borrow().writer.as_ref().map(|backend| backend.name.clone());
         for node_process in &self.setup.processes {
             let (name, state) = (node_process.name.clone(), node_process.process_state());

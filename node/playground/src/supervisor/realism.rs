@@ -1,4 +1,5 @@
-//! The `realism` command: changes the Aurora simulation settings of running and future instances.
+//! The `realism` command, which changes how closely the cluster imitates Aurora's behaviour. The settings
+//! apply to running instances and to those that start later.
 
 use std::time::Duration;
 
@@ -10,14 +11,15 @@ use tokio::time::{self, Instant};
 use super::Supervisor;
 use super::reconfigure::SettingsRequest;
 use crate::control::{ControlResponse, ReplyTo};
-use crate::data_dir::LayoutError;
+use crate::data_dir::DataDirError;
 
 /// How long to wait for a starting instance to accept settings.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Supervisor {
-    /// Applies the realism settings in `words`. With no words, reports the current settings.
+    /// Applies the `realism` settings given as command-line arguments in `words`. Without arguments, reports
+    /// the current settings.
     pub(super) fn set_realism(&mut self, words: &[String], reply_to: ReplyTo) {
         let mut manifest =
             manifest::parse(&self.setup.manifest).expect("the manifest was validated at startup");
@@ -62,13 +64,13 @@ impl Supervisor {
         RealismSpec::describe_with_parameters(manifest.spec.realism.as_ref(), &self.setup.cluster.parameters)
     }
 
-    /// Saves the realism settings for instances that start later, for snapshots, and for the next `up`
-    /// without a manifest.
+    /// Saves the `realism` settings, so that they also apply to instances that start later, to new snapshots,
+    /// and to the next `up` without a manifest.
     fn persist_realism(
         &mut self,
         manifest: &AuroraClusterManifest,
         before: Option<&RealismSpec>,
-    ) -> Result<(), LayoutError> {
+    ) -> Result<(), DataDirError> {
         let realism = manifest.spec.realism.clone();
         if let Some(mut record) = self.setup.layout.record()? {
             record.spec.realism.clone_from(&realism);
@@ -78,7 +80,8 @@ impl Supervisor {
             |realism: Option<&RealismSpec>| realism.map(RealismSpec::parameters).unwrap_or_default();
         let (old, new) = (to_parameters(before), to_parameters(realism.as_ref()));
         let now = &mut self.setup.cluster.parameters;
-        // A parameter that was changed since, or that is set in the manifest, overrides the realism settings.
+        // Remove the parameters that the old `realism` settings implied. Keep those that the user has changed
+        // since then or has set in the manifest, because they override `realism`.
         now.retain(|name, value| old.get(name) != Some(value) || manifest.spec.parameters.contains_key(name));
         for (name, value) in new {
             now.entry(name).or_insert(value);

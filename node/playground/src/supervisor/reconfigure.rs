@@ -12,12 +12,12 @@ use node_api::{InstanceSettings, SettingsStatus, basic_authorization};
 use super::Supervisor;
 use crate::control::{ControlResponse, ReplyTo};
 use crate::custom_endpoints::{CustomEndpointSpec, MAX_CUSTOM_ENDPOINTS};
-use crate::data_dir::{LayoutError, PlaygroundRecord};
+use crate::data_dir::{DataDirError, PlaygroundMetadata};
 use crate::error_chain;
 use crate::managed_process::{LifecycleState, NodeProcess, StopReason};
 use crate::manifest;
 use crate::ports;
-use crate::roster::{INSTANCES_MAX, RosterEntry};
+use crate::roster::{INSTANCES_MAX, InstanceListEntry};
 use crate::status::{Credentials, ProcessState};
 
 /// Last octet of the first custom endpoint's address. It follows the addresses of all possible instances.
@@ -89,7 +89,7 @@ impl Supervisor {
             (Err(error), _) | (_, Err(error)) => return ControlResponse::Rejected(error.to_string()),
         };
         let message = format!("added instance {name}");
-        self.setup.processes.push(RosterEntry { number, name, tier }.into_process(
+        self.setup.processes.push(InstanceListEntry { number, name, tier }.into_process(
             listen_address,
             public,
             http,
@@ -140,12 +140,13 @@ impl Supervisor {
 
     /// Saves the instances and parameters for the next run.
     fn persist_configuration(&self, message: String) -> ControlResponse {
-        let roster: Vec<RosterEntry> = self.instances().map(RosterEntry::from_process).collect();
+        let roster: Vec<InstanceListEntry> = self.instances().map(InstanceListEntry::from_process).collect();
         let written = self.setup.layout.record().and_then(|record| {
             let record =
-                record.ok_or_else(|| LayoutError::NotFound { path: self.setup.layout.root().into() })?;
+                record.ok_or_else(|| DataDirError::NotFound { path: self.setup.layout.root().into() })?;
             let mut spec = record.spec.clone();
-            // Do not save parameters derived from `realism` as explicit ones, so that they disappear with it.
+            // Do not save the parameters that the `realism` settings imply as explicit parameters, so that
+            // they disappear when `realism` is turned off.
             let realism_parameters = spec.realism.as_ref().map(RealismSpec::parameters).unwrap_or_default();
             let explicit_parameters = self
                 .setup
@@ -154,7 +155,7 @@ impl Supervisor {
                 .iter()
                 .filter(|(name, value)| realism_parameters.get(*name) != Some(value));
             spec.parameters = manifest::to_spec_parameters(explicit_parameters);
-            self.setup.layout.write_record(&PlaygroundRecord { roster: Some(roster), spec, ..record })
+            self.setup.layout.write_record(&PlaygroundMetadata { roster: Some(roster), spec, ..record })
         });
         written.map_or_else(
             |error| ControlResponse::Rejected(error.to_string()),
@@ -170,7 +171,8 @@ impl Supervisor {
     ) {
         if let Some((mut parameters, at_restart)) = parameters {
             if self.setup.from_snapshot {
-                // As at startup, do not run the source cluster's scheduled events a second time.
+                // As at startup, a copy of a cluster must not run the scheduled SQL events that the source
+                // cluster also runs.
                 parameters.entry("event_scheduler".to_owned()).or_insert_with(|| "OFF".to_owned());
             }
             self.setup.cluster.parameters = parameters;
@@ -288,8 +290,7 @@ impl Supervisor {
     }
 }
 
-/// Sends settings to an instance and returns their resulting status.
-/// Settings that are to be sent to one instance.
+/// An HTTP request that sends new settings to one instance.
 pub(super) struct SettingsRequest {
     pub(super) instance: String,
     address: SocketAddr,

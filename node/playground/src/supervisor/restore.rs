@@ -37,7 +37,7 @@ pub(super) enum CreateSnapshotError {
         .0.command_hint("start NAME")
     )]
     NoReadyNode(DataDir),
-    /// Every ready storage node failed, for these reasons.
+    /// Every ready storage node failed to create the snapshot. Contains each node's error message.
     #[error("{}", .0.join("; "))]
     AllNodesFailed(Vec<String>),
 }
@@ -86,8 +86,8 @@ pub(super) struct SnapshotSource {
     manifest: String,
     /// The ready storage nodes.
     nodes: Vec<(String, SocketAddr)>,
-    /// The reason why a storage node rejects writes, such as a full disk. All nodes share one disk, so one
-    /// reason is enough.
+    /// The reason why a storage node rejects writes, such as a full disk. In a playground all nodes use the
+    /// same physical disk, so one node's reason is enough.
     refusal: Option<String>,
 }
 
@@ -161,17 +161,18 @@ pub(super) async fn create_snapshot(
 ) -> Result<String, CreateSnapshotError> {
     let snapshot_dir = SnapshotDir::new(&source.layout);
     let (name, hidden) = snapshot_dir.reserve_name(name, default_prefix)?;
-    let result = create_in_staging(source, &snapshot_dir, &hidden)
+    let result = create_staged_snapshot(source, &snapshot_dir, &hidden)
         .await
         .and_then(|()| Ok(snapshot_dir.commit(&hidden, &name)?));
     if result.is_err() {
-        // Release the reserved name. The next start removes whatever cannot be removed now.
+        // Release the reserved snapshot name by removing its staging directory. If that fails, the next start
+        // removes the directory.
         let _ = snapshot_dir.remove(&hidden);
     }
     result.map(|()| name)
 }
 
-async fn create_in_staging(
+async fn create_staged_snapshot(
     source: &SnapshotSource,
     snapshot_dir: &SnapshotDir,
     hidden: &str,
@@ -180,11 +181,13 @@ async fn create_in_staging(
     let mut reasons = Vec::new();
     for (node, address) in &source.nodes {
         snapshot_dir.clear_staging(hidden)?;
-        let Err(error) = create_on_node(*address, &dir, hidden, source.manifest.clone()).await else {
+        let Err(error) = create_snapshot_on_node(*address, &dir, hidden, source.manifest.clone()).await
+        else {
             return Ok(());
         };
-        // Report the node's paths: the snapshot's files are hard links to them and will be gone when the user
-        // reads the error.
+        // In the error message, replace the snapshot's file paths with the storage node's. The snapshot's
+        // files are hard links to the node's files, and will have been deleted by the time the user reads the
+        // message.
         let rows = |dir: &Path| dir.join("rows").display().to_string();
         let reason = error_chain(&error).replace(&rows(&dir), &rows(&source.layout.storage_dir(node)));
         warn!(node, reason, "storage node failed to create a snapshot");
@@ -197,9 +200,10 @@ async fn create_in_staging(
     })
 }
 
-/// Has one storage node write a base backup to the staging directory, verifies it, and stores the manifest in
-/// it. Every file is read, because the checksums date from when the tables were written.
-async fn create_on_node(
+/// Asks one storage node to write a base backup to the staging directory, verifies the backup, and adds the
+/// cluster's manifest to it. Verification reads every file, because the checksums were computed when the
+/// files were written and would not reflect later damage.
+async fn create_snapshot_on_node(
     address: SocketAddr,
     dir: &Path,
     staging_name: &str,
@@ -273,11 +277,12 @@ impl RestoreJob {
         ))
     }
 
-    /// Rotates the undo snapshots and returns a message that explains how to undo the restore.
+    /// Deletes the oldest undo snapshots (those taken automatically before a restore), and returns a message
+    /// that explains how to undo this restore.
     fn rotate_undo_snapshots(&self, before: &str, restored: &str) -> String {
         let layout = &self.source.layout;
         let undo = format!("To undo this, run {}.", layout.command_hint(&format!("restore {before}")));
-        match SnapshotDir::new(layout).rotate_undo(before, restored) {
+        match SnapshotDir::new(layout).rotate_undo_snapshots(before, restored) {
             Ok(removed) if removed.is_empty() => undo,
             Ok(removed) => format!(
                 "{undo} Only the last {MAX_UNDO_SNAPSHOTS} undo snapshots are kept. Deleted: {}.",
@@ -299,7 +304,7 @@ impl RestoreJob {
         let snapshot_dir = SnapshotDir::new(&self.source.layout);
         let backup = snapshot_dir.find(name)?;
         self.apply_to_all(ProcessAction::Stop, &self.instances).await;
-        // The instances are stopped, so the undo snapshot contains every write.
+        // The instances are stopped, so the snapshot that allows undoing the restore contains every write.
         let undo = snapshot_dir.next_undo_name()?;
         let before = match create_snapshot(&self.source, Some(&undo), "").await {
             Err(error) if !force => return Err(ReplaceDisksError::UndoSnapshot(error)),

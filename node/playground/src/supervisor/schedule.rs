@@ -11,11 +11,12 @@ use crate::snapshots::SnapshotDir;
 
 /// Interval between checks of the snapshot schedule.
 const CHECK_INTERVAL: Duration = Duration::from_secs(20);
-/// Interval while the cluster starts, so that the first snapshot is created as soon as it is ready.
+/// Interval between checks of the snapshot schedule while the cluster starts. It is short, so that the first
+/// snapshot is created as soon as the cluster is ready.
 const STARTUP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Supervisor {
-    /// Creates and deletes the snapshots that are due, and schedules the next check.
+    /// Creates the scheduled snapshots that are due, deletes expired ones, and schedules the next check.
     pub(super) fn run_snapshot_schedule(&mut self) {
         let Some(schedule) = self.setup.cluster.snapshots.clone() else { return };
         if !self.announced && self.started.elapsed() < CHECK_INTERVAL {
@@ -25,7 +26,7 @@ impl Supervisor {
         if self.restoring || self.is_data_dir_moved() || !source.has_ready_node() {
             return self.schedule_event(CHECK_INTERVAL, SupervisorEvent::ScheduleDue);
         }
-        // Use `tasks`, which shutdown does not wait for.
+        // Spawn the work in `tasks`, so that shutdown does not wait for it.
         self.tasks.spawn(async move {
             let snapshot_dir = SnapshotDir::new(&source.layout);
             match snapshot_dir.names() {

@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use node_core::cache::{ApplyOutcome, Cache, FetchId, InstallError, SnapshotHorizon};
+use node_core::cache::{ActiveSnapshots, ApplyOutcome, Cache, FetchId, InstallError};
 use node_core::ids::{Height, Key, VersionVector, WriterSlot};
 use node_core::locks::{LockOwner, LockTable};
 use node_core::quorum::ClusterMode;
 use node_core::txn::Txn;
 use node_core::wire::{FeedItem, RowBlock};
 
-/// Number of feed items applied per batch.
+/// Number of decided transactions from storage that are applied per batch.
 const APPLY_BATCH_ITEMS: usize = 32;
 
 /// Notifications for a transaction that holds or waits for locks.
@@ -19,10 +19,12 @@ const APPLY_BATCH_ITEMS: usize = 32;
 pub(super) struct LockOwnerInbox {
     pub(super) session: usize,
     pub(super) granted: bool,
-    /// Keys that other transactions committed while this one had them locked.
+    /// Keys whose changes other transactions committed while this transaction had them locked, with their new
+    /// version numbers.
     pub(super) changes: Vec<(Key, Height)>,
     sealed: Vec<Key>,
-    /// Sealed keys on which other transactions have committed a read check.
+    /// Keys that this transaction seals (protects against new references), but that other transactions have
+    /// referenced through a committed read check.
     pub(super) checked: Vec<Key>,
     pub(super) fenced: bool,
     pub(super) reset: bool,
@@ -38,7 +40,7 @@ pub(crate) struct SimEngine {
     pub(super) mode: ClusterMode,
     pub(super) cache: Cache,
     pub(super) cache_bytes: usize,
-    /// The version vector for new snapshots. Each one covers all earlier ones.
+    /// The version vector that new read snapshots use. It only ever advances.
     published: Arc<VersionVector>,
     /// Earlier snapshots, oldest first. A snapshot is open while a transaction references it.
     older: Vec<Weak<VersionVector>>,
@@ -48,7 +50,7 @@ pub(crate) struct SimEngine {
     pub(crate) writer: bool,
     /// The instance's own writer slot in multi-master mode.
     writer_slot: Option<WriterSlot>,
-    /// Number of cache resets that may have skipped changes.
+    /// Number of times that the cache was reset in a way that may have skipped changes.
     pub(super) resets: u64,
 }
 
@@ -81,16 +83,17 @@ impl SimEngine {
     pub(super) fn low_water_mark(&self) -> VersionVector {
         self.open_snapshots().next().map(|oldest| (*oldest).clone()).unwrap_or_default()
     }
-    /// Returns the open snapshots. The result keeps all of them open, so drop it before querying them again.
-    fn horizon(&self) -> SnapshotHorizon {
-        SnapshotHorizon::new(self.open_snapshots().collect())
+    /// Returns the open read snapshots. The returned value keeps all of them open, so drop it before checking
+    /// again which snapshots are open.
+    fn snapshot_horizon(&self) -> ActiveSnapshots {
+        ActiveSnapshots::new(self.open_snapshots().collect())
     }
-    pub(super) fn install(&mut self, id: FetchId, block: RowBlock) -> Result<(), InstallError> {
-        let horizon = self.horizon();
+    pub(super) fn install_block(&mut self, id: FetchId, block: RowBlock) -> Result<(), InstallError> {
+        let horizon = self.snapshot_horizon();
         self.cache.install(id, block, &horizon)
     }
     /// Makes everything applied so far visible to new snapshots.
-    fn publish(&mut self) {
+    fn publish_snapshot(&mut self) {
         let applied = self.cache.applied();
         if *self.published != *applied {
             self.older.retain(|snapshot| snapshot.strong_count() > 0);
@@ -103,7 +106,7 @@ impl SimEngine {
     pub(super) fn apply(&mut self, items: &[FeedItem]) -> Vec<usize> {
         let mut woken = Vec::new();
         for batch in items.chunks(APPLY_BATCH_ITEMS) {
-            let horizon = self.horizon();
+            let horizon = self.snapshot_horizon();
             let mut new = Vec::new();
             for item in batch {
                 if let (ApplyOutcome::Applied, FeedItem::Commit(txn)) =
@@ -128,7 +131,8 @@ impl SimEngine {
                 inbox.checked.extend(inbox.sealed.iter().filter(checked).cloned());
                 woken.push(inbox.session);
             }
-            // Only the key ranges of another instance's large transaction are known.
+            // For another instance's large transaction, only the key ranges that it wrote are known, not the
+            // individual keys.
             let foreign = new.iter().filter(|txn| {
                 self.mode == ClusterMode::MultiMaster && Some(txn.id.writer_slot) != self.writer_slot
             });
@@ -141,16 +145,17 @@ impl SimEngine {
                     woken.push(inbox.session);
                 }
             }
-            self.publish();
+            self.publish_snapshot();
         }
         woken
     }
 
-    /// Resets the cache to `at`, because the history before it is no longer available.
+    /// Resets the cache to the version vector `at`, because storage can no longer send the transactions
+    /// before it.
     pub(super) fn reset(&mut self, at: &VersionVector) -> Vec<usize> {
         let missed = !self.published.covers(at);
         self.cache.reset(at);
-        self.publish();
+        self.publish_snapshot();
         if !missed {
             return Vec::new();
         }
@@ -162,14 +167,16 @@ impl SimEngine {
         self.inboxes.values().map(|inbox| inbox.session).collect()
     }
 
-    /// Notifies all lock owners that the writer slot is lost. Returns their sessions.
+    /// Notifies all transactions that hold or wait for locks that the instance is no longer a writer. Returns
+    /// their sessions.
     pub(super) fn fence(&mut self) -> Vec<usize> {
         self.writer = false;
         self.inboxes.values_mut().for_each(|inbox| inbox.fenced = true);
         self.inboxes.values().map(|inbox| inbox.session).collect()
     }
 
-    /// Subscribes the owner to commits that have a read check on the key.
+    /// Arranges for the lock owner to be notified when another transaction commits with a read check on the
+    /// key.
     pub(super) fn seal(&mut self, owner: LockOwner, key: Key) {
         if let Some(inbox) = self.inboxes.get_mut(&owner).filter(|inbox| !inbox.sealed.contains(&key)) {
             inbox.sealed.push(key);
@@ -182,13 +189,13 @@ impl SimEngine {
         owner
     }
     /// Releases all of the owner's locks and unregisters it. Returns the sessions that can continue.
-    pub(super) fn release(&mut self, owner: LockOwner) -> Vec<usize> {
+    pub(super) fn release_locks(&mut self, owner: LockOwner) -> Vec<usize> {
         let woken = self.locks.release_all(owner);
         self.inboxes.remove(&owner);
-        self.grant(&woken)
+        self.notify_locks_granted(&woken)
     }
-    /// Marks the owners as granted. Returns their sessions.
-    pub(super) fn grant(&mut self, owners: &[LockOwner]) -> Vec<usize> {
+    /// Notifies these transactions that their lock requests were granted. Returns their sessions.
+    pub(super) fn notify_locks_granted(&mut self, owners: &[LockOwner]) -> Vec<usize> {
         let mut sessions = Vec::new();
         for owner in owners {
             if let Some(inbox) = self.inboxes.get_mut(owner) {

@@ -1,9 +1,10 @@
 //! Simulates a table whose index is rebuilt repeatedly while its rows are written, in the same way as
 //! `node_sql::ddl` (`docs/rfcs/0015-schema-changes.md`).
 //!
-//! A writer adds a read check on the table definition, and writes a row together with its entry in the
-//! current index. A schema change makes the table read-only in one transaction. In a second transaction it
-//! passes the barrier, reads the rows without locks, builds the other index, and makes that index current.
+//! A writer writes a row together with its entry in the current index, and requires the table definition to
+//! be unchanged at commit. A schema change makes the table read-only in one transaction. In a second
+//! transaction it waits for in-flight commits (the barrier), reads the rows without locks, builds the other
+//! index, and makes that index current.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ use node_core::quorum::ClusterMode;
 use node_core::txn::SharedTxn;
 
 use super::SimInstance;
-use super::session::{SessionWait, SimTxn, StatementInterrupt, StepResult};
+use super::session::{SessionWait, SimTxn, StatementStopReason, StepResult};
 use super::workload::key;
 use crate::context::SimContext;
 use crate::faults::SimBug;
@@ -28,9 +29,10 @@ pub(super) const ROWS: u64 = 6;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SchemaOp {
     Write(u64),
-    /// Makes the table read-only for the change with this number, even if an earlier change is unfinished.
+    /// Starts the schema change with this number by making the table read-only, even if an earlier schema
+    /// change is unfinished.
     Begin(u32),
-    /// Finishes the change with this number, unless another change has superseded it.
+    /// Finishes the schema change with this number, unless another one has superseded it.
     Finish(u32),
 }
 
@@ -38,7 +40,7 @@ pub(super) enum SchemaOp {
 struct SimTableDefinition {
     /// Which of the two indexes is the current one.
     index: u8,
-    /// The change for which the table is read-only.
+    /// The number of the schema change that has made the table read-only, if any.
     change: Option<u32>,
 }
 
@@ -70,7 +72,8 @@ pub(super) fn keys() -> impl Iterator<Item = Key> {
 /// Progress of a statement, which is restarted from the beginning after every wait.
 #[derive(Default)]
 pub(super) struct SchemaProgress {
-    /// The barrier has been requested. The session continues only once that request has succeeded.
+    /// Whether the session has asked to wait for in-flight commits (the schema change barrier). It continues
+    /// only once that request has succeeded.
     barrier_requested: bool,
     definition: Option<SimTableDefinition>,
     rows: u64,
@@ -100,7 +103,7 @@ impl SimInstance {
             }
             SchemaOp::Begin(change) => SimTableDefinition { change: Some(change), ..definition },
             SchemaOp::Finish(change) if definition.change == Some(change) => {
-                self.await_barrier(txn, context)?;
+                self.await_schema_barrier(txn, context)?;
                 self.build_index(txn, 1 - definition.index, context)?;
                 SimTableDefinition { index: 1 - definition.index, change: None }
             }
@@ -126,8 +129,9 @@ impl SimInstance {
         self.write(txn, entry_key(definition.index, row), |_| value, context)
     }
 
-    /// Waits for the schema change barrier, like `Store::barrier`.
-    fn await_barrier(&mut self, txn: &mut SimTxn, context: &mut SimContext) -> StepResult {
+    /// Waits until every transaction that can still commit under the old table definition has been applied,
+    /// like `RowStore::barrier`.
+    fn await_schema_barrier(&mut self, txn: &mut SimTxn, context: &mut SimContext) -> StepResult {
         let skipped = context.injected_bug == SimBug::BarrierTrustsLease && self.has_read_lease(context);
         if std::mem::replace(&mut txn.schema.barrier_requested, true)
             || self.engine.mode == ClusterMode::SingleMaster
@@ -136,7 +140,7 @@ impl SimInstance {
             return Ok(());
         }
         self.queue_request(SessionRequest::ReadIndex(txn.session), context);
-        Err(StatementInterrupt::Wait(SessionWait::ReadIndex))
+        Err(StatementStopReason::Wait(SessionWait::ReadIndex))
     }
 
     fn build_index(&mut self, txn: &mut SimTxn, index: u8, context: &mut SimContext) -> StepResult {
@@ -158,11 +162,12 @@ impl SimInstance {
 /// number of index builds.
 pub(crate) fn check_indexes<'t>(committed: impl Iterator<Item = &'t SharedTxn> + Clone) -> u64 {
     let definition = definition_key();
-    // The versions of each row, with the definition that each was written under.
+    // The versions of each row, with the table definition under which each was written.
     let mut rows: BTreeMap<&Key, BTreeMap<Height, (Height, &Option<Bytes>)>> = BTreeMap::new();
     for txn in committed.clone() {
         let Some(check) = txn.checks.iter().find(|check| check.key == definition) else { continue };
-        // The definition is never deleted, so a floor means that it had not been written yet.
+        // A floor is a placeholder base version for a key that was not found. The table definition is never
+        // deleted, so here it means that the definition had not been written yet.
         let definition_height = if is_floor(check.base) { Height(0) } else { check.height() };
         for write in &txn.writes {
             rows.entry(&write.key).or_default().insert(write.height(), (definition_height, &write.value));

@@ -26,8 +26,8 @@ use node_core::wire::RowVersion;
 use super::SimInstance;
 use super::schema::{SchemaOp, SchemaProgress};
 use super::workload::{
-    CHILDREN, TxnScript, WorkloadOp, appended, child_key, elements, invalid_key, list_key, list_number,
-    padding_key, table_end, table_start,
+    CHILDREN, TxnScript, WorkloadOp, append_element, child_key, decode_list, invalid_key, list_key,
+    list_number, padding_key, table_end, table_start,
 };
 use crate::context::SimContext;
 use crate::net::{MS, Micros, SimEvent};
@@ -52,7 +52,8 @@ pub(super) enum TxnFailure {
     LockTimeout,
     ReadOnly,
     Unavailable,
-    /// No storage node returned the rows, possibly because a snapshot that is still open here is too old.
+    /// No storage node returned the rows, possibly because a read snapshot that is still open on this
+    /// instance is too old.
     ReadFailed,
     Unknown,
 }
@@ -71,18 +72,18 @@ pub(super) enum SessionWait {
 }
 
 /// Why a statement cannot continue now.
-pub(super) enum StatementInterrupt {
+pub(super) enum StatementStopReason {
     Wait(SessionWait),
     TxnFailure(TxnFailure),
 }
 
-impl From<TxnFailure> for StatementInterrupt {
-    fn from(failure: TxnFailure) -> StatementInterrupt {
-        StatementInterrupt::TxnFailure(failure)
+impl From<TxnFailure> for StatementStopReason {
+    fn from(failure: TxnFailure) -> StatementStopReason {
+        StatementStopReason::TxnFailure(failure)
     }
 }
 
-pub(super) type StepResult<T = ()> = Result<T, StatementInterrupt>;
+pub(super) type StepResult<T = ()> = Result<T, StatementStopReason>;
 
 #[derive(Default)]
 pub(super) struct SimTxn {
@@ -91,7 +92,7 @@ pub(super) struct SimTxn {
     script: TxnScript,
     at: usize,
     snapshot: Option<Arc<VersionVector>>,
-    /// The snapshot has been taken, but the lease has not been verified for it yet.
+    /// Whether the read snapshot has been taken, but the writer's lease has not been checked since then.
     needs_lease_check: bool,
     fresh: bool,
     /// Start time of the current statement.
@@ -103,8 +104,8 @@ pub(super) struct SimTxn {
     resets: u64,
     /// What the statement has read so far.
     read: Vec<(u32, Vec<u32>)>,
-    /// Whether each row that the statement has looked up so far exists. A small cache may be unable to hold
-    /// two of them at once.
+    /// For each row that the statement has looked up so far, whether it exists. The results are saved because
+    /// a small cache may be unable to hold two of the rows at once.
     found: Vec<bool>,
     partial_scan: Option<(Key, Vec<(Key, RowVersion)>)>,
     waiting_lease: Option<Micros>,
@@ -143,10 +144,10 @@ impl SimInstance {
 
     /// Resumes a session whose wait may be over.
     pub(crate) fn resume_session(&mut self, number: usize, context: &mut SimContext) {
-        self.with_session(number, |instance, session| instance.drive(session, context));
+        self.with_session(number, |instance, session| instance.run_session(session, context));
     }
 
-    fn drive(&mut self, session: &mut SimSession, context: &mut SimContext) {
+    fn run_session(&mut self, session: &mut SimSession, context: &mut SimContext) {
         loop {
             match session.state {
                 SessionWait::Thinking(until) if until > context.now => return,
@@ -167,7 +168,7 @@ impl SimInstance {
                 },
                 SessionWait::Running => match self.run_statement(session, context) {
                     Ok(()) => self.next_statement(session, context),
-                    Err(StatementInterrupt::Wait(state)) => {
+                    Err(StatementStopReason::Wait(state)) => {
                         session.state = state;
                         if let SessionWait::Lock(until)
                         | SessionWait::Lease(until)
@@ -177,7 +178,7 @@ impl SimInstance {
                         }
                         return;
                     }
-                    Err(StatementInterrupt::TxnFailure(failure)) => {
+                    Err(StatementStopReason::TxnFailure(failure)) => {
                         self.end_transaction(session, Err(failure), context)
                     }
                 },
@@ -209,7 +210,8 @@ impl SimInstance {
             began: context.now,
             ended: context.now,
             outcome: ClientOutcome::Unknown,
-            // Taking a snapshot may still clear this flag.
+            // `fresh` means that the transaction must see all earlier commits. It may still be cleared when
+            // the read snapshot is taken.
             fresh: script.global || self.engine.mode == ClusterMode::SingleMaster,
             isolation: match script {
                 TxnScript { committed: true, .. } => Isolation::ReadCommitted,
@@ -279,8 +281,8 @@ impl SimInstance {
             context.oracle.assert_failure_allowed(txn.record, &format!("{failure:?}"));
         }
         if let (Ok(()), [WorkloadOp::Schema(SchemaOp::Begin(change))]) = (result, &txn.script.ops[..]) {
-            // Continue the schema change at once, while the commits that it must not miss are still in
-            // flight.
+            // Run the schema change's second transaction at once, while the commits that it must not miss are
+            // still in flight.
             session.next_script = Some(TxnScript::schema(SchemaOp::Finish(*change), txn.script.global));
             session.state = SessionWait::Thinking(context.now + 1);
             return self.wake_at(session.number, context.now + 1, context);
@@ -298,7 +300,7 @@ impl SimInstance {
     fn release_resources(&mut self, txn: &mut SimTxn, context: &mut SimContext) {
         txn.snapshot = None;
         if let Some(owner) = txn.owner.take() {
-            let woken = self.engine.release(owner);
+            let woken = self.engine.release_locks(owner);
             self.wake_all(woken, context);
         }
         self.engine.check_locks(&context.oracle.keys);
@@ -329,7 +331,7 @@ impl SimInstance {
                 if context.now >= until {
                     Ok(())
                 } else {
-                    Err(StatementInterrupt::Wait(SessionWait::Thinking(until)))
+                    Err(StatementStopReason::Wait(SessionWait::Thinking(until)))
                 }
             }
             WorkloadOp::Get(keys) => self.get(txn, &keys, context),
@@ -350,7 +352,8 @@ impl SimInstance {
         }
     }
 
-    /// Returns an error if the transaction has been doomed or fenced.
+    /// Returns an error if another instance has changed the transaction's rows, or if this instance is no
+    /// longer a writer.
     fn ensure_not_doomed(&mut self, txn: &mut SimTxn) -> Result<(), TxnFailure> {
         self.process_notifications(txn)?;
         if txn.resets != self.engine.resets {
@@ -389,10 +392,11 @@ impl SimInstance {
             return Ok(());
         }
         self.queue_request(SessionRequest::ReadIndex(txn.session), context);
-        Err(StatementInterrupt::Wait(SessionWait::ReadIndex))
+        Err(StatementStopReason::Wait(SessionWait::ReadIndex))
     }
 
-    /// Handles the completion or timeout of a read index request.
+    /// Resumes a session that waits for all earlier acknowledged commits to be applied, once that has
+    /// happened or the wait has timed out.
     pub(super) fn on_read_index(&mut self, number: usize, reached: bool, context: &mut SimContext) {
         self.with_session(number, |instance, session| match &mut session.txn {
             Some(txn) if reached && session.state == SessionWait::ReadIndex => {
@@ -422,8 +426,8 @@ impl SimInstance {
             }
         };
         if txn.needs_lease_check {
-            // Check the lease after taking the snapshot: it is current only if no other instance could write
-            // until now.
+            // Check the writer's lease after taking the snapshot, because the snapshot is up to date only if
+            // no other instance could have become the writer before now.
             self.await_lease(txn, context)?;
             txn.needs_lease_check = false;
         }
@@ -434,7 +438,8 @@ impl SimInstance {
     fn await_lease(&mut self, txn: &mut SimTxn, context: &SimContext) -> StepResult {
         let needed = self.engine.mode == ClusterMode::SingleMaster && self.engine.writer;
         if !needed {
-            // If the transaction was waiting for the lease, the instance has since lost the writer slot.
+            // If the transaction was waiting for the lease, this instance was the writer then and has since
+            // lost that role.
             return match txn.waiting_lease.take() {
                 Some(_) => Err(TxnFailure::ReadOnly.into()),
                 None => Ok(()),
@@ -448,7 +453,7 @@ impl SimInstance {
         if context.now >= deadline {
             return Err(TxnFailure::Unavailable.into());
         }
-        Err(StatementInterrupt::Wait(SessionWait::Lease(context.now + LEASE_POLL_INTERVAL)))
+        Err(StatementStopReason::Wait(SessionWait::Lease(context.now + LEASE_POLL_INTERVAL)))
     }
 
     fn record(txn: &SimTxn, action: ListAction, context: &mut SimContext) {
@@ -481,7 +486,7 @@ impl SimInstance {
                     version.and_then(|version| version.value)
                 }
             };
-            txn.read.push((number as u32, elements(value.as_ref())));
+            txn.read.push((number as u32, decode_list(value.as_ref())));
         }
         let reads = std::mem::take(&mut txn.read);
         Self::record_reads(txn, reads, context);
@@ -513,7 +518,7 @@ impl SimInstance {
         let committed = rows.iter().map(|(key, version)| (key, version.value.as_ref()));
         for (key, value) in committed.chain(own) {
             if let Some(number) = list_number(key) {
-                lists.insert(number, elements(value));
+                lists.insert(number, decode_list(value));
             }
         }
         Self::record_reads(txn, lists, context);
@@ -528,14 +533,14 @@ impl SimInstance {
         context: &mut SimContext,
     ) -> StepResult {
         let value = self.lock_and_read(txn, &list_key(number), mode, true, context)?;
-        let (list, elements) = (number as u32, elements(value.as_ref()));
+        let (list, elements) = (number as u32, decode_list(value.as_ref()));
         Self::record(txn, ListAction::Read { list, elements, locking: true }, context);
         Ok(())
     }
 
     fn append(&mut self, txn: &mut SimTxn, number: u64, context: &mut SimContext) -> StepResult {
         let element = context.oracle.next_element();
-        self.write(txn, list_key(number), |value| Some(appended(value.as_ref(), element)), context)?;
+        self.write(txn, list_key(number), |value| Some(append_element(value.as_ref(), element)), context)?;
         Self::record(txn, ListAction::Append { list: number as u32, element }, context);
         Ok(())
     }
@@ -557,8 +562,8 @@ impl SimInstance {
         }
     }
 
-    /// Deletes a row and its children, like `follow_children` in `node_sql`. The children are looked up
-    /// without locks.
+    /// Deletes a row and its child rows, like `apply_referential_actions` in `node_sql`. The children are
+    /// looked up without locks.
     fn delete_padding_row(&mut self, txn: &mut SimTxn, row: u64, context: &mut SimContext) -> StepResult {
         if txn.found.is_empty() {
             let key = padding_key(row);
@@ -617,7 +622,9 @@ impl SimInstance {
                 AcquireResult::Granted => {}
                 AcquireResult::Deadlock => return Err(TxnFailure::Deadlock.into()),
                 AcquireResult::Waiting => {
-                    return Err(StatementInterrupt::Wait(SessionWait::Lock(context.now + LOCK_WAIT_TIMEOUT)));
+                    return Err(StatementStopReason::Wait(SessionWait::Lock(
+                        context.now + LOCK_WAIT_TIMEOUT,
+                    )));
                 }
             }
         }
@@ -659,7 +666,7 @@ impl SimInstance {
             return Ok(false);
         }
         if let Some(woken) = self.engine.locks.cancel(owner) {
-            let sessions = self.engine.grant(&woken);
+            let sessions = self.engine.notify_locks_granted(&woken);
             self.wake_all(sessions, context);
         }
         self.process_notifications(txn)?;
@@ -671,8 +678,9 @@ impl SimInstance {
     fn commit(&mut self, session: &mut SimSession, context: &mut SimContext) -> StepResult {
         let Some(txn) = &mut session.txn else { return Ok(()) };
         if !txn.overlay.is_empty() && !self.engine.applied().covers(&txn.observed) {
-            // The base versions must be the newest ones as of the transaction's dependency vector.
-            return Err(StatementInterrupt::Wait(SessionWait::Thinking(context.now + 2 * MS)));
+            // Wait until the instance has applied everything that the transaction has read. The versions that
+            // its writes replace must be the newest ones as of its dependencies.
+            return Err(StatementStopReason::Wait(SessionWait::Thinking(context.now + 2 * MS)));
         }
         let changes = std::mem::take(&mut txn.overlay);
         let (mut writes, mut checks) = locked_keys::build_write_set(&mut txn.held, changes, self.engine.mode);
@@ -681,7 +689,7 @@ impl SimInstance {
         }
         if writes.is_empty() {
             self.end_transaction(session, Ok(()), context);
-            return Err(StatementInterrupt::Wait(session.state));
+            return Err(StatementStopReason::Wait(session.state));
         }
         if !self.engine.writer {
             return Err(TxnFailure::ReadOnly.into());
@@ -698,7 +706,7 @@ impl SimInstance {
             false => Proposal { ticket: 0, deps, writes, checks, bulk: None },
         };
         self.queue_request(SessionRequest::Commit(proposal, session.number), context);
-        Err(StatementInterrupt::Wait(SessionWait::Commit))
+        Err(StatementStopReason::Wait(SessionWait::Commit))
     }
 
     pub(super) fn on_commit_complete(

@@ -18,7 +18,7 @@ use crate::Random;
 /// One statement of a simulated transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum WorkloadOp {
-    /// A plain read of some lists, one after another.
+    /// A non-locking read of some list rows, one after another.
     Get(Vec<u64>),
     /// A plain read of the whole table.
     Scan,
@@ -26,13 +26,13 @@ pub(super) enum WorkloadOp {
     Lock(u64, LockMode),
     /// An append to a list.
     Append(u64),
-    /// A write of a padding row with the given size.
+    /// A write of a padding row (a filler row that exercises the cache) with the given size.
     WritePadding(u64, usize),
-    /// An insert of a child row, if its parent padding row exists.
+    /// An insert of a child row, if the padding row that it references exists.
     InsertChild(u64, u64),
     /// A deletion of a padding row and its children.
     DeletePadding(u64),
-    /// A write with a key that the row store rejects, sent without validation.
+    /// A write with a key that the row store rejects. The instance proposes it without validating the key.
     WriteInvalidKey,
     /// A statement on the table whose index is rebuilt.
     Schema(SchemaOp),
@@ -43,7 +43,7 @@ pub(super) enum WorkloadOp {
 /// Parameters of the clients' workload.
 #[derive(Clone, Debug)]
 pub(crate) struct Workload {
-    /// Number of lists.
+    /// Number of rows that hold lists to which clients append.
     pub(crate) lists: u64,
     pub(crate) padding_rows: u64,
     /// Number of sessions per instance.
@@ -54,12 +54,13 @@ pub(crate) struct Workload {
     pub(crate) pause: u64,
     /// Per cent of transactions with `innodb_snapshot_isolation`.
     pub(crate) isolated: u64,
-    /// Per cent of transactions that read `REGIONAL_RAW` (multi-master) or `GLOBAL` (replicas).
+    /// Percentage of transactions with globally consistent reads: the consistency level `REGIONAL_RAW` in
+    /// multi-master mode, or `GLOBAL` on replicas.
     pub(crate) global: u64,
     /// Per cent of transactions at READ COMMITTED.
     pub(crate) committed: u64,
-    /// The size above which a transaction uses a bulk payload, and the fragment size. `None` disables bulk
-    /// payloads.
+    /// The size above which a transaction's writes are uploaded in fragments before its commit, and the size
+    /// of a fragment. `None` disables such uploads.
     pub(crate) bulk_bytes: Option<(usize, usize)>,
     /// Whether some transactions write keys that the row store rejects.
     pub(crate) invalid_keys: bool,
@@ -91,14 +92,14 @@ impl Workload {
             lists: 1 + random.below(8),
             padding_rows: random.below(24),
             sessions: random.between(1, 4) as usize,
-            cache_bytes: *pick(random, &[600, 4_000, 20_000, 1 << 20]),
-            pause: *pick(random, &[10_000, 60_000, 200_000]),
-            isolated: *pick(random, &[0, 50, 100]),
-            global: *pick(random, &[0, 50, 100]),
-            committed: *pick(random, &[0, 0, 20]),
+            cache_bytes: *pick_random(random, &[600, 4_000, 20_000, 1 << 20]),
+            pause: *pick_random(random, &[10_000, 60_000, 200_000]),
+            isolated: *pick_random(random, &[0, 50, 100]),
+            global: *pick_random(random, &[0, 50, 100]),
+            committed: *pick_random(random, &[0, 0, 20]),
             bulk_bytes: random
                 .chance(25)
-                .then(|| (*pick(random, &[20, 100, 300]), *pick(random, &[60, 200, 500]))),
+                .then(|| (*pick_random(random, &[20, 100, 300]), *pick_random(random, &[60, 200, 500]))),
             invalid_keys: false,
             schema_changes: false,
         }
@@ -173,7 +174,7 @@ impl Workload {
     }
 }
 
-fn pick<'a, T>(random: &mut Random, of: &'a [T]) -> &'a T {
+fn pick_random<'a, T>(random: &mut Random, of: &'a [T]) -> &'a T {
     &of[random.below(of.len() as u64) as usize]
 }
 
@@ -192,8 +193,8 @@ pub(crate) fn list_key(number: u64) -> Key {
 pub(super) fn padding_key(number: u64) -> Key {
     key(b'p', number)
 }
-/// Returns a key that the row store rejects: an overlong one, or an empty one if a long key would need a
-/// thousand fragments.
+/// Returns a key that the row store rejects. The key is normally too long. If the workload uploads
+/// transactions in fragments, it is empty instead, because a long key would need a thousand fragments.
 pub(super) fn invalid_key(large: bool) -> Key {
     if large { Key::new() } else { vec![u8::MAX; KEY_BYTES_MAX + 1].into() }
 }
@@ -218,12 +219,12 @@ pub(super) fn table_start() -> Key {
     Bytes::copy_from_slice(&TABLE.to_be_bytes())
 }
 /// Decodes the elements of a list.
-pub(crate) fn elements(value: Option<&Bytes>) -> Vec<u32> {
+pub(crate) fn decode_list(value: Option<&Bytes>) -> Vec<u32> {
     let chunks = value.map_or(&[][..], |value| &value[..]).chunks_exact(4);
     chunks.map(|chunk| u32::from_be_bytes(chunk.try_into().expect("four bytes"))).collect()
 }
 /// Returns the list value with one element appended.
-pub(super) fn appended(value: Option<&Bytes>, element: u32) -> Bytes {
+pub(super) fn append_element(value: Option<&Bytes>, element: u32) -> Bytes {
     let mut list_key = value.map_or(Vec::new(), |value| value.to_vec());
     list_key.extend_from_slice(&element.to_be_bytes());
     Bytes::from(list_key)
@@ -231,5 +232,5 @@ pub(super) fn appended(value: Option<&Bytes>, element: u32) -> Bytes {
 /// Decodes all lists among the rows.
 pub(crate) fn list_elements(rows: &BTreeMap<Key, RowVersion>) -> BTreeMap<u32, Vec<u32>> {
     let lists = rows.iter().filter_map(|(key, version)| Some((list_number(key)?, version)));
-    lists.map(|(number, version)| (number, elements(version.value.as_ref()))).collect()
+    lists.map(|(number, version)| (number, decode_list(version.value.as_ref()))).collect()
 }

@@ -1,8 +1,10 @@
-//! Models the schema change barrier (RFC 15). One writer runs a transaction under the old table definition,
-//! while another instance makes the table read-only and then reads its rows.
+//! Models the schema change barrier (RFC 15), at which a schema change waits for in-flight commits. One
+//! writer runs a transaction under the old table definition, while another instance makes the table read-only
+//! and then reads its rows.
 //!
-//! Voting is covered by the voting model. This model assumes two of its properties: the transaction is not
-//! chosen after the new definition (P2o), and it is chosen only once a write quorum has accepted it.
+//! This model omits voting, and assumes two properties that the voting model checks: the transaction cannot
+//! commit after the new definition has committed (property P2o), and it commits only once a write quorum has
+//! accepted it.
 
 use std::time::Instant;
 
@@ -17,13 +19,15 @@ const READ_QUORUM: usize = NODES - WRITE_QUORUM + 1;
 
 /// B1: a schema change that has read the rows has seen every transaction that commits under the old definition.
 pub(crate) const SEEN_OR_ABORTED: &str = "B1 seen or aborted";
-/// Witness: the schema change waited for a commit that has not been acknowledged to any client.
+/// Witness (a state that must be reachable): the schema change waited for a commit that has not been
+/// acknowledged to any client.
 pub(crate) const UNACKNOWLEDGED_SEEN: &str = "W13 an unacknowledged commit is seen";
-/// Witness: the schema change has read the rows without the transaction, which is aborted.
+/// Witness (a state that must be reachable): the schema change has read the rows without the writer's
+/// changes, and the writer's transaction is aborted.
 pub(crate) const WRITER_ABORTED: &str = "W14 the writer is aborted";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct BarrierState {
+pub(crate) struct SchemaBarrierState {
     /// Which nodes have accepted the transaction.
     accepted: [bool; NODES],
     /// The transaction's outcome once it is chosen: true for a commit.
@@ -31,17 +35,17 @@ pub(crate) struct BarrierState {
     acknowledged: bool,
     /// The instance that changes the schema has learned and applied the outcome.
     applied: bool,
-    /// The read-only definition is committed.
+    /// Whether the table definition that makes the table read-only is committed.
     read_only: bool,
-    /// Which nodes have responded to the barrier request.
+    /// Which storage nodes have responded to the schema change's request for their undecided transactions.
     answered: [bool; NODES],
     reported: bool,
-    /// Set once the rows have been read: true if they included the transaction.
+    /// Set once the schema change has read the table's rows: true if they included the transaction's changes.
     read: Option<bool>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum BarrierStep {
+pub(crate) enum SchemaBarrierStep {
     Accept(usize),
     Choose { commit: bool },
     Apply,
@@ -51,7 +55,7 @@ pub(crate) enum BarrierStep {
     ReadRows,
 }
 
-pub(crate) struct BarrierModel {
+pub(crate) struct SchemaBarrierModel {
     pub(crate) rules: ProtocolRules,
     pub(crate) deadline: Instant,
 }
@@ -60,11 +64,11 @@ fn count(nodes: [bool; NODES]) -> usize {
     nodes.into_iter().filter(|node| *node).count()
 }
 
-impl BarrierModel {
-    fn may_read_rows(&self, state: &BarrierState) -> bool {
+impl SchemaBarrierModel {
+    fn may_read_rows(&self, state: &SchemaBarrierState) -> bool {
         let quorum = READ_QUORUM - usize::from(self.rules.has(ModelBug::BarrierWithoutQuorum));
         let passed = match self.rules.has(ModelBug::BarrierTrustsLease) {
-            // A read lease guarantees only this much (R1).
+            // A read lease guarantees only that acknowledged commits have been applied (property R1).
             true => state.applied || !state.acknowledged,
             false => count(state.answered) >= quorum && (state.applied || !state.reported),
         };
@@ -72,46 +76,46 @@ impl BarrierModel {
     }
 }
 
-impl Model for BarrierModel {
-    type State = BarrierState;
-    type Action = BarrierStep;
+impl Model for SchemaBarrierModel {
+    type State = SchemaBarrierState;
+    type Action = SchemaBarrierStep;
 
-    fn init_states(&self) -> Vec<BarrierState> {
-        vec![BarrierState::default()]
+    fn init_states(&self) -> Vec<SchemaBarrierState> {
+        vec![SchemaBarrierState::default()]
     }
 
-    fn actions(&self, state: &BarrierState, steps: &mut Vec<BarrierStep>) {
+    fn actions(&self, state: &SchemaBarrierState, steps: &mut Vec<SchemaBarrierStep>) {
         let asks = state.read_only || self.rules.has(ModelBug::BarrierBeforeReadOnly);
         for node in 0..NODES {
-            steps.extend((!state.accepted[node]).then_some(BarrierStep::Accept(node)));
-            steps.extend((asks && !state.answered[node]).then_some(BarrierStep::Answer(node)));
+            steps.extend((!state.accepted[node]).then_some(SchemaBarrierStep::Accept(node)));
+            steps.extend((asks && !state.answered[node]).then_some(SchemaBarrierStep::Answer(node)));
         }
         let undecided = state.committed.is_none();
         let may_commit = count(state.accepted) >= WRITE_QUORUM && !state.read_only;
         let all = [
-            (undecided && may_commit, BarrierStep::Choose { commit: true }),
-            (undecided, BarrierStep::Choose { commit: false }),
-            (!undecided && !state.applied, BarrierStep::Apply),
-            (state.committed == Some(true) && !state.acknowledged, BarrierStep::Acknowledge),
-            (!state.read_only, BarrierStep::CommitReadOnly),
-            (state.read.is_none() && self.may_read_rows(state), BarrierStep::ReadRows),
+            (undecided && may_commit, SchemaBarrierStep::Choose { commit: true }),
+            (undecided, SchemaBarrierStep::Choose { commit: false }),
+            (!undecided && !state.applied, SchemaBarrierStep::Apply),
+            (state.committed == Some(true) && !state.acknowledged, SchemaBarrierStep::Acknowledge),
+            (!state.read_only, SchemaBarrierStep::CommitReadOnly),
+            (state.read.is_none() && self.may_read_rows(state), SchemaBarrierStep::ReadRows),
         ];
         steps.extend(all.into_iter().filter(|(enabled, _)| *enabled).map(|(_, step)| step));
     }
 
-    fn next_state(&self, last: &BarrierState, step: BarrierStep) -> Option<BarrierState> {
+    fn next_state(&self, last: &SchemaBarrierState, step: SchemaBarrierStep) -> Option<SchemaBarrierState> {
         let mut state = *last;
         match step {
-            BarrierStep::Accept(node) => state.accepted[node] = true,
-            BarrierStep::Choose { commit } => state.committed = Some(commit),
-            BarrierStep::Apply => state.applied = true,
-            BarrierStep::Acknowledge => state.acknowledged = true,
-            BarrierStep::CommitReadOnly => state.read_only = true,
-            BarrierStep::Answer(node) => {
+            SchemaBarrierStep::Accept(node) => state.accepted[node] = true,
+            SchemaBarrierStep::Choose { commit } => state.committed = Some(commit),
+            SchemaBarrierStep::Apply => state.applied = true,
+            SchemaBarrierStep::Acknowledge => state.acknowledged = true,
+            SchemaBarrierStep::CommitReadOnly => state.read_only = true,
+            SchemaBarrierStep::Answer(node) => {
                 state.answered[node] = true;
                 state.reported |= state.accepted[node];
             }
-            BarrierStep::ReadRows => state.read = Some(state.applied && state.committed == Some(true)),
+            SchemaBarrierStep::ReadRows => state.read = Some(state.applied && state.committed == Some(true)),
         }
         Some(state)
     }

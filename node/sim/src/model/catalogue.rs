@@ -11,7 +11,7 @@ use super::properties::{
 use super::purge::{NO_STALE_WRITE, PURGED_KEY_REWRITTEN, ROWS_MATCH_HISTORY};
 use super::reads::{LEASE_EXPIRED, LINEARIZABLE, READER_APPLIED};
 use super::rules::{ModelBug, ProtocolRules};
-use super::run::{CaseTier, ExpectedResult, ModelCase, ModelKind, SearchBound};
+use super::run::{ExpectedResult, ModelCase, ModelKind, ModelTestTier, SearchBound};
 use super::setup::{BaseVersion, ModelSetup, Proposer, QuorumSizes, TxnSet, TxnSpec};
 use super::streams::{CAUSAL, DECIDED_OUT_OF_ORDER, LONG_FORK, PREFIX};
 
@@ -26,7 +26,14 @@ const T1: TxnSet = TxnSet(1);
 
 /// Returns all cases, starting with the injected bugs.
 pub fn all() -> Vec<ModelCase> {
-    let bugs = [voting_bugs(), seal_bugs(), fencing_bugs(), stream_and_read_bugs(), barrier_bugs()].concat();
+    let bugs = [
+        voting_bug_cases(),
+        sealed_key_bug_cases(),
+        fencing_bug_cases(),
+        ordering_and_lease_bug_cases(),
+        schema_barrier_bug_cases(),
+    ]
+    .concat();
     let rules = [
         write_cases(),
         six_node_cases(),
@@ -45,47 +52,49 @@ fn txn() -> TxnSpec {
     TxnSpec::default()
 }
 
-/// Two transactions that write the same version slot.
+/// Returns two transactions that write the same version of the same key.
 fn conflicting_writes() -> Vec<TxnSpec> {
     vec![txn().write(X), txn().write(X)]
 }
 
-/// One transaction has a read check on the key that the other writes.
-fn checker_and_writer() -> Vec<TxnSpec> {
+/// Returns two transactions: one requires a key to be unchanged (a read check), and the other writes that
+/// key.
+fn read_check_and_write() -> Vec<TxnSpec> {
     vec![txn().check(X).write(Y), txn().write(X)]
 }
 
-/// A read check and a write of the same key, run in sequence by one writer with a lock table.
-fn checker_then_writer() -> Vec<TxnSpec> {
+/// Returns two transactions that one instance runs in sequence under its row locks: the first requires a key
+/// to be unchanged (a read check), and the second writes that key.
+fn read_check_then_write() -> Vec<TxnSpec> {
     vec![txn().check(X).write(Y), txn().write(X).after_chosen(T1)]
 }
 
-/// Each transaction has a read check on the key that the other writes.
+/// Returns two transactions, each of which requires the key that the other writes to be unchanged.
 fn write_skew() -> Vec<TxnSpec> {
     vec![txn().check(X).write(Y), txn().check(Y).write(X)]
 }
 
 /// One transaction references a row, and another deletes the row without having seen the reference.
-fn child_and_deletion() -> Vec<TxnSpec> {
+fn reference_and_delete() -> Vec<TxnSpec> {
     vec![txn().check(X).write(Y), txn().seal_on(X, BaseVersion::Initial)]
 }
 
 /// Like `child_and_deletion`, but the row is updated in between.
-fn child_change_deletion() -> Vec<TxnSpec> {
+fn reference_update_delete() -> Vec<TxnSpec> {
     vec![txn().check(X).write(Y), txn().write(X), txn().seal_on(X, BaseVersion::Of(1))]
 }
 
 /// One transaction references a row, and a later one deletes the row together with the reference.
-fn child_then_deletion() -> Vec<TxnSpec> {
+fn reference_then_delete() -> Vec<TxnSpec> {
     vec![txn().check(X).write(Y), txn().seal_on(X, BaseVersion::Initial).after_chosen(T1)]
 }
 
-/// T2 is based on T1.
-fn chain() -> Vec<TxnSpec> {
+/// Returns two transactions, of which the second overwrites a version that the first wrote.
+fn dependent_txns() -> Vec<TxnSpec> {
     vec![txn().write(X), txn().write_on(X, BaseVersion::Of(0))]
 }
 
-/// T2 is proposed once T1 is aborted.
+/// Returns two transactions, of which the second is proposed once the first is aborted.
 fn write_after_abort() -> Vec<TxnSpec> {
     vec![txn().write(X), txn().write(X).after_abort(T1)]
 }
@@ -108,44 +117,46 @@ fn single_master(nodes: usize, txns: Vec<TxnSpec>) -> ModelSetup {
     ModelSetup::new(QuorumSizes::production(nodes, ClusterMode::SingleMaster), txns)
 }
 
-/// Initial fast votes for two conflicting transactions on six nodes.
+/// Initial first-round votes on two conflicting transactions. Each word is one of six storage nodes, and each
+/// letter accepts (`A`) or rejects (`R`) one transaction.
 const SPLITS: &[&str] = &["AR AR AR RA RA RA", "AR AR AR AR RA RA", "AR AR AR AR AR RA", "AR AR AR AR AR AR"];
 
-// ---- fencers and concurrent recoverers ----
+// ---- processes that take over a writer slot (fencers) or recover transactions ----
 
-/// An incarnation that acquires epoch 2.
+/// A process that takes over the writer slot with epoch 2.
 const FIRST_FENCER: Proposer = Proposer::Fencer { writer_slot: 0, epoch: 2, incarnation: 1 };
-/// Another incarnation that competes for epoch 2.
+/// Another process that competes for the writer slot with epoch 2.
 const RIVAL_FENCER: Proposer = Proposer::Fencer { writer_slot: 0, epoch: 2, incarnation: 2 };
-/// An incarnation that acquires epoch 3.
+/// A process that takes over the writer slot with epoch 3.
 const NEXT_FENCER: Proposer = Proposer::Fencer { writer_slot: 0, epoch: 3, incarnation: 2 };
 /// A reader that recovers the old writer's first transaction.
 const READER: Proposer = Proposer::Recoverers(T1);
 
-/// Builds a takeover: the old writer's transactions, then one for each fencing incarnation. All write key X,
-/// except that the old writer's second transaction writes Y.
-fn takeover(old: usize, proposers: &[Proposer]) -> ModelSetup {
+/// Builds the setup for a takeover of the writer slot: the old writer's transactions, then one transaction
+/// for each process that attempts the takeover. All write key X, except that the old writer's second
+/// transaction writes key Y.
+fn takeover_setup(old: usize, proposers: &[Proposer]) -> ModelSetup {
     let mut txns: Vec<TxnSpec> = [X, Y].iter().take(old).map(|key| txn().write(*key).stream(0, 1)).collect();
     for (index, proposer) in proposers.iter().enumerate() {
         let tries: Vec<usize> = (0..proposers.len()).filter(|other| proposers[*other] == *proposer).collect();
         if let Proposer::Fencer { epoch, .. } = proposer
             && tries[0] == index
         {
-            txns.push(txn().write(X).stream(0, *epoch).owned_by(tries));
+            txns.push(txn().write(X).stream(0, *epoch).after_takeover_by(tries));
         }
     }
     single_master(3, txns).proposers(proposers)
 }
 
-/// Builds two consecutive takeovers. The first of the old writer's two transactions may be unknown to one
-/// fencer and settled for the next.
+/// Builds the setup for two consecutive takeovers of the writer slot. The first of the old writer's two
+/// transactions may be unknown to one new writer and already decided for the next.
 fn two_takeovers() -> ModelSetup {
     let txns = vec![txn().write(X).stream(0, 1), txn().write(Y).stream(0, 1)];
     single_master(3, txns).proposers(&[FIRST_FENCER, NEXT_FENCER])
 }
 
-/// The writer of slot 0 has crashed with its transaction on three nodes, while a conflicting transaction from
-/// slot 1 still reaches the other nodes.
+/// Builds a setup in which the writer of slot 0 has crashed after its transaction reached three storage
+/// nodes, while a conflicting transaction from slot 1 still reaches the other nodes.
 fn dead_writer_and_rival(proposers: &[Proposer]) -> ModelSetup {
     let txns = vec![txn().write(X).stream(0, 1), txn().write(X).stream(1, 1)];
     six_nodes_with(txns).proposers(proposers).starting_from(&["AR AR AR -- -- --"])
@@ -153,7 +164,8 @@ fn dead_writer_and_rival(proposers: &[Proposer]) -> ModelSetup {
 
 // ---- injected bugs: each must be detected ----
 
-/// Sets of properties. A bug counts as detected if it violates any property in its set.
+/// Sets of safety properties that injected bugs are expected to violate. A bug counts as detected if it
+/// violates any property in its set.
 const STUCK: &[&str] = &[RECOVERY];
 const CONTRADICTION: &[&str] = &[AGREEMENT, RECOVERY];
 const ANY_VIOLATION: &[&str] = &[AGREEMENT, EXCLUSIVITY, RECOVERY];
@@ -167,24 +179,25 @@ fn bug_case(
     let (subject, rules, expect) =
         (subject.into(), ProtocolRules::with(bugs), ExpectedResult::Breaks(properties));
     // Detecting any of these bugs takes at most two seconds.
-    ModelCase { name, tier: CaseTier::Quick, subject, rules, bound: Seconds(120), expect }
+    ModelCase { name, tier: ModelTestTier::Quick, subject, rules, bound: Seconds(120), expect }
 }
 
-fn voting_bugs() -> Vec<ModelCase> {
+fn voting_bug_cases() -> Vec<ModelCase> {
     let split = six_nodes_with(conflicting_writes()).starting_from(&SPLITS[..1]).without_recovery();
     let plain_fast_paxos = &[SecondRoundTestsNothing, NoConflictsFirst, NothingReserved];
-    let rivals_of_three = || three_nodes(conflicting_writes()).coordinated();
-    let rivals_of_four = || four_nodes(conflicting_writes()).coordinated();
-    let rivals_of_five = ModelSetup::new(QuorumSizes::custom(5, 3, 4), conflicting_writes()).coordinated();
-    let lagging = three_nodes(chain()).coordinated().last_never_rejected();
-    let pair_of_three = three_nodes(checker_and_writer()).coordinated();
-    let pair_of_four = || four_nodes(checker_and_writer()).coordinated();
-    let one_writer = || single_master(3, checker_then_writer());
-    // RFC 1's rules, applied to read checks: the second round and conflict-first both test
-    // them (K1).
+    let rivals_of_three = || three_nodes(conflicting_writes()).with_second_round();
+    let rivals_of_four = || four_nodes(conflicting_writes()).with_second_round();
+    let rivals_of_five =
+        ModelSetup::new(QuorumSizes::custom(5, 3, 4), conflicting_writes()).with_second_round();
+    let lagging = three_nodes(dependent_txns()).with_second_round().last_never_rejected();
+    let pair_of_three = three_nodes(read_check_and_write()).with_second_round();
+    let pair_of_four = || four_nodes(read_check_and_write()).with_second_round();
+    let one_writer = || single_master(3, read_check_then_write());
+    // Treat read checks like writes under RFC 1's rules: test them for conflicts both in the second voting
+    // round and before a recovery commits (counterexample K1).
     let like_writes = &[SecondRoundTestsChecks, ConflictsOfChecksFirst];
     let held = &[SecondRoundTestsChecks, ConflictsOfChecksFirst, ChecksHeldUntilQuorumKnows];
-    let unknown = || three_nodes(conflicting_writes()).recovering_unknown();
+    let unknown = || three_nodes(conflicting_writes()).with_unknown_txn_recovery();
     vec![
         bug_case("C1 plain Fast Paxos, N=6 from 3-3", split, plain_fast_paxos, &[EXCLUSIVITY]),
         bug_case(
@@ -199,7 +212,7 @@ fn voting_bugs() -> Vec<ModelCase> {
         bug_case("C4 X one too low, N=4", rivals_of_four(), &[FastAbortOneTooFew], CONTRADICTION),
         bug_case(
             "C4 X one too low, N=6",
-            six_nodes_with(conflicting_writes()).coordinated(),
+            six_nodes_with(conflicting_writes()).with_second_round(),
             &[FastAbortOneTooFew],
             CONTRADICTION,
         ),
@@ -262,15 +275,16 @@ fn voting_bugs() -> Vec<ModelCase> {
     ]
 }
 
-fn seal_bugs() -> Vec<ModelCase> {
-    let split = six_nodes_with(child_and_deletion()).starting_from(&SPLITS[..1]);
-    let (pair, seen) = (three_nodes(child_and_deletion()), three_nodes(child_then_deletion()).coordinated());
-    let changed = three_nodes(child_change_deletion()).coordinated().without_recovery();
+fn sealed_key_bug_cases() -> Vec<ModelCase> {
+    let split = six_nodes_with(reference_and_delete()).starting_from(&SPLITS[..1]);
+    let (pair, seen) =
+        (three_nodes(reference_and_delete()), three_nodes(reference_then_delete()).with_second_round());
+    let changed = three_nodes(reference_update_delete()).with_second_round().without_recovery();
     let orphan = &[NO_ORPHAN, RECOVERY];
     vec![
         bug_case(
             "O1 sealed although it is checked, N=3",
-            pair.coordinated(),
+            pair.with_second_round(),
             &[SealedAlthoughChecked],
             orphan,
         ),
@@ -280,10 +294,11 @@ fn seal_bugs() -> Vec<ModelCase> {
     ]
 }
 
-fn fencing_bugs() -> Vec<ModelCase> {
-    // A fencer's repeated query is a second defence against w1, w6 and w7, so all these cases disable it.
+fn fencing_bug_cases() -> Vec<ModelCase> {
+    // A new writer asks again those nodes that had not received a transaction. That would mask the bugs w1,
+    // w6 and w7, so all these cases disable it.
     let alone = |name, proposers: &[Proposer], bug| {
-        bug_case(name, takeover(1, proposers), &[PromisesWithoutRecordCounted, bug], ANY_VIOLATION)
+        bug_case(name, takeover_setup(1, proposers), &[PromisesWithoutRecordCounted, bug], ANY_VIOLATION)
     };
     let (race, read_race) = (&[FIRST_FENCER, NEXT_FENCER], &[FIRST_FENCER, READER, NEXT_FENCER]);
     vec![
@@ -299,7 +314,7 @@ fn fencing_bugs() -> Vec<ModelCase> {
         alone("w5 closing ignores commits", read_race, ClosureIgnoresCommits),
         bug_case(
             "w5 closing looks at the last settled one only",
-            takeover(2, &[FIRST_FENCER, READER]),
+            takeover_setup(2, &[FIRST_FENCER, READER]),
             &[ClosureTestsLastSettledOnly],
             ANY_VIOLATION,
         ),
@@ -313,7 +328,7 @@ fn fencing_bugs() -> Vec<ModelCase> {
         alone("w7 closing does not list what it aborted", &[FIRST_FENCER, READER], ClosureListsCommitsOnly),
         bug_case(
             "two runs are granted one epoch",
-            takeover(1, &[FIRST_FENCER, RIVAL_FENCER]),
+            takeover_setup(1, &[FIRST_FENCER, RIVAL_FENCER]),
             &[EpochGrantedToSeveral],
             &[ONE_OWNER],
         ),
@@ -326,7 +341,7 @@ fn fencing_bugs() -> Vec<ModelCase> {
     ]
 }
 
-fn stream_and_read_bugs() -> Vec<ModelCase> {
+fn ordering_and_lease_bug_cases() -> Vec<ModelCase> {
     let streams = |name, bug, properties| bug_case(name, ModelKind::Streams, &[bug], properties);
     let reads = |name, bug| bug_case(name, ModelKind::Reads, &[bug], &[LINEARIZABLE]);
     vec![
@@ -340,7 +355,7 @@ fn stream_and_read_bugs() -> Vec<ModelCase> {
     ]
 }
 
-fn barrier_bugs() -> Vec<ModelCase> {
+fn schema_barrier_bug_cases() -> Vec<ModelCase> {
     let barrier = |name, bug| bug_case(name, ModelKind::Barrier, &[bug], &[SEEN_OR_ABORTED]);
     vec![
         barrier("B1 a schema change trusts its read lease", BarrierTrustsLease),
@@ -349,27 +364,28 @@ fn barrier_bugs() -> Vec<ModelCase> {
     ]
 }
 
-// ---- production rules: no property may be violated, and the witnesses must be reachable ----
+// ---- production rules: no property may be violated, and the expected states (witnesses) must be reachable
+// ----
 
 const USUAL_WITNESSES: &[&str] = &[FAST_COMMIT, RECOVERED_COMMIT, ALL_ABORTED, ALL_DECIDED];
 const RECOVERY_WITNESSES: &[&str] = &[RECOVERED_COMMIT, ALL_ABORTED, ALL_DECIDED];
 const TAKEOVER_WITNESSES: &[&str] = &[SUCCESSOR_COMMITS, TAKEN_OVER];
 
-fn passing_case(tier: CaseTier, name: &'static str, subject: impl Into<ModelKind>) -> ModelCase {
+fn passing_case(tier: ModelTestTier, name: &'static str, subject: impl Into<ModelKind>) -> ModelCase {
     let (subject, rules, expect) = (subject.into(), ProtocolRules::default(), ExpectedResult::Holds(&[]));
     ModelCase { name, tier, subject, rules, bound: SearchBound::Exhaustive, expect }
 }
 
 fn quick(name: &'static str, subject: impl Into<ModelKind>) -> ModelCase {
-    passing_case(CaseTier::Quick, name, subject)
+    passing_case(ModelTestTier::Quick, name, subject)
 }
 
 fn standard(name: &'static str, subject: impl Into<ModelKind>) -> ModelCase {
-    passing_case(CaseTier::Standard, name, subject)
+    passing_case(ModelTestTier::Standard, name, subject)
 }
 
 fn full(name: &'static str, subject: impl Into<ModelKind>) -> ModelCase {
-    passing_case(CaseTier::Full, name, subject)
+    passing_case(ModelTestTier::Full, name, subject)
 }
 
 impl ModelCase {
@@ -377,7 +393,7 @@ impl ModelCase {
     fn bounded_by(self, bound: SearchBound) -> ModelCase {
         ModelCase { bound, ..self }
     }
-    fn reaches(self, witnesses: &'static [&'static str]) -> ModelCase {
+    fn expect_reachable(self, witnesses: &'static [&'static str]) -> ModelCase {
         ModelCase { expect: ExpectedResult::Holds(witnesses), ..self }
     }
     /// Injects a bug that must not violate any property in this case.
@@ -386,7 +402,8 @@ impl ModelCase {
     }
 }
 
-/// Returns the cases for purging: its injected bugs and its production rules.
+/// Returns the model checking cases for tombstone purging, both with injected bugs and with the production
+/// rules.
 fn purge_cases() -> Vec<ModelCase> {
     let stale = |name, bug| bug_case(name, ModelKind::Purging, &[bug], &[NO_STALE_WRITE]);
     let wrong = |name, bug| bug_case(name, ModelKind::Purging, &[bug], &[ROWS_MATCH_HISTORY]);
@@ -399,77 +416,84 @@ fn purge_cases() -> Vec<ModelCase> {
         wrong("purge D5 a new disk purges while it copies", PurgedWhileCopying),
         stale("purge D6 a copy counts as not purged", CopyCountsAsUnpurged),
         standard("purge: one key, two writers, a new disk", ModelKind::Purging)
-            .reaches(&[PURGED_KEY_REWRITTEN]),
+            .expect_reachable(&[PURGED_KEY_REWRITTEN]),
         purged(standard(
             "purge: N=3 rivals, versions gone in the second round",
             three_nodes(conflicting_writes()),
         ))
-        .reaches(USUAL_WITNESSES),
+        .expect_reachable(USUAL_WITNESSES),
         purged(standard(
             "purge: N=6 rivals from 3-3, versions gone",
             six_nodes_with(conflicting_writes()).starting_from(&SPLITS[..1]),
         ))
-        .reaches(RECOVERY_WITNESSES),
+        .expect_reachable(RECOVERY_WITNESSES),
     ]
 }
 
 fn write_cases() -> Vec<ModelCase> {
-    let one_coordinated = vec![txn().write(X).coordinated(), txn().write(X)];
+    let one_coordinated = vec![txn().write(X).with_second_round(), txn().write(X)];
     let two_keys = || vec![txn().write(X).write(Y), txn().write(Y)];
     let third = vec![txn().write(X), txn().write(X), txn().write_on(X, BaseVersion::Of(0))];
     let across = vec![txn().write(X).write(Y), txn().write(X), txn().write(Y)];
     let after = vec![txn().write(X).write(Y), txn().write_on(X, BaseVersion::Of(0)), txn().write(Y)];
     let five = ModelSetup::new(QuorumSizes::custom(5, 3, 5), conflicting_writes());
     vec![
-        standard("N=3 rivals, a recoverer each", three_nodes(conflicting_writes())).reaches(USUAL_WITNESSES),
-        standard("N=3 rivals, writers, a recoverer each", three_nodes(conflicting_writes()).coordinated())
-            .reaches(USUAL_WITNESSES),
+        standard("N=3 rivals, a recoverer each", three_nodes(conflicting_writes()))
+            .expect_reachable(USUAL_WITNESSES),
+        standard(
+            "N=3 rivals, writers, a recoverer each",
+            three_nodes(conflicting_writes()).with_second_round(),
+        )
+        .expect_reachable(USUAL_WITNESSES),
         standard(
             "N=3 rivals, a writer, recoverers race on T1",
             three_nodes(one_coordinated).recoverers(&[2, 0]),
         )
-        .reaches(USUAL_WITNESSES),
+        .expect_reachable(USUAL_WITNESSES),
         full("N=3 rivals, recoverers race on both", three_nodes(conflicting_writes()).recoverers(&[2, 2]))
             .bounded_by(Seconds(120))
-            .reaches(USUAL_WITNESSES),
+            .expect_reachable(USUAL_WITNESSES),
         full(
             "N=3 rivals, writers, recoverers race",
-            three_nodes(conflicting_writes()).coordinated().recoverers(&[2, 1]),
+            three_nodes(conflicting_writes()).with_second_round().recoverers(&[2, 1]),
         )
         .bounded_by(Seconds(120))
-        .reaches(USUAL_WITNESSES),
+        .expect_reachable(USUAL_WITNESSES),
         quick(
             "N=3 chain T1->T2, T2 never rejected",
-            three_nodes(chain()).coordinated().last_never_rejected(),
+            three_nodes(dependent_txns()).with_second_round().last_never_rejected(),
         )
-        .reaches(&[FAST_COMMIT, RECOVERED_COMMIT, ALL_COMMITTED]),
-        standard("N=3 two keys T1{x,y} T2{y}", three_nodes(two_keys()).coordinated())
+        .expect_reachable(&[FAST_COMMIT, RECOVERED_COMMIT, ALL_COMMITTED]),
+        standard("N=3 two keys T1{x,y} T2{y}", three_nodes(two_keys()).with_second_round())
             .bounded_by(Depth(17))
-            .reaches(USUAL_WITNESSES),
-        full("N=3 two keys T1{x,y} T2{y}, to the end", three_nodes(two_keys()).coordinated())
-            .reaches(USUAL_WITNESSES),
-        full("N=3 rivals, T3 on T1", three_nodes(third).coordinated())
+            .expect_reachable(USUAL_WITNESSES),
+        full("N=3 two keys T1{x,y} T2{y}, to the end", three_nodes(two_keys()).with_second_round())
+            .expect_reachable(USUAL_WITNESSES),
+        full("N=3 rivals, T3 on T1", three_nodes(third).with_second_round())
             .bounded_by(Seconds(120))
-            .reaches(&[FAST_COMMIT]),
-        full("N=3 T1{x,y} T2{x} T3{y}", three_nodes(across).coordinated())
+            .expect_reachable(&[FAST_COMMIT]),
+        full("N=3 T1{x,y} T2{x} T3{y}", three_nodes(across).with_second_round())
             .bounded_by(Seconds(120))
-            .reaches(&[FAST_COMMIT]),
-        full("N=3 T1{x,y} T2{x} on T1, T3{y} stale", three_nodes(after).coordinated())
+            .expect_reachable(&[FAST_COMMIT]),
+        full("N=3 T1{x,y} T2{x} on T1, T3{y} stale", three_nodes(after).with_second_round())
             .bounded_by(Seconds(120))
-            .reaches(&[FAST_COMMIT]),
-        full("N=4 rivals, a recoverer each", four_nodes(conflicting_writes())).reaches(USUAL_WITNESSES),
+            .expect_reachable(&[FAST_COMMIT]),
+        full("N=4 rivals, a recoverer each", four_nodes(conflicting_writes()))
+            .expect_reachable(USUAL_WITNESSES),
         full(
             "N=4 rivals, recoverers race on T1",
-            four_nodes(conflicting_writes()).coordinated().recoverers(&[2, 0]),
+            four_nodes(conflicting_writes()).with_second_round().recoverers(&[2, 0]),
         )
-        .reaches(USUAL_WITNESSES),
-        full("N=4 two keys T1{x,y} T2{y}", four_nodes(two_keys())).reaches(USUAL_WITNESSES),
-        full("N=5 Q=3 F=5, rivals", five.coordinated()).bounded_by(Seconds(100)).reaches(&[FAST_COMMIT]),
+        .expect_reachable(USUAL_WITNESSES),
+        full("N=4 two keys T1{x,y} T2{y}", four_nodes(two_keys())).expect_reachable(USUAL_WITNESSES),
+        full("N=5 Q=3 F=5, rivals", five.with_second_round())
+            .bounded_by(Seconds(100))
+            .expect_reachable(&[FAST_COMMIT]),
         quick(
             "N=3 single-master, T2 after T1 is aborted",
-            single_master(3, write_after_abort()).coordinated(),
+            single_master(3, write_after_abort()).with_second_round(),
         )
-        .reaches(USUAL_WITNESSES),
+        .expect_reachable(USUAL_WITNESSES),
     ]
 }
 
@@ -477,14 +501,14 @@ fn six_node_cases() -> Vec<ModelCase> {
     let open = &["AR AR AR RA RA --", "AR AR AR RA -- --", "AR AR AR -- -- --", "AR AR RA RA -- --"];
     let across = vec![txn().write(X).write(Y), txn().write(X), txn().write(Y)];
     let race = || six_nodes_with(conflicting_writes()).recoverers(&[2, 2]).starting_from(&SPLITS[..1]);
-    let all_splits = || six_nodes_with(conflicting_writes()).coordinated().starting_from(SPLITS);
+    let all_splits = || six_nodes_with(conflicting_writes()).with_second_round().starting_from(SPLITS);
     vec![
         quick("N=6 rivals from 3-3", six_nodes_with(conflicting_writes()).starting_from(&SPLITS[..1]))
-            .reaches(RECOVERY_WITNESSES),
+            .expect_reachable(RECOVERY_WITNESSES),
         standard("N=6 rivals from 3-3, recoverers race", race()).bounded_by(Depth(13)),
         standard("N=6 rivals from 3-3, 4-2, 5-1, 6-0, writers", all_splits())
             .bounded_by(Depth(10))
-            .reaches(&[FAST_COMMIT]),
+            .expect_reachable(&[FAST_COMMIT]),
         standard(
             "N=6 rivals, votes still arriving",
             six_nodes_with(conflicting_writes()).starting_from(open),
@@ -492,131 +516,141 @@ fn six_node_cases() -> Vec<ModelCase> {
         .bounded_by(Depth(11)),
         full("N=6 rivals from 3-3, recoverers race, deeper", race())
             .bounded_by(Seconds(120))
-            .reaches(RECOVERY_WITNESSES),
+            .expect_reachable(RECOVERY_WITNESSES),
         full("N=6 rivals from splits, writers, deeper", all_splits())
             .bounded_by(Seconds(120))
-            .reaches(USUAL_WITNESSES),
+            .expect_reachable(USUAL_WITNESSES),
         full(
             "N=6 rivals, votes still arriving, deeper",
-            six_nodes_with(conflicting_writes()).coordinated().starting_from(open),
+            six_nodes_with(conflicting_writes()).with_second_round().starting_from(open),
         )
         .bounded_by(Seconds(120))
-        .reaches(&[RECOVERED_COMMIT]),
-        full("N=6 chain", six_nodes_with(chain()).coordinated().last_never_rejected())
+        .expect_reachable(&[RECOVERED_COMMIT]),
+        full("N=6 chain", six_nodes_with(dependent_txns()).with_second_round().last_never_rejected())
             .bounded_by(Seconds(60))
-            .reaches(&[FAST_COMMIT]),
+            .expect_reachable(&[FAST_COMMIT]),
         full(
             "N=6 single-master, T2 after T1 is aborted",
-            single_master(6, write_after_abort()).coordinated(),
+            single_master(6, write_after_abort()).with_second_round(),
         )
         .bounded_by(Seconds(60))
-        .reaches(&[FAST_COMMIT]),
+        .expect_reachable(&[FAST_COMMIT]),
         full(
             "N=6 T1{x,y} T2{x} T3{y} from a split",
-            six_nodes_with(across).coordinated().starting_from(&["ARR ARR ARR RAA RAA RAA"]),
+            six_nodes_with(across).with_second_round().starting_from(&["ARR ARR ARR RAA RAA RAA"]),
         )
         .bounded_by(Seconds(60)),
     ]
 }
 
 fn read_check_cases() -> Vec<ModelCase> {
-    let pair = || three_nodes(checker_and_writer());
-    let one_coordinated = vec![txn().check(X).write(Y).coordinated(), txn().write(X)];
+    let pair = || three_nodes(read_check_and_write());
+    let one_coordinated = vec![txn().check(X).write(Y).with_second_round(), txn().write(X)];
     let readers = vec![txn().check(X).write(Y), txn().check(X).write(Z)];
     let on_base = || vec![txn().write(X), txn().check_on(X, BaseVersion::Of(0)).write(Y)];
     let cycle = vec![txn().check(X).write(Y), txn().check(Y).write(Z), txn().check(Z).write(X)];
     let path = vec![txn().check(X).write(Y), txn().write(X), txn().check(Y).write(Z)];
     let two_and_writer = vec![txn().check(X).write(Y), txn().check(X).write(Z), txn().write(X)];
-    let from_four = six_nodes_with(checker_and_writer()).coordinated().starting_from(&["A- A- A- A- -- --"]);
-    let from_splits = six_nodes_with(checker_and_writer()).coordinated().starting_from(&SPLITS[..2]);
+    let from_four =
+        six_nodes_with(read_check_and_write()).with_second_round().starting_from(&["A- A- A- A- -- --"]);
+    let from_splits = six_nodes_with(read_check_and_write()).with_second_round().starting_from(&SPLITS[..2]);
     vec![
-        quick("K3 checker and writer both commit (legal), N=3", pair().coordinated())
+        quick("K3 checker and writer both commit (legal), N=3", pair().with_second_round())
             .bounded_by(Depth(14))
-            .reaches(&[BOTH_COMMIT]),
-        standard("N=3 check against write, a recoverer each", pair()).reaches(&[BOTH_COMMIT]),
-        standard("N=3 check against write, a writer", three_nodes(one_coordinated)).reaches(&[BOTH_COMMIT]),
-        full("N=3 check against write, writers and recoverers", pair().coordinated()).reaches(&[BOTH_COMMIT]),
+            .expect_reachable(&[BOTH_COMMIT]),
+        standard("N=3 check against write, a recoverer each", pair()).expect_reachable(&[BOTH_COMMIT]),
+        standard("N=3 check against write, a writer", three_nodes(one_coordinated))
+            .expect_reachable(&[BOTH_COMMIT]),
+        full("N=3 check against write, writers and recoverers", pair().with_second_round())
+            .expect_reachable(&[BOTH_COMMIT]),
         full("N=3 check against write, recoverers race on T1", pair().recoverers(&[2, 1]))
-            .reaches(&[BOTH_COMMIT]),
+            .expect_reachable(&[BOTH_COMMIT]),
         full("N=3 check against write, recoverers race on T2", pair().recoverers(&[1, 2]))
-            .reaches(&[BOTH_COMMIT]),
-        full("N=4 check against write", four_nodes(checker_and_writer())).reaches(&[BOTH_COMMIT]),
+            .expect_reachable(&[BOTH_COMMIT]),
+        full("N=4 check against write", four_nodes(read_check_and_write())).expect_reachable(&[BOTH_COMMIT]),
         full("N=6 check against write, from four nodes", from_four)
             .bounded_by(Depth(13))
-            .reaches(&[RECOVERED_COMMIT]),
+            .expect_reachable(&[RECOVERED_COMMIT]),
         standard("N=6 check against write, from splits", from_splits).bounded_by(Depth(11)),
-        full("N=3 write skew", three_nodes(write_skew()).coordinated()).reaches(USUAL_WITNESSES),
-        standard("N=3 write skew, a recoverer each", three_nodes(write_skew())).reaches(USUAL_WITNESSES),
+        full("N=3 write skew", three_nodes(write_skew()).with_second_round())
+            .expect_reachable(USUAL_WITNESSES),
+        standard("N=3 write skew, a recoverer each", three_nodes(write_skew()))
+            .expect_reachable(USUAL_WITNESSES),
         standard("N=6 write skew, from 3-3", six_nodes_with(write_skew()).starting_from(&SPLITS[..1]))
-            .reaches(RECOVERY_WITNESSES),
-        standard("N=3 two checkers of one key", three_nodes(readers).coordinated()).reaches(&[ALL_COMMITTED]),
+            .expect_reachable(RECOVERY_WITNESSES),
+        standard("N=3 two checkers of one key", three_nodes(readers).with_second_round())
+            .expect_reachable(&[ALL_COMMITTED]),
         standard(
             "N=3 T2 checks what T1 wrote, never rejected",
-            three_nodes(on_base()).coordinated().last_never_rejected(),
+            three_nodes(on_base()).with_second_round().last_never_rejected(),
         )
-        .reaches(&[ALL_COMMITTED]),
-        full("N=3 the same, bases of checks not learnt", three_nodes(on_base()).coordinated())
+        .expect_reachable(&[ALL_COMMITTED]),
+        full("N=3 the same, bases of checks not learnt", three_nodes(on_base()).with_second_round())
             .with_harmless_bug(BasesOfChecksNotLearned)
-            .reaches(&[ALL_COMMITTED]),
+            .expect_reachable(&[ALL_COMMITTED]),
         full("N=3 two checkers and a writer", three_nodes(two_and_writer))
             .bounded_by(Depth(13))
-            .reaches(&[BOTH_COMMIT]),
-        full("N=3 three checks in a circle", three_nodes(cycle).coordinated())
+            .expect_reachable(&[BOTH_COMMIT]),
+        full("N=3 three checks in a circle", three_nodes(cycle).with_second_round())
             .bounded_by(Depth(11))
-            .reaches(&[FAST_COMMIT]),
-        full("N=3 path of checks", three_nodes(path).coordinated())
+            .expect_reachable(&[FAST_COMMIT]),
+        full("N=3 path of checks", three_nodes(path).with_second_round())
             .bounded_by(Depth(12))
-            .reaches(&[FAST_COMMIT]),
-        standard("N=3 single-master, T1 checks, then T2 writes", single_master(3, checker_then_writer()))
-            .reaches(&[BOTH_COMMIT]),
+            .expect_reachable(&[FAST_COMMIT]),
+        standard("N=3 single-master, T1 checks, then T2 writes", single_master(3, read_check_then_write()))
+            .expect_reachable(&[BOTH_COMMIT]),
     ]
 }
 
 fn sealed_key_cases() -> Vec<ModelCase> {
-    let pair = || three_nodes(child_and_deletion());
-    let from_splits = || six_nodes_with(child_and_deletion()).coordinated().starting_from(SPLITS);
-    let mut one_coordinated = child_and_deletion();
+    let pair = || three_nodes(reference_and_delete());
+    let from_splits = || six_nodes_with(reference_and_delete()).with_second_round().starting_from(SPLITS);
+    let mut one_coordinated = reference_and_delete();
     one_coordinated[0].coordinator = true;
     let two_children =
         vec![txn().check(X).write(Y), txn().check(X).write(Z), txn().seal_on(X, BaseVersion::Initial)];
     vec![
-        standard("N=3 child and deletion, a recoverer each", pair()).reaches(USUAL_WITNESSES),
+        standard("N=3 child and deletion, a recoverer each", pair()).expect_reachable(USUAL_WITNESSES),
         standard("N=3 child and deletion, the child's writer", three_nodes(one_coordinated))
-            .reaches(USUAL_WITNESSES),
-        full("N=3 child and deletion, writers", pair().coordinated()).reaches(USUAL_WITNESSES),
+            .expect_reachable(USUAL_WITNESSES),
+        full("N=3 child and deletion, writers", pair().with_second_round()).expect_reachable(USUAL_WITNESSES),
         standard(
             "N=6 child and deletion from 3-3",
-            six_nodes_with(child_and_deletion()).starting_from(&SPLITS[..1]),
+            six_nodes_with(reference_and_delete()).starting_from(&SPLITS[..1]),
         )
-        .reaches(RECOVERY_WITNESSES),
+        .expect_reachable(RECOVERY_WITNESSES),
         standard("N=6 child and deletion from splits, writers", from_splits()).bounded_by(Depth(10)),
-        standard("N=3 a deletion that has seen the child", three_nodes(child_then_deletion()))
-            .reaches(&[ALL_COMMITTED]),
-        full("N=3 the same, with writers", three_nodes(child_then_deletion()).coordinated())
-            .reaches(&[ALL_COMMITTED]),
-        standard("N=3 child, change, deletion", three_nodes(child_change_deletion())).bounded_by(Depth(12)),
-        full("N=3 child, change, deletion, deeper", three_nodes(child_change_deletion()).coordinated())
-            .bounded_by(Seconds(120)),
+        standard("N=3 a deletion that has seen the child", three_nodes(reference_then_delete()))
+            .expect_reachable(&[ALL_COMMITTED]),
+        full("N=3 the same, with writers", three_nodes(reference_then_delete()).with_second_round())
+            .expect_reachable(&[ALL_COMMITTED]),
+        standard("N=3 child, change, deletion", three_nodes(reference_update_delete())).bounded_by(Depth(12)),
+        full(
+            "N=3 child, change, deletion, deeper",
+            three_nodes(reference_update_delete()).with_second_round(),
+        )
+        .bounded_by(Seconds(120)),
         full("N=3 two children and deletion", three_nodes(two_children))
             .bounded_by(Seconds(120))
-            .reaches(&[FAST_COMMIT]),
-        full("N=4 child and deletion", four_nodes(child_and_deletion())).reaches(USUAL_WITNESSES),
+            .expect_reachable(&[FAST_COMMIT]),
+        full("N=4 child and deletion", four_nodes(reference_and_delete())).expect_reachable(USUAL_WITNESSES),
         full("N=6 child and deletion from splits, writers, deeper", from_splits()).bounded_by(Seconds(120)),
     ]
 }
 
 fn takeover_cases() -> Vec<ModelCase> {
     let one = |tier, name, proposers: &[Proposer]| {
-        passing_case(tier, name, takeover(1, proposers)).reaches(TAKEOVER_WITNESSES)
+        passing_case(tier, name, takeover_setup(1, proposers)).expect_reachable(TAKEOVER_WITNESSES)
     };
-    // In single-master mode no conflicting transaction can be forced to commit, so a fencer need not repeat
-    // its query. The configurations used for w1 to w7 hold without it.
+    // In single-master mode no conflicting transaction can be forced to commit, so a new writer need not ask
+    // again those nodes that had not received a transaction. These cases show that the configurations used
+    // for the bugs w1 to w7 are correct without that second request.
     let untold = |tier, name, proposers: &[Proposer]| {
         one(tier, name, proposers).with_harmless_bug(PromisesWithoutRecordCounted)
     };
-    let two = takeover(2, &[FIRST_FENCER, READER]);
+    let two = takeover_setup(2, &[FIRST_FENCER, READER]);
     let rivals_reader = Proposer::Recoverers(TxnSet::of([1]));
-    use CaseTier::{Full, Standard};
+    use ModelTestTier::{Full, Standard};
     vec![
         one(Standard, "takeover, runs race for one epoch", &[FIRST_FENCER, RIVAL_FENCER]),
         one(Standard, "takeover, epochs 2 and 3", &[FIRST_FENCER, NEXT_FENCER]),
@@ -629,14 +663,14 @@ fn takeover_cases() -> Vec<ModelCase> {
         one(Standard, "takeover, one fencer, reader above", &[FIRST_FENCER, READER]),
         standard("takeover of two, one fencer, reader above", two.clone())
             .bounded_by(Depth(18))
-            .reaches(TAKEOVER_WITNESSES),
+            .expect_reachable(TAKEOVER_WITNESSES),
         full("takeover of two, one fencer, reader above, to the end", two)
             .bounded_by(Seconds(120))
-            .reaches(TAKEOVER_WITNESSES),
-        full("takeover of two, epochs 2 and 3", takeover(2, &[FIRST_FENCER, NEXT_FENCER]))
+            .expect_reachable(TAKEOVER_WITNESSES),
+        full("takeover of two, epochs 2 and 3", takeover_setup(2, &[FIRST_FENCER, NEXT_FENCER]))
             .bounded_by(Seconds(120))
-            .reaches(TAKEOVER_WITNESSES),
-        standard("two takeovers of two, epochs 2 and 3", two_takeovers()).reaches(&[TAKEN_OVER]),
+            .expect_reachable(TAKEOVER_WITNESSES),
+        standard("two takeovers of two, epochs 2 and 3", two_takeovers()).expect_reachable(&[TAKEN_OVER]),
         untold(Standard, "takeover, epochs 2 and 3, untold nodes counted", &[FIRST_FENCER, NEXT_FENCER]),
         untold(
             Standard,
@@ -660,21 +694,22 @@ fn takeover_cases() -> Vec<ModelCase> {
 }
 
 fn other_cases() -> Vec<ModelCase> {
-    let unknown = |txns| three_nodes(txns).recovering_unknown();
+    let unknown = |txns| three_nodes(txns).with_unknown_txn_recovery();
     vec![
         standard("N=3 rivals, recovering unknown transactions", unknown(conflicting_writes()))
-            .reaches(USUAL_WITNESSES),
+            .expect_reachable(USUAL_WITNESSES),
         full(
             "N=3 rivals, writers, recovering unknown transactions",
-            unknown(conflicting_writes()).coordinated().recoverers(&[1, 0]),
+            unknown(conflicting_writes()).with_second_round().recoverers(&[1, 0]),
         )
-        .reaches(USUAL_WITNESSES),
-        standard("N=3 chain, recovering unknown transactions", unknown(chain()).coordinated())
-            .reaches(&[ALL_COMMITTED]),
+        .expect_reachable(USUAL_WITNESSES),
+        standard("N=3 chain, recovering unknown transactions", unknown(dependent_txns()).with_second_round())
+            .expect_reachable(&[ALL_COMMITTED]),
         standard("two streams, two subscribers", ModelKind::Streams)
-            .reaches(&[LONG_FORK, DECIDED_OUT_OF_ORDER]),
-        quick("a reader with leases, a writer", ModelKind::Reads).reaches(&[READER_APPLIED, LEASE_EXPIRED]),
+            .expect_reachable(&[LONG_FORK, DECIDED_OUT_OF_ORDER]),
+        quick("a reader with leases, a writer", ModelKind::Reads)
+            .expect_reachable(&[READER_APPLIED, LEASE_EXPIRED]),
         quick("N=6 a schema change, a writer", ModelKind::Barrier)
-            .reaches(&[UNACKNOWLEDGED_SEEN, WRITER_ABORTED]),
+            .expect_reachable(&[UNACKNOWLEDGED_SEEN, WRITER_ABORTED]),
     ]
 }

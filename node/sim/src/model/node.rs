@@ -1,11 +1,11 @@
-//! Models a storage node: votes, accepts, promises, decisions and fences. Each rule's comment names the
-//! function of `node_core::acceptor` that it models.
+//! Models a storage node: how it votes, accepts outcomes, makes promises, learns decisions and fences old
+//! writers. Each rule's comment names the function of `node_core::acceptor` that it models.
 
 use node_core::ids::TxnOutcome;
 
 use super::rules::ModelBug;
 use super::setup::{Ballot, FIRST_PROPOSER, KEYS, Proposer, TxnRelations, TxnSet};
-use super::state::{AcceptorState, FastVote, ModelClosure, NodeTxnState, PromiseSent, VotingState};
+use super::state::{AcceptorState, FastVote, ModelEpochClosure, NodeTxnState, SentPromise, VotingState};
 use super::voting::VotingModel;
 
 /// Returns the index of the proposer that owns this ballot.
@@ -19,21 +19,23 @@ pub(crate) fn ballot_of(proposer: usize) -> Ballot {
 }
 
 impl<const N: usize, const T: usize> VotingModel<N, T> {
-    /// Models `decide`: votes and promises are dropped with the write intent, and the outcome is kept.
+    /// Records a transaction's outcome on the node, and drops its votes, promises and write intent. Models
+    /// `Acceptor::decide`.
     pub(crate) fn decide(&self, node: &mut AcceptorState<T>, txn: usize, outcome: TxnOutcome) {
         let sealed = !self.sealed_by[txn].is_empty();
         let at = &mut node.txns[txn];
         at.decided = Some(outcome);
-        // A node that never had the transaction's record does not know its read checks.
+        // A node that never received the transaction's proposal does not know its read checks.
         at.checks_known |= sealed && at.record && outcome == TxnOutcome::Commit;
         (at.vote, at.promised, at.accepted, at.record) = (FastVote::None, 0, None, false);
         if outcome == TxnOutcome::Commit {
-            self.raise_latest(node, txn);
+            self.record_committed_versions(node, txn);
         }
     }
 
-    /// Models `raise_latest`.
-    fn raise_latest(&self, node: &mut AcceptorState<T>, txn: usize) {
+    /// Raises the node's latest known version of each key that the transaction writes. Models
+    /// `Acceptor::record_committed_versions`.
+    fn record_committed_versions(&self, node: &mut AcceptorState<T>, txn: usize) {
         for key in 0..KEYS {
             node.latest[key] = node.latest[key].max(self.relations[txn].height[key]);
         }
@@ -44,11 +46,12 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         (0..KEYS).all(|key| node.latest[key] >= self.relations[txn].height[key])
     }
 
-    /// Models `learn_bases`: a proposal or an accept certifies that its bases are committed. A node without a
-    /// base's record learns only the versions of these keys.
+    /// Lets the node learn that the versions which a transaction builds on (its bases) are committed, as any
+    /// proposal or accept request implies. If the node never received the transaction that wrote a base, it
+    /// learns only the versions of the keys concerned. Models `Acceptor::learn_bases`.
     fn learn_bases(&self, node: &mut AcceptorState<T>, txn: usize) {
         for base in self.relations[txn].bases.iter() {
-            if self.rules.has(ModelBug::BasesOfChecksNotLearned) && !self.writes_on(txn, base) {
+            if self.rules.has(ModelBug::BasesOfChecksNotLearned) && !self.writes_same_key(txn, base) {
                 continue;
             }
             if node.txns[base].decided.is_none() {
@@ -70,13 +73,13 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         }
     }
 
-    fn writes_on(&self, txn: usize, base: usize) -> bool {
+    fn writes_same_key(&self, txn: usize, base: usize) -> bool {
         let heights = |other: usize| &self.relations[other].height;
         (0..KEYS).any(|key| heights(base)[key] > 0 && heights(txn)[key] > 0)
     }
 
     /// Returns the conflicting transactions among `of` that have write intents on this node.
-    pub(crate) fn holders(&self, node: &AcceptorState<T>, txn: usize, of: TxnSet) -> TxnSet {
+    pub(crate) fn intent_holders(&self, node: &AcceptorState<T>, txn: usize, of: TxnSet) -> TxnSet {
         let holds = |other: &usize| {
             let at = &node.txns[*other];
             at.has_intent()
@@ -88,27 +91,28 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         TxnSet::of(of.iter().filter(holds))
     }
 
-    /// Models `stale_writes`: a version slot that the transaction writes is already filled.
-    fn stale_writes(&self, node: &AcceptorState<T>, txn: usize) -> bool {
+    /// Returns whether another transaction has already committed a key version that this transaction writes.
+    /// Models the test of writes in `Acceptor::has_stale_base`.
+    fn has_stale_writes(&self, node: &AcceptorState<T>, txn: usize) -> bool {
         let height = &self.relations[txn].height;
         (0..KEYS).any(|key| height[key] != 0 && node.latest[key] >= height[key])
     }
 
-    fn stale_checks(&self, node: &AcceptorState<T>, txn: usize) -> bool {
+    fn has_stale_read_checks(&self, node: &AcceptorState<T>, txn: usize) -> bool {
         let checked = &self.relations[txn].checked;
         (0..KEYS).any(|key| checked[key] != 0 && node.latest[key] >= checked[key])
     }
 
-    /// Models `leaves_orphans`: a transaction that this one has not seen has a read check on a key that it
-    /// seals.
-    fn leaves_orphans(&self, node: &AcceptorState<T>, txn: usize) -> bool {
+    /// Returns whether the transaction deletes (seals) a row that is referenced by a committed transaction
+    /// which it has not seen. Models `Acceptor::violates_seal`.
+    fn violates_seal(&self, node: &AcceptorState<T>, txn: usize) -> bool {
         !self.rules.has(ModelBug::SealedAlthoughChecked)
-            && self.checkers(txn).iter().any(|other| node.txns[other].checks_known)
+            && self.seal_conflicts(txn).iter().any(|other| node.txns[other].checks_known)
     }
 
-    /// Returns the transactions that must not commit together with this one, because it seals a key that they
-    /// checked.
-    fn checkers(&self, txn: usize) -> TxnSet {
+    /// Returns the transactions that must not commit together with this one, because they reference (have a
+    /// read check on) a row that this one deletes (seals).
+    fn seal_conflicts(&self, txn: usize) -> TxnSet {
         let TxnRelations { checkers, conflicts_of_writes, .. } = self.relations[txn];
         match self.rules.has(ModelBug::SealOfOneVersion) {
             true => checkers.and(conflicts_of_writes),
@@ -116,46 +120,48 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         }
     }
 
-    /// Returns the conflicts that are tested in every round: those of the transaction's writes and of seals.
-    pub(crate) fn lasting_conflicts(&self, txn: usize) -> TxnSet {
+    /// Returns the transactions whose conflicts with this one are tested in every voting round: conflicts on
+    /// the keys that it writes, and conflicts between a row's deletion and a reference to that row.
+    pub(crate) fn conflicts_in_every_round(&self, txn: usize) -> TxnSet {
         let by_seals = |other: &usize| {
             let seen = self.rules.has(ModelBug::SeenChecksMeetSeals)
                 && self.relations[*other].seen_checkers.contains(txn);
-            seen || self.checkers(*other).contains(txn)
+            seen || self.seal_conflicts(*other).contains(txn)
         };
         let sealed = match self.rules.has(ModelBug::SecondRoundIgnoresSeals) {
             true => TxnSet::NONE,
             false => TxnSet::of((0..T).filter(by_seals)),
         };
-        self.relations[txn].conflicts_of_writes.or(self.checkers(txn)).or(sealed)
+        self.relations[txn].conflicts_of_writes.or(self.seal_conflicts(txn)).or(sealed)
     }
 
     fn is_behind(&self, node: &AcceptorState<T>, txn: usize) -> bool {
         (0..KEYS).any(|key| node.latest[key] + 1 < self.relations[txn].height[key])
     }
 
-    /// Returns whether the node casts a fast vote when the proposal arrives.
+    /// Returns whether the node casts a first-round (fast) vote when the proposal arrives.
     pub(crate) fn may_vote(&self, at: &NodeTxnState) -> bool {
         let promised = at.promised > 0 && !self.rules.has(ModelBug::FastVoteAfterPromise);
         at.vote == FastVote::None && !promised && at.decided.is_none()
     }
 
-    /// Models `propose` and `judge`.
+    /// Casts the node's first-round vote on a proposal. Models `Acceptor::propose` and
+    /// `Acceptor::compute_vote`.
     pub(crate) fn vote(&self, node: &mut AcceptorState<T>, txn: usize) {
         let reject_unknown = self.rules.has(ModelBug::UnknownBasesRejected);
         if !reject_unknown {
             self.learn_bases(node, txn);
         }
-        let conflicts = self.relations[txn].conflicts.or(self.lasting_conflicts(txn));
+        let conflicts = self.relations[txn].conflicts.or(self.conflicts_in_every_round(txn));
         let reserved = |other: usize| {
             let at = &node.txns[other];
             at.decided.is_none() && at.promised >= FIRST_PROPOSER && at.record
         };
-        let rejected = self.stale_writes(node, txn)
-            || self.stale_checks(node, txn)
-            || self.leaves_orphans(node, txn)
+        let rejected = self.has_stale_writes(node, txn)
+            || self.has_stale_read_checks(node, txn)
+            || self.violates_seal(node, txn)
             || reject_unknown && self.is_behind(node, txn)
-            || !self.holders(node, txn, conflicts).is_empty()
+            || !self.intent_holders(node, txn, conflicts).is_empty()
             || !self.rules.has(ModelBug::NothingReserved) && conflicts.iter().any(reserved);
         let at = &mut node.txns[txn];
         at.record = true;
@@ -166,30 +172,33 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         }
     }
 
-    /// Returns whether COMMIT can be accepted in a classic ballot, after the bases have been learned (LOCK2).
+    /// Returns whether the node may accept COMMIT in a classic Paxos ballot (rule LOCK2 of the commit
+    /// protocol). The node must already have learned the versions that the transaction builds on.
     pub(crate) fn may_accept_commit(&self, node: &AcceptorState<T>, txn: usize) -> bool {
         if self.rules.has(ModelBug::SecondRoundTestsNothing) {
             return true;
         }
         let checks_too = self.rules.has(ModelBug::SecondRoundTestsChecks);
-        let lasting = self.lasting_conflicts(txn);
+        let lasting = self.conflicts_in_every_round(txn);
         let tested = if checks_too { self.relations[txn].conflicts } else { lasting };
-        let stale = self.stale_writes(node, txn) || checks_too && self.stale_checks(node, txn);
+        let stale = self.has_stale_writes(node, txn) || checks_too && self.has_stale_read_checks(node, txn);
         let stale = stale && !self.rules.has(ModelBug::SecondRoundFindsNoVersion);
-        !stale && self.holders(node, txn, tested).is_empty()
+        !stale && self.intent_holders(node, txn, tested).is_empty()
     }
 
-    /// Returns the node's state after learning the bases, in which it evaluates an accept of COMMIT.
-    pub(crate) fn with_bases(&self, node: &AcceptorState<T>, txn: usize) -> AcceptorState<T> {
+    /// Returns the node's state after it has learned the versions that the transaction builds on. A request
+    /// to accept COMMIT is evaluated against that state.
+    pub(crate) fn with_bases_learned(&self, node: &AcceptorState<T>, txn: usize) -> AcceptorState<T> {
         let mut node = *node;
         self.learn_bases(&mut node, txn);
         node
     }
 
-    /// Models `accept`. The ballot must not be lower than the promise.
+    /// Accepts an outcome at a ballot, which must not be lower than the promised ballot. Models
+    /// `Acceptor::accept`.
     pub(crate) fn accept(&self, node: &mut AcceptorState<T>, txn: usize, ballot: Ballot, value: TxnOutcome) {
         if value == TxnOutcome::Commit {
-            *node = self.with_bases(node, txn);
+            *node = self.with_bases_learned(node, txn);
             if node.txns[txn].decided.is_some() || !self.may_accept_commit(node, txn) {
                 return;
             }
@@ -201,23 +210,25 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         at.sent_accepted |= 1 << ballot;
     }
 
-    /// Models `promise`: the node's report about one transaction to a recoverer or fencer.
-    pub(crate) fn promise(&self, node: &AcceptorState<T>, txn: usize) -> PromiseSent {
+    /// Builds the node's promise: its report about one transaction to a process that recovers the transaction
+    /// or takes over its writer slot. Models `Acceptor::build_promise`.
+    pub(crate) fn promise(&self, node: &AcceptorState<T>, txn: usize) -> SentPromise {
         let at = &node.txns[txn];
         // Conflicting intents can only be reported if the node knows the transaction's keys.
-        let of = if at.record { self.conflicts_first(txn) } else { TxnSet::NONE };
-        PromiseSent {
+        let of = if at.record { self.conflicts_to_resolve_first(txn) } else { TxnSet::NONE };
+        SentPromise {
             sent: true,
             vote: at.vote,
             accepted: at.accepted,
             decided: at.decided,
             record: at.record,
-            holders: self.holders(node, txn, of),
+            holders: self.intent_holders(node, txn, of),
         }
     }
 
-    /// Models `prepare`. The recoverer sends the transaction's record along, or asks again as soon as it has
-    /// the record.
+    /// Handles a recoverer's Paxos prepare request. The node is assumed to receive the transaction's proposal
+    /// too, because the recoverer sends it along, or repeats the request as soon as it has the proposal.
+    /// Models `Acceptor::prepare`.
     pub(crate) fn prepare(&self, node: &mut AcceptorState<T>, txn: usize, ballot: Ballot, open: bool) {
         node.txns[txn].record = true;
         if open {
@@ -226,8 +237,8 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         node.txns[txn].promised = ballot;
     }
 
-    /// Returns whether the node grants the epoch to this incarnation. It does if its last grant was for an
-    /// older epoch or to the same incarnation.
+    /// Returns whether the node grants the writer slot's epoch to this process. It does so if its last grant
+    /// was for an older epoch or to the same process.
     fn grants_epoch(&self, node: &AcceptorState<T>, proposer: usize) -> bool {
         if node.fence == 0 {
             return true;
@@ -251,7 +262,8 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
             && self.older[proposer].iter().all(|txn| promised(txn) <= ballot)
     }
 
-    /// Models `fence`: one promise covers every transaction of the writer slot's older epochs, known or not.
+    /// Fences the older epochs of a writer slot: a single promise covers all of their transactions, whether
+    /// or not the node knows them. Models `Acceptor::fence`.
     pub(crate) fn fence(&self, state: &mut VotingState<N, T>, index: usize, proposer: usize) {
         let ballot = ballot_of(proposer);
         let before = state.nodes[index];
@@ -272,7 +284,8 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         state.nodes[index].fence = ballot;
     }
 
-    /// Returns whether the value accepted at this ballot came from an epoch closure.
+    /// Returns whether the outcome accepted at this ballot came from an epoch closure, the new writer's final
+    /// list of the old epochs' transactions.
     pub(crate) fn is_accepted_via_closure(
         &self,
         state: &VotingState<N, T>,
@@ -284,9 +297,9 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
             && state.proposed[txn][usize::from(ballot)].is_none()
     }
 
-    /// Returns the transactions that the closure neither lists nor treats as settled. Accepting the closure
-    /// accepts ABORT for them.
-    pub(crate) fn omitted_by_closure(&self, closure: &ModelClosure, proposer: usize) -> TxnSet {
+    /// Returns the old epochs' transactions that the epoch closure (the new writer's final list of them)
+    /// neither lists nor treats as already decided. A node that accepts the closure accepts ABORT for them.
+    pub(crate) fn omitted_by_closure(&self, closure: &ModelEpochClosure, proposer: usize) -> TxnSet {
         self.older[proposer].minus(closure.commits.or(closure.aborts).or(closure.settled))
     }
 
@@ -302,11 +315,12 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         settled
     }
 
-    /// Returns whether `activate` accepts the epoch closure.
-    pub(crate) fn may_activate(
+    /// Returns whether the node accepts the epoch closure, the new writer's final list of the old epochs'
+    /// transactions.
+    pub(crate) fn may_accept_epoch_closure(
         &self,
         node: &AcceptorState<T>,
-        closure: &ModelClosure,
+        closure: &ModelEpochClosure,
         proposer: usize,
     ) -> bool {
         let ballot = ballot_of(proposer);
@@ -332,8 +346,14 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
             && commits
     }
 
-    /// Models `activate`: listed outcomes become decisions, and ABORT is accepted for the rest.
-    pub(crate) fn activate(&self, node: &mut AcceptorState<T>, closure: &ModelClosure, proposer: usize) {
+    /// Accepts an epoch closure: the outcomes that it lists become decisions, and the node accepts ABORT for
+    /// the old epochs' other transactions. Models the acceptor's handling of an `Activate` request.
+    pub(crate) fn accept_epoch_closure(
+        &self,
+        node: &mut AcceptorState<T>,
+        closure: &ModelEpochClosure,
+        proposer: usize,
+    ) {
         let ballot = ballot_of(proposer);
         for txn in closure.commits.iter() {
             self.decide(node, txn, TxnOutcome::Commit);
@@ -351,7 +371,8 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         }
         node.closures |= 1 << proposer;
         node.fence = ballot;
-        // The promise also covers older transactions that are listed or already settled on this node.
+        // The promised ballot also applies to the old epochs' transactions that the closure lists or that are
+        // already settled on this node.
         for txn in self.older[proposer].iter() {
             let at = &mut node.txns[txn];
             if at.decided.is_none() {

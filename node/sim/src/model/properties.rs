@@ -15,44 +15,49 @@ use super::voting::VotingModel;
 pub(crate) const AGREEMENT: &str = "P1 agreement";
 /// P2: at most one of two mutually exclusive transactions commits.
 pub(crate) const EXCLUSIVITY: &str = "P2 exclusivity";
-/// P2o: a transaction with a read check never commits after the write that makes the check stale.
+/// Property P2o: a transaction that requires a key to be unchanged (a read check) never commits after a write
+/// that changes the key.
 pub(crate) const ORDER: &str = "P2o order";
 /// P3: every read quorum reports every commit, on each of its keys.
 pub(crate) const READ_QUORUM_SEES_COMMIT: &str = "P3 read";
-/// P4: with any Q nodes alive, one undisturbed recoverer resolves every transaction, frees all locks and
-/// contradicts no earlier decision.
+/// Property P4: as long as any write quorum of nodes is alive, a recoverer that runs alone decides every
+/// transaction, frees all locks and contradicts no earlier decision.
 pub(crate) const RECOVERY: &str = "P4 recovery";
 /// P5: a transaction that references a row never commits together with a deletion of the row that has not
 /// seen it.
 pub(crate) const NO_ORPHAN: &str = "P5 no orphan";
-/// P6: a proposal with committed bases and no conflicts is never rejected.
+/// Property P6: a proposal that builds on committed versions and has no conflicts is never rejected.
 pub(crate) const NO_REJECT: &str = "P6 no reject";
-/// E1: only one incarnation activates each epoch of a writer slot.
+/// Property E1: at most one process becomes the writer for each epoch of a writer slot.
 pub(crate) const ONE_OWNER: &str = "E1 one owner";
 
 /// A pseudo-property that fails when the time limit is reached, because stateright's own timeout does not
 /// stop a single-threaded run.
 pub(crate) const TIME_LEFT: &str = "time is left";
 
-/// Witness: a commit by fast votes.
+/// Witness (a state that must be reachable): a transaction commits in one round trip.
 pub(crate) const FAST_COMMIT: &str = "W1 fast commit";
-/// Witness: a commit by recovery alone.
+/// Witness (a state that must be reachable): a transaction commits through recovery alone.
 pub(crate) const RECOVERED_COMMIT: &str = "W2 recovered commit";
-/// Witness: all transactions are aborted.
+/// Witness (a state that must be reachable): all transactions are aborted.
 pub(crate) const ALL_ABORTED: &str = "W3 all aborted";
-/// Witness: all transactions are decided, and at least one is committed.
+/// Witness (a state that must be reachable): all transactions are decided, and at least one is committed.
 pub(crate) const ALL_DECIDED: &str = "W4 all decided";
-/// Witness (K3): a transaction with a read check and the writer of that version slot both commit.
+/// Witness (a state that must be reachable): a transaction that requires a key to be unchanged and a
+/// transaction that changes the key both commit. This is case K3 of RFC 2.
 pub(crate) const BOTH_COMMIT: &str = "W5 checker and writer commit";
-/// Witness: all transactions are committed.
+/// Witness (a state that must be reachable): all transactions are committed.
 pub(crate) const ALL_COMMITTED: &str = "W6 all committed";
-/// Witness: a new epoch is activated, and its owner has committed.
+/// Witness (a state that must be reachable): a new writer has taken over the writer slot and has committed a
+/// transaction.
 pub(crate) const SUCCESSOR_COMMITS: &str = "W7 successor commits";
-/// Witness: the old writer committed, and its writer slot was then taken over.
+/// Witness (a state that must be reachable): the old writer committed, and its writer slot was then taken
+/// over.
 pub(crate) const TAKEN_OVER: &str = "W8 commit, then taken";
 
 impl<const N: usize, const T: usize> VotingModel<N, T> {
-    /// Returns the properties that apply to this setup: safety properties first, then witnesses.
+    /// Returns the properties that apply to this setup: first the safety properties, then the states that
+    /// must be reachable (witnesses).
     pub(crate) fn applicable_properties(&self) -> Vec<Property<Self>> {
         let setup = &self.setup;
         let fenced = setup.proposers.iter().any(|proposer| matches!(proposer, Proposer::Fencer { .. }));
@@ -84,7 +89,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
                     .filter(|proposer| model.is_activated(state, *proposer))
                     .map(|proposer| model.setup.proposers[proposer])
                     .collect();
-                open.iter().all(|one| !open.iter().any(|other| rivals(*one, *other)))
+                open.iter().all(|one| !open.iter().any(|other| claim_same_epoch(*one, *other)))
             }),
             Property::<Self>::sometimes(FAST_COMMIT, |model, state| {
                 let fast =
@@ -104,8 +109,9 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
                 decided && state.chosen.iter().any(|chosen| chosen.commit)
             }),
             Property::<Self>::sometimes(BOTH_COMMIT, |model, state| {
-                let rivals = |txn: usize| model.relations[txn].conflicts.minus(model.relations[txn].excludes);
-                let both = |txn: usize| rivals(txn).iter().any(|other| state.chosen[other].commit);
+                let claim_same_epoch =
+                    |txn: usize| model.relations[txn].conflicts.minus(model.relations[txn].excludes);
+                let both = |txn: usize| claim_same_epoch(txn).iter().any(|other| state.chosen[other].commit);
                 (0..T).any(|txn| state.chosen[txn].commit && both(txn))
             }),
             Property::<Self>::sometimes(ALL_COMMITTED, |_, state| {
@@ -127,7 +133,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
 }
 
 /// Returns whether two different incarnations claim the same epoch.
-fn rivals(one: Proposer, other: Proposer) -> bool {
+fn claim_same_epoch(one: Proposer, other: Proposer) -> bool {
     match (one, other) {
         (
             Proposer::Fencer { writer_slot, epoch, incarnation: run },
@@ -153,7 +159,8 @@ fn has_orphan<const N: usize, const T: usize>(
     (0..T).any(|txn| committed(txn) && model.relations[txn].checkers.iter().any(committed))
 }
 
-/// Checks P3. A read quorum can miss a commit only if at least R nodes do not report it.
+/// Returns whether every read quorum reports every commit (property P3). A read quorum can miss a commit only
+/// if that many nodes fail to report it.
 fn are_commits_readable<const N: usize, const T: usize>(
     model: &VotingModel<N, T>,
     state: &VotingState<N, T>,
@@ -173,17 +180,19 @@ fn are_commits_readable<const N: usize, const T: usize>(
     })
 }
 
-/// Checks P4. Returns a set of live nodes with which recovery fails, and the reason.
+/// Checks that recovery succeeds with any write quorum of live nodes (property P4). Returns a set of live
+/// nodes with which it fails, and the reason.
 pub(crate) fn find_recovery_failure<const N: usize, const T: usize>(
     model: &VotingModel<N, T>,
     state: &VotingState<N, T>,
 ) -> Option<(u32, &'static str)> {
     let all = (1 << N) - 1;
     let fails = |alive: u32| recover_all(model, state, alive).err().map(|what| (alive, what));
-    model.views(all, VotingModel::<N, T>::symmetric_nodes(state)).find_map(fails)
+    model.quorum_subsets(all, VotingModel::<N, T>::symmetric_nodes(state)).find_map(fails)
 }
 
-/// Runs one undisturbed recoverer with the highest ballot, using only the nodes in `alive`.
+/// Recovers all transactions with the highest ballot and no competing proposer, using only the nodes in
+/// `alive`.
 fn recover_all<const N: usize, const T: usize>(
     model: &VotingModel<N, T>,
     state: &VotingState<N, T>,
@@ -272,13 +281,13 @@ fn recover<const N: usize, const T: usize>(
     if value == TxnOutcome::Abort {
         return Some(TxnOutcome::Abort);
     }
-    let first = model.conflicts_first(txn);
-    if highest.is_none() && nodes.iter().any(|node| !model.holders(node, txn, first).is_empty()) {
+    let first = model.conflicts_to_resolve_first(txn);
+    if highest.is_none() && nodes.iter().any(|node| !model.intent_holders(node, txn, first).is_empty()) {
         return None;
     }
     let accepting = |node: &&AcceptorState<T>| {
         model.rules.has(ModelBug::SecondRoundTestsNothing) || {
-            let node = model.with_bases(node, txn);
+            let node = model.with_bases_learned(node, txn);
             node.txns[txn].decided.is_some() || model.may_accept_commit(&node, txn)
         }
     };

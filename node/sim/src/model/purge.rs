@@ -1,9 +1,9 @@
-//! Models purging (RFC 16). Two writers alternately insert and delete one key, on three storage nodes that
-//! can purge, lag or be copied at any time.
+//! Models the purging of tombstones (RFC 16). Two writers alternately insert and delete one key, on three
+//! storage nodes that can purge, lag or be copied at any time.
 //!
 //! The history of one key is linear, so a version vector is just the number of applied versions. Ballots are
-//! covered by `voting`: here two fast accepts commit, and the accepting nodes learn the outcome at once.
-//! Rejects and aborts are omitted, because no later step depends on them.
+//! covered by `voting`: here a transaction commits once two nodes accept it, and those nodes learn the
+//! outcome at once. Rejects and aborts are omitted, because no later step depends on them.
 
 use std::time::Instant;
 
@@ -14,17 +14,19 @@ use super::rules::{ModelBug, ProtocolRules};
 
 const NODES: usize = 3;
 const WRITERS: usize = 2;
-/// The key is inserted and deleted twice.
+/// Number of versions of the modelled key, which is inserted and deleted twice.
 const VERSIONS_MAX: usize = 4;
 
-/// D1: a committed write has seen the version that it follows.
+/// Property D1: a transaction that commits a write has seen the version that it replaces.
 pub(crate) const NO_STALE_WRITE: &str = "D1 no stale write";
-/// D2: a member has the row if and only if its applied history says so.
+/// Property D2: a storage node has the row if and only if the last version that it has applied is an insert.
 pub(crate) const ROWS_MATCH_HISTORY: &str = "D2 no row lost or back";
-/// Witness: a purged key is rewritten, and a node that still had the tombstone applies the write.
+/// Witness (a state that must be reachable): a purged key is rewritten, and a node that still had the
+/// tombstone applies the write.
 pub(crate) const PURGED_KEY_REWRITTEN: &str = "W20 a purged key is written again";
 
-/// Odd versions create the row and even ones delete it. They are numbered from 1.
+/// Returns whether the row exists in this version. Versions are numbered from 1: odd ones insert the row, and
+/// even ones delete it.
 fn is_live(version: u8) -> bool {
     version % 2 == 1
 }
@@ -32,7 +34,7 @@ fn is_live(version: u8) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct PurgeProposal {
     deps: u8,
-    /// The height of the proposal's base version.
+    /// The version number (height) of the version that the proposal replaces.
     base: u8,
     floor: bool,
     /// The node that has accepted the proposal.
@@ -63,7 +65,8 @@ struct PurgeNode {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct PurgeState {
     committed: u8,
-    /// The height of each version. Index 0 means "never written".
+    /// The height (the version number that the protocol stores) of each version of the key. Index 0 means
+    /// "never written".
     heights: [u8; VERSIONS_MAX + 1],
     nodes: [PurgeNode; NODES],
     proposals: [Option<PurgeProposal>; WRITERS],
@@ -90,7 +93,7 @@ pub(crate) enum PurgeStep {
     EndCopy,
 }
 
-pub(crate) struct PurgeModel {
+pub(crate) struct TombstonePurgeModel {
     pub(crate) rules: ProtocolRules,
     pub(crate) deadline: Instant,
 }
@@ -114,8 +117,9 @@ impl PurgeState {
     }
 }
 
-impl PurgeModel {
-    /// Models `purge::base_on_floor`. `purged` means that the writer found no version of the key.
+impl TombstonePurgeModel {
+    /// Builds a proposal to write the key, choosing its base version as `purge::base_on_floor` does. `purged`
+    /// means that the writer found no version of the key.
     fn propose(&self, state: &PurgeState, deps: u8, purged: bool, holder: usize) -> PurgeProposal {
         let floor = purged && !self.rules.has(ModelBug::HeightsRestart);
         let base = match purged {
@@ -126,7 +130,8 @@ impl PurgeModel {
         PurgeProposal { deps, base, floor, holder }
     }
 
-    /// Models `Acceptor::judge`, and `Claim` in `acceptor::claims`.
+    /// Returns whether a storage node accepts the proposal. Models `Acceptor::compute_vote`, and the conflict
+    /// rules of `KeyClaim` in `acceptor::claims`.
     fn accepts(&self, state: &PurgeState, node: usize, proposal: &PurgeProposal) -> bool {
         let PurgeNode { row, purged, .. } = state.nodes[node];
         let overtaken = match proposal.floor && !self.rules.has(ModelBug::FloorOvertakenByHeight) {
@@ -134,7 +139,8 @@ impl PurgeModel {
             false => state.height(row) > proposal.base,
         };
         let too_old = proposal.deps < purged && !self.rules.has(ModelBug::PurgedHistoryIgnored);
-        // Neither of two undecided transactions has seen the other.
+        // A write to a possibly purged key (one based on a floor) conflicts with every other undecided write
+        // to that key, because neither transaction has seen the other.
         let floors = !self.rules.has(ModelBug::FloorHeldByHeight);
         let rival =
             |other: &PurgeProposal| other.base == proposal.base || floors && (other.floor || proposal.floor);
@@ -142,7 +148,7 @@ impl PurgeModel {
     }
 }
 
-impl Model for PurgeModel {
+impl Model for TombstonePurgeModel {
     type State = PurgeState;
     type Action = PurgeStep;
 
@@ -160,7 +166,8 @@ impl Model for PurgeModel {
                         offer(self.accepts(state, node, proposal), PurgeStep::Commit { writer, node });
                     }
                 }
-                // The writers are symmetric and idle ones sort first, so only the first needs to propose.
+                // The writers are interchangeable and idle ones are sorted first, so only the first writer
+                // needs to propose.
                 None if writer > 0 => {}
                 None => {
                     for (deps, node) in

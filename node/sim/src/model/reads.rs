@@ -1,8 +1,8 @@
 //! Models linearizable reads under a lease (RFC 8), with one reader, one writer and one transaction.
 //!
-//! A storage node grants a lease with each response to the reader's read index request. The writer
-//! acknowledges the transaction once the reader has applied it, or once a write quorum of nodes that have it
-//! report that the reader has no lease.
+//! A storage node grants a lease whenever it tells the reader which transactions to wait for (the read
+//! index). The writer acknowledges the commit once the reader has applied the transaction, or once a write
+//! quorum of the nodes that accepted the transaction report that the reader has no lease.
 
 use std::time::Instant;
 
@@ -17,10 +17,11 @@ const QUORUM: usize = 2;
 
 /// R1: a local read under a lease sees every acknowledged write.
 pub(crate) const LINEARIZABLE: &str = "R1 acknowledged is seen";
-/// Witness: the transaction is acknowledged because the reader has applied it.
+/// Witness (a state that must be reachable): the transaction is acknowledged because the reader has applied
+/// it.
 pub(crate) const READER_APPLIED: &str = "W11 the reader has it";
-/// Witness: the transaction is acknowledged before the reader has applied it, because the reader has no
-/// lease.
+/// Witness (a state that must be reachable): the transaction is acknowledged before the reader has applied
+/// it, because the reader has no lease.
 pub(crate) const LEASE_EXPIRED: &str = "W12 the lease is over";
 
 /// A storage node, its message in flight, and what the reader and writer know about it.
@@ -28,9 +29,10 @@ pub(crate) const LEASE_EXPIRED: &str = "W12 the lease is over";
 pub(crate) struct LeaseNode {
     /// The node has accepted the transaction.
     accepted: bool,
-    /// The node assumes that the reader may hold its lease.
+    /// Whether the node assumes that the reader may still hold a lease from it.
     granted: bool,
-    /// Set while a response with a lease is in flight: true if it reports the transaction.
+    /// Set while a response that grants a lease is in flight: true if the response tells the reader to wait
+    /// for the transaction.
     response: Option<bool>,
     /// The reader relies on this node's lease.
     leased: bool,
@@ -39,7 +41,7 @@ pub(crate) struct LeaseNode {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct ReadState {
+pub(crate) struct ReadLeaseState {
     nodes: [LeaseNode; NODES],
     /// The reader waits for the transaction before it reads.
     awaited: bool,
@@ -50,7 +52,7 @@ pub(crate) struct ReadState {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReadStep {
+pub(crate) enum ReadLeaseStep {
     /// The reader's read index request reaches a node.
     RequestLease(usize),
     /// The node's response reaches the reader.
@@ -78,7 +80,7 @@ pub(crate) struct ReadLeaseModel {
     pub(crate) deadline: Instant,
 }
 
-impl ReadState {
+impl ReadLeaseState {
     fn count(&self, is: impl Fn(&LeaseNode) -> bool) -> usize {
         self.nodes.iter().filter(|node| is(node)).count()
     }
@@ -91,66 +93,66 @@ impl ReadState {
 }
 
 impl Model for ReadLeaseModel {
-    type State = ReadState;
-    type Action = ReadStep;
+    type State = ReadLeaseState;
+    type Action = ReadLeaseStep;
 
-    fn init_states(&self) -> Vec<ReadState> {
-        vec![ReadState::default()]
+    fn init_states(&self) -> Vec<ReadLeaseState> {
+        vec![ReadLeaseState::default()]
     }
 
-    fn actions(&self, state: &ReadState, steps: &mut Vec<ReadStep>) {
+    fn actions(&self, state: &ReadLeaseState, steps: &mut Vec<ReadLeaseStep>) {
         for (index, node) in state.nodes.iter().enumerate() {
             let counts = node.leased || node.response.is_some();
             let may_end = !counts || self.rules.has(ModelBug::LeaseEndsAtNodeFirst);
             let may_say = node.accepted || self.rules.has(ModelBug::NoLeaseReportWithoutTransaction);
             let each = [
-                (node.response.is_none(), ReadStep::RequestLease(index)),
-                (node.response.is_some(), ReadStep::ReceiveLease(index)),
-                (counts, ReadStep::ExpireAtReader(index)),
-                (node.granted && may_end, ReadStep::ExpireAtNode(index)),
-                (node.granted, ReadStep::Restart(index)),
-                (!node.accepted, ReadStep::Accept(index)),
-                (!node.granted && may_say, ReadStep::ReportNoLease(index)),
+                (node.response.is_none(), ReadLeaseStep::RequestLease(index)),
+                (node.response.is_some(), ReadLeaseStep::ReceiveLease(index)),
+                (counts, ReadLeaseStep::ExpireAtReader(index)),
+                (node.granted && may_end, ReadLeaseStep::ExpireAtNode(index)),
+                (node.granted, ReadLeaseStep::Restart(index)),
+                (!node.accepted, ReadLeaseStep::Accept(index)),
+                (!node.granted && may_say, ReadLeaseStep::ReportNoLease(index)),
             ];
             steps.extend(each.into_iter().filter(|(can, _)| *can).map(|(_, step)| step));
         }
         let clear = state.count(|node| node.reported_no_lease) >= QUORUM;
         let all = [
-            (state.committed() && !state.applied, ReadStep::Apply),
-            (state.applied && !state.apply_reported, ReadStep::ReportApplied),
+            (state.committed() && !state.applied, ReadLeaseStep::Apply),
+            (state.applied && !state.apply_reported, ReadLeaseStep::ReportApplied),
             (
                 state.committed() && !state.acknowledged && (state.apply_reported || clear),
-                ReadStep::Acknowledge,
+                ReadLeaseStep::Acknowledge,
             ),
         ];
         steps.extend(all.into_iter().filter(|(can, _)| *can).map(|(_, step)| step));
     }
 
-    fn next_state(&self, last: &ReadState, step: ReadStep) -> Option<ReadState> {
+    fn next_state(&self, last: &ReadLeaseState, step: ReadLeaseStep) -> Option<ReadLeaseState> {
         let mut state = *last;
         match step {
-            ReadStep::RequestLease(index) => {
+            ReadLeaseStep::RequestLease(index) => {
                 let node = &mut state.nodes[index];
                 node.granted = true;
                 node.response = Some(node.accepted && !self.rules.has(ModelBug::LeaseWithoutReadIndex));
             }
-            ReadStep::ReceiveLease(index) => {
+            ReadLeaseStep::ReceiveLease(index) => {
                 let node = &mut state.nodes[index];
                 node.leased = true;
                 state.awaited |= node.response.take()?;
             }
-            ReadStep::ExpireAtReader(index) => {
+            ReadLeaseStep::ExpireAtReader(index) => {
                 (state.nodes[index].leased, state.nodes[index].response) = (false, None);
             }
-            ReadStep::ExpireAtNode(index) => state.nodes[index].granted = false,
-            ReadStep::Restart(index) => {
+            ReadLeaseStep::ExpireAtNode(index) => state.nodes[index].granted = false,
+            ReadLeaseStep::Restart(index) => {
                 state.nodes[index].granted = !self.rules.has(ModelBug::LeasesForgottenAtStart)
             }
-            ReadStep::Accept(index) => state.nodes[index].accepted = true,
-            ReadStep::ReportNoLease(index) => state.nodes[index].reported_no_lease = true,
-            ReadStep::Apply => state.applied = true,
-            ReadStep::ReportApplied => state.apply_reported = true,
-            ReadStep::Acknowledge => state.acknowledged = true,
+            ReadLeaseStep::Accept(index) => state.nodes[index].accepted = true,
+            ReadLeaseStep::ReportNoLease(index) => state.nodes[index].reported_no_lease = true,
+            ReadLeaseStep::Apply => state.applied = true,
+            ReadLeaseStep::ReportApplied => state.apply_reported = true,
+            ReadLeaseStep::Acknowledge => state.acknowledged = true,
         }
         Some(state)
     }

@@ -1,30 +1,32 @@
-//! Models recoverers and fencers: what they may propose, given a view. A view is any set of at least Q of the
-//! promises that a proposer was sent.
+//! Models what a process may propose when it recovers a transaction (a recoverer) or takes over a writer slot
+//! (a fencer). Its choice depends on its *view*: any subset of the promises sent to it that comes from at
+//! least a write quorum of nodes.
 
 use node_core::ids::TxnOutcome;
 
 use super::node::ballot_of;
 use super::rules::ModelBug;
 use super::setup::{Ballot, TxnSet};
-use super::state::{FastVote, ModelClosure, PromiseSent, VotingState};
+use super::state::{FastVote, ModelEpochClosure, SentPromise, VotingState};
 use super::voting::{VotingModel, VotingStep};
 
-/// What a view of promises implies for one transaction.
-struct ViewEvaluation {
+/// What the promises from a quorum of storage nodes imply for one transaction.
+struct PromiseEvaluation {
     /// The outcomes that may be proposed.
     values: Vec<TxnOutcome>,
-    /// The outcome follows from counting fast votes, so conflicting intents must be resolved before a COMMIT.
+    /// Whether the outcome was derived by counting first-round votes. If so, conflicting transactions must be
+    /// decided before COMMIT is proposed.
     counted: bool,
-    /// The transactions that hold those conflicting intents.
+    /// The conflicting transactions for which the promises report write intents.
     holders: TxnSet,
-    /// Every node in the view had the transaction's record.
+    /// Whether every node that sent one of the promises had received the transaction's proposal.
     all_have_record: bool,
 }
 
 impl<const N: usize, const T: usize> VotingModel<N, T> {
-    /// Returns the sets of at least Q nodes in `among`. Among nodes in identical states, only the first ones
-    /// are used.
-    pub(crate) fn views(&self, among: u32, symmetric_nodes: u32) -> impl Iterator<Item = u32> + '_ {
+    /// Returns the subsets of the nodes in `among` that contain at least a write quorum. Of nodes in
+    /// identical states, only the first ones are used, because the others would give equivalent results.
+    pub(crate) fn quorum_subsets(&self, among: u32, symmetric_nodes: u32) -> impl Iterator<Item = u32> + '_ {
         let fits = move |view: &u32| view & !among == 0 && view & symmetric_nodes & !(view << 1) == 0;
         self.quorums.iter().copied().filter(fits)
     }
@@ -35,15 +37,16 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         (1..N).filter(same).fold(0, |set, node| set | 1 << node)
     }
 
-    /// Models `choose` in `node_core::coordinator::recovery`: the highest accepted value, else COMMIT if the
-    /// nodes outside the view could have completed a fast commit, else ABORT.
-    fn evaluate_view(&self, view: u32, promise: impl Fn(usize) -> PromiseSent) -> ViewEvaluation {
+    /// Determines which outcome may be proposed, given the promises from the nodes in `view`: the value
+    /// accepted at the highest ballot, else COMMIT if the other nodes' votes could have completed a one-round
+    /// commit, else ABORT. Models `choose_value` in `node_core::coordinator::recovery`.
+    fn evaluate_promises(&self, view: u32, promise: impl Fn(usize) -> SentPromise) -> PromiseEvaluation {
         let promises = (0..N).filter(|node| view >> node & 1 == 1).map(promise);
         let unseen = N - view.count_ones() as usize;
         let mut highest = None;
         let (mut accepts, mut holders, mut all_have_record) = (0, TxnSet::NONE, true);
         for promise in promises {
-            // A decision is adopted like an accepted value above all ballots.
+            // A known decision is treated as a value accepted at a ballot higher than all others.
             let value = promise.decided.map(|value| (Ballot::MAX, value));
             highest = highest.max(value).max(promise.accepted);
             accepts += usize::from(promise.vote == FastVote::Accept);
@@ -57,15 +60,15 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
             None if self.rules.has(ModelBug::UnforcedCommit) => vec![TxnOutcome::Abort, TxnOutcome::Commit],
             None => vec![TxnOutcome::Abort],
         };
-        ViewEvaluation { values, counted: highest.is_none(), holders, all_have_record }
+        PromiseEvaluation { values, counted: highest.is_none(), holders, all_have_record }
     }
 
-    /// The CONFLICT-FIRST rule: a COMMIT that follows from counting waits until every conflicting intent in
-    /// the view is decided.
+    /// Returns whether a COMMIT derived by counting first-round votes must wait until every conflicting
+    /// transaction that the promises report is decided (the CONFLICT-FIRST rule).
     fn must_wait_for_conflicts(
         &self,
         state: &VotingState<N, T>,
-        evaluation: &ViewEvaluation,
+        evaluation: &PromiseEvaluation,
         value: TxnOutcome,
     ) -> bool {
         let undecided = |txn: usize| state.chosen[txn].outcome().is_none();
@@ -88,13 +91,13 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         if (among.count_ones() as usize) < self.setup.sizes.write {
             return;
         }
-        for view in self.views(among, Self::symmetric_nodes(state)) {
-            self.propose(state, txn, ballot, &self.evaluate_view(view, promise), steps);
+        for view in self.quorum_subsets(among, Self::symmetric_nodes(state)) {
+            self.propose(state, txn, ballot, &self.evaluate_promises(view, promise), steps);
         }
     }
 
-    /// Models `look_at_reports`: resolves the transactions that the view's promises list, then closes the old
-    /// epochs.
+    /// Adds the steps of a process that takes over a writer slot: it decides the transactions that the
+    /// promises report, and then closes the old epochs. Models `evaluate_fence_reports`.
     pub(crate) fn fencer_steps(
         &self,
         state: &VotingState<N, T>,
@@ -105,32 +108,33 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         if state.closures[proposer].sent {
             return;
         }
-        // A fence promises for all older transactions at once, so any of them shows which nodes have
-        // responded.
+        // A node that grants a fence makes a promise for all of the old epochs' transactions at once, so any
+        // one of them shows which nodes have responded.
         let reported =
             |node: usize| older.iter().any(|txn| state.nodes[node].txns[txn].promises[proposer].sent);
         let among = (0..N).filter(|node| reported(*node)).fold(0u32, |set, node| set | 1 << node);
-        for view in self.views(among, Self::symmetric_nodes(state)) {
-            let closure = self.build_closure(state, proposer, view, steps);
+        for view in self.quorum_subsets(among, Self::symmetric_nodes(state)) {
+            let closure = self.build_epoch_closure(state, proposer, view, steps);
             let step = closure.map(|closure| VotingStep::Close { proposer, closure });
             steps.extend(step.filter(|step| !steps.contains(step)));
         }
     }
 
-    /// Returns the epoch closure for this view, or adds the proposals that must be made first.
-    fn build_closure(
+    /// Returns the epoch closure (the final list of the old epochs' transactions) that follows from this set
+    /// of promises, or adds the proposals that must be made first.
+    fn build_epoch_closure(
         &self,
         state: &VotingState<N, T>,
         proposer: usize,
         view: u32,
         steps: &mut Vec<VotingStep>,
-    ) -> Option<ModelClosure> {
+    ) -> Option<ModelEpochClosure> {
         let (older, ballot) = (self.older[proposer], ballot_of(proposer));
         let report = |node: usize, txn: usize| state.nodes[node].txns[txn].promises[proposer];
         let nodes = || (0..N).filter(|node| view >> node & 1 == 1);
         let settled_at = |node: usize| self.settled(|txn| report(node, txn).decided.is_some(), older);
         let settled = nodes().fold(TxnSet::NONE, |settled, node| settled.or(settled_at(node)));
-        let mut closure = ModelClosure { sent: true, settled, ..ModelClosure::default() };
+        let mut closure = ModelEpochClosure { sent: true, settled, ..ModelEpochClosure::default() };
         let mut resolved = true;
         for txn in older.minus(settled).iter() {
             let of = |node: usize| report(node, txn);
@@ -147,7 +151,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
                 None => {
                     resolved = false;
                     if listed && !proposed {
-                        self.propose(state, txn, ballot, &self.evaluate_view(view, of), steps);
+                        self.propose(state, txn, ballot, &self.evaluate_promises(view, of), steps);
                     }
                 }
             }
@@ -155,15 +159,16 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         resolved.then_some(closure)
     }
 
-    /// Adds the proposals that the evaluation allows. A fencer's promises count as those of a recovery at the
-    /// same ballot (`seed_recovery`), except from nodes that had no record. A recoverer sends the record with
-    /// its request.
+    /// Adds a step for each outcome that the evaluated promises allow proposing. Promises made to a fence
+    /// count as promises to a recovery at the same ballot (`start_recovery_from_fence`), except those from
+    /// nodes that had not received the transaction. That exception does not affect a recoverer, which sends
+    /// the transaction with its request.
     fn propose(
         &self,
         state: &VotingState<N, T>,
         txn: usize,
         ballot: Ballot,
-        evaluation: &ViewEvaluation,
+        evaluation: &PromiseEvaluation,
         steps: &mut Vec<VotingStep>,
     ) {
         for value in &evaluation.values {

@@ -7,136 +7,165 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ModelBug {
     // ---- votes, ballots ----
-    /// Before accepting COMMIT in a classic ballot (LOCK2), a storage node also tests the conflicts of read
-    /// checks. The fast votes have tested those, so testing the writes is sufficient (K1).
+    /// Before accepting COMMIT in a classic Paxos ballot (rule LOCK2), a storage node tests the transaction's
+    /// read checks for conflicts as well as its writes. Testing the writes is sufficient, because the
+    /// first-round votes have tested the read checks (counterexample K1).
     SecondRoundTestsChecks,
-    /// A storage node tests no conflicts before accepting COMMIT in a classic ballot (C1).
+    /// A storage node tests no conflicts before accepting COMMIT in a classic Paxos ballot (counterexample
+    /// C1).
     SecondRoundTestsNothing,
-    /// Before proposing COMMIT by counting, a recoverer also resolves intents on version slots that the
-    /// transaction only checks, instead of just those that it writes (K2).
+    /// Before proposing COMMIT on the basis of first-round votes, a recoverer also resolves conflicts on keys
+    /// that the transaction only reads, instead of just on those that it writes (counterexample K2).
     ConflictsOfChecksFirst,
-    /// A recoverer resolves no conflicting intents before proposing COMMIT (C1, C2).
+    /// A recoverer proposes COMMIT without first deciding the conflicting transactions (counterexamples C1,
+    /// C2).
     NoConflictsFirst,
-    /// A node that has a transaction's record and has promised its recovery does not reserve its version
-    /// slots (C1, C2).
+    /// A node that has received a transaction and has made a promise to its recoverer does not reserve the
+    /// key versions that the transaction writes (counterexamples C1, C2).
     NothingReserved,
-    /// A transaction is aborted at once with one durable reject fewer than X = 2N-Q-F+1 (C4).
+    /// A transaction is aborted in one round with one reject too few. The correct number is 2N-Q-F+1, for N
+    /// nodes, write quorum Q and fast quorum F (counterexample C4).
     FastAbortOneTooFew,
-    /// A storage node rejects a proposal whose base it does not know. It should learn the base instead,
-    /// because the proposal certifies that it is committed (C5).
+    /// A storage node rejects a proposal that replaces a version unknown to the node. The node should learn
+    /// that version instead, because the proposal proves that it is committed (counterexample C5).
     UnknownBasesRejected,
-    /// A node learns the bases of writes but not of read checks. This is harmless, but intents are held
-    /// longer.
+    /// A node learns from a proposal that the versions it overwrites are committed, but not that the versions
+    /// it only reads are. This is harmless, but write intents are held longer.
     BasesOfChecksNotLearned,
-    /// A storage node may forget a decided transaction entirely, instead of only its votes and promises (C6,
-    /// G3).
+    /// A storage node may forget a decided transaction entirely, instead of only its votes and promises
+    /// (counterexamples C6, G3).
     ForgottenOnceDecided,
-    /// A storage node may forget a transaction entirely once all nodes know the decision (C6, G3).
+    /// A storage node may forget a transaction entirely once all nodes know the decision (counterexamples C6,
+    /// G3).
     ForgottenOnceAllKnow,
-    /// After a timeout, a writer proposes a guess in its own ballot. It should propose COMMIT only with Q
-    /// accepts, and ABORT only once those are impossible (C8).
+    /// After a timeout, a writer guesses which outcome to propose in its own ballot. It should propose COMMIT
+    /// only if a write quorum has accepted, and ABORT only once that is impossible (counterexample C8).
     OwnBallotGuessed,
-    /// A recoverer may propose COMMIT although nothing forces it (C9).
+    /// A recoverer may propose COMMIT although the promises show that the transaction cannot have committed
+    /// already (counterexample C9).
     UnforcedCommit,
-    /// A node votes on a late proposal after it has made a promise (C9).
+    /// A node casts a first-round vote on a late proposal after it has made a promise for that transaction
+    /// (counterexample C9).
     FastVoteAfterPromise,
     /// A committed transaction's read checks block writers until a write quorum is known to have the
-    /// decision, instead of until this node has it (K4).
+    /// decision, instead of until this node has it (counterexample K4).
     ChecksHeldUntilQuorumKnows,
 
-    // ---- sealed keys ----
-    /// A storage node votes for a transaction that seals a key without looking for committed read checks on
-    /// the key that the transaction has not seen (O1).
+    // ---- deletions of referenced rows (sealed keys) ----
+    /// A storage node votes for a transaction that deletes (seals) a row without looking for committed
+    /// references to the row that the transaction has not seen (counterexample O1).
     SealedAlthoughChecked,
-    /// In the second round, a read check does not conflict with another transaction's seal, as if that were a
-    /// plain write (O2).
+    /// In the second voting round, a reference to a row (a read check) does not conflict with another
+    /// transaction's deletion of that row, as if the deletion were a plain write (counterexample O2).
     SecondRoundIgnoresSeals,
-    /// A read check also conflicts with the seal of a transaction that has seen it (O3).
+    /// A reference to a row (a read check) conflicts with the row's deletion even if the deleting transaction
+    /// has seen the reference (counterexample O3).
     SeenChecksMeetSeals,
-    /// A seal conflicts only with read checks of the version that it replaces, not of older versions (O4).
+    /// A row's deletion conflicts only with references (read checks) to the version that it replaces, not to
+    /// older versions (counterexample O4).
     SealOfOneVersion,
 
-    // ---- folding ----
-    /// A sequence number of which a write quorum has no record is folded as aborted. It should be recovered
-    /// by ballots or settled by an epoch closure (G1).
+    // ---- settling missed transactions ----
+    /// A transaction that a write quorum of nodes has never received is treated as aborted. It should instead
+    /// be recovered with a ballot, or decided when a new writer closes its epoch (counterexample G1).
     GapAbortedOnSilence,
-    /// A node that adopts a peer's commit releases the write intent without applying the writes (G2).
+    /// A node that learns of a commit from a peer releases the write intent without applying the writes
+    /// (counterexample G2).
     AdoptedWithoutApplying,
 
     // ---- fences ----
-    /// A storage node's report to a fencer covers only its own records, and omits the aborts implied by
-    /// accepted epoch closures (w1).
+    /// A storage node reports to a new writer only the transactions that it has received itself. It omits the
+    /// aborts implied by the epoch closures of earlier takeovers (counterexample w1).
     FenceReportsOwnRecordsOnly,
-    /// Transactions omitted from a closure count as aborted as soon as one node has accepted it, instead of a
-    /// write quorum (w2).
+    /// Transactions that an epoch closure omits count as aborted as soon as one node, instead of a write
+    /// quorum, has accepted the closure (counterexample w2).
     ClosedByOneNode,
-    /// A closure is accepted although a transaction that it omits was promised to a higher ballot (w3).
+    /// A node accepts an epoch closure although it has promised a higher ballot for a transaction that the
+    /// closure implicitly aborts (counterexample w3).
     ClosureIgnoresPromises,
-    /// A closure is accepted although a transaction that it omits is committed (w5).
+    /// A node accepts an epoch closure although a transaction that the closure implicitly aborts is committed
+    /// (counterexample w5).
     ClosureIgnoresCommits,
-    /// When a node tests whether a closure omits a commit, it examines only the last of the settled
-    /// transactions.
+    /// When a node tests whether an epoch closure would abort a committed transaction, it examines only the
+    /// last of its settled transactions.
     ClosureTestsLastSettledOnly,
-    /// The ABORTs implied by a closure are forgotten once a later closure is known to be chosen, instead of
-    /// once their own outcome is known.
+    /// The aborts that an epoch closure implies are forgotten once a later closure is known to be chosen.
+    /// They should be kept until the outcome of each transaction is known.
     OlderClosuresDropped,
-    /// An epoch's owner starts writing after sending its closure, before a write quorum has accepted it (w4).
+    /// A new writer starts writing as soon as it has sent the closure of the old epochs, before a write
+    /// quorum has accepted that closure (counterexample w4).
     WritesBeforeClosed,
-    /// A fencer builds its closure from a different set of promises than its proposals, so some proposed
-    /// transactions are not listed (w6).
+    /// A new writer builds its epoch closure from a different set of promises than it used to recover
+    /// transactions, so some recovered transactions are not listed (counterexample w6).
     ClosureFromSecondView,
-    /// A closure lists only the resolved transactions that committed (w7).
+    /// An epoch closure lists only those recovered transactions that committed, and omits the aborted ones
+    /// (counterexample w7).
     ClosureListsCommitsOnly,
-    /// A node grants an epoch to any proposer with a high enough ballot, instead of to one incarnation only.
+    /// A node grants a writer slot's epoch to any proposer with a high enough ballot, instead of to one
+    /// process only.
     EpochGrantedToSeveral,
-    /// For a transaction that must commit by counting, a fencer counts the promise of a node that had no
-    /// record of it. Such a node has neither reported conflicting intents nor reserved the version slots. It
-    /// should be asked again, with the record, at a higher ballot.
+    /// When first-round votes force a transaction to commit, a new writer counts the promise of a node that
+    /// never received the transaction. Such a node has neither reported conflicting write intents nor
+    /// reserved the transaction's key versions. The node should be sent the transaction and asked again at a
+    /// higher ballot.
     PromisesWithoutRecordCounted,
 
     // ---- purging ----
-    /// A key whose tombstone was purged is written at height 1 again (D1).
+    /// A key whose tombstone was purged starts again at version number 1 (counterexample D1).
     HeightsRestart,
-    /// A write on a floor is stale only if a higher version is committed (D2).
+    /// A write to a possibly purged key counts as stale only if a higher version number is committed, instead
+    /// of any version that the writer has not seen (counterexample D2).
     FloorOvertakenByHeight,
-    /// A write on a floor conflicts only with intents of the same height (D3).
+    /// A write to a possibly purged key conflicts only with undecided writes of the same version number,
+    /// instead of with all undecided writes to the key (counterexample D3).
     FloorHeldByHeight,
-    /// A node votes for a transaction that has not seen what the node has purged (D4).
+    /// A node votes for a transaction that has not seen the deletions whose tombstones the node has purged
+    /// (counterexample D4).
     PurgedHistoryIgnored,
-    /// A new disk purges before its copy is complete (D5).
+    /// A node with a new disk purges tombstones before it has finished copying the rows from its peers
+    /// (counterexample D5).
     PurgedWhileCopying,
-    /// A new disk votes as if its copy had every tombstone (D6).
+    /// A node with a new disk votes as if the rows that it copied from its peers included every tombstone
+    /// (counterexample D6).
     CopyCountsAsUnpurged,
-    /// The second round finds no committed version, as if every version were purged at once. This is
-    /// harmless, because the fast votes that any COMMIT needs have checked the versions.
+    /// In the second voting round, nodes find no committed version of any key, as if all versions were purged
+    /// at once. This is harmless, because every COMMIT needs first-round votes, which have already checked
+    /// the versions.
     SecondRoundFindsNoVersion,
 
-    // ---- streams ----
+    // ---- ordering of transactions ----
     /// A transaction's dependency vector covers the instance's snapshot, but not the results of its
-    /// linearizable reads (S1).
+    /// linearizable reads (counterexample S1).
     VectorWithoutReads,
-    /// A subscriber applies a transaction in stream order, but before its dependencies (S2).
+    /// An instance applies each writer's transactions in order, but does not wait for their dependencies on
+    /// other writers (counterexample S2).
     AppliedBeforeVector,
-    /// A commit is acknowledged before all earlier transactions of its stream are decided (S3).
+    /// A commit is acknowledged before all earlier transactions of the same writer are decided
+    /// (counterexample S3).
     AcknowledgedBeforePrefix,
 
     // ---- linearizable reads under a lease ----
-    /// A lease is granted without the list of accepted transactions whose outcome the reader must wait for
-    /// (R1).
+    /// A read lease is granted without the list of accepted transactions whose outcome the reader must wait
+    /// for (counterexample R1).
     LeaseWithoutReadIndex,
-    /// A node's report that the reader has no lease counts although the node lacks the transaction (R2).
+    /// The writer counts a node's report that the reader has no lease, although that node has not accepted
+    /// the transaction (counterexample R2).
     NoLeaseReportWithoutTransaction,
-    /// A restarted node forgets that it may have granted leases (R3).
+    /// A restarted node forgets that it may have granted read leases (counterexample R3).
     LeasesForgottenAtStart,
-    /// A lease may expire on the node's clock before it expires on the reader's (R4).
+    /// A read lease may expire on the storage node's clock before it expires on the reader's (counterexample
+    /// R4).
     LeaseEndsAtNodeFirst,
 
     // ---- schema changes ----
-    /// A schema change relies on its read lease, which covers acknowledged commits only (B1).
+    /// A schema change relies on its read lease instead of waiting for in-flight commits, although the lease
+    /// covers only acknowledged commits (counterexample B1).
     BarrierTrustsLease,
-    /// A schema change reads the rows before the read-only definition is committed (B2).
+    /// A schema change reads the table's rows before the definition that makes the table read-only is
+    /// committed (counterexample B2).
     BarrierBeforeReadOnly,
-    /// The barrier waits for one response fewer than a read quorum (B3).
+    /// When a schema change asks the storage nodes for in-flight commits, it waits for one response fewer
+    /// than a read quorum (counterexample B3).
     BarrierWithoutQuorum,
 }
 

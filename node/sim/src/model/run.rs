@@ -1,4 +1,4 @@
-//! Runs one case of the catalogue and reports the result.
+//! Runs one model checking case and reports the result.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -6,24 +6,24 @@ use std::time::{Duration, Instant};
 
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
-use super::barrier::BarrierModel;
+use super::barrier::SchemaBarrierModel;
 use super::properties::{RECOVERY, TIME_LEFT, find_recovery_failure};
-use super::purge::PurgeModel;
+use super::purge::TombstonePurgeModel;
 use super::reads::ReadLeaseModel;
 use super::rules::ProtocolRules;
 use super::setup::ModelSetup;
-use super::streams::StreamModel;
+use super::streams::TxnOrderingModel;
 use super::voting::VotingModel;
 
 /// The model that a case checks.
 #[derive(Clone, Debug)]
 pub(crate) enum ModelKind {
-    /// Votes, ballots and fences.
+    /// The model of voting, Paxos ballots and the fencing of old writers.
     Voting(ModelSetup),
     Streams,
     /// Linearizable reads under a lease.
     Reads,
-    /// The barrier of a schema change.
+    /// The model of a schema change that waits for in-flight commits.
     Barrier,
     Purging,
 }
@@ -48,15 +48,15 @@ pub(crate) enum SearchBound {
 /// The result that a case must produce.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ExpectedResult {
-    /// Every property holds, and these witnesses are reachable.
+    /// Every safety property holds, and the states with these names (witnesses) are reachable.
     Holds(&'static [&'static str]),
-    /// The first violation found is of one of these properties.
+    /// The first property that the checker finds violated is one of these.
     Breaks(&'static [&'static str]),
 }
 
 /// Selects the test targets that run a case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum CaseTier {
+pub enum ModelTestTier {
     /// Run by every `cargo test`. Takes seconds in total.
     Quick,
     /// Run by `make model`. Takes minutes in total.
@@ -69,7 +69,7 @@ pub enum CaseTier {
 #[derive(Clone, Debug)]
 pub struct ModelCase {
     pub name: &'static str,
-    pub tier: CaseTier,
+    pub tier: ModelTestTier,
     pub(crate) subject: ModelKind,
     pub(crate) rules: ProtocolRules,
     pub(crate) bound: SearchBound,
@@ -85,11 +85,11 @@ pub struct ModelReport {
     /// The steps that lead to each violation.
     pub trace: String,
     /// Why the case failed, or `None` if the result was as expected.
-    pub failure: Option<String>,
+    pub describe_failure: Option<String>,
 }
 
-/// Runs the case, which fails if it does not finish within `timeout`. Panics if the model is not instantiated
-/// for the setup's size.
+/// Runs the model checking case, which fails if it does not finish within `timeout`. Panics if the model is
+/// not compiled for the case's numbers of nodes and transactions.
 pub fn run(case: &ModelCase, timeout: Duration) -> ModelReport {
     let limit = match case.bound {
         SearchBound::Seconds(seconds) => timeout.min(Duration::from_secs(seconds)),
@@ -97,10 +97,10 @@ pub fn run(case: &ModelCase, timeout: Duration) -> ModelReport {
     };
     let (rules, deadline) = (case.rules, Instant::now() + limit);
     match &case.subject {
-        ModelKind::Streams => check(case, StreamModel { rules, deadline }, |_, _| None),
+        ModelKind::Streams => check(case, TxnOrderingModel { rules, deadline }, |_, _| None),
         ModelKind::Reads => check(case, ReadLeaseModel { rules, deadline }, |_, _| None),
-        ModelKind::Barrier => check(case, BarrierModel { rules, deadline }, |_, _| None),
-        ModelKind::Purging => check(case, PurgeModel { rules, deadline }, |_, _| None),
+        ModelKind::Barrier => check(case, SchemaBarrierModel { rules, deadline }, |_, _| None),
+        ModelKind::Purging => check(case, TombstonePurgeModel { rules, deadline }, |_, _| None),
         ModelKind::Voting(setup) => match (setup.sizes.nodes, setup.txns.len()) {
             (3, 2) => check_voting_model::<3, 2>(case, setup, deadline),
             (3, 3) => check_voting_model::<3, 3>(case, setup, deadline),
@@ -125,7 +125,8 @@ fn check_voting_model<const N: usize, const T: usize>(
     check(case, model, |model, state| find_recovery_failure(model, state).map(|(_, what)| what))
 }
 
-/// Runs the model checker. `explain` describes a P4 violation in the last state of a trace.
+/// Runs the model checker. If the recovery property (P4) is violated, `explain` describes why, given the last
+/// state of the trace.
 fn check<M>(
     case: &ModelCase,
     model: M,
@@ -144,7 +145,7 @@ where
         .map(|property| property.name)
         .collect();
     let begin = Instant::now();
-    // One thread, so that the number of states until a violation is the same in every run.
+    // Use one thread, so that every run explores the same number of states before it finds a violation.
     let builder = model.checker().threads(1).finish_when(HasDiscoveries::AnyFailures);
     let builder = match case.bound {
         SearchBound::Exhaustive | SearchBound::Seconds(_) => builder,
@@ -179,7 +180,7 @@ where
         }
     }
     let timed_out = time_over && violated.is_empty() && !matches!(case.bound, SearchBound::Seconds(_));
-    let complaint = failure(case.expect, &violated, &witnessed)
+    let complaint = describe_failure(case.expect, &violated, &witnessed)
         .or_else(|| timed_out.then(|| format!("timed out after {seconds:.0} s")));
     let (states, depth) = (checker.unique_state_count(), checker.max_depth());
     let bound = match case.bound {
@@ -198,10 +199,10 @@ where
     let name = case.name;
     let line =
         format!("{name:<58} {bound:<16} {states:>10} states {seconds:>6.1} s  {result}{explanation}{failed}");
-    ModelReport { name, line, witnessed, trace, failure: complaint }
+    ModelReport { name, line, witnessed, trace, describe_failure: complaint }
 }
 
-fn failure(
+fn describe_failure(
     expect: ExpectedResult,
     violated: &BTreeSet<&'static str>,
     witnessed: &BTreeSet<&'static str>,

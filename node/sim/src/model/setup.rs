@@ -1,14 +1,16 @@
-//! The configuration of one model run: the number of nodes, the transactions, and the recoverers and fencers.
+//! The configuration of one model run: the number of storage nodes, the transactions, and the processes that
+//! recover transactions or take over writer slots.
 
 use node_core::quorum::{ClusterMode, Quorum};
 
 /// Number of keys in the model.
 pub(crate) const KEYS: usize = 3;
-/// Number of ballots per transaction. Ballot 0 is the fast vote, and ballot 1 belongs to the writer.
+/// Number of ballots per transaction. Ballot 0 is the first-round (fast) vote, and ballot 1 belongs to the
+/// transaction's writer.
 pub(crate) const BALLOTS: usize = FIRST_PROPOSER as usize + PROPOSERS;
-/// Number of ballots above the writer's.
+/// Number of proposers besides a transaction's writer. Each owns one ballot that is higher than the writer's.
 pub(crate) const PROPOSERS: usize = 3;
-/// The ballot of the first proposer.
+/// The ballot of the first proposer other than the transaction's writer.
 pub(crate) const FIRST_PROPOSER: Ballot = 2;
 
 /// A ballot's rank in the total order of ballots.
@@ -59,7 +61,8 @@ pub(crate) struct QuorumSizes {
     pub(crate) write: usize,
     /// Fast quorum (F).
     pub(crate) fast: usize,
-    /// Number of rejects that abort a transaction at once (X), if rejects alone can do so.
+    /// Number of rejects that abort a transaction in one round (X), or `None` if rejects alone cannot abort
+    /// it.
     pub(crate) fast_abort: Option<usize>,
 }
 
@@ -69,7 +72,7 @@ impl QuorumSizes {
         let quorum = Quorum::new(nodes, mode).expect("the catalogue uses supported volume sizes");
         QuorumSizes { nodes, write: quorum.write(), fast: quorum.fast(), fast_abort: quorum.fast_abort() }
     }
-    /// Returns sizes that no real volume uses, for testing the quorum inequalities.
+    /// Returns quorum sizes that no real volume uses, for testing the constraints between the sizes.
     pub(crate) fn custom(nodes: usize, write: usize, fast: usize) -> QuorumSizes {
         QuorumSizes { nodes, write, fast, fast_abort: Some(2 * nodes + 1 - write - fast) }
     }
@@ -91,23 +94,25 @@ pub(crate) enum BaseVersion {
 /// A transaction of the model.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TxnSpec {
-    /// The base version of each written key.
+    /// For each key that the transaction writes, the version that it replaces.
     pub(crate) writes: [Option<BaseVersion>; KEYS],
-    /// The base version of each key with a read check.
+    /// For each key that the transaction only reads, the version that must still be current at commit (a read
+    /// check).
     pub(crate) checks: [Option<BaseVersion>; KEYS],
     /// The writer slot that proposes the transaction.
     pub(crate) writer_slot: u8,
-    /// The writer slot's epoch. Transactions of one stream are numbered in the order in which they are
-    /// listed.
+    /// The writer slot's epoch. Transactions with the same slot and epoch are numbered in the order in which
+    /// the setup lists them.
     pub(crate) epoch: u8,
-    /// Attempts by one incarnation to fence, one of which must have activated the epoch before this
-    /// transaction is proposed.
+    /// The proposers that represent one process's attempts to take over the writer slot. One of them must
+    /// succeed before this transaction is proposed.
     pub(crate) owners: Vec<usize>,
     /// The transaction is proposed only after all of these are aborted, as in a switchover.
     pub(crate) after_abort: TxnSet,
-    /// The transaction is proposed only after all of these are decided, as by one writer with a lock table.
+    /// The transaction is proposed only after all of these transactions are decided, as happens when it waits
+    /// for their row locks on the same instance.
     pub(crate) after_chosen: TxnSet,
-    /// Whether the transaction's writer runs a second round.
+    /// Whether the transaction's writer runs a second voting round when the first is inconclusive.
     pub(crate) coordinator: bool,
 }
 
@@ -126,7 +131,8 @@ impl TxnSpec {
         self.checks[key] = Some(base);
         self
     }
-    /// Deletes a row that others may reference. The transaction has seen those in `after_chosen`.
+    /// Makes the transaction delete a row that other transactions may reference. It has seen only the
+    /// references of the transactions in `after_chosen`.
     pub(crate) fn seal_on(self, key: usize, base: BaseVersion) -> TxnSpec {
         self.write_on(key, base).check_on(key, base)
     }
@@ -134,8 +140,8 @@ impl TxnSpec {
         (self.writer_slot, self.epoch) = (writer_slot, epoch);
         self
     }
-    /// Makes the transaction wait until one of these proposers has activated its epoch.
-    pub(crate) fn owned_by(mut self, proposers: Vec<usize>) -> TxnSpec {
+    /// Makes the transaction wait until one of these proposers has taken over its writer slot.
+    pub(crate) fn after_takeover_by(mut self, proposers: Vec<usize>) -> TxnSpec {
         self.owners = proposers;
         self
     }
@@ -147,8 +153,8 @@ impl TxnSpec {
         self.after_chosen = txns;
         self
     }
-    /// Enables the writer's second round.
-    pub(crate) fn coordinated(mut self) -> TxnSpec {
+    /// Lets the transaction's writer run a second voting round.
+    pub(crate) fn with_second_round(mut self) -> TxnSpec {
         self.coordinator = true;
         self
     }
@@ -161,16 +167,17 @@ impl TxnSpec {
     }
 }
 
-/// The owner of a ballot above the writer's. The proposer at index `i` of the setup has ballot `2 + i`.
+/// A process that owns a ballot higher than that of a transaction's writer. The proposer at index `i` of the
+/// setup has ballot `2 + i`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Proposer {
     /// One independent recoverer for each of these transactions.
     Recoverers(TxnSet),
-    /// An incarnation that acquires a writer slot with this epoch.
+    /// A process that fences the old writer and takes over its writer slot with this epoch.
     Fencer {
         writer_slot: u8,
         epoch: u8,
-        /// Two fencers with the same incarnation are two attempts by one process.
+        /// Identifies the process. Two fencers with the same value are two takeover attempts by one process.
         incarnation: u8,
     },
 }
@@ -180,17 +187,18 @@ pub(crate) enum Proposer {
 pub(crate) struct ModelSetup {
     pub(crate) sizes: QuorumSizes,
     pub(crate) txns: Vec<TxnSpec>,
-    /// The owners of ballots 2, 3 and so on.
+    /// The processes that own ballots 2, 3 and so on.
     pub(crate) proposers: Vec<Proposer>,
-    /// Initial fast votes. Each string is one initial state, with one word per node and one letter per
-    /// transaction (`A`, `R` or `-`). If empty, the model starts without votes.
+    /// Initial first-round votes. Each string is one initial state, with one word per node and one letter per
+    /// transaction: `A` accepts, `R` rejects, and `-` has not voted. If empty, the model starts without
+    /// votes.
     pub(crate) starts: &'static [&'static str],
-    /// Whether recoverers may start for a transaction of which no node has a record.
+    /// Whether recovery may start for a transaction that no storage node has received.
     pub(crate) recover_unknown: bool,
-    /// Whether to skip P4, in order to see what is actually chosen rather than what a recoverer would find
-    /// one ballot later.
+    /// Whether to skip the recovery property (P4), so that a counterexample shows the outcomes that are
+    /// actually chosen, not those that one more recovery would find.
     pub(crate) without_recovery: bool,
-    /// Whether P6 applies: the last transaction must never be rejected.
+    /// Whether to check that the last transaction is never rejected (property P6).
     pub(crate) last_never_rejected: bool,
 }
 
@@ -221,17 +229,17 @@ impl ModelSetup {
         self.proposers = proposers.to_vec();
         self
     }
-    /// Sets the initial fast votes.
+    /// Sets the first-round votes that exist in the initial states.
     pub(crate) fn starting_from(mut self, starts: &'static [&'static str]) -> ModelSetup {
         self.starts = starts;
         self
     }
-    /// Enables the second round for all writers.
-    pub(crate) fn coordinated(mut self) -> ModelSetup {
+    /// Lets the writer of every transaction run a second voting round.
+    pub(crate) fn with_second_round(mut self) -> ModelSetup {
         self.txns.iter_mut().for_each(|txn| txn.coordinator = true);
         self
     }
-    pub(crate) fn recovering_unknown(mut self) -> ModelSetup {
+    pub(crate) fn with_unknown_txn_recovery(mut self) -> ModelSetup {
         self.recover_unknown = true;
         self
     }
@@ -248,26 +256,26 @@ impl ModelSetup {
 /// Precomputed relations between one transaction and the others in a setup.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TxnRelations {
-    /// The height written for each key, or 0 if the key is not written.
+    /// The version number that the transaction writes for each key, or 0 if it does not write the key.
     pub(crate) height: [u8; KEYS],
-    /// For each key, the height of the version slot that a read check requires to be empty, or 0 if the key
-    /// is not checked.
+    /// For each key with a read check, the next version number, which must still be unwritten at commit. 0 if
+    /// the key has no read check.
     pub(crate) checked: [u8; KEYS],
     /// Transactions that conflict with this one.
     pub(crate) conflicts: TxnSet,
-    /// Transactions that conflict on a version slot that this one writes.
+    /// Transactions that conflict with this one on a key version that this one writes.
     pub(crate) conflicts_of_writes: TxnSet,
     /// Transactions whose commit makes this one stale.
     pub(crate) stale_after: TxnSet,
     /// Transactions that cannot commit together with this one.
     pub(crate) excludes: TxnSet,
-    /// Transactions that this one has not seen, and that have a read check on a key that it seals.
+    /// Transactions that reference a row which this one deletes (seals), and that this one has not seen.
     pub(crate) checkers: TxnSet,
-    /// Transactions that this one has seen, and that have a read check on a key that it seals.
+    /// Transactions that reference a row which this one deletes (seals), and that this one has seen.
     pub(crate) seen_checkers: TxnSet,
-    /// Transactions that wrote this one's base versions.
+    /// Transactions that wrote the versions which this one replaces or reads.
     pub(crate) bases: TxnSet,
-    /// Earlier transactions of the same stream.
+    /// Earlier transactions of the same writer slot and epoch.
     pub(crate) earlier: TxnSet,
 }
 

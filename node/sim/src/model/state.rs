@@ -10,7 +10,7 @@ use node_core::ids::TxnOutcome;
 
 use super::setup::{BALLOTS, Ballot, FIRST_PROPOSER, KEYS, PROPOSERS, TxnSet};
 
-/// A durable fast vote.
+/// A storage node's durable vote in the first (fast) round of a commit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum FastVote {
     /// The node has not voted yet.
@@ -22,16 +22,16 @@ pub(crate) enum FastVote {
 
 /// A promise that has been sent to its proposer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct PromiseSent {
+pub(crate) struct SentPromise {
     /// Whether the promise has been sent.
     pub(crate) sent: bool,
-    /// The node's fast vote.
+    /// The node's first-round (fast) vote.
     pub(crate) vote: FastVote,
     /// The highest accepted ballot, and its value.
     pub(crate) accepted: Option<(Ballot, TxnOutcome)>,
     /// The decision, if the node knows it.
     pub(crate) decided: Option<TxnOutcome>,
-    /// Whether the node had the transaction's record.
+    /// Whether the node had received the transaction's proposal.
     pub(crate) record: bool,
     /// Conflicting transactions that have write intents on the node.
     pub(crate) holders: TxnSet,
@@ -48,21 +48,22 @@ pub(crate) struct NodeTxnState {
     pub(crate) accepted: Option<(Ballot, TxnOutcome)>,
     /// The decision, once known.
     pub(crate) decided: Option<TxnOutcome>,
-    /// Whether the node has the record: what the transaction writes and checks.
+    /// Whether the node has received the transaction's proposal, which lists its writes and read checks.
     pub(crate) record: bool,
-    /// The transaction is committed and the node knows its read checks. Only set if another transaction seals
-    /// one of those keys.
+    /// Whether the transaction is committed and the node knows its read checks. Only set if another
+    /// transaction deletes (seals) one of the checked keys.
     pub(crate) checks_known: bool,
-    /// With [`super::rules::Mistake::ChecksHeldUntilQuorumKnows`]: the node knows that Q nodes know the decision.
+    /// Whether the node knows that a write quorum knows the decision. Only used with the injected bug
+    /// `ChecksHeldUntilQuorumKnows`.
     pub(crate) known_by_quorum: bool,
-    /// The node has sent an accepting fast vote.
+    /// Whether the node has sent a first-round vote that accepts the transaction.
     pub(crate) sent_accept: bool,
-    /// The node has sent a rejecting fast vote.
+    /// Whether the node has sent a first-round vote that rejects the transaction.
     pub(crate) sent_reject: bool,
     /// The `Accepted` messages that the node has sent, one bit per ballot.
     pub(crate) sent_accepted: u8,
     /// The promises that the node has sent, by proposer.
-    pub(crate) promises: [PromiseSent; PROPOSERS],
+    pub(crate) promises: [SentPromise; PROPOSERS],
 }
 
 fn pack_outcome(outcome: Option<TxnOutcome>) -> u64 {
@@ -77,7 +78,7 @@ fn pack_accepted(accepted: Option<(Ballot, TxnOutcome)>) -> u64 {
     accepted.map_or(0, |(ballot, value)| u64::from(ballot) << 2 | pack_outcome(Some(value)))
 }
 
-impl PromiseSent {
+impl SentPromise {
     /// Packs the promise into 15 bits.
     fn packed(&self) -> u64 {
         u64::from(self.sent)
@@ -114,7 +115,7 @@ impl NodeTxnState {
     }
 }
 
-// The state fits into two words. Hashing it field by field would take a third of the run time.
+// Hash the state packed into two machine words. Hashing it field by field would take a third of the run time.
 impl Hash for NodeTxnState {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let [first, second, third] = &self.promises;
@@ -128,22 +129,23 @@ pub(crate) struct AcceptorState<const T: usize> {
     pub(crate) txns: [NodeTxnState; T],
     /// The highest committed version known, by key.
     pub(crate) latest: [u8; KEYS],
-    /// The ballot of the last fence that the node granted, or 0 if there is none.
+    /// The ballot of the last writer takeover (fence) that the node granted, or 0 if there is none.
     pub(crate) fence: Ballot,
-    /// Accepted epoch closures, one bit per proposer.
+    /// The proposers whose epoch closures the node has accepted, as a bit mask.
     pub(crate) closures: u8,
 }
 
-/// The epoch closure of one fencer.
+/// An epoch closure: a new writer's final list of the old epochs' transactions and their outcomes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct ModelClosure {
-    /// Whether the closure has been sent.
+pub(crate) struct ModelEpochClosure {
+    /// Whether the new writer has sent this epoch closure to the storage nodes.
     pub(crate) sent: bool,
     /// Transactions listed as committed.
     pub(crate) commits: TxnSet,
     /// Transactions listed as aborted.
     pub(crate) aborts: TxnSet,
-    /// Transactions that are not listed because a node in the view had settled them.
+    /// Transactions that are not listed because one of the responding storage nodes already knew their
+    /// outcomes.
     pub(crate) settled: TxnSet,
 }
 
@@ -188,8 +190,8 @@ pub(crate) struct VotingState<const N: usize, const T: usize> {
     pub(crate) out_of_order: TxnSet,
     /// Transactions that have at some point been decided on every node.
     pub(crate) decided_everywhere: TxnSet,
-    /// Epoch closures, by proposer.
-    pub(crate) closures: [ModelClosure; PROPOSERS],
+    /// Each proposer's epoch closure, its final list of the old epochs' transactions.
+    pub(crate) closures: [ModelEpochClosure; PROPOSERS],
 }
 
 impl<const N: usize, const T: usize> VotingState<N, T> {
@@ -202,7 +204,7 @@ impl<const N: usize, const T: usize> VotingState<N, T> {
             chosen: [ChosenOutcomes::default(); T],
             out_of_order: TxnSet::NONE,
             decided_everywhere: TxnSet::NONE,
-            closures: [ModelClosure::default(); PROPOSERS],
+            closures: [ModelEpochClosure::default(); PROPOSERS],
         }
     }
     pub(crate) fn count(&self, condition: impl Fn(&AcceptorState<T>) -> bool) -> usize {

@@ -1,8 +1,9 @@
-//! Models streams, version vectors and snapshots: `node_core::ordering`, and the rule for when an instance
-//! acknowledges a commit.
+//! Models the order in which transactions are applied (`node_core::ordering`), and the rule for when an
+//! instance acknowledges a commit.
 //!
-//! There are two instances. Each has a stream of two transactions and subscribes to both streams. Voting is
-//! abstracted away: at some point each transaction is either committed or aborted.
+//! There are two instances. Each writes a stream, an ordered sequence of two transactions, and applies both
+//! instances' streams. Voting is abstracted away: at some point each transaction is either committed or
+//! aborted.
 
 use std::time::Instant;
 
@@ -14,15 +15,17 @@ use super::rules::{ModelBug, ProtocolRules};
 const STREAMS: usize = 2;
 const STREAM_LENGTH: usize = 2;
 
-/// V1: a snapshot contains everything that its transactions had seen.
+/// Property V1: a snapshot that contains a transaction also contains every transaction that it had seen.
 pub(crate) const CAUSAL: &str = "V1 causally closed";
-/// V2: every acknowledged transaction lies within its stream's decided prefix.
+/// Property V2: a transaction is acknowledged only after all earlier transactions of the same writer are
+/// decided.
 pub(crate) const PREFIX: &str = "V2 decided prefix";
-/// V3: once all transactions are decided, every subscriber eventually applies them all.
+/// Property V3: once all transactions are decided, every instance eventually applies them all.
 pub(crate) const APPLIED: &str = "V3 applied";
-/// Witness: two subscribers apply two transactions in different orders.
+/// Witness (a state that must be reachable): two instances apply two transactions in different orders.
 pub(crate) const LONG_FORK: &str = "W9 long fork";
-/// Witness: a transaction is decided before an earlier one of its stream.
+/// Witness (a state that must be reachable): a transaction is decided before an earlier one of the same
+/// writer.
 pub(crate) const DECIDED_OUT_OF_ORDER: &str = "W10 decided early";
 
 /// The stage that a transaction has reached.
@@ -33,13 +36,13 @@ pub(crate) enum TxnProgress {
     /// Proposed but undecided.
     Proposed,
     Committed,
-    /// Aborted, which leaves a hole in the stream.
+    /// Aborted, which leaves a gap in the writer's sequence of transactions.
     Aborted,
 }
 
 type Positions = [u8; STREAMS];
 
-/// One transaction of a stream.
+/// One transaction in a writer's ordered sequence of transactions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct StreamTxn {
     progress: TxnProgress,
@@ -48,27 +51,27 @@ pub(crate) struct StreamTxn {
     acknowledged: bool,
 }
 
-/// All streams and both subscribers.
+/// The state of both writers' transactions, and how far each instance has applied them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct StreamState {
+pub(crate) struct TxnOrderingState {
     streams: [[StreamTxn; STREAM_LENGTH]; STREAMS],
     applied: [Positions; STREAMS],
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StreamStep {
+pub(crate) enum TxnOrderingStep {
     /// The instance proposes its next transaction, after linearizable reads of the committed transactions in
     /// `read`.
     Propose { instance: usize, read: u8 },
     /// A transaction is decided.
     Decide { stream: usize, index: usize, progress: TxnProgress },
-    /// The subscriber applies the stream's next transaction.
+    /// The instance `subscriber` applies the next transaction of the writer `stream`.
     Apply { subscriber: usize, stream: usize },
     /// The commit is acknowledged to the client.
     Acknowledge { stream: usize, index: usize },
 }
 
-pub(crate) struct StreamModel {
+pub(crate) struct TxnOrderingModel {
     pub(crate) rules: ProtocolRules,
     pub(crate) deadline: Instant,
 }
@@ -81,7 +84,7 @@ fn all_positions() -> impl Iterator<Item = (usize, usize)> {
     (0..STREAMS).flat_map(|stream| (0..STREAM_LENGTH).map(move |index| (stream, index)))
 }
 
-impl StreamState {
+impl TxnOrderingState {
     fn entry(&self, (stream, index): (usize, usize)) -> &StreamTxn {
         &self.streams[stream][index]
     }
@@ -97,13 +100,13 @@ impl StreamState {
         let within = all_positions().filter(|(stream, index)| *index < usize::from(snapshot[*stream]));
         within.fold(0, |set, (stream, index)| set | bit(stream, index)) & self.committed()
     }
-    fn decided_prefix(&self, stream: usize, index: usize) -> bool {
+    fn is_prefix_decided(&self, stream: usize, index: usize) -> bool {
         (0..index).all(|earlier| self.is_decided((stream, earlier)))
     }
 }
 
-impl StreamModel {
-    fn may_apply(&self, state: &StreamState, subscriber: usize, stream: usize) -> bool {
+impl TxnOrderingModel {
+    fn may_apply(&self, state: &TxnOrderingState, subscriber: usize, stream: usize) -> bool {
         let applied = &state.applied[subscriber];
         let index = usize::from(applied[stream]);
         if index >= STREAM_LENGTH {
@@ -120,7 +123,7 @@ impl StreamModel {
         }
     }
 
-    fn propose(&self, state: &mut StreamState, instance: usize, read: u8) -> Option<()> {
+    fn propose(&self, state: &mut TxnOrderingState, instance: usize, read: u8) -> Option<()> {
         let index =
             state.streams[instance].iter().position(|entry| entry.progress == TxnProgress::NotProposed)?;
         let mut vector = state.applied[instance];
@@ -141,25 +144,25 @@ impl StreamModel {
     }
 }
 
-impl Model for StreamModel {
-    type State = StreamState;
-    type Action = StreamStep;
+impl Model for TxnOrderingModel {
+    type State = TxnOrderingState;
+    type Action = TxnOrderingStep;
 
-    fn init_states(&self) -> Vec<StreamState> {
+    fn init_states(&self) -> Vec<TxnOrderingState> {
         let streams = [[StreamTxn::default(); STREAM_LENGTH]; STREAMS];
-        vec![StreamState { streams, applied: [[0; STREAMS]; STREAMS] }]
+        vec![TxnOrderingState { streams, applied: [[0; STREAMS]; STREAMS] }]
     }
 
-    fn actions(&self, state: &StreamState, steps: &mut Vec<StreamStep>) {
+    fn actions(&self, state: &TxnOrderingState, steps: &mut Vec<TxnOrderingStep>) {
         let committed = state.committed();
         for instance in 0..STREAMS {
             if state.streams[instance].iter().any(|entry| entry.progress == TxnProgress::NotProposed) {
                 let reads = (0..1u8 << (STREAMS * STREAM_LENGTH)).filter(|read| read & !committed == 0);
-                steps.extend(reads.map(|read| StreamStep::Propose { instance, read }));
+                steps.extend(reads.map(|read| TxnOrderingStep::Propose { instance, read }));
             }
             for stream in 0..STREAMS {
                 if self.may_apply(state, instance, stream) {
-                    steps.push(StreamStep::Apply { subscriber: instance, stream });
+                    steps.push(TxnOrderingStep::Apply { subscriber: instance, stream });
                 }
             }
         }
@@ -167,25 +170,27 @@ impl Model for StreamModel {
             let entry = &state.streams[stream][index];
             if entry.progress == TxnProgress::Proposed {
                 let fates = [TxnProgress::Committed, TxnProgress::Aborted];
-                steps.extend(fates.map(|progress| StreamStep::Decide { stream, index, progress }));
+                steps.extend(fates.map(|progress| TxnOrderingStep::Decide { stream, index, progress }));
             }
             let prefix =
-                self.rules.has(ModelBug::AcknowledgedBeforePrefix) || state.decided_prefix(stream, index);
+                self.rules.has(ModelBug::AcknowledgedBeforePrefix) || state.is_prefix_decided(stream, index);
             if entry.progress == TxnProgress::Committed && !entry.acknowledged && prefix {
-                steps.push(StreamStep::Acknowledge { stream, index });
+                steps.push(TxnOrderingStep::Acknowledge { stream, index });
             }
         }
     }
 
-    fn next_state(&self, last: &StreamState, step: StreamStep) -> Option<StreamState> {
+    fn next_state(&self, last: &TxnOrderingState, step: TxnOrderingStep) -> Option<TxnOrderingState> {
         let mut state = *last;
         match step {
-            StreamStep::Propose { instance, read } => self.propose(&mut state, instance, read)?,
-            StreamStep::Decide { stream, index, progress } => {
+            TxnOrderingStep::Propose { instance, read } => self.propose(&mut state, instance, read)?,
+            TxnOrderingStep::Decide { stream, index, progress } => {
                 state.streams[stream][index].progress = progress
             }
-            StreamStep::Apply { subscriber, stream } => state.applied[subscriber][stream] += 1,
-            StreamStep::Acknowledge { stream, index } => state.streams[stream][index].acknowledged = true,
+            TxnOrderingStep::Apply { subscriber, stream } => state.applied[subscriber][stream] += 1,
+            TxnOrderingStep::Acknowledge { stream, index } => {
+                state.streams[stream][index].acknowledged = true
+            }
         }
         Some(state)
     }
@@ -203,7 +208,7 @@ impl Model for StreamModel {
             }),
             Property::<Self>::always(PREFIX, |_, state| {
                 all_positions().all(|(stream, index)| {
-                    !state.streams[stream][index].acknowledged || state.decided_prefix(stream, index)
+                    !state.streams[stream][index].acknowledged || state.is_prefix_decided(stream, index)
                 })
             }),
             Property::<Self>::always(APPLIED, |model, state| {
@@ -222,9 +227,9 @@ impl Model for StreamModel {
     }
 }
 
-impl StreamModel {
+impl TxnOrderingModel {
     /// Returns whether both subscribers can apply everything that is currently decided.
-    fn can_apply_all(&self, state: &StreamState) -> bool {
+    fn can_apply_all(&self, state: &TxnOrderingState) -> bool {
         let mut state = *state;
         let pairs =
             || (0..STREAMS).flat_map(|subscriber| (0..STREAMS).map(move |stream| (subscriber, stream)));

@@ -1,4 +1,5 @@
-//! The commit protocol as a state machine of nodes, writers, recoverers and fencers.
+//! Models the commit protocol as a state machine of storage nodes, writers, and the processes that recover
+//! transactions (recoverers) or take over a writer slot (fencers).
 
 use std::time::Instant;
 
@@ -8,13 +9,13 @@ use stateright::{Model, Property};
 use super::node::{ballot_of, proposer_of};
 use super::rules::{ModelBug, ProtocolRules};
 use super::setup::{BALLOTS, Ballot, FIRST_PROPOSER, ModelSetup, PROPOSERS, Proposer, TxnRelations, TxnSet};
-use super::state::{FastVote, ModelClosure, NodeTxnState, VotingState};
+use super::state::{FastVote, ModelEpochClosure, NodeTxnState, VotingState};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum VotingStep {
     /// The proposal reaches the node, which votes.
     Vote { node: usize, txn: usize },
-    /// The node learns what was chosen.
+    /// The storage node learns the transaction's chosen outcome.
     Learn { node: usize, txn: usize },
     /// A recoverer's prepare request reaches the node, which promises.
     Prepare { node: usize, txn: usize, ballot: Ballot },
@@ -22,23 +23,24 @@ pub(crate) enum VotingStep {
     Propose { txn: usize, ballot: Ballot, value: TxnOutcome },
     /// The value proposed at the ballot reaches the node.
     Accept { node: usize, txn: usize, ballot: Ballot },
-    /// A fencer's request reaches the node, which promises.
+    /// A request to take over a writer slot reaches the node, which promises to reject the older epochs.
     Fence { node: usize, proposer: usize },
-    /// A fencer sends its epoch closure.
-    Close { proposer: usize, closure: ModelClosure },
-    /// The epoch closure reaches the node, which accepts it.
+    /// A new writer sends its epoch closure, the final list of the old epochs' transactions.
+    Close { proposer: usize, closure: ModelEpochClosure },
+    /// A new writer's final list of the old epochs' transactions reaches the node, which accepts it.
     Activate { node: usize, proposer: usize },
     /// The node forgets the transaction ([`ModelBug::ForgottenOnceDecided`],
     /// [`ModelBug::ForgottenOnceAllKnow`]).
     Forget { node: usize, txn: usize },
-    /// The node folds a sequence number of which it has no record ([`ModelBug::GapAbortedOnSilence`]).
+    /// The node treats a transaction that it never received as aborted ([`ModelBug::GapAbortedOnSilence`]).
     Fold { node: usize, txn: usize },
-    /// The node adopts a peer's commit ([`ModelBug::AdoptedWithoutApplying`]).
+    /// The node learns of a commit from a peer without applying its writes
+    /// ([`ModelBug::AdoptedWithoutApplying`]).
     Adopt { node: usize, txn: usize },
-    /// The node learns that the closure is chosen, and forgets older ones
+    /// The node learns that the proposer's epoch closure is chosen, and forgets older closures
     /// ([`ModelBug::OlderClosuresDropped`]).
     LearnClosureChosen { node: usize, proposer: usize },
-    /// The node learns that Q nodes know the decision ([`ModelBug::ChecksHeldUntilQuorumKnows`]).
+    /// The node learns that a write quorum knows the decision ([`ModelBug::ChecksHeldUntilQuorumKnows`]).
     LearnQuorumKnows { node: usize, txn: usize },
 }
 
@@ -47,11 +49,12 @@ pub(crate) struct VotingModel<const N: usize, const T: usize> {
     pub(crate) setup: ModelSetup,
     pub(crate) rules: ProtocolRules,
     pub(crate) relations: [TxnRelations; T],
-    /// For each proposer, the transactions that its fence covers.
+    /// For each proposer that takes over a writer slot, the transactions of that slot's older epochs.
     pub(crate) older: [TxnSet; PROPOSERS],
-    /// For each transaction, those that seal a key it has checked without having seen it.
+    /// For each transaction, the transactions that have not seen it and that delete (seal) a row which it
+    /// references.
     pub(crate) sealed_by: [TxnSet; T],
-    /// All sets of at least Q nodes, as bit masks.
+    /// All sets of nodes that contain at least a write quorum, as bit masks.
     pub(crate) quorums: Vec<u32>,
     /// The first two transactions are symmetric, so states that differ only by swapping them are merged.
     interchangeable: bool,
@@ -89,18 +92,20 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         VotingModel { setup, rules, relations, older, sealed_by, quorums, interchangeable, deadline }
     }
 
-    /// Returns the conflicts that a recoverer of the transaction resolves first.
-    pub(crate) fn conflicts_first(&self, txn: usize) -> TxnSet {
+    /// Returns the conflicting transactions that a recoverer must decide before it may commit this
+    /// transaction.
+    pub(crate) fn conflicts_to_resolve_first(&self, txn: usize) -> TxnSet {
         if self.rules.has(ModelBug::NoConflictsFirst) {
             TxnSet::NONE
         } else if self.rules.has(ModelBug::ConflictsOfChecksFirst) {
             self.relations[txn].conflicts
         } else {
-            self.lasting_conflicts(txn)
+            self.conflicts_in_every_round(txn)
         }
     }
 
-    /// Returns whether a write quorum has accepted the proposer's epoch closure.
+    /// Returns whether the proposer has completed its takeover: a write quorum has accepted its closure of
+    /// the old epochs.
     pub(crate) fn is_activated(&self, state: &VotingState<N, T>, proposer: usize) -> bool {
         state.closures[proposer].sent
             && state.count(|node| node.closures >> proposer & 1 == 1) >= self.setup.sizes.write
@@ -114,12 +119,12 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
             && spec.after_abort.iter().all(|other| chosen(other).abort)
             && spec.after_chosen.iter().all(|other| chosen(other).outcome().is_some())
             && (spec.owners.is_empty()
-                || spec.owners.iter().any(|owner| self.owner_proposes(state, *owner, txn)))
+                || spec.owners.iter().any(|owner| self.may_new_writer_propose(state, *owner, txn)))
     }
 
-    /// An epoch's owner writes only once the epoch is activated, and only on top of the commits that it
-    /// knows.
-    fn owner_proposes(&self, state: &VotingState<N, T>, owner: usize, txn: usize) -> bool {
+    /// Returns whether a new writer may propose the transaction. It writes only once its takeover is
+    /// complete, and only on top of commits that it knows.
+    fn may_new_writer_propose(&self, state: &VotingState<N, T>, owner: usize, txn: usize) -> bool {
         let closure = &state.closures[owner];
         let open = match self.rules.has(ModelBug::WritesBeforeClosed) {
             true => closure.sent,
@@ -145,7 +150,8 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
             }
             let chosen = state.chosen[txn];
             let contradiction = chosen.commit && chosen.abort;
-            // A node that learned the decision from a certificate may still lack the transaction's writes.
+            // A node that inferred the commit from a later transaction's proposal may still lack this
+            // transaction's writes.
             let incomplete =
                 at.decided == Some(TxnOutcome::Commit) && !self.is_applied(&state.nodes[node], txn);
             if chosen.outcome().is_some() && !contradiction && (at.decided.is_none() || incomplete) {
@@ -161,7 +167,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
                 if self.may_fence(&state.nodes[node], proposer) {
                     steps.push(VotingStep::Fence { node, proposer });
                 }
-                if self.may_activate(&state.nodes[node], &state.closures[proposer], proposer) {
+                if self.may_accept_epoch_closure(&state.nodes[node], &state.closures[proposer], proposer) {
                     steps.push(VotingStep::Activate { node, proposer });
                 }
                 if self.rules.has(ModelBug::OlderClosuresDropped) && self.is_activated(state, proposer) {
@@ -173,7 +179,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
 
     fn ballot_steps(&self, state: &VotingState<N, T>, node: usize, txn: usize, steps: &mut Vec<VotingStep>) {
         let at = &state.nodes[node].txns[txn];
-        // A recoverer exists once some node knows the transaction.
+        // Recovery of a transaction can start once some node knows the transaction.
         let known = |at: &NodeTxnState| at.vote != FastVote::None || at.record;
         for (proposer, kind) in self.setup.proposers.iter().enumerate() {
             let ballot = ballot_of(proposer);
@@ -227,8 +233,8 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         }
     }
 
-    /// Models `weigh`, the writer's second round. Votes that the writer has not received yet do not change
-    /// what it may do.
+    /// Adds the steps of the writer's second voting round, as in `tally_votes`. The model counts all votes
+    /// sent, because votes that the writer has not received yet do not change what it may do.
     fn writer_steps(&self, state: &VotingState<N, T>, txn: usize, steps: &mut Vec<VotingStep>) {
         if !self.setup.txns[txn].coordinator || state.proposed[txn][1].is_some() {
             return;
@@ -301,7 +307,8 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         let chosen = state.chosen[txn].has(value);
         let fenced = ballot >= FIRST_PROPOSER && !self.older[proposer_of(ballot)].is_empty();
         for at in state.nodes.iter_mut().map(|node| &mut node.txns[txn]) {
-            // Promises for a used ballot, and accepts of a chosen value, have no further effect.
+            // Drop the messages that can have no further effect: promises for a ballot that has been used,
+            // and accepts of a value that is already chosen.
             if ballot >= FIRST_PROPOSER && (closure.is_some() || !fenced) {
                 at.promises[proposer_of(ballot)] = Default::default();
             }
@@ -381,7 +388,7 @@ impl<const N: usize, const T: usize> Model for VotingModel<N, T> {
             VotingStep::Close { proposer, closure } => state.closures[proposer] = closure,
             VotingStep::Activate { node, proposer } => {
                 let closure = state.closures[proposer];
-                self.activate(&mut state.nodes[node], &closure, proposer);
+                self.accept_epoch_closure(&mut state.nodes[node], &closure, proposer);
             }
             VotingStep::Forget { node, txn } => {
                 let at = &mut state.nodes[node].txns[txn];

@@ -40,7 +40,7 @@ impl SimStorageNode {
             StorageAction::Feed(items) => {
                 context.oracle.record_ordered(self.index, &items);
                 live.feed.push(items, self.rows.applied());
-                self.feed_subscribers(context);
+                self.send_feed_to_subscribers(context);
             }
             StorageAction::ApplyToRows => {
                 live.rows_queue.extend(live.state_machine.logged());
@@ -72,7 +72,7 @@ impl SimStorageNode {
             StorageAction::ResetRows(base) => self.begin_copy(base, context),
             StorageAction::InsertCopiedRows(rows, _) => self.rows.copy(&rows),
             StorageAction::FinishCopy(ordered) => {
-                self.rows.end_copy(&ordered);
+                self.rows.end_full_copy(&ordered);
                 context.oracle.purged.join(self.rows.purged());
                 live.copied = true;
             }
@@ -101,7 +101,7 @@ impl SimStorageNode {
     fn write_log(&mut self, context: &mut SimContext) {
         let address = self.address();
         if self.is_lost() {
-            // A disk that is being readmitted has no log yet.
+            // A node that is rejoining with an empty disk has no log yet.
             return self.with_state_machine(|state_machine, node, out| {
                 state_machine.on_log_written(Ok(None), node, out)
             });
@@ -151,7 +151,7 @@ impl SimStorageNode {
         }
     }
 
-    /// Applies some of the queued feed items to the row store.
+    /// Applies some of the queued decided transactions to the row store.
     pub(crate) fn apply_rows(&mut self, context: &mut SimContext) {
         let address = self.address();
         let Some(live) = &mut self.live else { return };
@@ -183,7 +183,7 @@ impl SimStorageNode {
     // ---- readmission ----
 
     fn begin_copy(&mut self, base: VersionVector, context: &mut SimContext) {
-        self.rows.begin_copy(&base);
+        self.rows.begin_full_copy(&base);
         context.oracle.node_started(self.index, &base);
         let Some(live) = &mut self.live else { return };
         live.rows_queue.clear();

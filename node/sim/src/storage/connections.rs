@@ -13,11 +13,11 @@ use crate::net::{
     Envelope, MS, MessageBody, Micros, ProcessId, SimConnection, decode_connection_id, encode_connection_id,
     incarnation_of,
 };
-use crate::rows::BacklogRead;
+use crate::rows::TxnBacklogResult;
 
 /// How long a read waits for rows to be applied before it is rejected.
 const READ_WAIT_TIMEOUT: Micros = 5_000 * MS;
-/// Maximum number of stored history items per message.
+/// Maximum number of past transactions per message to a subscriber that is catching up.
 const BACKLOG_ITEMS: usize = 32;
 const TOO_OLD: &str = "the snapshot is older than the retained versions";
 
@@ -55,7 +55,7 @@ impl SimStorageNode {
         match request {
             Request::Hello { peer, .. } => {
                 live.instances.on_connected(&peer, from, now);
-                live.instances.set_version(run, context.version(decode_connection_id(from).0));
+                live.instances.set_wire_version(run, context.version(decode_connection_id(from).0));
                 let (id, run) = (storage_id(self.index), Incarnation(self.incarnation));
                 let zone = format!("zone-{}", self.index % 3);
                 self.send_reply(
@@ -99,14 +99,14 @@ impl SimStorageNode {
                 if live.instances.is_current(run, from) {
                     live.subscribers.insert(from, FeedSubscriber::new(at));
                     self.send_reply(from, Reply::Subscribed { number }, context);
-                    self.feed_subscriber(from, context);
+                    self.send_feed_to_subscriber(from, context);
                 }
             }
             Request::Unsubscribe => drop(live.subscribers.remove(&from)),
             Request::Read(read) => self.read(from, read, context),
             Request::Piece { record, total, from: at, bytes } => {
                 let refusing = match member {
-                    true => live.state_machine.proposal_refusal(),
+                    true => live.state_machine.proposal_refusal_reason(),
                     false => Some("not a member of the volume".to_owned()),
                 };
                 let reply = match refusing {
@@ -167,8 +167,8 @@ impl SimStorageNode {
         self.send_reply(to, Reply::ReadRefused { id, reason: reason.to_owned() }, context);
     }
 
-    /// Serves a read from the current rows. Old versions may have been removed before a restart, so the
-    /// snapshot is checked again.
+    /// Serves a read from the current rows. Checks again that the read's snapshot is not too old, because old
+    /// row versions may have been removed before a restart.
     pub(super) fn answer_read(&self, from: ConnectionId, request: &BlockRequest, context: &mut SimContext) {
         if !request.newest && !request.from.covers(self.rows.complete_from()) {
             return self.reject_read(from, request.id, TOO_OLD, context);
@@ -176,8 +176,8 @@ impl SimStorageNode {
         let block = self.rows.read_block(request);
         let requester = decode_connection_id(from).0;
         if block.purged && context.version(requester) < MIN_WIRE_VERSION {
-            // The requester was down while the others were upgraded. Simulate that its administrator upgrades
-            // it after this error.
+            // The requesting instance runs an old release, because it was down while the others were
+            // upgraded. Simulate that its administrator upgrades it after this error.
             context.versions.remove(&requester);
             return self.reject_read(from, request.id, "the release is too old for purged rows", context);
         }
@@ -187,17 +187,18 @@ impl SimStorageNode {
 
     // ---- notifications to instances ----
 
-    /// Sends the topology to all instances if it has changed or is due, and advances the low-water mark.
+    /// Sends the cluster topology to all instances if it has changed or its periodic broadcast is due. Also
+    /// advances the low-water mark, the oldest read snapshot in use.
     pub(super) fn broadcast_topology(&mut self, context: &mut SimContext) {
         let now = context.now / MS;
         let Some(live) = &mut self.live else { return };
         let topology = live.instances.topology_update(&live.state_machine.acceptor().writer_slots(), now);
-        let low = live.instances.low(live.feed.end(), now).clone();
+        let low = live.instances.low_water_mark(live.feed.end(), now).clone();
         // Keep the versions that a waiting read needs until it is served.
         let reading = live.reads.iter().map(|read| &read.request.from).filter(|from| !from.is_empty());
         live.low = reading.fold(low, |low: VersionVector, from| low.meet(from));
         if live.feed.set_low(&live.low) {
-            self.feed_subscribers(context);
+            self.send_feed_to_subscribers(context);
         }
         let (Some(topology), Some(live)) = (topology, &self.live) else { return };
         for to in live.instances.connections() {
@@ -205,15 +206,16 @@ impl SimStorageNode {
         }
     }
 
-    /// Sends new history, or a new low-water mark, to every subscriber.
-    pub(super) fn feed_subscribers(&mut self, context: &mut SimContext) {
+    /// Sends every subscriber the newly decided transactions, or the new low-water mark (the oldest read
+    /// snapshot in use).
+    pub(super) fn send_feed_to_subscribers(&mut self, context: &mut SimContext) {
         let Some(live) = &self.live else { return };
         for to in live.subscribers.keys().copied().collect::<Vec<_>>() {
-            self.feed_subscriber(to, context);
+            self.send_feed_to_subscriber(to, context);
         }
     }
 
-    fn feed_subscriber(&mut self, to: ConnectionId, context: &mut SimContext) {
+    fn send_feed_to_subscriber(&mut self, to: ConnectionId, context: &mut SimContext) {
         while let Some(mut subscriber) = self.live.as_mut().and_then(|live| live.subscribers.remove(&to)) {
             let reply = self.next_feed_reply(&mut subscriber);
             self.live.as_mut().expect("the node is running").subscribers.insert(to, subscriber);
@@ -222,7 +224,7 @@ impl SimStorageNode {
         }
     }
 
-    /// Returns the next feed message for a subscriber.
+    /// Returns the next message of decided transactions for a subscriber, if there is one.
     pub(crate) fn next_feed_reply(&self, subscriber: &mut FeedSubscriber) -> Option<Reply> {
         let live = self.live.as_ref()?;
         loop {
@@ -234,12 +236,12 @@ impl SimStorageNode {
                 }
                 NextDelivery::Reset(at) => Reply::FeedReset { at },
                 NextDelivery::FromRowStore(from) => match self.rows.backlog(&from, BACKLOG_ITEMS) {
-                    BacklogRead::Items(items, to) => {
+                    TxnBacklogResult::Items(items, to) => {
                         assert!(!items.is_empty(), "the stored history of node {} has a gap", self.index);
-                        subscriber.mark_stored_sent(&to);
+                        subscriber.mark_backlog_sent(&to);
                         Reply::Feed { items, low: live.low.clone() }
                     }
-                    BacklogRead::Dropped => {
+                    TxnBacklogResult::Dropped => {
                         subscriber.history_lost();
                         continue;
                     }

@@ -94,14 +94,14 @@ impl Simulation {
 
     pub(super) fn check_final_state(&mut self) -> SimReport {
         let oracle = &self.context.oracle;
-        oracle.check_bases();
-        oracle.check_stale();
+        oracle.check_base_versions();
+        oracle.check_stale_rejections();
         for node in self.members() {
             let Some(acceptor) = node.acceptor() else { continue };
             for (txn, outcome) in &oracle.decisions {
                 let known = acceptor.ordering().outcome(*txn);
                 if known == Some(SettledOutcome::Unknown) {
-                    continue; // The outcome is too old to be retained. The rows are compared below.
+                    continue; // The node no longer remembers this old outcome. The comparison of the rows below covers the transaction.
                 }
                 let is_committed = known == Some(SettledOutcome::Decided(TxnOutcome::Commit));
                 let is_consistent = is_committed == (*outcome == TxnOutcome::Commit);
@@ -122,7 +122,7 @@ impl Simulation {
             }
         };
         assert!(self.members().all(same), "the nodes' rows differ");
-        self.context.oracle.check_orphans(rows);
+        self.context.oracle.check_no_orphan_rows(rows);
         let ends = list_elements(rows);
         let oracle = &mut self.context.oracle;
         oracle.check_schema_changes();
@@ -132,7 +132,7 @@ impl Simulation {
             panic!("{} anomalies, the first: {first}", anomalies.len());
         }
         let mut report = oracle.counts;
-        report.written = oracle.written();
+        report.written = oracle.committed_write_count();
         report.messages = self.context.net.messages;
         report
     }

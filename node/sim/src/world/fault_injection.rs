@@ -29,7 +29,8 @@ impl Simulation {
             (faults.cpu_starvation, Simulation::inject_cpu_starvation),
             (faults.slow_link, Simulation::inject_slow_link),
         ];
-        // Draw all decisions first, so that one fault does not influence whether another happens.
+        // Decide randomly which faults happen before injecting any, so that one fault does not influence
+        // whether another happens.
         let happens = acts.map(|(chance, _)| self.context.random.below(1_000) < chance);
         for ((_, act), _) in acts.into_iter().zip(happens).filter(|(_, happens)| *happens) {
             self.context.oracle.counts.faults += 1;
@@ -91,7 +92,7 @@ impl Simulation {
         let index = self.random_instance();
         let leaves = self.context.random.chance(60);
         if let Some(instance) = &mut self.instances[index] {
-            // An instance that does not shut down only gives up its writer slot.
+            // An instance that steps down without shutting down only gives up the writer role.
             instance.shutting_down |= leaves;
             instance.step_down(&mut self.context);
         }
@@ -165,7 +166,7 @@ impl Simulation {
         self.nodes[node].disk.full_until = self.context.now + self.context.random.between(50, 2_000) * MS;
     }
 
-    /// Returns whether another disk may be lost. At most N - Q disks may be lost at a time.
+    /// Returns whether another disk may be lost. A write quorum of nodes must keep their disks at all times.
     fn may_lose_disk(&self, node: usize) -> bool {
         let lost = self.nodes.iter().filter(|node| !node.is_member()).count() + self.corrupted_nodes.len();
         lost < self.quorum.nodes() - self.quorum.write()
@@ -184,7 +185,7 @@ impl Simulation {
         let node = self.random_node();
         if self.may_lose_disk(node) {
             self.nodes[node].lose_disk(&mut self.context);
-            self.corrupted_nodes.push(node); // Until the restart detects the loss.
+            self.corrupted_nodes.push(node); // Count the node as damaged until it restarts and detects the loss of its disk.
             self.notify_node_down(node);
             self.schedule_node_restart(node);
         }

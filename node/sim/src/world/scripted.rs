@@ -17,7 +17,8 @@ impl Simulation {
     pub fn wait_for_writer(&mut self, excluded: Option<usize>, milliseconds: u64) -> Option<usize> {
         let end = self.context.now + milliseconds * MS;
         let other = |simulation: &Simulation| {
-            let mut holders = simulation.instances.iter().flatten().filter(|one| one.writer_slot().is_some());
+            let mut holders =
+                simulation.instances.iter().flatten().filter(|one| one.writable_stream().is_some());
             holders.find(|one| Some(one.index) != excluded).map(|one| one.index)
         };
         self.run_until(end, |simulation| other(simulation).is_some());
@@ -25,7 +26,7 @@ impl Simulation {
     }
     /// Runs for at most `milliseconds` until a storage node has granted the single-master writer slot to an
     /// instance other than `of`. Returns whether that happened.
-    pub fn wait_for_rival(&mut self, of: usize, milliseconds: u64) -> bool {
+    pub fn wait_for_competing_writer(&mut self, of: usize, milliseconds: u64) -> bool {
         let end = self.context.now + milliseconds * MS;
         let run = self.instances[of].as_ref().map_or(0, |instance| instance.incarnation);
         let granted = |simulation: &Simulation| {
@@ -42,7 +43,7 @@ impl Simulation {
         let all = self.setup.mode == ClusterMode::MultiMaster;
         self.run_until(begin + milliseconds * MS, |simulation| {
             let mut moving = simulation.instances.iter().flatten().map(|instance| {
-                instance.writer_slot().is_some()
+                instance.writable_stream().is_some()
                     && simulation.context.oracle.has_committed_since(instance.incarnation, begin)
             });
             if all { moving.all(|moves| moves) } else { moving.any(|moves| moves) }
@@ -94,8 +95,8 @@ impl Simulation {
             instance.pause(milliseconds, &self.context);
         }
     }
-    /// Slows the process's links for `milliseconds`, so that each kilobyte of bulk data takes `kilobyte`
-    /// milliseconds.
+    /// Slows the process's links for `milliseconds`, so that each kilobyte of a large transfer takes
+    /// `kilobyte` milliseconds.
     pub fn slow_links(&mut self, process: ProcessId, milliseconds: u64, kilobyte: u64) {
         self.context.log(|| format!("a kilobyte takes {kilobyte} ms from and to {process:?}"));
         let until = self.context.now + milliseconds * MS;

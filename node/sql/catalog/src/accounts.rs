@@ -188,8 +188,8 @@ impl Privileges {
             .filter(move |(at, _)| self.0 & (1 << at) != 0)
             .map(|(_, (name, _))| *name)
     }
-    /// Returns every privilege name with the non-global levels at which it can be granted; see
-    /// [`PRIVILEGES`].
+    /// Returns the name of every privilege, with the letters of the non-global levels at which it can be
+    /// granted (see [`PRIVILEGES`]).
     pub fn all_with_levels() -> impl Iterator<Item = (&'static str, &'static str)> {
         PRIVILEGES.iter().copied()
     }
@@ -281,8 +281,8 @@ pub struct Credential {
     pub native: Option<[u8; 20]>,
     /// The `caching_sha2_password` hash, SHA256(SHA256(password)).
     pub sha2: Option<[u8; 32]>,
-    /// The salted hash that `caching_sha2_password` displays. For an account imported from another server, it
-    /// is the only hash available until the user logs in.
+    /// The salted `caching_sha2_password` hash, as SHOW CREATE USER displays it. For an account imported from
+    /// another server, it is the only hash available until the user logs in.
     #[serde(default)]
     pub salted: Option<SaltedHash>,
     /// The account uses IAM database authentication, which works only on instances configured with access
@@ -438,8 +438,9 @@ pub struct Account {
     /// Time of the last password change, in Unix seconds.
     #[serde(default)]
     pub password_changed: u64,
-    /// For the administrator only: the password in the cluster configuration when a statement last altered
-    /// the account. If the configured password changes later, it overrides the stored one.
+    /// For the administrator only: the password that the cluster configuration specified when a statement
+    /// last altered the account. If the configuration later specifies a different password, that one
+    /// overrides the account's stored password.
     #[serde(default)]
     #[serde(rename = "configured")]
     pub configured_credential: Option<Credential>,

@@ -68,14 +68,15 @@ pub struct ReplicaHostStatus {
 }
 
 /// Services that the server process provides to SQL sessions. All methods may be called from any thread.
-pub trait Host: Send + Sync + 'static {
+pub trait SessionHost: Send + Sync + 'static {
     /// Returns this instance's name (`@@aurora_server_id`).
     fn server_id(&self) -> String;
     /// Returns whether the cluster is in multi-master mode.
     fn multi_master(&self) -> bool;
-    /// Returns a number that uniquely identifies this instance's current term as a writer.
+    /// Returns a number that uniquely identifies the current period (term) in which this instance is a
+    /// writer.
     fn writer_term(&self) -> u64;
-    /// Returns whether the named instance is still a writer in the given term.
+    /// Returns whether the named instance has remained a writer since it reported this writer term.
     fn is_current_writer(&self, server_id: &str, writer_term: u64) -> bool;
     /// Returns whether every instance in the cluster can read this catalog format version
     /// ([`crate::storage::format_versions`]).
@@ -100,7 +101,7 @@ pub trait Host: Send + Sync + 'static {
 /// State shared by all sessions of an instance.
 pub struct InstanceState {
     /// The server process that hosts the sessions.
-    pub host: Arc<dyn Host>,
+    pub host: Arc<dyn SessionHost>,
     /// Global system variables.
     pub variables: Arc<GlobalVariables>,
     /// The administrator account from the cluster configuration.
@@ -109,7 +110,8 @@ pub struct InstanceState {
     pub counters: StatusCounters,
     /// Cache of verified passwords.
     pub login_cache: LoginCache,
-    /// Number of tables whose indexes still need rebuilding; maintained while this instance is a writer.
+    /// Number of tables whose indexes must still be rebuilt for the current collation rules. Updated only
+    /// while this instance is a writer.
     pub outdated_tables: AtomicUsize,
     /// IDs of tables on which a session is running a multi-transaction schema change.
     pub tables_in_ddl: Mutex<HashSet<u32>>,
@@ -129,7 +131,7 @@ pub struct InstanceState {
 }
 
 impl InstanceState {
-    pub fn new(host: Arc<dyn Host>, variables: GlobalVariables, administrator: Account) -> Self {
+    pub fn new(host: Arc<dyn SessionHost>, variables: GlobalVariables, administrator: Account) -> Self {
         let performance_schema_enabled =
             variables.get("performance_schema").is_ok_and(|on| on == Value::Int(1));
         Self {
@@ -246,7 +248,7 @@ pub struct SessionState {
     pub client_host: String,
     /// The value of CURRENT_USER(): the login account, or the definer of the running stored program.
     pub account: AccountName,
-    /// The login account, saved while `account` is a definer.
+    /// The account that logged in, saved while a stored program runs as its definer.
     pub login: Option<AccountName>,
     /// The active roles, as returned by CURRENT_ROLE().
     pub roles: Vec<AccountName>,
@@ -284,7 +286,8 @@ pub struct SessionState {
     pub warning_count: u64,
     /// `@@warning_count` and `@@error_count` of the previous statement.
     pub previous_warning_counts: (u64, u64),
-    /// RESIGNAL raised a new condition, so the error is appended to the earlier conditions.
+    /// Whether RESIGNAL raised a new condition. If so, the error is appended to the earlier conditions in the
+    /// diagnostics area.
     pub resignalled: bool,
     /// Interrupts the session's statement and any wait in it.
     pub kill: Arc<KillSignal>,
@@ -298,7 +301,8 @@ pub struct SessionState {
     pub reserved_auto_increment: Vec<(u32, u64, u64)>,
     /// Previous values of user variables, restored if the statement is retried.
     pub variable_undo: UserVariableUndo,
-    /// Values of the running query that are not bound as SQLite parameters.
+    /// Values that the running query reads through a function call instead of as SQLite parameters, whose
+    /// number is limited.
     pub bound_values: Arc<Vec<Value>>,
     /// Maps each temporary table's database and name to its internal name in the catalog.
     pub temporary_tables: HashMap<(String, String), String>,

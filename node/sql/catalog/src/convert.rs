@@ -365,12 +365,13 @@ impl ColumnConverter<'_> {
 
     fn convert_to_date(&mut self, value: &Value, column: &ColumnDef) -> SqlResult<Value> {
         let text = match value {
-            // These numbers would be dates in the year 2000 without a month, which are invalid.
+            // Read as dates, the numbers 1 to 100 would be in the year 2000 with no month, so they are
+            // invalid.
             Value::Int(1..=100) => Cow::Borrowed(""),
             Value::Int(number) if *number > MAX_DATETIME_NUMBER => Cow::Borrowed(""),
             Value::Int(number) => Cow::Owned(pad_date_number(*number)),
             Value::Double(number) if *number > MAX_DATETIME_NUMBER as f64 => Cow::Borrowed(""),
-            // A fraction is valid only if the number includes seconds.
+            // A fractional part is valid only if the number is a datetime that includes seconds.
             Value::Double(number) if number.fract().abs() > 0.0 && *number < 1e8 => Cow::Borrowed(""),
             Value::Double(number) => {
                 let text = format_with_nanoseconds(*number);
@@ -503,7 +504,7 @@ impl ColumnConverter<'_> {
                         None => all.1 = true,
                     }
                 }
-                // Otherwise the string may be the set's bit mask as a number.
+                // A string that is not a list of SET members may be the SET's bit mask as a number.
                 match text.parse::<u64>() {
                     Ok(bits) if all.1 && !beyond(bits) => (bits, false),
                     _ => all,
@@ -528,13 +529,14 @@ pub fn default_literal(text: &str, ty: &ColumnType) -> Value {
     }
 }
 
-/// Returns an integer in its row and SQLite representation: an `i64` if it fits, otherwise a string of
-/// digits.
+/// Converts an integer to the value used both in stored rows and in SQLite: an `i64` if it fits, otherwise a
+/// string of digits.
 pub fn integer_value(number: i128) -> Value {
     i64::try_from(number).map_or_else(|_| Value::Text(number.to_string()), Value::Int)
 }
 
-/// Returns the counter value of an AUTO_INCREMENT column value, or `None` for a negative integer.
+/// Converts the value of an AUTO_INCREMENT column to an unsigned number for the table's counter. Returns
+/// `None` for a negative integer.
 pub fn auto_increment_value(value: &Value) -> Option<u64> {
     match value {
         Value::Int(number) => u64::try_from(*number).ok(),
@@ -551,8 +553,8 @@ const MICROS_PER_SECOND: i64 = 1_000_000;
 /// The largest valid datetime in YYYYMMDDhhmmss format.
 const MAX_DATETIME_NUMBER: i64 = 99_991_231_235_959;
 
-/// Formats a numeric time with nanosecond precision. The shortest representation of a double may drop
-/// significant digits.
+/// Formats a time given as a number, with nine fractional digits unless the fraction is zero. The default
+/// formatting of a double could drop significant digits.
 fn format_with_nanoseconds(number: f64) -> String {
     let nanoseconds = ((number - number.trunc()).abs() * 1e9).round();
     match nanoseconds {
@@ -639,7 +641,7 @@ fn enum_label(value: &Value, labels: &[String], collation: Collation) -> Option<
                 return Some(invalid_enum_value(labels).to_owned());
             }
             let found = labels.iter().find(|l| collation.compare(l, text.trim_end_matches(' ')).is_eq());
-            // The string '0' denotes the invalid-member value.
+            // The string '0' denotes the special value that MySQL stores for an invalid ENUM member.
             let none = || (text.trim() == "0").then(|| invalid_enum_value(labels).to_owned());
             found.cloned().or_else(|| by_number(text.trim().parse().ok()?)).or_else(none)
         }

@@ -31,7 +31,7 @@ pub struct ReplicaFault {
     pub fraction: f64,
     /// The affected replica; `None` means all replicas.
     pub replica: Option<String>,
-    /// How long the fault lasts. After decoding a row, this is the remaining time.
+    /// How long the fault lasts. In a fault decoded from its catalog row, this is the remaining time.
     #[serde(rename = "time")]
     pub duration: Duration,
 }
@@ -67,7 +67,8 @@ impl ReplicaFault {
             u64::try_from((unix_time() + self.duration).as_millis()).map_err(SqlError::internal)?;
         encode(end_time_ms, &ReplicaFaultRow { fault: self.clone(), end_time_ms })
     }
-    /// Decodes a replica fault from a row. Returns `None` for any other row, or if the fault has expired.
+    /// Decodes a simulated replica failure from the catalog row that requests it. Returns `None` for any
+    /// other row, or if the fault has expired.
     pub fn from_row(key: &Key, value: Option<&Bytes>) -> Option<ReplicaFault> {
         if *key != replica_fault_key() {
             return None;

@@ -221,8 +221,9 @@ impl<'a> RowReader<'a> {
     }
 }
 
-/// Returns the bytes before the first invalid UTF-8 lead byte, which shows that the file is not in the
-/// declared character set. A truncated sequence is left for column conversion to report.
+/// Returns the bytes before the first byte that cannot start a UTF-8 character. Such a byte shows that the
+/// file is not in the declared character set. A truncated character is not detected here; converting the
+/// value to its column's type reports it.
 fn prefix_before_invalid_utf8(bytes: &[u8]) -> Option<&[u8]> {
     let mut at = 0;
     while let Some(first) = bytes.get(at) {

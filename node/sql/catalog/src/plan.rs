@@ -87,8 +87,9 @@ impl TableReference {
     }
 }
 
-/// Returns the unquoted name of a table's virtual table module; callers must quote it. It includes the length
-/// of the database name, because names may contain dots.
+/// Returns the unquoted name of a table's SQLite virtual table module; callers must quote it. The module name
+/// includes the length of the database name to stay unambiguous, because database and table names may contain
+/// dots.
 pub fn module_name(database: &str, table: &str, access: TableAccess) -> String {
     let prefix = match access {
         TableAccess::Snapshot => "r",
@@ -101,8 +102,9 @@ pub fn module_name(database: &str, table: &str, access: TableAccess) -> String {
     format!("{prefix}{}.{database}.{table}", database.len())
 }
 
-/// Maximum number of parameters in a SQLite query. SQLite compares each constant with all earlier ones unless
-/// it is a function result, so further values are read through `bound_value`, which keeps the cost linear.
+/// Maximum number of parameters in a SQLite query. SQLite compares each constant with all earlier ones, which
+/// takes quadratic time, but does not do so for function results. Values beyond this limit are therefore read
+/// through the SQL function `bound_value`.
 pub const MAX_SQLITE_PARAMETERS: usize = 1000;
 
 /// A SELECT statement in SQLite's dialect.
@@ -113,12 +115,12 @@ pub struct Query {
     pub binds: Vec<BindSource>,
     /// The result columns. For a query inside a DML statement, only their types matter.
     pub columns: Vec<ColumnMeta>,
-    /// The tables that the query reads, listed once per module.
+    /// The tables that the query reads, with one entry per SQLite virtual table module.
     pub tables: Vec<TableReference>,
     /// Whether the query locks rows.
     pub locking: bool,
-    /// For SQL_CALC_FOUND_ROWS with LIMIT: the query produces all rows, and only this page is sent to the
-    /// client.
+    /// For SQL_CALC_FOUND_ROWS with LIMIT: the query produces all rows, and only this range of them is sent
+    /// to the client.
     pub page: Option<ResultPage>,
     /// Whether the query calls stored functions, which may read and write tables.
     pub calls_stored_functions: bool,
@@ -128,8 +130,8 @@ pub struct Query {
     pub require_index_tables: Vec<String>,
     /// The `max_join_size` limit on examined rows, set when `sql_big_selects` is off.
     pub max_examined_rows: Option<u64>,
-    /// Extra single-row queries for expressions beyond SQLite's column limit. Their columns are appended to
-    /// the row.
+    /// Additional single-row queries that evaluate the expressions which exceed SQLite's column limit. Their
+    /// columns are appended to the main query's row.
     pub overflow_queries: Vec<Query>,
 }
 
@@ -210,8 +212,9 @@ pub enum Statement {
     /// LOCK TABLES and related statements.
     Locking(LockStatement),
     Handler(HandlerStatement),
-    /// A FLUSH or RESET statement, which has nothing to refresh here but commits implicitly. Requires at
-    /// least one privilege from each set. `clears_login_cache` forces passwords to be verified again.
+    /// A FLUSH or RESET statement. This server has nothing to refresh, but the statement commits implicitly.
+    /// The user needs at least one privilege from each of the listed privilege sets. `clears_login_cache`
+    /// forces passwords to be verified again.
     Flush {
         required_privileges: Vec<Privileges>,
         clears_login_cache: bool,
@@ -321,8 +324,8 @@ pub enum DiagnosticItem {
     SqlState,
     Code,
     Message,
-    /// A named item that SIGNAL can set. It defaults to empty, except that the origin items are `ISO 9075` or
-    /// `MySQL` depending on the SQLSTATE.
+    /// A condition information item that SIGNAL can set, by name. It is empty by default, except that
+    /// CLASS_ORIGIN and SUBCLASS_ORIGIN are `ISO 9075` or `MySQL`, depending on the SQLSTATE.
     ConditionItem(&'static str),
 }
 
@@ -330,7 +333,8 @@ pub enum DiagnosticItem {
 pub struct CallStatement {
     pub database: String,
     pub name: String,
-    /// Each argument's expression, and the variable if the argument is one.
+    /// Each argument's expression. If the argument is a variable, it is paired with that variable, which can
+    /// receive an OUT value.
     pub arguments: Vec<(Query, Option<AssignmentTarget>)>,
 }
 
@@ -343,7 +347,7 @@ pub struct StatementPlan {
     /// Whether the plan can be reused while the catalog, default database and `sql_mode` are unchanged. False
     /// if variable values were inlined.
     pub cacheable: bool,
-    /// Whether some type depends on a parameter's value, as in `SELECT ?`.
+    /// Whether a result type depends on the value of a `?` parameter, as in `SELECT ?`.
     pub typed_by_parameters: bool,
     /// Warnings raised during translation.
     pub warnings: Vec<SqlError>,
@@ -367,17 +371,19 @@ pub struct Insert {
     /// Ordinals of the supplied columns; the others get their defaults.
     pub columns: Vec<usize>,
     pub source: InsertSource,
-    pub on_duplicate: Option<Box<OnDuplicate>>,
-    pub write_filter: Option<WriteFilter>,
+    pub on_duplicate: Option<Box<OnDuplicateKeyUpdate>>,
+    pub write_filter: Option<WriteTargetChecks>,
 }
 
-/// The view or partition list through which rows are written, with the checks that those rows must pass.
+/// The checks that rows must pass when a statement writes them through a view or into explicitly named
+/// partitions.
 #[derive(Clone, Debug)]
-pub struct WriteFilter {
+pub struct WriteTargetChecks {
     pub view: TableName,
     /// The statement names partitions rather than a view.
     pub is_partition_list: bool,
-    /// One query per CHECK OPTION. It returns a row if the row with key [`BindSource::Old`] 0 is visible.
+    /// One query per WITH CHECK OPTION. Each takes the written row's key as the parameter [`BindSource::Old`]
+    /// 0, and returns a row if the written row is visible through the view.
     pub checks: Vec<Query>,
 }
 
@@ -396,7 +402,8 @@ pub enum InsertSource {
 #[derive(Clone, Debug)]
 pub struct InsertRow {
     pub cells: Vec<InsertValue>,
-    /// A single-row query that evaluates the expression cells; `None` if there are none.
+    /// A single-row query that evaluates those values of the row that are expressions; `None` if there are
+    /// none.
     pub expressions: Option<Query>,
 }
 
@@ -411,10 +418,10 @@ pub enum InsertValue {
     Expression(usize),
 }
 
-/// ON DUPLICATE KEY UPDATE. Assignments apply from left to right, and later ones see earlier results because
-/// the translator substitutes them for the columns.
+/// ON DUPLICATE KEY UPDATE. Assignments apply from left to right. A later assignment sees the results of
+/// earlier ones, because the translator replaces each assigned column with its assigned expression.
 #[derive(Clone, Debug)]
-pub struct OnDuplicate {
+pub struct OnDuplicateKeyUpdate {
     /// Ordinals of the assigned columns.
     pub columns: Vec<usize>,
     /// Returns one row with a value per assigned column. Reads the old and new rows through
@@ -435,11 +442,12 @@ pub struct Update {
 #[derive(Clone, Debug)]
 pub struct UpdateTarget {
     pub table: Arc<TableDef>,
-    /// The result column that holds this table's `_k`. It is NULL where an outer join found no row.
+    /// The result column that holds this table's row key (the hidden column `_k`). It is NULL where an outer
+    /// join found no row.
     pub key: usize,
     /// Pairs of table column ordinal and the result column that holds the new value.
     pub assignments: Vec<(usize, usize)>,
-    pub write_filter: Option<WriteFilter>,
+    pub write_filter: Option<WriteTargetChecks>,
 }
 
 /// DELETE from one or several tables.
@@ -455,9 +463,9 @@ pub struct Delete {
 #[derive(Clone, Debug)]
 pub struct DeleteTarget {
     pub table: Arc<TableDef>,
-    /// The result column that holds this table's `_k`.
+    /// The result column that holds this table's row key (the hidden column `_k`).
     pub key: usize,
-    pub write_filter: Option<WriteFilter>,
+    pub write_filter: Option<WriteTargetChecks>,
 }
 
 /// A fully qualified table name.

@@ -46,8 +46,8 @@ impl StatusCounter {
     fn by_name(name: &str) -> Option<Self> {
         STATUS_VARIABLES.binary_search_by(|variable| variable.name.cmp(name)).ok().map(Self)
     }
-    /// Returns a statement's `Com_…` counter, based on its first words. `selects` marks INSERT … SELECT and
-    /// REPLACE … SELECT.
+    /// Returns the `Com_…` status counter for a statement, based on its first words. `selects` is true for
+    /// INSERT … SELECT and REPLACE … SELECT.
     pub fn for_statement(sql: &str, selects: bool) -> Option<Self> {
         let words = first_words(sql);
         let first = words.first()?.as_str();
@@ -171,7 +171,8 @@ pub fn show_status(context: &SessionContext, session: bool) -> Vec<(String, Stri
             own.extend([("Ssl_cipher", cipher), ("Ssl_version", version)].map(to_row));
         }
         if let Some(algorithm) = connection.compression {
-            // The compression level must match the one that `node-mysql` uses.
+            // The reported compression level must match the level that the `node-mysql` crate uses on client
+            // connections.
             let compression =
                 [("Compression", "ON"), ("Compression_algorithm", algorithm), ("Compression_level", "1")];
             own.extend(compression.map(|(name, value)| (name.to_owned(), value.to_owned())));

@@ -60,7 +60,7 @@ pub struct InstanceInfo {
     pub port: u16,
     /// `@@server_id`.
     pub numeric_server_id: u32,
-    /// In multi-master mode, reads are linearizable by default.
+    /// Whether the cluster is in multi-master mode, where reads are linearizable by default.
     pub multi_master: bool,
     /// `(auto_increment_increment, auto_increment_offset)`.
     pub auto_increment: (u64, u64),
@@ -77,7 +77,7 @@ pub struct GlobalVariables {
     /// Variables that have only global scope.
     global_only: RwLock<VariableMap>,
     transaction_limit: TransactionLimit,
-    /// Cached because every statement reads it.
+    /// The query log settings, cached because every statement reads them.
     pub logging: QueryLogSettings,
     multi_master: bool,
     /// Defaults that differ between instances, such as `server_id`.
@@ -122,8 +122,9 @@ impl GlobalVariables {
             instance_defaults,
             ineffective_parameters: RwLock::default(),
         };
-        for known in
-            definitions::all().iter().filter(|known| known.with_target(|target| target.name == known.name))
+        for known in definitions::all()
+            .iter()
+            .filter(|known| known.with_alias_resolved(|target| target.name == known.name))
         {
             all.put(known.name, all.default_value(known)?);
         }
@@ -143,7 +144,7 @@ impl GlobalVariables {
         let own = self.instance_defaults.get(variable.name).cloned();
         own.map_or_else(|| validate_value(variable, &variable.default.into()), Ok)
     }
-    fn put_with_linked(&self, name: &'static str, value: Value) {
+    fn put_with_linked_variable(&self, name: &'static str, value: Value) {
         let linked = linked_assignment(name, &value);
         [(name, value)].into_iter().chain(linked).for_each(|(name, value)| self.put(name, value));
     }
@@ -197,7 +198,9 @@ impl GlobalVariables {
     pub fn list(&self) -> Vec<(&'static str, String)> {
         let shown = definitions::all().iter().filter(|d| d.scopes != VariableScopes::Session);
         shown
-            .map(|d| (d.name, d.with_target(|target| display_value(target, &self.value(target.name)))))
+            .map(|d| {
+                (d.name, d.with_alias_resolved(|target| display_value(target, &self.value(target.name))))
+            })
             .collect()
     }
 }
@@ -218,7 +221,7 @@ pub struct SessionVariables {
     read_only: bool,
     profiling: bool,
     max_execution_time: Option<Duration>,
-    /// Cached because functions check every long result against it.
+    /// `@@max_allowed_packet`, cached because SQL functions check every long result against it.
     max_allowed_packet: usize,
     /// `@@net_read_timeout` and `@@net_write_timeout`.
     net_timeouts: (Duration, Duration),
@@ -350,7 +353,7 @@ impl SessionVariables {
     pub fn is_signed(&self, name: &str) -> SqlResult<bool> {
         Ok(!matches!(definition(name)?.kind, VariableType::Int(..)))
     }
-    /// See [`GlobalVariables::get`].
+    /// Returns the global value of a variable, with the same errors as [`GlobalVariables::get`].
     pub fn get_global(&self, name: &str) -> SqlResult<Value> {
         self.globals.get(name)
     }
@@ -421,7 +424,7 @@ impl SessionVariables {
         }
         self.plan_generation += u64::from(PLAN_AFFECTING_VARIABLES.contains(&variable.name));
         if scope == VariableScope::Global {
-            self.globals.put_with_linked(variable.name, value);
+            self.globals.put_with_linked_variable(variable.name, value);
         } else {
             let linked = linked_assignment(variable.name, &value);
             for (name, value) in [(variable.name, value)].into_iter().chain(linked) {
@@ -499,8 +502,9 @@ impl SessionVariables {
     }
     /// Returns every variable's session value, formatted for SHOW VARIABLES.
     pub fn list(&self) -> Vec<(&'static str, String)> {
-        let shown =
-            |d: &'static VariableDef| d.with_target(|target| display_value(target, &self.value(target.name)));
+        let shown = |d: &'static VariableDef| {
+            d.with_alias_resolved(|target| display_value(target, &self.value(target.name)))
+        };
         definitions::all().iter().map(|d| (d.name, shown(d))).collect()
     }
     pub fn is_enabled(&self, name: &'static str) -> bool {
@@ -529,7 +533,8 @@ impl SessionVariables {
     }
     /// Changes `@@transaction_isolation`, as SET TRANSACTION does.
     pub fn set_isolation(&mut self, scope: VariableScope, level: IsolationLevel) -> SqlResult<()> {
-        // The enum's discriminants follow the order of the variable's allowed values.
+        // The discriminants of `IsolationLevel` are in the same order as the allowed values of
+        // `transaction_isolation`.
         self.set(scope, "transaction_isolation", AssignedValue::Value(Value::Int(level as i64))).map(|_| ())
     }
     /// Returns the time limit for SELECT statements.
@@ -565,9 +570,9 @@ impl SessionVariables {
     pub fn lock_wait_timeout(&self) -> Duration {
         Duration::from_secs(self.get_int("innodb_lock_wait_timeout").max(1).unsigned_abs())
     }
-    /// Returns which commits a read must see. `wrote` means that the session has forwarded a write and has
-    /// not read since.
-    pub fn consistency(&self, wrote: bool) -> Freshness {
+    /// Returns which commits a read must see. `wrote` is true if the session has forwarded a write to the
+    /// writer and has not read since.
+    pub fn required_read_freshness(&self, wrote: bool) -> Freshness {
         let global = if self.globals.multi_master {
             self.get_string("aurora_mm_session_consistency_level") != "INSTANCE_RAW"
         } else {
@@ -585,7 +590,8 @@ impl SessionVariables {
     pub fn autocommit_retries(&self) -> u32 {
         u32::try_from(self.get_int("borealis_autocommit_retries")).unwrap_or(0)
     }
-    /// Returns a live handle to `@@borealis_max_transaction_bytes`.
+    /// Returns a shared handle to `@@borealis_max_transaction_bytes`, which reflects later changes to the
+    /// variable.
     pub fn transaction_limit(&self) -> TransactionLimit {
         self.globals.transaction_limit.clone()
     }
@@ -604,8 +610,8 @@ impl SessionVariables {
     }
 }
 
-/// Returns the assignment implied by setting a variable. Character sets and collations are linked, as are
-/// `max_join_size` and `sql_big_selects`.
+/// Returns the second variable, with its new value, that changes when `name` is set. A character set and its
+/// collation change together, as do `max_join_size` and `sql_big_selects`.
 fn linked_assignment(name: &str, value: &Value) -> Option<(&'static str, Value)> {
     const PAIRS: [[&str; 2]; 3] = [
         ["character_set_connection", "collation_connection"],

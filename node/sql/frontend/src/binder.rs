@@ -73,7 +73,8 @@ pub(crate) struct DuplicateKeyContext {
     pub(crate) insert_columns: Vec<usize>,
     /// The new values of the columns that earlier assignments have set.
     pub(crate) assigned: Vec<(usize, TypedExpr)>,
-    /// The referenced columns of the source SELECT. They are bound after the columns of the new row.
+    /// The columns of the INSERT's source SELECT that ON DUPLICATE KEY UPDATE references. Their values are
+    /// passed after the columns of the new row.
     pub(crate) selected: Vec<(Expr, ColumnType)>,
 }
 
@@ -112,15 +113,13 @@ pub(crate) struct Binder<'a> {
     pub(crate) access: TableAccess,
     pub(crate) locking: bool,
     pub(crate) cacheable: bool,
-    /// See [`StatementPlan::typed_by_parameters`].
-    ///
-    /// [`StatementPlan::typed_by_parameters`]: node_sql_catalog::plan::Translated::typed_by_parameters
+    /// Whether the type of some expression depends on a parameter's value, as in `SELECT ?`.
     pub(crate) typed_by_parameters: bool,
     pub(crate) in_aggregate: bool,
-    /// A bit set of the scopes whose columns were referenced since it was last cleared.
+    /// A bit set of the query scopes whose columns have been referenced since the set was last cleared.
     pub(crate) referenced_scopes: u64,
     pub(crate) only_full_group_by: bool,
-    /// The level being bound in a query with GROUP BY … WITH ROLLUP.
+    /// In a query with GROUP BY … WITH ROLLUP: the grouping level that is being bound.
     pub(crate) rollup: Option<RollupLevel>,
     pub(crate) duplicate: Option<DuplicateKeyContext>,
     /// The first string literal that was used as a number but is not a valid one.
@@ -234,15 +233,17 @@ impl<'a> Binder<'a> {
         };
         let mut literal =
             TypedExpr::literal(folded.clone(), value.ty.clone()).with_coercibility(value.coercibility);
-        // Keep the date and time forms, so that folding does not change what temporal functions read.
-        if value.has_separate_temporal() {
+        // Attach the original expression's date and time values to the literal, so that date and time
+        // functions give the same results after constant folding.
+        if value.has_separate_temporal_form() {
             let (text, date, time) = (literal.sql(), value.as_datetime(), value.as_time());
             literal.node = TypedNode::TemporalString { text, date, time, folded: Some(folded) };
         }
         literal
     }
 
-    /// Renders the SQL and builds the query plan, which takes over the tables recorded so far.
+    /// Renders the SQL and builds the query plan. The tables that the binder has recorded so far move into
+    /// the plan.
     pub(crate) fn finish_query(&mut self, sql: &Sql, columns: Vec<ColumnMeta>) -> Query {
         let rendered = sql.render(MAX_SQLITE_PARAMETERS);
         if let Some(text) = rendered.invalid_number {
@@ -327,14 +328,18 @@ impl<'a> Binder<'a> {
         }
     }
 
-    /// Resolves a table whose rows the statement uses. If the account has no privilege on it, the error names
-    /// `command`.
+    /// Resolves a table whose rows the statement uses. If the account has no privilege on the table, the
+    /// error names `command` (such as SELECT) as the denied command.
     pub(crate) fn resolve_visible_table(
         &self,
         command: &str,
         name: &QualifiedName,
     ) -> SqlResult<Arc<TableDef>> {
-        self.check_table_visible(command, &self.resolve_database(name.database.as_deref())?, &name.name)?;
+        self.require_any_table_privilege(
+            command,
+            &self.resolve_database(name.database.as_deref())?,
+            &name.name,
+        )?;
         self.resolve_table(name)
     }
 
@@ -358,8 +363,14 @@ impl<'a> Binder<'a> {
         Err(SqlError::no_such_table(&database, &name.name))
     }
 
-    /// Records the table's virtual table module for the query, and returns `"db.t" AS t0`.
-    pub(crate) fn use_table(&mut self, table: &Arc<TableDef>, access: TableAccess, alias: &str) -> Sql {
+    /// Records that the query uses a table, through its SQLite virtual table module, and returns the SQL that
+    /// references it: `"db.t" AS t0`.
+    pub(crate) fn register_table_use(
+        &mut self,
+        table: &Arc<TableDef>,
+        access: TableAccess,
+        alias: &str,
+    ) -> Sql {
         let access = if table.id == 0 { TableAccess::Snapshot } else { access };
         let table_use = TableReference { table: table.clone(), access };
         let module = table_use.module();

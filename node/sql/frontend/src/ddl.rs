@@ -14,14 +14,14 @@ use std::sync::Arc;
 
 use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::catalog::{
-    ColumnDef, ColumnDefault, CreationContext, FUNCTIONAL_COLUMN_PREFIX, ForeignKey, GeneratedColumn,
+    ColumnDef, ColumnDefault, CreationCharsets, FUNCTIONAL_COLUMN_PREFIX, ForeignKey, GeneratedColumn,
     IndexDef, TableDef, View, ViewAlgorithm,
 };
 use node_sql_catalog::plan::{
     AlterAction, ColumnPosition, CreateTableSelect, Ddl, IndexSpec, InsertKind, TableAccess, TableName,
     TableReference,
 };
-use node_sql_catalog::schema::indexes::{build_index_def, check_key_part, needed_indexes};
+use node_sql_catalog::schema::indexes::{build_index_def, check_key_part, non_redundant_indexes};
 use node_sql_parser::ast::{
     AlterItem, CollationSpec, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignKeySpec, ProgramOptions,
     QualifiedName, Query, TableElement, TableOptions,
@@ -42,7 +42,7 @@ use crate::ddl::canonical_view::{canonical_view_text, make_column_names_unique};
 use crate::ddl::columns::{apply_column_names, check_column_name};
 use crate::ddl::table_rules::{check_auto_increment, check_table_definition, name_check_constraints};
 use crate::expression::functions::is_volatile;
-use crate::query::from::{filter_rereads_own_table, has_outer_join, may_be_updatable};
+use crate::query::from::{has_outer_join, may_be_updatable, where_subquery_reads_own_table};
 use crate::query::select::SelectOptions;
 
 /// Storage engine names that are accepted. All of them are treated as InnoDB.
@@ -160,7 +160,7 @@ impl Binder<'_> {
             }
         }
         if table.indexes.iter().all(|index| !index.primary) {
-            self.check_primary_key_optional()?;
+            self.reject_missing_primary_key()?;
         }
         check_table_definition(&table, self.ctx)?;
         self.check_constraint_names_unique(&table, None)?;
@@ -195,8 +195,8 @@ impl Binder<'_> {
         duplicate.map_or(Ok(()), |at| Err(SqlError::fk_dup_name(&keys[at].name)))
     }
 
-    /// Fails if `sql_require_primary_key` is on.
-    fn check_primary_key_optional(&self) -> SqlResult<()> {
+    /// Rejects a table without a primary key if `sql_require_primary_key` is on.
+    fn reject_missing_primary_key(&self) -> SqlResult<()> {
         let required = self.ctx.session.variables.is_enabled("sql_require_primary_key");
         if required { Err(SqlError::table_without_pk()) } else { Ok(()) }
     }
@@ -249,7 +249,7 @@ impl Binder<'_> {
         let exposed = selected.base_mapping.unwrap_or_default();
         let updatable = exposed.columns.iter().any(Option::is_some)
             && !has_outer_join(&query.body)
-            && !filter_rereads_own_table(&query.body);
+            && !where_subquery_reads_own_table(&query.body);
         if check.is_some() && !updatable {
             return Err(SqlError::view_nonupd_check(&name.database, &name.table));
         }
@@ -329,10 +329,10 @@ impl Binder<'_> {
     }
 
     /// Returns the character set and collations to record in a new view or stored program.
-    pub(super) fn creation_charsets(&self, database: &str) -> SqlResult<CreationContext> {
+    pub(super) fn creation_charsets(&self, database: &str) -> SqlResult<CreationCharsets> {
         let variable = |name| Ok::<_, SqlError>(self.ctx.session.variables.get(name)?.text().into_owned());
         let collation = self.database_collation(database)?;
-        Ok(CreationContext {
+        Ok(CreationCharsets {
             client: variable("character_set_client")?,
             connection: variable("collation_connection")?,
             database: collation.name().to_owned(),
@@ -358,7 +358,7 @@ impl Binder<'_> {
                 AlterItem::Modify(old_name, spec, position) => {
                     let column = self.bind_column_def(&spec, collation)?;
                     if let Some(old) = table.column(&old_name) {
-                        check_virtual_unchanged(&table.columns[old], &column)?;
+                        check_virtual_status_unchanged(&table.columns[old], &column)?;
                     }
                     if spec.explicit_null {
                         nulls.extend([old_name.clone(), column.name.clone()]);
@@ -454,8 +454,8 @@ impl Binder<'_> {
                 ExprKind::CastArray(..) if index.unique => {
                     return Err(SqlError::unsupported("UNIQUE multi-valued indexes"));
                 }
-                // Array elements are not indexed, so lookups scan the table. Use a placeholder expression
-                // that depends on the same columns.
+                // A multi-valued index does not index the array elements, so lookups scan the table. Index a
+                // placeholder expression that depends on the same columns.
                 ExprKind::CastArray(..) => named
                     .iter()
                     .fold("0".to_owned(), |all, name| format!("{all} OR {} IS NULL", quote_identifier(name))),
@@ -484,7 +484,7 @@ impl Binder<'_> {
     ) -> SqlResult<Vec<AlterAction>> {
         let adds = |action: &AlterAction| matches!(action, AlterAction::AddIndex(index) if index.primary);
         if drops_index(&actions, "PRIMARY") && !actions.iter().any(adds) {
-            self.check_primary_key_optional()?;
+            self.reject_missing_primary_key()?;
         }
         let mut all = Vec::with_capacity(actions.len());
         for action in actions {
@@ -587,7 +587,7 @@ fn reject_volatile_default(column: &ColumnDef) -> SqlResult<()> {
 }
 
 /// Fails with 3106 if a column changes from or to a virtual generated column.
-fn check_virtual_unchanged(old: &ColumnDef, new: &ColumnDef) -> SqlResult<()> {
+fn check_virtual_status_unchanged(old: &ColumnDef, new: &ColumnDef) -> SqlResult<()> {
     let is_virtual = |column: &ColumnDef| column.generated.as_ref().is_some_and(|by| !by.stored);
     match is_virtual(old) == is_virtual(new) {
         true => Ok(()),
@@ -608,7 +608,8 @@ fn check_modified_key_lengths(table: &TableDef, actions: &[AlterAction]) -> SqlR
         for index in table.indexes.iter().filter(stays) {
             let is = |ordinal: &usize| table.columns[*ordinal].name.eq_ignore_ascii_case(old_name);
             if let Some(part) = index.columns.iter().position(is) {
-                // Only TEXT and BLOB columns use their prefix here; other columns are indexed in full.
+                // Check the prefix length only for TEXT and BLOB columns; other columns are checked at their
+                // full length.
                 let prefix = index.prefixes.get(part).copied().flatten();
                 check_key_part(column, prefix.filter(|_| column.ty.is_lob()))?;
             }
@@ -649,7 +650,7 @@ fn column_constraints(spec: &ColumnSpec) -> impl Iterator<Item = AlterAction> {
 
 /// Names the indexes and adds them to the table in MySQL's order: primary key, unique, non-unique, FULLTEXT.
 fn set_indexes(table: &mut TableDef, specs: &[IndexSpec]) -> SqlResult<()> {
-    for spec in needed_indexes(table, specs.iter().collect()) {
+    for spec in non_redundant_indexes(table, specs.iter().collect()) {
         let index = build_index_def(table, spec)?;
         for &ordinal in index.columns.iter().filter(|_| index.primary) {
             let column = &mut table.columns[ordinal];

@@ -10,8 +10,8 @@ use node_sql_catalog::accounts::{AccountName, Privileges};
 use node_sql_catalog::catalog::{CheckOption, ColumnDefault, TableDef};
 use node_sql_catalog::convert::implicit_default;
 use node_sql_catalog::plan::{
-    BindSource, Delete, DeleteTarget, Insert, InsertKind, InsertRow, InsertSource, InsertValue, OnDuplicate,
-    Query, Statement, TableAccess, TableName, WriteFilter,
+    BindSource, Delete, DeleteTarget, Insert, InsertKind, InsertRow, InsertSource, InsertValue,
+    OnDuplicateKeyUpdate, Query, Statement, TableAccess, TableName, WriteTargetChecks,
 };
 use node_sql_parser::ast::{
     self, Assignment, DmlClauses, Expr, ExprKind, InsertStatement, InsertValues, IntoTarget, LoadDataSource,
@@ -84,8 +84,8 @@ impl Binder<'_> {
                         source_columns.iter().map(|column| SelectListItem::Expr(column.clone(), None)),
                     );
                 }
-                // Division results keep their full internal scale, unless MySQL would materialize the rows
-                // first.
+                // In INSERT … SELECT, division results keep all their internal decimal digits, unless MySQL
+                // would first write the rows to a temporary table.
                 let as_read = |select: &Select| !select.distinct && select.group_by.is_empty();
                 let exact = matches!(&query.body, QueryBody::Select(select) if as_read(select));
                 let all_digits = exact && query.with.queries.is_empty();
@@ -109,13 +109,15 @@ impl Binder<'_> {
             }
         };
         let on_duplicate = self.bind_on_duplicate(insert, &table, &all_columns, selected)?;
-        // When inserting into a view, `table` has carried the view's column names up to this point.
+        // For an INSERT into a view, the columns of `table` were renamed to the view's column names, so
+        // reload the base table's real definition.
         let table = if view.is_some() { self.reload_table_definition(&table)? } else { table };
         let (kind, columns) = (insert.kind, all_columns);
         Ok(Statement::Insert(Insert { table, kind, columns, source, on_duplicate, write_filter: through }))
     }
 
-    /// Records the privileges that an INSERT into these columns needs. An empty list needs them all.
+    /// Records the privileges that an INSERT into these columns needs. An empty column list means all
+    /// columns.
     fn record_insert_privileges(&mut self, kind: InsertKind, table: &TableDef, columns: &[usize]) {
         let target = self.accesses.insert_target();
         for (ordinal, column) in table.columns.iter().enumerate() {
@@ -210,7 +212,7 @@ impl Binder<'_> {
         &mut self,
         view: &Arc<TableDef>,
         names: Option<&[String]>,
-    ) -> SqlResult<(Arc<TableDef>, WriteFilter)> {
+    ) -> SqlResult<(Arc<TableDef>, WriteTargetChecks)> {
         let full_name = format!("{}.{}", view.database, view.name);
         let scope = self.resolve_table_scope(&table_ref_for(view))?;
         let scope_table = &scope.tables[0];
@@ -250,8 +252,14 @@ impl Binder<'_> {
         Ok((Arc::new(table), through))
     }
 
-    /// Plans the checks for modifying one base table through a view (CHECK OPTION) or a PARTITION clause.
-    fn plan_view_checks(&mut self, scope: &Scope, at: usize, base: usize) -> SqlResult<Option<WriteFilter>> {
+    /// Plans the checks that a row must pass when one base table is modified through a view WITH CHECK OPTION
+    /// or through a PARTITION clause.
+    fn plan_view_checks(
+        &mut self,
+        scope: &Scope,
+        at: usize,
+        base: usize,
+    ) -> SqlResult<Option<WriteTargetChecks>> {
         let scope_table = &scope.tables[at];
         let table = &scope_table.bases[base].table;
         let Some(view) = &scope_table.view else {
@@ -269,11 +277,11 @@ impl Binder<'_> {
         let mut checks = Vec::new();
         for checked in &scope_table.check_option_views {
             self.local_check = checked.view.as_ref().and_then(|view| view.check) == Some(CheckOption::Local);
-            checks.extend(self.plan_row_visibility_check(&table_ref_for(checked), id)?);
+            checks.extend(self.plan_row_in_view_check(&table_ref_for(checked), id)?);
             self.local_check = false;
         }
         self.definer = outer;
-        Ok(Some(WriteFilter { view: TableName::from_table(view), checks, is_partition_list: false }))
+        Ok(Some(WriteTargetChecks { view: TableName::from_table(view), checks, is_partition_list: false }))
     }
 
     /// Plans the check that a modified row belongs to one of the listed partitions.
@@ -281,19 +289,20 @@ impl Binder<'_> {
         &mut self,
         table: &TableDef,
         partitions: &[String],
-    ) -> SqlResult<Option<WriteFilter>> {
+    ) -> SqlResult<Option<WriteTargetChecks>> {
         if partitions.is_empty() {
             return Ok(None);
         }
         let name = QualifiedName { database: Some(table.database.clone()), name: table.name.clone() };
         let some = TableRef::Table { name, alias: None, partitions: partitions.to_vec(), hints: Vec::new() };
-        let checks = self.plan_row_visibility_check(&some, table.id)?.into_iter().collect();
-        Ok(Some(WriteFilter { view: TableName::from_table(table), checks, is_partition_list: true }))
+        let checks = self.plan_row_in_view_check(&some, table.id)?.into_iter().collect();
+        Ok(Some(WriteTargetChecks { view: TableName::from_table(table), checks, is_partition_list: true }))
     }
 
-    /// Plans a query that returns a row if `table_ref` exposes the row of table `id` whose key is
-    /// [`Bind::Old`] 0.
-    fn plan_row_visibility_check(&mut self, table_ref: &TableRef, id: u32) -> SqlResult<Option<Query>> {
+    /// Plans a query that tests whether a modified row is visible through `table_ref`, such as a view. The
+    /// query returns a row if so. The modified row belongs to table `id`, and its key is passed as
+    /// `BindSource::Old(0)`.
+    fn plan_row_in_view_check(&mut self, table_ref: &TableRef, id: u32) -> SqlResult<Option<Query>> {
         let tables = std::mem::take(&mut self.tables);
         let accesses = std::mem::replace(&mut self.accesses, AccessSet::muted());
         self.scopes.push(Scope { all_are_targets: true, ..Scope::new() });
@@ -354,7 +363,7 @@ impl Binder<'_> {
             }
             let assigned = self.bind_value_for_type(expr, ty)?;
             if named {
-                // Later values in the row may reference this column.
+                // Later expressions in the same VALUES row may reference the value assigned to this column.
                 self.scope_mut().tables[0].columns[column].sql = assigned.as_stored_in_column(ty);
             }
             if let Some(value) = assigned.literal_value() {
@@ -373,7 +382,8 @@ impl Binder<'_> {
         Ok(InsertRow { cells, expressions })
     }
 
-    /// Binds a literal or parameter directly, bypassing SQLite. Most inserted values are of this kind.
+    /// Binds an inserted literal or parameter directly, so that SQLite need not evaluate it. Most inserted
+    /// values are of this kind.
     fn bind_without_evaluation(&self, kind: &ExprKind, ty: &ColumnType) -> Option<BindSource> {
         if let Some(field) = self.load_data_field_index(kind) {
             return Some(BindSource::Parameter(field));
@@ -432,7 +442,7 @@ impl Binder<'_> {
         table: &Arc<TableDef>,
         columns: &[usize],
         selected: Vec<(Expr, ColumnType)>,
-    ) -> SqlResult<Option<Box<OnDuplicate>>> {
+    ) -> SqlResult<Option<Box<OnDuplicateKeyUpdate>>> {
         if insert.on_duplicate.is_empty() {
             return Ok(None);
         }
@@ -482,7 +492,7 @@ impl Binder<'_> {
             metas.push(ColumnMeta::expression("1", ColumnType::BIGINT));
         }
         let values = self.finish_query(&sql!("SELECT {}", Sql::join(list, ",")), metas);
-        Ok(Some(Box::new(OnDuplicate { columns: ordinals, values })))
+        Ok(Some(Box::new(OnDuplicateKeyUpdate { columns: ordinals, values })))
     }
 
     /// Records the target tables bound so far, so that later subqueries are not allowed to read them.
@@ -524,7 +534,8 @@ impl Binder<'_> {
         if !rows.assigns_variables || rows.order_by.is_empty() {
             return Ok(sql!("{}{}", sql, limit.clause()));
         }
-        // There is only one table. Pass its row key through the subquery as a hidden column.
+        // A statement with ORDER BY has only one table. Pass its row key through the sorting subquery as a
+        // hidden column.
         if let Some(table) = self.scope_mut().tables.first_mut() {
             let key = table.bases.first().map(|base| base.key.clone()).unwrap_or_default();
             let column = ScopeColumn::new("", row_key_meta().ty, key, ColumnOrigin::Computed);
@@ -586,7 +597,7 @@ impl Binder<'_> {
                     )));
                 }
             };
-            // The multi-table form also needs SELECT.
+            // A multi-table DELETE also needs the SELECT privilege.
             self.accesses.record_delete(scope_table.source.as_ref(), !names.is_empty());
             targets.push(DeleteTarget { table, key: list.len(), write_filter: None });
             list.push(key);
@@ -598,7 +609,8 @@ impl Binder<'_> {
         for (target, at) in targets.iter_mut().zip(changed) {
             // CHECK OPTION does not apply to deleted rows.
             let view_checks = self.plan_view_checks(&scope, at, 0)?;
-            target.write_filter = view_checks.map(|through| WriteFilter { checks: Vec::new(), ..through });
+            target.write_filter =
+                view_checks.map(|through| WriteTargetChecks { checks: Vec::new(), ..through });
         }
         Ok(Statement::Delete(Delete { select, targets, ignore: rows.ignore }))
     }

@@ -1,4 +1,4 @@
-//! Binds syntax tree expressions to typed expressions.
+//! Binding of expressions: converts syntax tree nodes into expressions with a MySQL type and SQLite SQL.
 
 pub(crate) mod aggregates;
 mod casts;
@@ -55,8 +55,8 @@ impl Binder<'_> {
         if let Some(column) = self.functional_index_column(expr) {
             return Ok(column);
         }
-        // A term that this ROLLUP level still groups by keeps its value, even if it contains rolled-up
-        // columns.
+        // An expression that the current ROLLUP level groups by keeps its value, even if it contains columns
+        // that this level sets to NULL.
         let is_grouping_term = self.rollup.as_ref().is_some_and(|rolled| rolled.grouped.contains(expr));
         let rolled = if is_grouping_term { self.rollup.take() } else { None };
         let operands = std::mem::take(&mut self.operands);
@@ -74,7 +74,8 @@ impl Binder<'_> {
         );
         value.constant = result_types::is_constant(expr, &own_operands);
         self.operands.push(value.operand_properties());
-        // Some operands are emitted twice, so nesting can make the SQL grow exponentially.
+        // Some operators repeat an operand in the generated SQL, so nested expressions can make the SQL grow
+        // exponentially.
         if value.sql().estimated_len() > SQL_BYTES_MAX {
             return Err(SqlError::nested_too_deeply());
         }
@@ -230,10 +231,11 @@ impl Binder<'_> {
         let [column] = selected.columns.as_slice() else { return Err(SqlError::operand_columns(1)) };
         let sql = match returns_at_most_one_row(query, selected.single_row) {
             true => sql!("({})", selected.sql),
-            // SQLite would silently use the first row, whereas MySQL raises an error.
+            // If a scalar subquery returns several rows, SQLite silently uses the first, whereas MySQL raises
+            // an error.
             false => sql!("(SELECT only_row(c0) FROM ({}))", selected.sql),
         };
-        // A subquery without FROM behaves like its select item.
+        // A scalar subquery without FROM is treated like the expression that it selects.
         let bare = matches!(&query.body, QueryBody::Select(select) if select.from.is_none());
         let mut value =
             TypedExpr::from_node(TypedNode::Subquery { sql, reads_tables: !bare }, column.ty.clone());
@@ -282,7 +284,7 @@ impl Binder<'_> {
         }
     }
 
-    /// Binds the condition of IF or CASE, where JSON is converted to a number first.
+    /// Binds the condition of IF or CASE. A JSON value is converted to a number before it is tested.
     pub(crate) fn bind_branch_condition(&mut self, expr: &Expr) -> SqlResult<Sql> {
         if let Some(found) = self.bind_match_condition(expr)? {
             return Ok(found);
@@ -323,7 +325,8 @@ impl Binder<'_> {
         self.cacheable = false;
         let sql = sql!("user_variable({}{})", quote_text(name), self.record_variable_use(name));
         if self.ctx.session.decimal_variables.contains(name) {
-            // The type is the widest DECIMAL, but the value is displayed with its own scale.
+            // A decimal user variable has the widest DECIMAL type, but is displayed with the scale of its
+            // current value.
             return TypedExpr { digits: DecimalScale::Dynamic, ..TypedExpr::new(sql, decimal(65, 30)) };
         }
         let value = self.ctx.session.user_variables.get(name);
@@ -393,8 +396,8 @@ impl Binder<'_> {
     }
 }
 
-/// Returns whether a query cannot return several rows. `select` is whether its SELECT is known to return one
-/// row.
+/// Returns whether a query returns at most one row. `select` is true if that is already known of the SELECT
+/// inside the query.
 fn returns_at_most_one_row(query: &Query, select: bool) -> bool {
     let limited = |limit: &Limit| matches!(limit.count.kind, ExprKind::Int(0 | 1));
     if query.limit.as_ref().is_some_and(limited) {

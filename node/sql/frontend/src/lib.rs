@@ -23,7 +23,7 @@ pub mod system_tables;
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::{Catalog, TableDef};
-use node_sql_catalog::context::{Host, SessionState};
+use node_sql_catalog::context::{SessionHost, SessionState};
 use node_sql_catalog::plan::{Query, Statement, StatementPlan, TableAccess};
 use node_sql_catalog::schema::stored_program::{SqlFragment, StoredProgram};
 use node_sql_parser::stack_guard::with_stack_for_statement;
@@ -49,12 +49,12 @@ pub struct TranslateContext<'a> {
     /// The session's default database and variables.
     pub session: &'a SessionState,
     /// The instance on which the statement runs.
-    pub host: &'a dyn Host,
+    pub host: &'a dyn SessionHost,
     /// Whether this is a stored function or trigger inside a running statement. LOCK TABLES does not restrict
     /// these.
     pub nested: bool,
-    /// Evaluates a single-value SELECT without tables, for constant folding. Returns `None` if it depends on
-    /// more than its parameters.
+    /// Evaluates a single-value SELECT without tables, for constant folding. Returns `None` if the result
+    /// depends on anything other than the given parameter values.
     pub eval_constant: &'a dyn Fn(&str, &[Value]) -> Option<Value>,
     /// The parameter values, if the statement is being translated for specific values.
     pub parameters: &'a [Value],
@@ -119,7 +119,8 @@ fn parse_and_bind_program_statement(
     })
 }
 
-/// Translates an expression over the columns of one row, which is bound as the old row.
+/// Translates an expression over the columns of one row. At execution time, the row's values are passed as
+/// the statement's old row.
 pub fn translate_row_expression(
     text: &str,
     table: &Arc<TableDef>,
@@ -144,7 +145,8 @@ pub fn translate_for_column(
     if let Some(ty) = ty {
         value = value.coerce_for_assignment(ty);
     }
-    // A table created by an earlier release may have an expression that reads other tables.
+    // Check privileges, because a table created by an earlier release may have an expression that reads other
+    // tables.
     binder.authorize_accesses(&Statement::NoOp)?;
     Ok(binder.finish_query(&sql!("SELECT {}", value.sql()), vec![ColumnMeta::expression("", value.ty)]))
 }
@@ -158,7 +160,7 @@ pub fn translate_filtered_scan(
     ctx: &TranslateContext<'_>,
 ) -> SqlResult<Query> {
     let mut binder = binder::Binder::new(ctx, condition);
-    let from = binder.use_table(table, access, "t");
+    let from = binder.register_table_use(table, access, "t");
     let mut scope = scope::Scope::new();
     scope.push(scope::ScopeTable::stored(table, &table.name, "t", false));
     binder.scopes.push(scope);

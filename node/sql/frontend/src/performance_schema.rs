@@ -52,7 +52,7 @@ impl Binder<'_> {
             filter,
             ..Select::default()
         })));
-        self.check_table_visible("UPDATE", "performance_schema", table)?;
+        self.require_any_table_privilege("UPDATE", "performance_schema", table)?;
         let query = Box::new(self.plan_query(&query)?);
         if let Some(defined) = system_tables::table("performance_schema", table) {
             self.accesses.record_table(&defined, TableUsage::Change, self.ctx.session);

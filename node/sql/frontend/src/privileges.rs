@@ -152,7 +152,12 @@ impl Binder<'_> {
 
     /// Rejects a table on which the account has no privilege, before another error can reveal its columns or
     /// whether it exists.
-    pub(crate) fn check_table_visible(&self, command: &str, database: &str, table: &str) -> SqlResult<()> {
+    pub(crate) fn require_any_table_privilege(
+        &self,
+        command: &str,
+        database: &str,
+        table: &str,
+    ) -> SqlResult<()> {
         if self.view_depth > 0 || self.accesses.is_muted() || self.is_temporary(database, table) {
             return Ok(());
         }

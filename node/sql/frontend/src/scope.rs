@@ -14,8 +14,8 @@ use crate::expression::type_rules::max_char_length;
 use crate::expression::typed_expr::{TypedExpr, TypedNode, column_coercibility};
 use crate::query::select::ColumnDependencies;
 
-/// A stored table that can be modified through a table in scope: the table itself, or one that underlies a
-/// view.
+/// A stored table that DML can modify through a table in the FROM clause: either that table itself or, for a
+/// view, one of its underlying tables.
 #[derive(Clone, Debug)]
 pub(crate) struct BaseTable {
     pub table: Arc<TableDef>,
@@ -44,9 +44,9 @@ pub(crate) struct ScopeColumn {
     /// Whether the column is omitted from `*`.
     pub(crate) invisible: bool,
     pub(crate) coercibility: Coercibility,
-    /// See [`ColumnMeta::stored_type`].
+    /// The type that the column gets in a created table or view, if it differs from `ty`.
     pub(crate) stored_type: Option<ColumnType>,
-    /// See [`ColumnMeta::length`].
+    /// The maximum length of an integer column in characters, if it is less than the type implies.
     pub(crate) length: Option<u32>,
     /// For a view column that maps directly to a table column: the protocol flags of that column.
     pub(crate) origin_flags: Option<u16>,
@@ -121,7 +121,8 @@ impl ScopeTable {
         let columns = table.columns.iter().enumerate().map(|(ordinal, column)| ScopeColumn {
             nullable: column.nullable,
             invisible: column.invisible,
-            // Columns of system tables have a different character set in MySQL, so make them coercible.
+            // String columns of system tables have a different character set in MySQL, so give them a weak
+            // coercibility that avoids collation conflicts.
             coercibility: if table.id == 0 { Coercibility::Sysconst } else { Coercibility::Implicit },
             base: (table.id != 0).then_some((0, ordinal)),
             ..ScopeColumn::new(
@@ -164,8 +165,8 @@ impl ScopeTable {
             ..TypedExpr::from_node(node, column.ty.clone()).with_coercibility(column.coercibility)
         }
     }
-    /// Sets the origin of a derived table's or view's column in the result metadata. Clients use a view's key
-    /// flags to edit its rows.
+    /// Sets the source table and column that clients see in the result metadata of a derived table's or
+    /// view's column. Clients use a view's key flags to edit its rows.
     pub(crate) fn set_origin_metadata(&self, ordinal: usize, meta: &mut ColumnMeta) {
         let column = &self.columns[ordinal];
         if !meta.table.is_empty() {
@@ -201,7 +202,7 @@ impl ScopeTable {
             nullable: meta.flags & flags::NOT_NULL == 0,
             coercibility: column_coercibility(meta),
             stored_type: meta.stored_type.clone(),
-            // For other types, the length follows from the column type.
+            // Keep the length only for an INT column. For other types, it follows from the column type.
             length: meta.length.filter(|_| meta.stored_type == Some(ColumnType::INT)),
             ..ScopeColumn::new(&meta.name, meta.ty.clone(), sql!("{}.c{}", sql, n), ColumnOrigin::Derived)
         });

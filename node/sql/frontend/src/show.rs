@@ -14,7 +14,7 @@ impl Binder<'_> {
     pub(crate) fn bind_show(&mut self, show: ShowStatement) -> SqlResult<Statement> {
         let pattern = show.like.as_ref().map_or(String::new(), |like| format!(" ({like})"));
         let (mut sql, like) = match show.kind {
-            ShowKind::Computed(show) => return self.finish_preplanned(Statement::Show(show)),
+            ShowKind::Computed(show) => return self.finish_parser_built_plan(Statement::Show(show)),
             ShowKind::BinaryLogs => return Err(SqlError::no_binary_logging()),
             ShowKind::CreateTable(name, view) => {
                 self.check_table_lock(&name, &name.name, false)?;

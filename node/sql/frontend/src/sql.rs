@@ -114,7 +114,7 @@ impl Sql {
     pub(crate) fn collation(name: &'static str) -> Self {
         SqlTree { parts: vec![SqlPart::Collate(name)], bytes: name.len() + 9, has_collate: true }.finish()
     }
-    /// Marks the SQL as using `text` as a number although it is not a valid one.
+    /// Records in the fragment that the string literal `text` is used as a number but is not a valid one.
     pub(crate) fn with_invalid_number(self, text: &str) -> Self {
         let mut tree = SqlTree { parts: vec![SqlPart::InvalidNumber(text.into())], ..SqlTree::default() };
         tree.push_sql(self);
@@ -179,8 +179,8 @@ pub(crate) struct RenderedSql {
 struct SqlRenderer {
     output: RenderedSql,
     parameters_max: usize,
-    /// The bind index of each constant. The next fields hold those of client parameters, and of the few
-    /// remaining binds.
+    /// The bind parameter index of each constant. `parameters` and `others` hold the indexes of the client's
+    /// `?` parameters and of all other bound values.
     constants: HashMap<*const BindSource, usize>,
     parameters: HashMap<usize, usize>,
     others: Vec<usize>,

@@ -86,10 +86,10 @@ impl Binder<'_> {
             Ast::TableMaintenance { operation, tables, partitions } => {
                 self.bind_table_maintenance(&operation, &tables, partitions.as_deref())?
             }
-            Ast::Preplanned(ready) => self.finish_preplanned(*ready)?,
+            Ast::Preplanned(ready) => self.finish_parser_built_plan(*ready)?,
             Ast::Grant { privileges, routine, on, accounts, grant_option: option, revoke } => {
                 let grants = self.resolve_grants(privileges, routine, &on, option)?;
-                self.finish_preplanned(Statement::Ddl(Ddl::Accounts(match revoke {
+                self.finish_parser_built_plan(Statement::Ddl(Ddl::Accounts(match revoke {
                     true => AccountChange::Revoke { grants, from: accounts },
                     false => AccountChange::Grant { grants, to: accounts },
                 })))?
@@ -138,9 +138,9 @@ impl Binder<'_> {
 
     /// Completes a plan built by the parser: fills in the session's database and account, and checks
     /// privileges.
-    pub(super) fn finish_preplanned(&mut self, mut planned: Statement) -> SqlResult<Statement> {
+    pub(super) fn finish_parser_built_plan(&mut self, mut planned: Statement) -> SqlResult<Statement> {
         self.fill_session_defaults(&mut planned)?;
-        self.authorize_preplanned(&planned)?;
+        self.authorize_parser_built_plan(&planned)?;
         Ok(match &mut planned {
             Statement::Show(Show::CreateDatabase { name, .. }) => {
                 *name = self.require_database(name)?.name;
@@ -181,7 +181,8 @@ impl Binder<'_> {
                 if let AccountChange::DefaultRoles { roles: RoleSelection::Default, .. } = change {
                     return Err(SqlError::syntax("DEFAULT", 1));
                 }
-                // In a definer's program, `ALTER USER USER()` must not change the definer's password.
+                // In a stored program that runs with its definer's privileges, `ALTER USER USER()` must not
+                // change the definer's password.
                 let session = self.ctx.session;
                 let login = session.login.as_ref().filter(|_| matches!(change, AccountChange::Alter { .. }));
                 self.cacheable = false;
@@ -198,7 +199,7 @@ impl Binder<'_> {
 
     /// Binds a top-level SELECT, with or without INTO.
     fn bind_select_statement(&mut self, mut query: AstQuery) -> SqlResult<Statement> {
-        let page = self.extract_page(&mut query);
+        let page = self.extract_calc_found_rows_limit(&mut query);
         let variables = &self.ctx.session.variables;
         let limited = variables.get_int("sql_big_selects") == 0;
         let examined_max = limited.then(|| variables.get_int("max_join_size").unsigned_abs());
@@ -224,7 +225,8 @@ impl Binder<'_> {
         let is_system_table = self.resolve_table(table)?.id == 0;
         let changes = |action: &AlterAction| !matches!(action, AlterAction::NoOp);
         Ok(match self.bind_alter_table(table, items)? {
-            // Dumps of all databases run DISABLE KEYS on system tables.
+            // Ignore an ALTER TABLE that changes nothing in a system table, because the output of `mysqldump
+            // --all-databases` runs DISABLE KEYS on system tables.
             Ddl::Alter { actions, .. } if is_system_table && !actions.iter().any(changes) => Statement::NoOp,
             ddl => Statement::Ddl(ddl),
         })
@@ -338,9 +340,9 @@ impl Binder<'_> {
         }
     }
 
-    /// Moves the LIMIT of a SQL_CALC_FOUND_ROWS query into a page that the executor applies. A query without
-    /// LIMIT gets one from `sql_select_limit`.
-    fn extract_page(&mut self, query: &mut AstQuery) -> Option<ResultPage> {
+    /// Removes the LIMIT from a SQL_CALC_FOUND_ROWS query and returns it, so that the executor can count all
+    /// rows before applying it. Any query without LIMIT gets one from `sql_select_limit`.
+    fn extract_calc_found_rows_limit(&mut self, query: &mut AstQuery) -> Option<ResultPage> {
         let Some(limit) = &query.limit else {
             let select_limit = self.ctx.session.variables.get_int("sql_select_limit");
             if select_limit < i64::MAX {
@@ -423,7 +425,8 @@ impl Binder<'_> {
                 SetItem::Names { charset: spec.charset, collation: spec.collation, literals }
             }
             SetAssignment::User(name, value) => {
-                // For a user variable, a bare word is a column or local variable, not a string.
+                // In an assignment to a user variable, an unquoted word is a column or local variable, not a
+                // string.
                 let word = matches!(value.kind, ExprKind::Column { .. });
                 let value = if word { self.bind_set_expression(value) } else { self.bind_set_value(value) };
                 SetItem::User { name, value: value? }

@@ -100,8 +100,8 @@ pub fn databases() -> impl Iterator<Item = &'static str> {
     SYSTEM_DATABASES.iter().map(|(name, _)| *name)
 }
 
-/// Looks up a system database. Other names do not load the definitions, because every statement looks up its
-/// tables here.
+/// Looks up a system database by name. Every statement calls this, so the system table definitions are loaded
+/// only if the name matches.
 fn database(name: &str) -> Option<&'static SystemDatabase> {
     SYSTEM_DATABASES
         .iter()
@@ -137,8 +137,8 @@ pub fn tables(name: &str) -> &'static [Arc<TableDef>] {
     database(name).map_or(&[], |database| &database.tables[..database.tables.len() - database.hidden_count])
 }
 
-/// Returns whether a system table is a view in MySQL. Its result columns then use the declared names instead
-/// of the spelling in the query.
+/// Returns whether a system table is a view in MySQL. The result columns of such a table are named as
+/// declared, not as they are spelled in the query.
 pub(crate) fn is_view(table: &TableDef) -> bool {
     table.id == 0 && locate(&table.database, &table.name).is_some_and(|(_, view)| view)
 }

@@ -202,7 +202,8 @@ impl Aggregate for BinaryBitAggregate {
     }
 }
 
-/// Variance and standard deviation, in one pass without cancellation (Welford).
+/// The state of the variance and standard deviation aggregates. Uses Welford's one-pass algorithm, which is
+/// numerically stable.
 #[derive(Default)]
 struct Variance {
     count: u64,
@@ -285,11 +286,13 @@ impl Aggregate for ScalarSubquery {
     }
 }
 
-/// `my_group_concat(value, separator, collation)`. A non-empty collation means DISTINCT. Distinct values are
-/// sorted, unless the collation is prefixed with `=`, which keeps the input order.
+/// The state of GROUP_CONCAT, which is called as `my_group_concat(value, separator, collation)`. A non-empty
+/// collation means DISTINCT. Distinct values are sorted, unless the collation is prefixed with `=`, which
+/// keeps the input order.
 #[derive(Default)]
 struct GroupConcat {
-    /// Held as bytes, so that invalid UTF-8 produces a binary result.
+    /// The concatenated values so far. They are kept as bytes, so that invalid UTF-8 produces a binary
+    /// result.
     text: Option<Vec<u8>>,
     distinct_keys: HashSet<Vec<u8>>,
     sorted: BTreeMap<Vec<u8>, Vec<u8>>,

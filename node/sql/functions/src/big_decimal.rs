@@ -7,7 +7,8 @@ use num_bigint::BigInt;
 
 use super::sqlite_binding::{EarlyExit, FunctionResult};
 
-/// MySQL stores nine digits per word, separately on each side of the decimal point.
+/// MySQL's DECIMAL format stores nine digits in each 32-bit word, with separate words for the integer part
+/// and the fraction.
 const DIGITS_PER_WORD: usize = 9;
 const MAX_WORDS: usize = 9;
 

@@ -9,7 +9,7 @@ use node_sql_types::temporal::{
 use node_sql_types::types::Value;
 
 use super::clock::session_locale_names;
-use super::date::{day_number, is_canonical_time, read_datetime, read_datetime_allow_zeros, read_time};
+use super::date::{days_since_epoch, is_canonical_time, read_datetime, read_datetime_allow_zeros, read_time};
 use super::signature::{BuiltinFunction, function};
 use super::sqlite_binding::{Args, EarlyExit, FunctionResult, ScalarFn};
 
@@ -43,7 +43,9 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         Ok(i64::from(read_datetime_allow_zeros(args, 0, ctx)?.month.div_ceil(3)).into())
     }),
     function("second(time) int? 3", |args, ctx| map_time(args, ctx, |t| t / 1_000_000 % 60)),
-    function("to_days(date) int? 8", |args, ctx| map_date(args, ctx, |d| day_number(d) + DAYS_BEFORE_1970)),
+    function("to_days(date) int? 8", |args, ctx| {
+        map_date(args, ctx, |d| days_since_epoch(d) + DAYS_BEFORE_1970)
+    }),
     function("to_seconds(date) int?", |args, ctx| {
         map_date(args, ctx, |d| d.to_micros().div_euclid(1_000_000) + DAYS_BEFORE_1970 * 86_400)
     }),
@@ -69,10 +71,10 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     }),
 ];
 
-/// Internal SQL functions that the translator emits.
+/// Internal SQL functions that appear only in generated SQLite queries.
 pub(super) const HELPERS: &[(&str, ScalarFn)] = &[("my_extract", extract)];
 
-/// TO_DAYS('1970-01-01').
+/// The day number of 1970-01-01, as returned by MySQL's TO_DAYS.
 const DAYS_BEFORE_1970: i64 = 719_528;
 
 /// Returns a month's name, or an empty string for month 0.
@@ -95,11 +97,11 @@ fn map_time(args: &Args<'_>, ctx: &SessionContext, get: fn(i64) -> i64) -> Funct
 /// Returns the day of the week, with Monday as 0.
 pub(super) fn weekday(at: DateTime) -> usize {
     // 1970-01-01 was a Thursday.
-    (day_number(at) + 3).rem_euclid(7) as usize
+    (days_since_epoch(at) + 3).rem_euclid(7) as usize
 }
 
 pub(super) fn day_of_year(at: DateTime) -> i64 {
-    day_number(at) - days_from_civil(i64::from(at.year), 1, 1) + 1
+    days_since_epoch(at) - days_from_civil(i64::from(at.year), 1, 1) + 1
 }
 
 /// Returns the year and week number in one of WEEK()'s eight modes. Odd modes start weeks on Monday, and
@@ -108,7 +110,7 @@ pub(super) fn day_of_year(at: DateTime) -> i64 {
 pub(super) fn year_and_week(at: DateTime, mode: i64) -> (i64, i64) {
     let (monday, from_one) = (mode & 1 != 0, mode & 2 != 0);
     let four_days = monday != (mode & 4 != 0);
-    let day = day_number(at);
+    let day = days_since_epoch(at);
     let begins = |year: i64| {
         let first = days_from_civil(year, 1, 1);
         let into_week = (first + if monday { 3 } else { 4 }).rem_euclid(7);
@@ -126,7 +128,8 @@ pub(super) fn year_and_week(at: DateTime, mode: i64) -> (i64, i64) {
     }
 }
 
-/// `my_extract(unit, value)`. For a composite unit, the digits of its parts are concatenated.
+/// Implements EXTRACT as the SQL function `my_extract(unit, value)`. For a composite unit such as DAY_HOUR,
+/// the digits of its parts are concatenated.
 fn extract(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let unit = args.text(0)?;
     let starts_with_date_part =

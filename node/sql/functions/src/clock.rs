@@ -19,7 +19,8 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("my_utc_timestamp", |args, ctx| datetime_result(utc_now(ctx), precision_arg(args, 0))),
 ];
 
-/// Truncates rather than rounds, so that the result is never in the future.
+/// Truncates a datetime to `fsp` fractional digits. It is not rounded, so that the current time is never
+/// reported as a future time.
 fn truncate_to_precision(mut at: DateTime, fsp: u8) -> DateTime {
     let unit = 10_u32.pow(6 - u32::from(fsp));
     at.micros = at.micros / unit * unit;

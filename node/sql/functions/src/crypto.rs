@@ -20,7 +20,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
             return Err(EarlyExit::Null);
         }
         cipher.apply(&mut plain, true);
-        // A wrong key shows up as invalid padding.
+        // Decrypting with a wrong key is detected by the invalid padding that results.
         let padding = usize::from(plain.last().copied().unwrap_or(0));
         let end = plain.len().checked_sub(padding).filter(|_| (1..=AES_BLOCK_BYTES).contains(&padding));
         let valid = end.is_some_and(|end| plain[end..].iter().all(|byte| usize::from(*byte) == padding));

@@ -35,7 +35,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     }),
 ];
 
-/// Internal SQL functions that the translator emits.
+/// Internal date and time functions that the MySQL-to-SQLite translator calls in the SQL that it generates.
 pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("add_time", add_time),
     ("convert_tz", convert_tz),
@@ -53,7 +53,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("date_operand", |args, ctx| {
         // Converts a value for comparison with a DATE. Midnight becomes a plain date, so that an index can be
         // used.
-        comparison_operand(args, ctx, "DATE", |d| {
+        date_comparison_operand(args, ctx, "DATE", |d| {
             if d.time_micros() == 0 { d.format_date() } else { d.format(6) }
         })
     }),
@@ -62,9 +62,10 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         // lose digits.
         let fsp = precision_arg(args, 1);
         let fits = |d: DateTime| d.round(fsp).micros == d.micros;
-        comparison_operand(args, ctx, "DATETIME", |d| d.format(if fits(d) { fsp } else { 6 }))
+        date_comparison_operand(args, ctx, "DATETIME", |d| d.format(if fits(d) { fsp } else { 6 }))
     }),
-    // Converts a value used together with a date. An invalid string becomes the zero date.
+    // Converts a value to a datetime, for an expression that combines it with a date. An invalid string
+    // becomes the zero date.
     ("datetime_or_zero", |args, ctx| {
         args.text(0)?;
         Ok(read_datetime_for_result(args, ctx).unwrap_or_default().format(6).into())
@@ -73,20 +74,20 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     // Like `extreme_date`, but returns a number, or 0 if the result is not a date.
     ("extreme_date_number", |args, ctx| {
         let digits = |date: String| date.replace(|c: char| !c.is_ascii_digit() && c != '.', "");
-        Ok(find_extreme_date(&extreme_operands(args)?, args, ctx)
+        Ok(greatest_or_least_date(&greatest_least_operands(args)?, args, ctx)
             .map_or(0.0, |date| leading_double(&digits(date)))
             .into())
     }),
     ("from_unixtime", from_unixtime),
     ("maketime", maketime),
     ("my_date_add", date_add),
-    // Converts a decimal for a date column. Without a fraction it becomes an integer.
+    // Converts a decimal so that it can be read as a date. A decimal without a fraction becomes an integer.
     ("whole_number", |args, _| {
         let text = args.text(0)?;
         let (integer_part, fraction) = text.split_once('.').unwrap_or((&text, ""));
         Ok(match integer_part.parse() {
             Ok(number) if fraction.bytes().all(|digit| digit == b'0') => Value::Int(number),
-            // A fraction is valid only if the number includes seconds.
+            // A number that is read as a date may have a fraction only if its digits include the seconds.
             Ok(0..=99_999_999) => leading_double(&text).into(),
             _ => text.into_owned().into(),
         })
@@ -125,7 +126,8 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
             _ => Value::Null,
         })
     }),
-    // Converts a value used together with a time. An invalid string becomes zero.
+    // Converts a value to a TIME, for an expression that combines it with a TIME. An invalid string becomes
+    // 00:00:00.
     ("time_or_zero", |args, ctx| {
         args.text(0)?;
         time_value(read_time(args, 0, ctx).unwrap_or_default(), precision_arg(args, 1))
@@ -173,8 +175,8 @@ fn value_or_warn<T>(
     read.map(|begin| begin.value).ok_or(EarlyExit::Null)
 }
 
-/// Returns an argument as a datetime string. Any UTC offset is converted to the session time zone, and
-/// numbers are padded to date length.
+/// Returns an argument as a datetime string. A value with a UTC offset is converted to the session time zone,
+/// and a number is padded with zeros to the length of a date.
 fn datetime_arg_text<'a>(args: &Args<'a>, at: usize, ctx: &SessionContext) -> FunctionResult<Cow<'a, str>> {
     match args.get(at) {
         Cell::Int(number) => Ok(Cow::Owned(pad_date_number(number))),
@@ -182,7 +184,7 @@ fn datetime_arg_text<'a>(args: &Args<'a>, at: usize, ctx: &SessionContext) -> Fu
     }
 }
 
-/// Reads a date with or without a time.
+/// Reads an argument as a date, with or without a time of day.
 pub(super) fn read_datetime(args: &Args<'_>, at: usize, ctx: &SessionContext) -> FunctionResult<DateTime> {
     let text = datetime_arg_text(args, at, ctx)?;
     let read = value_or_warn(parse_datetime_prefix(&text), "datetime", &args.text(at)?, ctx)?;
@@ -194,7 +196,8 @@ pub(super) fn read_datetime(args: &Args<'_>, at: usize, ctx: &SessionContext) ->
     Ok(read)
 }
 
-/// Like `read_datetime`, but accepts zero parts, for functions that only extract parts of a date.
+/// Like `read_datetime`, but accepts a zero year, month or day, for functions that only extract parts of a
+/// date.
 pub(super) fn read_datetime_allow_zeros(
     args: &Args<'_>,
     at: usize,
@@ -206,7 +209,8 @@ pub(super) fn read_datetime_allow_zeros(
     }
 }
 
-/// Reads a date that will be returned to the client. Zero parts are accepted only if `sql_mode` allows them.
+/// Reads a date that will be returned to the client. A zero year, month or day is accepted only if `sql_mode`
+/// allows it.
 fn read_datetime_for_result(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult<DateTime> {
     let text = match args.get(0) {
         Cell::Int(number @ 1..) => Cow::Owned(pad_date_number(number)),
@@ -229,7 +233,7 @@ fn read_datetime_for_result(args: &Args<'_>, ctx: &SessionContext) -> FunctionRe
 /// Reads a time of day or a duration, in microseconds.
 pub(super) fn read_time(args: &Args<'_>, at: usize, ctx: &SessionContext) -> FunctionResult<i64> {
     let text = match args.get(at) {
-        // The number has more digits than any datetime.
+        // The result is NULL, because the number has more digits than any datetime.
         Cell::Double(number) if number.abs() >= 1e14 => return Err(EarlyExit::Null),
         Cell::Double(number) => Cow::Owned(number.to_string()),
         _ => apply_utc_offset(args.text(at)?, || session_zone(ctx)),
@@ -251,7 +255,7 @@ fn time_value(micros: i64, fsp: u8) -> FunctionResult {
     Ok(format_time(micros.clamp(-MAX_TIME_MICROS, MAX_TIME_MICROS), fsp).into())
 }
 
-fn comparison_operand(
+fn date_comparison_operand(
     args: &Args<'_>,
     ctx: &SessionContext,
     kind: &str,
@@ -312,7 +316,8 @@ fn interval_from_arg(amount: Cell<'_>, unit: &str) -> Option<Interval> {
     Some(Interval { months: count.checked_mul(one.months)?, micros: count.checked_mul(one.micros)? })
 }
 
-/// `my_date_add(base, amount, unit, sign, kind)`, where `kind` is the result type inferred by the translator.
+/// Implements DATE_ADD and DATE_SUB as `my_date_add(base, amount, unit, sign, kind)`, where `kind` is the
+/// result type that was inferred when the statement was translated.
 fn date_add(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let base = apply_utc_offset(args.text(0)?, || session_zone(ctx));
     let (unit, sign, kind) = (args.text(2)?, args.int(3)?, args.text(4)?);
@@ -353,10 +358,11 @@ fn normalize_zero_parts(zero: DateTime) -> Option<DateTime> {
     (zero.year > 0).then(|| DateTime::from_micros(first.to_micros() - before * MICROS_PER_DAY))
 }
 
-/// `add_time(a, b, sign, digits)`.
+/// Implements ADDTIME and SUBTIME as `add_time(a, b, sign, digits)`, where `digits` is the fractional seconds
+/// precision of the result.
 fn add_time(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let (text, sign) = (args.text(0)?, args.int(2)?);
-    // Parse the first argument first, so that it is reported as invalid regardless of the second.
+    // Parse `a` before `b`, so that an invalid `a` is reported whatever the value of `b`.
     let at = match parse_zero_date(&text, AllowedZeroDates::ALL)
         .filter(|_| text.len() > 10 && !is_canonical_time(&text))
     {
@@ -368,7 +374,7 @@ fn add_time(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         return Err(EarlyExit::Null);
     }
     let more = read_time(args, 1, ctx)? * sign;
-    // A NULL precision shows the fraction only if it is nonzero.
+    // If the precision argument is NULL, the result shows fractional seconds only when they are nonzero.
     let fsp = |micros: i64| match args.get(3) {
         Cell::Null if micros % MICROS_PER_SECOND == 0 => 0,
         Cell::Null => 6,
@@ -455,13 +461,14 @@ fn from_unixtime(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     .into())
 }
 
-/// `extreme_date('max' | 'min', digits, collation, a, b, …)`: GREATEST or LEAST where some arguments are
-/// dates. The others are parsed as dates, and invalid ones sort first. If the result would be an invalid one,
-/// all arguments are compared as strings. NULL `digits` selects a DATE result.
+/// Implements GREATEST and LEAST where some arguments are dates, as `extreme_date('max' | 'min', digits,
+/// collation, a, b, …)`. The other arguments are parsed as dates, and invalid dates sort first. If the
+/// winning argument is not a valid date, all arguments are compared as strings instead. The result is a DATE
+/// if the precision `digits` is NULL.
 fn extreme_date(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let greatest = args.text(0)? == "max";
-    let texts = extreme_operands(args)?;
-    if let Some(date) = find_extreme_date(&texts, args, ctx) {
+    let texts = greatest_least_operands(args)?;
+    if let Some(date) = greatest_or_least_date(&texts, args, ctx) {
         return Ok(date.into());
     }
     let collation = args.text(2)?;
@@ -470,12 +477,12 @@ fn extreme_date(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     Ok(found.map(|(_, text)| text.into_owned()).into())
 }
 
-fn extreme_operands<'a>(args: &Args<'a>) -> FunctionResult<Vec<Cow<'a, str>>> {
+fn greatest_least_operands<'a>(args: &Args<'a>) -> FunctionResult<Vec<Cow<'a, str>>> {
     (3..args.len()).map(|at| args.text(at)).collect()
 }
 
 /// Returns the greatest or least argument, or `None` if that argument is not a valid date.
-fn find_extreme_date(texts: &[Cow<'_, str>], args: &Args<'_>, ctx: &SessionContext) -> Option<String> {
+fn greatest_or_least_date(texts: &[Cow<'_, str>], args: &Args<'_>, ctx: &SessionContext) -> Option<String> {
     let kind = if args.get(1) == Cell::Null { "date" } else { "datetime" };
     let dates = texts.iter().map(|text| {
         let integer_part = parse_datetime_prefix(text).map(|begin| begin.value);
@@ -511,7 +518,7 @@ fn convert_tz(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
 }
 
 /// Returns the number of days since 1970-01-01.
-pub(super) fn day_number(at: DateTime) -> i64 {
+pub(super) fn days_since_epoch(at: DateTime) -> i64 {
     days_from_civil(i64::from(at.year), at.month, at.day)
 }
 

@@ -38,7 +38,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("time_format(time, text) text? 255", time_format).length(max_formatted_length),
 ];
 
-/// Internal SQL functions that the translator emits.
+/// Internal date formatting functions that the MySQL-to-SQLite translator calls in the SQL that it generates.
 pub(super) const HELPERS: &[(&str, ScalarFn)] =
     &[("get_format", get_format), ("my_str_to_date", str_to_date)];
 
@@ -66,7 +66,7 @@ pub fn max_formatted_length(operands: &Operands<'_>) -> Option<u64> {
     Some(length)
 }
 
-/// Units and their sizes, largest first.
+/// Units of data size and the number of bytes in each, largest first.
 const BYTE_UNITS: [(&str, f64); 6] = [
     ("EiB", (1_u64 << 60) as f64),
     ("PiB", (1_u64 << 50) as f64),
@@ -100,8 +100,8 @@ fn time_format(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     .into())
 }
 
-/// Expands a format string after `sign`. Specifiers that `date_specifier` does not handle are treated as time
-/// specifiers.
+/// Expands a date or time format string, and prefixes the result with `sign`. Specifiers that
+/// `date_specifier` does not handle are treated as time specifiers.
 fn expand_format(
     sign: &str,
     format: &str,
@@ -213,7 +213,7 @@ struct DateFormatParser {
     weekday: Option<u32>,
 }
 
-/// A week number and the convention of its specifier.
+/// A week number that STR_TO_DATE has parsed, and the week numbering rules of its format specifier.
 #[derive(Clone, Copy)]
 struct ParsedWeek {
     number: u32,
@@ -231,7 +231,7 @@ fn take_number(text: &mut &str, max_digits: usize) -> Option<u32> {
     digits.parse().ok()
 }
 
-/// Consumes one of the names, case-insensitively, and returns its index.
+/// Consumes one of `names` from the start of `text`, ignoring case, and returns its index in `names`.
 fn take_name(text: &mut &str, names: &[&str]) -> Option<usize> {
     let begins = |name: &&str| text.get(..name.len()).is_some_and(|begin| begin.eq_ignore_ascii_case(name));
     let found = names.iter().position(begins)?;
@@ -336,8 +336,8 @@ impl DateFormatParser {
         };
         let first = DateTime { year, month: 1, day: 1, ..DateTime::default() };
         let begin = (weekday(first) as i64 + i64::from(week.from_sunday)) % 7;
-        // Week 1 contains the first Sunday or, for Monday-based weeks, is the first with most of its days in
-        // the year.
+        // If weeks start on Sunday, week 1 contains the year's first Sunday. If they start on Monday, week 1
+        // is the first week that has most of its days in the year.
         let starts_in_week_one = if week.from_sunday { begin == 0 } else { begin <= 3 };
         let within = (i64::from(day) + i64::from(week.from_sunday)) % 7;
         let days = days_from_civil(i64::from(year), 1, 1) - begin + if starts_in_week_one { 0 } else { 7 };
@@ -346,7 +346,8 @@ impl DateFormatParser {
     }
 }
 
-/// `my_str_to_date(text, format, 'd' | 't' | 'dt', digits)`.
+/// Implements STR_TO_DATE as `my_str_to_date(text, format, kind, digits)`. `kind` is `d`, `t` or `dt` for a
+/// DATE, TIME or DATETIME result.
 fn str_to_date(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let (text, format, kind) = (args.text(0)?, args.text(1)?, args.text(2)?);
     let mut read = DateFormatParser::default();

@@ -75,16 +75,16 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         Ok(geometry_kind(&geometry_arg(args, 0)?.shape).display_name().into())
     }),
     function("st_dimension(text) int? 10", |args, _| Ok(dimension(&geometry_arg(args, 0)?.shape).into())),
-    function("st_numpoints(text) int? 10", |args, _| Ok((line(args)?.1.len() as i64).into())),
-    function("st_startpoint(text) geometry?", |args, _| nth_part(line(args)?, 1)),
+    function("st_numpoints(text) int? 10", |args, _| Ok((linestring_points(args)?.1.len() as i64).into())),
+    function("st_startpoint(text) geometry?", |args, _| nth_part(linestring_points(args)?, 1)),
     function("st_endpoint(text) geometry?", |args, _| {
-        let line = line(args)?;
+        let line = linestring_points(args)?;
         let last = line.1.len() as i64;
         nth_part(line, last)
     }),
-    function("st_pointn(text, text) geometry?", |args, _| nth_part(line(args)?, args.int(1)?)),
+    function("st_pointn(text, text) geometry?", |args, _| nth_part(linestring_points(args)?, args.int(1)?)),
     function("st_isclosed(text) int? 10", |args, _| {
-        let (_, points) = line(args)?;
+        let (_, points) = linestring_points(args)?;
         Ok((points.first() == points.last()).into())
     }),
     function("st_numgeometries(text) int? 10", |args, _| {
@@ -160,19 +160,23 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("st_isempty(text) int? 10", |args, _| Ok(is_empty(&geometry_arg(args, 0)?.shape).into())),
     function("st_isvalid(text) int? 10", |args, _| Ok(is_valid(&geometry_arg(args, 0)?.shape).into())),
     function("st_contains mbrcontains(text, text) int? 10", |args, _| {
-        relation(args, SpatialRelation::Contains)
+        relation_of_args(args, SpatialRelation::Contains)
     }),
     function("st_within mbrwithin(text, text) int? 10", |args, _| {
-        inverse_relation(args, SpatialRelation::Contains)
+        test_inverse_relation(args, SpatialRelation::Contains)
     }),
     function("st_intersects mbrintersects(text, text) int? 10", |args, _| {
-        relation(args, SpatialRelation::Intersects)
+        relation_of_args(args, SpatialRelation::Intersects)
     }),
     function("st_disjoint mbrdisjoint(text, text) int? 10", |args, _| {
-        relation(args, SpatialRelation::Disjoint)
+        relation_of_args(args, SpatialRelation::Disjoint)
     }),
-    function("st_equals mbrequals(text, text) int? 10", |args, _| relation(args, SpatialRelation::Equals)),
-    function("st_touches mbrtouches(text, text) int? 10", |args, _| relation(args, SpatialRelation::Touches)),
+    function("st_equals mbrequals(text, text) int? 10", |args, _| {
+        relation_of_args(args, SpatialRelation::Equals)
+    }),
+    function("st_touches mbrtouches(text, text) int? 10", |args, _| {
+        relation_of_args(args, SpatialRelation::Touches)
+    }),
     function("st_crosses(text, text) int? 10", |args, _| {
         let (one, other) = geometry_pair(args)?;
         // ST_Crosses is undefined if the first geometry is a polygon or the second is a point.
@@ -182,10 +186,12 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         }
     }),
     function("st_overlaps mbroverlaps(text, text) int? 10", |args, _| {
-        relation(args, SpatialRelation::Overlaps)
+        relation_of_args(args, SpatialRelation::Overlaps)
     }),
-    function("mbrcovers(text, text) int? 10", |args, _| relation(args, SpatialRelation::Covers)),
-    function("mbrcoveredby(text, text) int? 10", |args, _| inverse_relation(args, SpatialRelation::Covers)),
+    function("mbrcovers(text, text) int? 10", |args, _| relation_of_args(args, SpatialRelation::Covers)),
+    function("mbrcoveredby(text, text) int? 10", |args, _| {
+        test_inverse_relation(args, SpatialRelation::Covers)
+    }),
 ];
 
 fn geometry_value(geom: &Geometry) -> Value {
@@ -231,7 +237,8 @@ fn axis_order_arg(args: &Args<'_>, at: usize) -> FunctionResult<AxisOrder> {
     }
 }
 
-/// Builds the geometry type that the function is named after from its arguments.
+/// Implements constructors such as LINESTRING() and POLYGON(), which build a geometry of that type from their
+/// arguments.
 fn construct_geometry(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     args.check_memory_limit(args.string_lengths().sum())?;
     let mut all = Vec::new();
@@ -269,8 +276,8 @@ fn parse_geometry_arg(
     }
 }
 
-/// Gets or sets a point's coordinate. `degrees` requires a geographic SRS, and `second` selects the second
-/// axis in the SRS's order.
+/// Gets or sets a point's coordinate. If `degrees` is set, the spatial reference system must be geographic.
+/// `second` selects that system's second axis instead of its first.
 fn coordinate(args: &Args<'_>, degrees: bool, second: bool) -> FunctionResult {
     let mut geom = geometry_arg(args, 0)?;
     let globe = geom.reference_system()?.ellipsoid.is_some();
@@ -280,7 +287,7 @@ fn coordinate(args: &Args<'_>, degrees: bool, second: bool) -> FunctionResult {
     let Shape::Point(point) = &mut geom.shape else {
         return Err(unexpected_type_error("POINT", &geom.shape, args).into());
     };
-    // In a geographic SRS the first axis is latitude, which is stored as y.
+    // In a geographic spatial reference system, the first axis is latitude, which is stored as y.
     let coordinate = if globe == second { &mut point.0.x } else { &mut point.0.y };
     if args.len() < 2 {
         return Ok((*coordinate).into());
@@ -303,7 +310,7 @@ fn dimension(shape: &Shape) -> i64 {
 type GeometryParts = (u32, Vec<Shape>);
 
 /// Returns the points of a linestring argument, or NULL for any other type.
-fn line(args: &Args<'_>) -> FunctionResult<GeometryParts> {
+fn linestring_points(args: &Args<'_>) -> FunctionResult<GeometryParts> {
     let Geometry { srid, shape: Shape::LineString(line) } = geometry_arg(args, 0)? else {
         return Err(EarlyExit::Null);
     };
@@ -328,7 +335,7 @@ fn collection_members(args: &Args<'_>) -> FunctionResult<GeometryParts> {
     }
 }
 
-/// Returns the component at a 1-based position.
+/// Returns the component of a geometry (a point, ring or member) at a 1-based position.
 fn nth_part((srid, mut parts): GeometryParts, position: i64) -> FunctionResult {
     match usize::try_from(position) {
         Ok(position) if (1..=parts.len()).contains(&position) => {
@@ -364,13 +371,13 @@ fn set_operation(args: &Args<'_>, how: Merge) -> FunctionResult {
 
 /// Tests a spatial relation between two geometries or, for `mbr…` functions, between their bounding
 /// rectangles.
-fn relation(args: &Args<'_>, relation: SpatialRelation) -> FunctionResult {
+fn relation_of_args(args: &Args<'_>, relation: SpatialRelation) -> FunctionResult {
     let (one, other) = geometry_pair(args)?;
     test_relation(args, relation, one.shape, other.shape)
 }
 
-/// Like `relation`, with the arguments swapped.
-fn inverse_relation(args: &Args<'_>, relation: SpatialRelation) -> FunctionResult {
+/// Tests a spatial relation between two geometries, with the two arguments swapped.
+fn test_inverse_relation(args: &Args<'_>, relation: SpatialRelation) -> FunctionResult {
     let (one, other) = geometry_pair(args)?;
     test_relation(args, relation, other.shape, one.shape)
 }

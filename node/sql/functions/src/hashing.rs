@@ -45,7 +45,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         let mut out = ZlibEncoder::new(length.to_le_bytes().to_vec(), Compression::default());
         out.write_all(&bytes).map_err(SqlError::internal)?;
         let mut out = out.finish().map_err(SqlError::internal)?;
-        // Protect a trailing space, which a CHAR column would strip.
+        // Append a dot if the compressed data ends in a space, which a CHAR column would strip.
         if out.last() == Some(&b' ') {
             out.push(b'.');
         }
@@ -78,14 +78,15 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     }),
     function("inet_aton(text) unsigned?", |args, _| {
         let text = args.text(0)?;
-        // Allow any number of leading zeros, and treat an empty part as zero.
+        // An octet of the IPv4 address may have any number of leading zeros, and an empty octet counts as
+        // zero.
         let octet = |part: &str| match part.trim_start_matches('0') {
             "" => Some(0),
             part => octet(part),
         };
         let parts: Option<Vec<u8>> = text.split('.').map(octet).collect();
         let parts = parts.filter(|parts| parts.len() <= 4 && !text.is_empty() && !text.ends_with('.'));
-        // In a short address, the omitted octets come before the last one.
+        // In an IPv4 address with fewer than four octets, the omitted octets come before the last one.
         let (last, first) = parts.as_deref().and_then(<[u8]>::split_last).ok_or(EarlyExit::Null)?;
         let mut octets = [0, 0, 0, *last];
         octets[..first.len()].copy_from_slice(first);
@@ -177,7 +178,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     }),
 ];
 
-/// Internal SQL functions that the translator emits.
+/// Internal UUID functions that the MySQL-to-SQLite translator calls in the SQL that it generates.
 pub(super) const HELPERS: &[(&str, ScalarFn)] = &[("uuid_to_bin", |args, _| {
     let digits: String = args.text(0)?.chars().filter(char::is_ascii_hexdigit).collect();
     if digits.len() != 32 {
@@ -209,7 +210,7 @@ fn uncompressed_length(compressed: &[u8]) -> Option<u32> {
     (!rest.is_empty()).then(|| u32::from_le_bytes(*length) & 0x3fff_ffff)
 }
 
-/// MySQL ignores trailing bits after the last byte.
+/// A base64 codec that, like MySQL, ignores leftover bits after the last decoded byte.
 const BASE64: GeneralPurpose =
     GeneralPurpose::new(&alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
 

@@ -84,7 +84,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     })
     .length(|it| Some(it.max_chars(0))),
     function("json_valid(text) truth?", |args, _| Ok(Json::parse(&args.text(0)?).is_ok().into())),
-    // `member_of(array, value)`
+    // Implements `value MEMBER OF (array)` as `member_of(array, value)`.
     function("member_of(json, json) truth?", |args, _| {
         let (array, value) = (document(args, 0)?, json_value_arg(args, 1));
         if value.is_null() && !args.is_json(1) {
@@ -95,7 +95,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     }),
 ];
 
-/// Internal SQL functions that the translator emits.
+/// Internal JSON functions that the MySQL-to-SQLite translator calls in the SQL that it generates.
 pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("json_weight", |args, _| Ok(Value::Bytes(json_sort_key(&document(args, 0)?)))),
     // The truth value of a document: true unless it is false or zero.
@@ -106,7 +106,8 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
             _ => true.into(),
         })
     }),
-    // The string through which a document is converted to a number.
+    // Returns a JSON scalar as a string that can then be converted to a number. Null, arrays and objects
+    // yield `0`.
     ("json_scalar", |args, _| {
         Ok(match document(args, 0)? {
             Json::Bool(truth) => u8::from(truth).to_string().into(),
@@ -133,7 +134,7 @@ pub(super) const JSON_RESULT_HELPERS: &[(&str, ScalarFn)] = &[
         Cell::Null => Err(EarlyExit::Null),
         _ => Ok(json_value_arg(args, 0).to_string().into()),
     }),
-    // Packs a row of a LATERAL table. `max_allowed_packet` does not apply.
+    // Packs a row of a LATERAL derived table into a JSON array. `max_allowed_packet` does not limit its size.
     ("json_row", |args, _| Ok(array_of_arguments(args).to_string().into())),
     ("json_truth", |args, _| Ok(if args.int(0)? == 0 { "false" } else { "true" }.into())),
 ];
@@ -174,7 +175,7 @@ fn json_sort_key(document: &Json) -> Vec<u8> {
             out.push(4);
             for item in items {
                 out.push(1);
-                // Escape zero bytes to distinguish them from the terminator.
+                // Escape zero bytes in an element's sort key, because a zero byte terminates the element.
                 json_sort_key(item).iter().for_each(|byte| match byte {
                     0 => out.extend([0, 0xff]),
                     byte => out.push(*byte),
@@ -187,16 +188,18 @@ fn json_sort_key(document: &Json) -> Vec<u8> {
     out
 }
 
-/// Serializes a function's JSON result, subject to `max_allowed_packet`. The result may always be as long as
-/// the longest argument, because MySQL passes documents between functions without serializing them.
+/// Serializes a function's JSON result, subject to `max_allowed_packet`. A result that is no longer than the
+/// longest argument is always allowed, because MySQL passes documents between functions without serializing
+/// them.
 pub(super) fn json_result(args: &Args<'_>, document: &Json) -> FunctionResult {
-    write_limited(args, |out| write!(out, "{document}"))
+    write_with_size_limit(args, |out| write!(out, "{document}"))
 }
 
 /// A string writer that fails at the size limit of [`json_result`].
 pub(super) struct LimitedWriter<'a> {
     text: String,
-    /// Computed lazily, once the text exceeds the minimum packet size.
+    /// The size limit in bytes. It is looked up only once the text exceeds the smallest possible
+    /// `max_allowed_packet`.
     limit: Option<usize>,
     args: &'a Args<'a>,
 }
@@ -215,7 +218,7 @@ impl fmt::Write for LimitedWriter<'_> {
     }
 }
 
-pub(super) fn write_limited(
+pub(super) fn write_with_size_limit(
     args: &Args<'_>,
     write: impl FnOnce(&mut LimitedWriter<'_>) -> fmt::Result,
 ) -> FunctionResult {
@@ -285,7 +288,7 @@ fn json_object(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     json_result(args, &Json::Object(map))
 }
 
-/// One leg of a JSON path.
+/// One leg (step) of a JSON path, such as `.name` or `[3]`.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum PathLeg {
     Member(String),
@@ -301,10 +304,10 @@ pub(super) enum PathLeg {
 }
 
 pub(super) fn parse_path(path: &str) -> SqlResult<Vec<PathLeg>> {
-    read_path(path).ok_or_else(|| SqlError::invalid_json_path(path))
+    try_parse_path(path).ok_or_else(|| SqlError::invalid_json_path(path))
 }
 
-fn read_path(path: &str) -> Option<Vec<PathLeg>> {
+fn try_parse_path(path: &str) -> Option<Vec<PathLeg>> {
     let mut rest = path.trim().strip_prefix('$')?;
     let mut steps = Vec::new();
     while !rest.is_empty() {
@@ -312,15 +315,15 @@ fn read_path(path: &str) -> Option<Vec<PathLeg>> {
         let (step, after) = if let Some(after) = rest.strip_prefix("**") {
             (PathLeg::Descendants, after)
         } else if let Some(after) = rest.strip_prefix('.') {
-            read_member(after.trim_start())?
+            parse_member_leg(after.trim_start())?
         } else {
             let (inside, after) = rest.strip_prefix('[')?.split_once(']')?;
             match (inside.trim(), inside.split_once(" to ")) {
                 ("*", _) => (PathLeg::AnyIndex, after),
                 (_, Some((first, last))) => {
-                    (PathLeg::Range(Box::new([read_index(first)?, read_index(last)?])), after)
+                    (PathLeg::Range(Box::new([parse_array_index(first)?, parse_array_index(last)?])), after)
                 }
-                (one, None) => (read_index(one)?, after),
+                (one, None) => (parse_array_index(one)?, after),
             }
         };
         steps.push(step);
@@ -330,7 +333,7 @@ fn read_path(path: &str) -> Option<Vec<PathLeg>> {
 }
 
 /// Parses `*`, `name` or `"name"`, and returns the remaining input.
-fn read_member(text: &str) -> Option<(PathLeg, &str)> {
+fn parse_member_leg(text: &str) -> Option<(PathLeg, &str)> {
     if let Some(after) = text.strip_prefix('*') {
         return Some((PathLeg::AnyMember, after));
     }
@@ -343,7 +346,7 @@ fn read_member(text: &str) -> Option<(PathLeg, &str)> {
 }
 
 /// Parses an array index: `3`, `last` or `last-3`.
-fn read_index(text: &str) -> Option<PathLeg> {
+fn parse_array_index(text: &str) -> Option<PathLeg> {
     let position = |digits: &str| digits.trim().parse::<u32>().ok().map(|position| position as usize);
     Some(match text.trim().strip_prefix("last") {
         Some("") => PathLeg::FromLast(0),
@@ -363,8 +366,8 @@ impl PathLeg {
     }
 }
 
-/// Returns the values that a path selects, without duplicates. Each leg takes time and memory linear in the
-/// document size, however many `**` precede it.
+/// Returns the values that a JSON path selects, without duplicates. Each leg of the path takes time and
+/// memory linear in the document size, no matter how many `**` wildcards precede that leg.
 pub(super) fn find_by_path<'d>(
     document: &'d Json,
     path: &[PathLeg],
@@ -380,7 +383,8 @@ pub(super) fn find_by_path<'d>(
                 step => push_children(value, step, &mut next),
             }
         }
-        // After `**`, `[0]` reaches a scalar both from its array and from itself.
+        // Remove duplicates: after `**`, the leg `[0]` selects a scalar twice, once as an element of its
+        // array and once as itself.
         if values.len() > 1 && matches!(step, PathLeg::Index(_) | PathLeg::FromLast(_) | PathLeg::Range(_)) {
             next.retain(|value| visited.insert(std::ptr::from_ref(*value)));
         }
@@ -399,7 +403,7 @@ fn push_children<'d>(value: &'d Json, step: &PathLeg, matches: &mut Vec<&'d Json
         (PathLeg::AnyIndex, Json::Array(_)) => matches.extend(items),
         (PathLeg::Range(ends), _) => {
             let [first, last] = &**ends;
-            // A start before the first element is clamped to the first.
+            // A range that starts before the array's first element starts at the first element.
             let first = first.resolve_index(items.len()).unwrap_or(0);
             let last = last.resolve_index(items.len()).map_or(0, |last| (last + 1).min(items.len()));
             matches.extend(items.get(first..last).into_iter().flatten());
@@ -447,7 +451,7 @@ fn json_extract(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     match all.as_slice() {
         [] => Err(EarlyExit::Null),
         [only] if single => json_result(args, only),
-        [first, others @ ..] => write_limited(args, |out| {
+        [first, others @ ..] => write_with_size_limit(args, |out| {
             write!(out, "[{first}")?;
             others.iter().try_for_each(|value| write!(out, ", {value}"))?;
             out.write_char(']')
@@ -485,8 +489,8 @@ pub(super) fn modify_at_path(target: &mut Json, steps: &[PathLeg], new: Json, mo
             }
         }
         (PathLeg::Index(0) | PathLeg::FromLast(0), other) => {
-            // These legs all select the same non-array value. Skip them at once, because recursing for each
-            // could overflow the stack.
+            // On a value that is not an array, `[0]` and `[last]` select the value itself. Skip all such path
+            // legs at once, because recursing for each one could overflow the stack.
             let no_op_legs =
                 rest.iter().take_while(|step| matches!(step, PathLeg::Index(0) | PathLeg::FromLast(0)));
             modify_at_path(other, &rest[no_op_legs.count()..], new, mode);
@@ -591,11 +595,12 @@ fn type_name(value: &Json) -> &'static str {
     }
 }
 
-/// The number of bytes that an aggregate has added to its document.
+/// The number of bytes that JSON_ARRAYAGG or JSON_OBJECTAGG has added to its result so far.
 struct AggregateSize(usize);
 
 impl AggregateSize {
-    /// Adds a row's arguments and per-element overhead, and enforces the size limit.
+    /// Counts the size of a row's arguments plus a per-element overhead, and fails if the aggregate's result
+    /// exceeds its size limit.
     fn add(&mut self, args: &Args<'_>, function: &str) -> SqlResult<()> {
         self.0 += args.string_lengths().sum::<usize>() + size_of::<Json>();
         match args.exceeded_aggregate_limit(self.0) {

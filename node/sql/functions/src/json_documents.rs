@@ -10,7 +10,7 @@ use node_sql_types::like::like_matches_cancellable;
 
 use super::json::{
     ModifyMode, PathLeg, check_argument_size, document, find_by_path, json_equals, json_result,
-    json_value_arg, modify_at_path, parse_path, single_target_path_arg, write_limited,
+    json_value_arg, modify_at_path, parse_path, single_target_path_arg, write_with_size_limit,
 };
 use super::signature::{BuiltinFunction, function};
 use super::sqlite_binding::{Args, EarlyExit, FunctionResult};
@@ -95,7 +95,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     }),
     function("json_pretty(document) letters?, of document, in utf8mb4_bin", |args, _| {
         let document = document(args, 0)?;
-        write_limited(args, |out| write_pretty(&document, 0, out))
+        write_with_size_limit(args, |out| write_pretty(&document, 0, out))
     }),
     function("json_search(json, json, json, …) json?, of document", json_search),
     function("json_storage_size(text) int?", |args, _| {

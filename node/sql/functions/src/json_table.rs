@@ -82,11 +82,13 @@ impl JsonTableSpec {
                     }
                     JsonTableColumn::Value { name, ty, path, on_empty, on_error } => {
                         match find_by_path(item, &parse_path(path)?, kill)?.as_slice() {
-                            [] => apply_fallback(on_empty, name, ty, || {
+                            [] => apply_on_empty_or_error(on_empty, name, ty, || {
                                 SqlError::missing_json_table_value(name)
                             })?,
                             values => column_value(values, name, ty).or_else(|error| {
-                                apply_fallback(on_error, name, ty, || map_conversion_error(error, name, ty))
+                                apply_on_empty_or_error(on_error, name, ty, || {
+                                    map_conversion_error(error, name, ty)
+                                })
                             })?,
                         }
                     }
@@ -113,7 +115,7 @@ impl JsonTableSpec {
     }
 }
 
-/// Converts the values that a path matched to a column value.
+/// Converts the JSON values that a column's path matched to the value of that JSON_TABLE column.
 fn column_value(values: &[&Json], name: &str, ty: &ColumnType) -> SqlResult<Json> {
     let value = match values {
         [one] if *ty == ColumnType::Json => Value::Text(one.to_string()),
@@ -169,7 +171,7 @@ fn convert_to_column(value: Value, name: &str, ty: &ColumnType) -> SqlResult<Jso
     })
 }
 
-fn apply_fallback(
+fn apply_on_empty_or_error(
     fallback: &JsonTableFallback,
     name: &str,
     ty: &ColumnType,
@@ -192,7 +194,8 @@ fn apply_fallback(
     }
 }
 
-/// `json_rows(document, spec)`: returns the rows as an array of arrays.
+/// Implements JSON_TABLE as `json_rows(document, spec)`, which returns the table's rows as a JSON array of
+/// arrays.
 fn json_rows(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let document = document(args, 0)?;
     let rows: JsonTableSpec = serde_json::from_str(&args.text(1)?).map_err(SqlError::internal)?;

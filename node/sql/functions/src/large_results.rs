@@ -1,8 +1,9 @@
 //! Passes large strings to SQLite without copying them.
 //!
-//! SQLite evaluates all arguments before it calls a function, and keeps a copy of each, so `CONCAT(@b, @b,
-//! …)` would allocate the size of its result before it could reject it. Equal large strings therefore share
-//! one buffer, and the total that a statement holds at once is limited.
+//! SQLite evaluates all arguments of a function before the call and keeps a copy of each. `CONCAT(@b, @b, …)`
+//! would therefore allocate as much memory as its whole result before the function could reject that result
+//! as too large. To prevent this, equal large strings share one buffer, and the total size of the large
+//! strings that a statement holds at once is limited.
 #![allow(unsafe_code)]
 // Passing a buffer to SQLite without a copy requires its C API.
 
@@ -16,13 +17,13 @@ use node_sql_types::error::{SqlError, SqlResult};
 
 /// Strings shorter than this are copied instead of shared.
 pub const MIN_SHARED_BYTES: usize = 1 << 20;
-/// The total size of large strings that a statement may hold at once. It is raised if needed to fit
-/// `MIN_LIVE_STRINGS` of the longest string.
+/// The maximum total size of the large strings that a statement may hold at once. The limit is raised if
+/// necessary, so that `MIN_LIVE_STRINGS` strings of the longest length fit.
 const MAX_LIVE_BYTES: usize = 1 << 30;
 const MIN_LIVE_STRINGS: usize = 8;
 
-/// The address of the buffer's own `Arc` (SQLite passes the destructor only the string's address), then the
-/// string, then a NUL.
+/// A buffer that is shared with SQLite. It holds the address of its own `Arc`, then the string, then a NUL
+/// byte. The address is needed because SQLite passes only the string's address to the destructor.
 type SharedBuffer = Vec<u8>;
 const HEADER_BYTES: usize = size_of::<usize>();
 
@@ -48,7 +49,7 @@ fn shared_buffer(string: &[u8]) -> SqlResult<Arc<SharedBuffer>> {
             );
             return Err(SqlError::new(3170, text));
         }
-        // `reserve_memory` accounts for four copies of a value.
+        // Divide by four, because `reserve_memory` reserves space for four copies of a value.
         large_values::reserve_memory(held / 4)?;
         let buffer = Arc::new_cyclic(|own: &Weak<SharedBuffer>| {
             [&own.as_ptr().expose_provenance().to_ne_bytes(), string, &[0]].concat()

@@ -1,4 +1,5 @@
-//! MySQL's built-in functions, implemented as SQLite functions under the names that the translator emits.
+//! MySQL's built-in functions, implemented as SQLite functions under the names that the MySQL-to-SQLite
+//! translator uses for them.
 #![allow(
     missing_docs,
     reason = "internal to the SQL layer; items are documented where their names are not enough"
@@ -135,8 +136,8 @@ fn identifiers(sql: &str) -> impl Iterator<Item = &str> {
     sql.split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
 }
 
-/// Returns our functions that have the same name as a SQLite built-in, which SQLite would otherwise use
-/// silently.
+/// Returns the functions of this crate that have the same name as a SQLite built-in. Unless they are
+/// registered in advance, SQLite silently uses its own version.
 fn sqlite_builtin_overrides() -> &'static [&'static str] {
     static SHARED: OnceLock<Vec<&'static str>> = OnceLock::new();
     SHARED.get_or_init(|| {
@@ -154,7 +155,7 @@ fn sqlite_builtin_overrides() -> &'static [&'static str] {
     })
 }
 
-/// Additional functions, by name, that only one kind of connection has.
+/// Additional SQL functions, with their names, that a caller registers only on its own SQLite connections.
 pub type ExtraFunctions = &'static [(&'static str, ScalarFn)];
 
 /// The functions registered on a SQLite connection. They are registered on first use, because registering
@@ -190,12 +191,12 @@ impl RegisteredFunctions {
         self.names.insert(name);
         function_registry()[name].iter().try_for_each(|function| function.register(connection, context, name))
     }
-    /// Registers the functions named in a statement that SQLite failed to prepare. Returns false if none was
-    /// missing.
+    /// Registers the functions named in a statement that SQLite failed to prepare. Returns false if all of
+    /// them were already registered.
     ///
     /// # Errors
     ///
-    /// The same as [`RegisteredFunctions::new`].
+    /// Fails if SQLite rejects a registration, which does not occur in practice.
     pub fn register_referenced(
         &mut self,
         connection: &Connection,

@@ -12,15 +12,15 @@ use num_bigint::BigInt;
 use super::big_decimal::{BigDecimal, decimal_overflow_error};
 use super::signature::{BuiltinFunction, function};
 use super::sqlite_binding::{Args, EarlyExit, FunctionResult, ScalarFn};
-use super::string::count;
+use super::string::length_arg;
 
 /// The MySQL functions in this module, with their signatures and implementations.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
-    function("acos(real) double?", |args, _| apply_real(args, f64::acos)),
-    function("asin(real) double?", |args, _| apply_real(args, f64::asin)),
+    function("acos(real) double?", |args, _| apply_float_function(args, f64::acos)),
+    function("asin(real) double?", |args, _| apply_float_function(args, f64::asin)),
     function("atan atan2(real[, real]) double?", |args, _| match args.len() {
         2 => Ok(args.double(0)?.atan2(args.double(1)?).into()),
-        _ => apply_real(args, f64::atan),
+        _ => apply_float_function(args, f64::atan),
     }),
     function("bin(text) text? 64", |args, ctx| convert_base(&args.text(0)?, 10, 2, ctx)).length(|_| Some(65)),
     function("bit_count(text) int", |args, _| {
@@ -30,17 +30,17 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         };
         Ok(Value::Int(ones.into()))
     }),
-    // `CONV(digits, from, to)`
+    // Implements `CONV(digits, from_base, to_base)`, which converts a number between bases.
     function("conv(text, whole, whole) text? 64", |args, ctx| {
         // MySQL truncates the base to 32 bits.
         let base = |at: usize| args.int(at).map(|base| i64::from(base as i32));
         convert_base(&args.text(0)?, base(1)?, base(2)?, ctx)
     })
     .length(|_| Some(65)),
-    function("cos(real) double?", |args, _| apply_real(args, f64::cos)),
-    function("cot(real) double?", |args, _| apply_real(args, |x| 1.0 / x.tan())),
-    function("degrees(real) double", |args, _| apply_real(args, f64::to_degrees)),
-    function("exp(real) double?", |args, _| apply_real(args, f64::exp)),
+    function("cos(real) double?", |args, _| apply_float_function(args, f64::cos)),
+    function("cot(real) double?", |args, _| apply_float_function(args, |x| 1.0 / x.tan())),
+    function("degrees(real) double", |args, _| apply_float_function(args, f64::to_degrees)),
+    function("exp(real) double?", |args, _| apply_float_function(args, f64::exp)),
     function("format(whole, whole[, text]) text 120", format_number)
         .length(|it| Some(it.max_chars(0) / 3 + 32 + it.max_chars(0))),
     function("ln(real) double?", |args, ctx| Ok(logarithm(args, 0, f64::ln, ctx)?.into())),
@@ -61,13 +61,13 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         let error = SqlError::value_out_of_range;
         if value.is_finite() { Ok(Value::Double(value)) } else { Err(error("DOUBLE", "pow()").into()) }
     }),
-    function("radians(real) double", |args, _| apply_real(args, f64::to_radians)),
-    function("sin(real) double?", |args, _| apply_real(args, f64::sin)),
-    function("sqrt(real) double?", |args, _| apply_real(args, f64::sqrt)),
-    function("tan(real) double?", |args, _| apply_real(args, f64::tan)),
+    function("radians(real) double", |args, _| apply_float_function(args, f64::to_radians)),
+    function("sin(real) double?", |args, _| apply_float_function(args, f64::sin)),
+    function("sqrt(real) double?", |args, _| apply_float_function(args, f64::sqrt)),
+    function("tan(real) double?", |args, _| apply_float_function(args, f64::tan)),
 ];
 
-/// Internal SQL functions that the translator emits.
+/// Internal numeric functions that the MySQL-to-SQLite translator calls in the SQL that it generates.
 pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("bit_xor_of", |args, _| Ok(Value::Int(args.int(0)? ^ args.int(1)?))),
     ("to_float", |args, _| match args.double(0)? as f32 {
@@ -92,7 +92,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     // `number_text(number, digits, decimals)`: pads an integer with zeros, or formats a double with fixed
     // decimals.
     ("number_text", |args, _| {
-        let (digits, decimals) = (count(args, 1)?, count(args, 2)?);
+        let (digits, decimals) = (length_arg(args, 1)?, length_arg(args, 2)?);
         Ok(match args.get(0) {
             Cell::Double(number) => format_fixed(number, decimals).into(),
             _ => format!("{:0>digits$}", args.text(0)?).into(),
@@ -100,8 +100,8 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     }),
     ("dec_average", average),
     ("dec_cast", cast_decimal),
-    // `dec_shown(x, scale)`: rounds a decimal to its display scale. A quotient that a client parameter made a
-    // double stays a double.
+    // `dec_shown(x, scale)`: rounds a decimal to its display scale. A quotient that is a double, because one
+    // operand was a floating-point client parameter, stays a double.
     ("dec_shown", |args, _| {
         let scale = args.get(1).int().unwrap_or(0).clamp(0, 30) as u32;
         let number = number(args, 0)?;
@@ -114,12 +114,12 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("float_text", |args, _| Ok(format_float(args.double(0)? as f32).into())),
     ("my_interval", |args, _| {
         let Ok(value) = args.double(0) else { return Ok(Value::Int(-1)) };
-        // NULL limits are skipped.
+        // As in MySQL's INTERVAL(), a NULL bound counts as reached.
         let reached = |n: &usize| args.get(*n).double().is_none_or(|limit| value >= limit);
         Ok(Value::Int((1..args.len()).take_while(reached).count() as i64))
     }),
-    ("my_num", my_num),
-    ("num_abs", |args, _| map_sign(args, i64::checked_abs, i128::abs, f64::abs)),
+    ("my_num", parse_numeric_prefix),
+    ("num_abs", |args, _| abs_or_negate(args, i64::checked_abs, i128::abs, f64::abs)),
     ("num_add", |args, _| {
         add_or_subtract(args, i64::checked_add, i128::checked_add, |x, y| x + y, |x, y| x + y)
     }),
@@ -129,7 +129,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("num_idiv", integer_divide),
     ("num_mod", modulo),
     ("num_mul", mul),
-    ("num_neg", |args, _| map_sign(args, i64::checked_neg, |x| -x, |x| -x)),
+    ("num_neg", |args, _| abs_or_negate(args, i64::checked_neg, |x| -x, |x| -x)),
     ("num_round", |args, _| round_or_truncate(args, divide_rounded, f64::round_ties_even)),
     ("num_sign", |args, _| {
         let value = number(args, 0)?.to_f64();
@@ -140,8 +140,9 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     }),
     ("num_truncate", |args, _| round_or_truncate(args, |value, unit| value / unit, f64::trunc)),
     ("of_bits", |args, _| Ok(unsigned_from_bits(args.int(0)?))),
-    // `quantified(all, found, rows)`: the result of an ALL or ANY comparison. `found` is the comparison with
-    // the least or greatest row. `rows` is 0 if there are no rows, and NULL if any row is NULL.
+    // `quantified(all, found, rows)`: the result of an ALL or ANY comparison with a subquery. `found` is the
+    // result of comparing with the subquery's least or greatest value. `rows` is 0 if the subquery has no
+    // rows, and NULL if any of its values is NULL.
     ("quantified", |args, _| {
         let (all, found) = (args.int(0)?, args.get(1));
         Ok(match (found.int(), args.get(2).int()) {
@@ -161,7 +162,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         let bit = |(position, member): (usize, &str)| u64::from(held(member)) << position;
         Ok(unsigned_from_bits(members.split(',').enumerate().map(bit).sum::<u64>() as i64))
     }),
-    // `set_text(value)`: a SET value without its empty member.
+    // `set_text(value)`: the text of a SET value, omitting the member that is an empty string.
     ("set_text", |args, _| {
         let text = args.text(0)?;
         let members: Vec<&str> = text.split(',').filter(|member| !member.is_empty()).collect();
@@ -190,15 +191,17 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         let text = args.text(0)?;
         match text.trim_ascii().parse::<i64>() {
             Ok(integer) if integer.unsigned_abs() > 1 << 53 => Ok(Value::Int(integer)),
-            _ => my_num(args, ctx),
+            _ => parse_numeric_prefix(args, ctx),
         }
     }),
 ];
 
-/// `my_num(text, 'all' | 'two')`: parses the numeric prefix of a string. The second argument suppresses the
-/// warning for any trailing text, or for exactly two trailing bytes.
-fn my_num(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
-    let (Cell::Text(bytes) | Cell::Bytes(bytes)) = args.get(0) else { return apply_real(args, |x| x) };
+/// `my_num(text, 'all' | 'two')`: parses the numeric prefix of a string. The optional second argument
+/// suppresses the truncation warning: `all` for any trailing text, and `two` for exactly two trailing bytes.
+fn parse_numeric_prefix(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
+    let (Cell::Text(bytes) | Cell::Bytes(bytes)) = args.get(0) else {
+        return apply_float_function(args, |x| x);
+    };
     let text = String::from_utf8_lossy(bytes);
     let (number, integer, rest) = leading_number(&text);
     let ignore_rest = match args.get(1).text().as_deref() {
@@ -379,7 +382,7 @@ fn finite_result(value: f64) -> FunctionResult {
 }
 
 /// Applies a floating-point function. An undefined result is NULL, and overflow is an error.
-fn apply_real(args: &Args<'_>, function: fn(f64) -> f64) -> FunctionResult {
+fn apply_float_function(args: &Args<'_>, function: fn(f64) -> f64) -> FunctionResult {
     finite_result(function(args.double(0)?))
 }
 
@@ -526,7 +529,7 @@ fn modulo(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     }
 }
 
-fn map_sign(
+fn abs_or_negate(
     args: &Args<'_>,
     integers: fn(i64) -> Option<i64>,
     decimals: fn(i128) -> i128,
@@ -569,7 +572,8 @@ fn round_to_integer(
     }
 }
 
-/// Implements ROUND and TRUNCATE. `divide` drops digits of exact numbers, and `round_real` those of doubles.
+/// Implements ROUND and TRUNCATE. The callback `divide` removes the excess digits of exact numbers, and
+/// `round_real` removes those of doubles.
 fn round_or_truncate(
     args: &Args<'_>,
     divide: fn(i128, i128) -> i128,
@@ -581,7 +585,8 @@ fn round_or_truncate(
     match number {
         NumericValue::Int(value) if digits >= 0 => Ok(Value::Int(value)),
         NumericValue::Int(value) => bigint(without(i128::from(value), digits.unsigned_abs())),
-        // `divide(1, 2)` is 0 when truncating and 1 when rounding.
+        // Find out whether this is ROUND or TRUNCATE: `divide(1, 2)` is 0 when truncating and 1 when
+        // rounding.
         NumericValue::Decimal(..) | NumericValue::BigDecimal(_) => {
             big_decimal_arg(args, 0)?.round_or_truncate(digits, divide(1, 2) == 0).to_value()
         }
@@ -746,8 +751,8 @@ fn format_number(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     Ok(grouped.into())
 }
 
-/// The decimal point, the group separator, the size of digit groups above the first thousand, and the locales
-/// that use them.
+/// Number formats by locale. Each entry has the decimal point, the group separator, the size of each digit
+/// group to the left of the last three digits, and the locales that use the format.
 const LOCALE_NUMBER_FORMATS: &[(char, &str, usize, &str)] = &[
     ('.', ",", 2, "en_IN ta_IN te_IN"),
     ('.', "", 3, "ar_SA sr_RS sr_YU"),
@@ -762,7 +767,8 @@ const LOCALE_NUMBER_FORMATS: &[(char, &str, usize, &str)] = &[
     (',', ".", 3, "tr_TR uk_UA vi_VN"),
 ];
 
-/// `dec_average('sum count', scale)`.
+/// Computes the AVG of decimals as `dec_average('sum count', scale)`. The first argument holds the sum and
+/// the row count, separated by a space.
 fn average(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let text = args.text(0)?;
     let scale = args.get(1).int().unwrap_or(4).clamp(0, 30) as u32;

@@ -13,13 +13,13 @@ use node_sql_types::types::Value;
 
 use super::sqlite_binding::{Args, FunctionResult, ScalarFn};
 
-/// Each function takes `c` or `i` (the collation's case sensitivity), the string and the pattern first, and a
-/// match type last.
+/// The regular expression functions. The first three arguments of each are `c` or `i` (whether the collation
+/// is case-sensitive), the string and the pattern. The last argument is the optional match type.
 pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("regexp_instr", regexp_instr),
     ("regexp_like", |args, _| {
         let text = args.text(1)?;
-        Ok(pattern(args, 3)?.is_match(&*text).map_err(|_| SqlError::regexp_time_out())?.into())
+        Ok(compiled_pattern(args, 3)?.is_match(&*text).map_err(|_| SqlError::regexp_time_out())?.into())
     }),
     ("regexp_replace", regexp_replace),
     ("regexp_substr", |args, _| {
@@ -34,7 +34,7 @@ const BACKTRACK_LIMIT: usize = 1_000_000;
 const MAX_COMPILED_BYTES: usize = 1 << 20;
 
 struct CachedRegex {
-    pattern: String,
+    compiled_pattern: String,
     flags: String,
     regex: Rc<Regex>,
 }
@@ -45,17 +45,19 @@ thread_local! {
 }
 
 /// Returns the compiled pattern of a call. `match_type_arg` is the index of its optional match type argument.
-fn pattern(args: &Args<'_>, match_type_arg: usize) -> FunctionResult<Rc<Regex>> {
+fn compiled_pattern(args: &Args<'_>, match_type_arg: usize) -> FunctionResult<Rc<Regex>> {
     let (pattern, mut flags) = (args.text(2)?, args.text(0)?.into_owned());
     if args.len() > match_type_arg {
         flags.push_str(&args.text(match_type_arg)?);
     }
     LAST_REGEX.with_borrow_mut(|last| {
-        if let Some(last) = last.as_ref().filter(|last| last.pattern == *pattern && last.flags == flags) {
+        if let Some(last) =
+            last.as_ref().filter(|last| last.compiled_pattern == *pattern && last.flags == flags)
+        {
             return Ok(last.regex.clone());
         }
         let regex = Rc::new(compile(&pattern, &flags)?);
-        *last = Some(CachedRegex { pattern: pattern.into_owned(), flags, regex: regex.clone() });
+        *last = Some(CachedRegex { compiled_pattern: pattern.into_owned(), flags, regex: regex.clone() });
         Ok(regex)
     })
 }
@@ -72,7 +74,8 @@ fn compile(pattern: &str, flags: &str) -> Result<Regex, SqlError> {
             'c' | 'i' => builder.case_insensitive(flag == 'i'),
             'm' => builder.multi_line(true),
             'n' => builder.dot_matches_new_line(true),
-            // Unix line endings, which are already the only ones recognized here.
+            // The `u` flag selects Unix line endings. It has no effect, because no other line endings are
+            // recognized.
             'u' => &mut builder,
             _ => return Err(SqlError::wrong_arguments("regexp_like")),
         };
@@ -171,7 +174,7 @@ fn translate_pattern(pattern: &str) -> String {
 }
 
 /// Validates a repetition such as `{2}`, `{2,}` or `{2,5}`, and returns the rest of the pattern.
-fn check_interval(rest: &str) -> Result<&str, SqlError> {
+fn check_repetition(rest: &str) -> Result<&str, SqlError> {
     let wrong = SqlError::regexp_bad_interval;
     let (inside, after) = rest.split_once('}').ok_or_else(wrong)?;
     let (min, max) = inside.split_once(',').unwrap_or((inside, inside));
@@ -191,7 +194,7 @@ fn validate_pattern(pattern: &str) -> Result<(), SqlError> {
         let found = rest.as_bytes()[at];
         rest = &rest[at + 1..];
         if found == b'{' {
-            rest = check_interval(rest)?;
+            rest = check_repetition(rest)?;
             continue;
         }
         if found == b'\\' {
@@ -240,7 +243,7 @@ fn validate_pattern(pattern: &str) -> Result<(), SqlError> {
 }
 
 /// Returns the byte offset for an optional 1-based character position argument.
-fn begin(args: &Args<'_>, text: &str, at: usize) -> FunctionResult<usize> {
+fn search_start_offset(args: &Args<'_>, text: &str, at: usize) -> FunctionResult<usize> {
     if args.len() <= at {
         return Ok(0);
     }
@@ -251,16 +254,16 @@ fn begin(args: &Args<'_>, text: &str, at: usize) -> FunctionResult<usize> {
         .ok_or_else(SqlError::regexp_index_outofbounds_error)?)
 }
 
-/// Returns the byte range of a match. Argument `from` holds the start position, and the next argument the
-/// occurrence number.
+/// Returns the byte range of the requested occurrence of the pattern. The SQL argument at index `from` holds
+/// the start position, and the next one holds the occurrence number.
 fn find_occurrence(
     args: &Args<'_>,
     text: &str,
     from: usize,
     match_type_arg: usize,
 ) -> FunctionResult<Option<(usize, usize)>> {
-    let regex = pattern(args, match_type_arg)?;
-    let begin = begin(args, text, from)?;
+    let regex = compiled_pattern(args, match_type_arg)?;
+    let begin = search_start_offset(args, text, from)?;
     let number = if args.len() > from + 1 { args.int(from + 1)?.max(1) } else { 1 };
     let number = usize::try_from(number).unwrap_or(usize::MAX);
     let found = regex
@@ -273,7 +276,8 @@ fn find_occurrence(
     Ok(found.map(|found| (begin + found.start(), begin + found.end())))
 }
 
-/// `regexp_instr(flags, text, pattern, position, occurrence, return option, match type)`.
+/// Implements REGEXP_INSTR as `regexp_instr(flags, text, pattern, position, occurrence, return option, match
+/// type)`.
 fn regexp_instr(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let text = args.text(1)?;
     let found = find_occurrence(args, &text, 3, 6)?;
@@ -291,8 +295,8 @@ fn regexp_instr(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 /// occurrences are replaced.
 fn regexp_replace(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let (text, new) = (args.text(1)?, args.text(3)?);
-    let regex = pattern(args, 6)?;
-    let mut from = begin(args, &text, 4)?;
+    let regex = compiled_pattern(args, 6)?;
+    let mut from = search_start_offset(args, &text, 4)?;
     let number = if args.len() > 5 { args.int(5)?.max(0) } else { 0 };
     let (mut out, mut copied, mut count) = (String::new(), 0, 0);
     while from <= text.len() && (number == 0 || count < number) {
@@ -303,7 +307,7 @@ fn regexp_replace(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
         };
         count += 1;
         if number == 0 || count == number {
-            let mut append = |part: &str| append_within_packet(args, &mut out, part);
+            let mut append = |part: &str| append_with_packet_limit(args, &mut out, part);
             append(&text[copied..full_match.start()])?;
             expand_replacement(&new, &groups, &mut append)?;
             copied = full_match.end();
@@ -314,11 +318,11 @@ fn regexp_replace(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     if count == 0 {
         return Ok(text.into_owned().into());
     }
-    append_within_packet(args, &mut out, &text[copied..])?;
+    append_with_packet_limit(args, &mut out, &text[copied..])?;
     Ok(out.into())
 }
 
-fn append_within_packet(args: &Args<'_>, out: &mut String, part: &str) -> Result<(), SqlError> {
+fn append_with_packet_limit(args: &Args<'_>, out: &mut String, part: &str) -> Result<(), SqlError> {
     if args.exceeded_packet_limit(out.len() + part.len()).is_some() {
         return Err(SqlError::regexp_buffer_overflow());
     }
@@ -352,7 +356,7 @@ fn expand_replacement(
             rest = after;
             continue;
         }
-        // Use the longest run of digits that names an existing group.
+        // After `$`, use the longest run of digits that is the number of an existing capture group.
         let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
         let group =
             |length: usize| Some((length, rest[..length].parse().ok().filter(|n| *n < groups.len())?));

@@ -11,9 +11,11 @@ use node_sql_types::error::SqlError;
 
 use super::sqlite_binding::{Args, EarlyExit, FunctionResult};
 
-/// The minimum `max_allowed_packet`. Shorter results need no session lookup.
+/// The smallest possible `max_allowed_packet`. Shorter results always fit, so the session's setting need not
+/// be read for them.
 pub(super) const MIN_PACKET_BYTES: usize = 1024;
-/// The default `max_allowed_packet`. A smaller setting does not lower the memory limits.
+/// The default `max_allowed_packet`. Limits that only protect memory are based on at least this size, even if
+/// the session's setting is smaller.
 pub(super) const DEFAULT_PACKET_BYTES: usize = 64 << 20;
 
 impl Args<'_> {
@@ -26,13 +28,14 @@ impl Args<'_> {
         (bytes > MIN_PACKET_BYTES).then(|| self.max_allowed_packet()).filter(|limit| bytes > *limit)
     }
 
-    /// Like `exceeded_packet_limit`, but an aggregate may always use the default packet size.
+    /// Returns the size limit for an aggregate's result if `bytes` exceeds it. The limit is
+    /// `max_allowed_packet` or its default value, whichever is larger.
     pub(super) fn exceeded_aggregate_limit(&self, bytes: usize) -> Option<usize> {
         (bytes > DEFAULT_PACKET_BYTES).then(|| self.exceeded_packet_limit(bytes)).flatten()
     }
 
-    /// Reserves memory for a result. An oversized result becomes NULL with a warning, which is an error in
-    /// strict DML.
+    /// Checks a result's size against `max_allowed_packet` and reserves memory for it. An oversized result
+    /// becomes NULL with a warning, or an error in a DML statement in strict mode.
     pub(super) fn check_packet_limit(&self, function: &str, bytes: usize) -> FunctionResult<()> {
         match self.exceeded_packet_limit(bytes) {
             Some(limit) => Err(self.warn_too_large(function, limit)),

@@ -78,7 +78,7 @@ pub(super) const VOLATILE: &[BuiltinFunction] = &[
     function("uuid_short() unsigned!", |_, _| Ok((u64::from_be_bytes(random_bytes()?) >> 1).into())),
 ];
 
-/// Internal SQL functions that the translator emits.
+/// Internal SQL functions that the MySQL-to-SQLite translator calls in the SQL that it generates.
 pub(super) const HELPERS: &[(&str, ScalarFn)] = &[("next_level", next_level)];
 
 /// Internal SQL functions that must be evaluated for every row.
@@ -93,7 +93,8 @@ pub(super) const VOLATILE_HELPERS: &[(&str, ScalarFn)] = &[
         let value = ctx.session.lock().bound_values.get(index).cloned();
         Ok(to_sqlite_value(value.ok_or_else(|| SqlError::internal("a bound value of the query is missing"))?))
     }),
-    // In `last_of(keep(1, value), …, value)`, the last argument can read the saved values with `kept(1)`.
+    // `keep(n, value)` saves a value in the session, and `kept(n)` reads it back. In `last_of(keep(1, value),
+    // …, result)`, the `result` expression can therefore use the saved values.
     ("keep", |args, ctx| {
         let (index, value) = (usize::try_from(args.int(0)?).unwrap_or(0), args.get(1).to_value());
         let kept = &mut ctx.session.lock().saved_values;
@@ -133,8 +134,9 @@ fn named_lock_owner(ctx: &SessionContext) -> SqlResult<(u64, Arc<KillSignal>)> {
     Ok((session.connection_id, session.kill.clone()))
 }
 
-/// `next_level(level)`: increments the recursion depth of a common table expression and checks the limit. The
-/// result is a string, so that its collation can exclude it from row comparisons.
+/// `next_level(level)`: increments the recursion depth of a common table expression and checks it against the
+/// limit. The depth is returned as a string, so that a special collation can make SQLite ignore it when
+/// comparing rows.
 fn next_level(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let level = args.get(0).int().unwrap_or(0) + 1;
     if level > ctx.session.lock().variables.recursion_depth() {
@@ -163,7 +165,7 @@ fn to_sqlite_value(value: Value) -> Value {
     }
 }
 
-/// `system_variable('global' | 'session', name)`.
+/// Returns the value of a system variable. It is called as `system_variable('global' | 'session', name)`.
 fn system_variable(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let (scope, name) = (args.text(0)?, args.text(1)?);
     if scope == "global" {

@@ -18,7 +18,8 @@ pub const UNLIMITED_ARGS: usize = usize::MAX;
 /// an extra internal argument.
 pub const MAX_DIRECT_ARGS: usize = 990;
 
-/// A MySQL function whose translation depends only on its arguments.
+/// A built-in MySQL function whose translation to SQLite depends only on its arguments: its signature and
+/// implementation.
 pub(super) struct BuiltinFunction {
     /// The signature, written as `names(arguments) result, …`.
     ///
@@ -92,13 +93,15 @@ pub struct Signature {
     /// The declared result length in characters.
     pub max_chars: Option<u32>,
     pub metadata: ResultMetadata,
-    /// `of document`: the first argument must be a JSON document.
+    /// Set by the signature option `of document`: the first argument must be a JSON document.
     pub requires_json_arg: bool,
-    /// `as first`: the first string argument decides whether the others are treated as binary.
+    /// Set by the signature option `as first`: the first string argument decides whether the others are
+    /// treated as binary.
     pub binary_follows_first_arg: bool,
-    /// `as any`: the result is binary if any argument is, not just the first.
+    /// Set by the signature option `as any`: the result is binary if any argument is binary, not just the
+    /// first.
     pub any_binary: bool,
-    /// `in …`: the result always has this collation.
+    /// Set by the signature option `in …`: the collation that the result always has.
     pub collation: Option<&'static str>,
 }
 
@@ -134,11 +137,11 @@ pub enum ReturnType {
     Double,
     /// A string in the connection collation, independent of the arguments.
     Text,
-    /// A string with the arguments' collation, which is text even if they are binary.
+    /// A string with the arguments' collation. It is a text string even if the arguments are binary.
     #[serde(rename = "letters")]
     DerivedText,
-    /// A string with the arguments' collation, which is binary if they are. By default it is as long as the
-    /// first argument.
+    /// A string with the arguments' collation. It is binary if the arguments are binary, and by default as
+    /// long as the first argument.
     #[serde(rename = "like")]
     SameAsInput,
     Blob,
@@ -163,7 +166,7 @@ pub struct ResultMetadata {
     pub nullable: Nullability,
 }
 
-/// The maximum length of a result in characters, where it is tighter than the type's.
+/// The maximum length of a function's result in characters, which may be less than its type allows.
 #[derive(Clone, Copy, Debug)]
 pub enum ResultLength {
     /// The type's default length.
@@ -174,7 +177,7 @@ pub enum ResultLength {
     TextFn(MaxLengthFn),
     /// An integer whose length is computed from the operands.
     IntegerFn(fn(&[OperandInfo]) -> Option<u32>),
-    /// The function's translator has set the length explicitly.
+    /// The length was set explicitly by the code that translates this function to SQLite.
     Explicit,
 }
 
@@ -187,14 +190,15 @@ pub enum Nullability {
 }
 
 impl ResultMetadata {
-    /// No information beyond the type.
+    /// The metadata of a result about which only the type is known: it has the type's default length and may
+    /// be NULL.
     pub const UNKNOWN: Self = Self { length: ResultLength::FromType, nullable: Nullability::Always };
 }
 
 /// Static information about a function operand.
 #[derive(Clone, Debug)]
 pub struct OperandInfo {
-    /// The maximum length of its string form.
+    /// The maximum length of the operand as a string, in characters.
     pub characters: u32,
     /// For a number, the digits before the decimal point.
     pub digits: u32,
@@ -243,7 +247,7 @@ impl Signature {
     }
 }
 
-/// Returns the signatures of all table-driven functions, by lowercase name.
+/// Returns the signatures of all functions that are declared as a [`BuiltinFunction`], by lowercase name.
 pub fn signatures() -> &'static HashMap<&'static str, Signature> {
     static ALL: OnceLock<HashMap<&'static str, Signature>> = OnceLock::new();
     let entries = |function: &'static BuiltinFunction| {

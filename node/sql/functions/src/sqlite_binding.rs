@@ -1,5 +1,5 @@
-//! Registers functions through SQLite's C API. They are plain `fn`s, because rusqlite's wrapper adds up to
-//! 300 ns per call, which is more than most of them take.
+//! Registers SQL functions through SQLite's C API, as plain `fn` pointers. rusqlite's wrapper is avoided
+//! because it adds up to 300 ns per call, which is more than most of the functions take to run.
 #![allow(unsafe_code)]
 // This module wraps the C API so that the function implementations can be safe code.
 
@@ -47,7 +47,8 @@ impl<'a> Args<'a> {
     pub(super) fn context(&self) -> &'a SessionContext {
         &self.1.ctx
     }
-    /// Returns the kill signal. Functions that are not linear in their input must poll it in their loops.
+    /// Returns the signal that is set when the statement is killed. A function whose run time is more than
+    /// linear in its input must poll it in its loops.
     pub(super) fn kill_signal(&self) -> &'a KillSignal {
         &self.1.kill_signal
     }
@@ -80,7 +81,7 @@ impl<'a> Args<'a> {
     }
     /// Returns whether an argument is the result of a function that returns JSON.
     pub(crate) fn is_json(&self, at: usize) -> bool {
-        // SAFETY: as in `get`.
+        // SAFETY: SQLite passes valid values that live as long as the function call.
         self.0.get(at).is_some_and(|&value| unsafe { ffi::sqlite3_value_subtype(value) } == JSON_SUBTYPE)
     }
     pub fn iter(&self) -> impl Iterator<Item = Cell<'a>> + '_ {
@@ -176,7 +177,7 @@ pub type ScalarFn = fn(&Args<'_>, &SessionContext) -> FunctionResult;
 
 /// The state of an aggregate over one group.
 pub(super) trait Aggregate {
-    /// Adds a row. A row that yields NULL is ignored.
+    /// Adds a row to the aggregate. Returning `EarlyExit::Null` skips the row.
     fn step(&mut self, args: &Args<'_>) -> FunctionResult<()>;
     /// Removes a row that has left the window frame.
     fn inverse(&mut self, _args: &Args<'_>) -> FunctionResult<()> {
@@ -192,7 +193,7 @@ pub(super) type AggregateFactory = fn() -> Box<dyn Aggregate>;
 /// The subtype that SQLite uses for JSON values.
 const JSON_SUBTYPE: c_uint = b'J' as c_uint;
 
-/// Equal arguments produce equal results within one statement.
+/// The SQLite flag for a function that returns equal results for equal arguments within one statement.
 pub(super) const DETERMINISTIC: c_int = ffi::SQLITE_DETERMINISTIC;
 /// The function returns JSON and distinguishes JSON arguments from strings. SQLite passes subtypes only
 /// between functions that declare them.
@@ -237,8 +238,8 @@ impl FunctionUserData {
                 Value::UInt(value) => ffi::sqlite3_result_int64(context, *value as i64),
                 Value::Double(value) => ffi::sqlite3_result_double(context, *value),
                 _ if string.len() >= MIN_SHARED_BYTES => {
-                    // SQLite checks for interruption only between rows, and one row may make thousands of
-                    // such calls.
+                    // Check for KILL here, because SQLite checks only between rows, and one row may call
+                    // thousands of functions that return large values.
                     self.kill_signal.check()?;
                     large_values::reserve_memory(string.len())?;
                     set_large_result(context, string, text)?;
@@ -334,7 +335,8 @@ unsafe extern "C" fn aggregate_step<const BACK: bool>(
 ///
 /// The same as [`call_scalar`].
 unsafe extern "C" fn aggregate_result<const LAST: bool>(context: *mut ffi::sqlite3_context) {
-    // SAFETY: as in `aggregate_step`. With size 0, the context is null if there were no rows.
+    // SAFETY: the user data is the entry given at registration, and the aggregate context is the one that
+    // `aggregate_step` filled. With size 0, the context is null if there were no rows.
     let (entry, slot) = unsafe {
         let entry = &*ffi::sqlite3_user_data(context).cast::<FunctionUserData>();
         (entry, ffi::sqlite3_aggregate_context(context, 0).cast::<*mut AggregateState>().as_mut())
@@ -374,7 +376,8 @@ pub(super) struct SqliteFunction {
 #[derive(Clone, Copy)]
 pub(super) enum FunctionKind {
     ScalarFunction(ScalarFn),
-    /// Packs arguments for another function.
+    /// The internal function that packs several arguments into one value, for a call that exceeds SQLite's
+    /// argument limit.
     ArgumentPack,
     Aggregate(AggregateFactory),
 }

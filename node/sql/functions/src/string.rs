@@ -56,10 +56,10 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     .length(|it| Some(it.max_bytes(0) * 2)),
     function("insert(text, whole, whole, text) like, as first", insert)
         .length(|it| Some(it.max_chars(0) + it.max_chars(3))),
-    // Case mapping is one character to one, so `ß` is unchanged.
+    // Each character is mapped to exactly one character, so `ß` is unchanged.
     function("lcase lower(text) like", |args, _| map_chars(args, |c| c.to_lowercase().next().unwrap_or(c))),
     function("left(text, whole) like", |args, _| {
-        let count = count(args, 1)?;
+        let count = length_arg(args, 1)?;
         Ok(slice_string(args.get(0), |length| 0..count.min(length)))
     })
     .length(|it| Some(it.max_chars(0).min(it.literal_count(1).unwrap_or(u64::MAX)))),
@@ -69,7 +69,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     })
     .length(|it| it.literal_count(1)),
     function("ltrim(text) like", |args, _| {
-        Ok(from_string_units(args, string_units(args, 0)?.trim_start_matches(' ').to_owned()))
+        Ok(value_from_chars(args, arg_as_chars(args, 0)?.trim_start_matches(' ').to_owned()))
     }),
     function("make_set(whole, text, …) like, as any", |args, _| {
         let bits = args.int(0)?;
@@ -90,7 +90,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     }),
     function("quote(text) like", quote).length(|it| Some(it.max_chars(0) * 2 + 2)),
     function("repeat(text, whole) like", |args, _| {
-        let (bytes, count) = (args.bytes(0)?, count(args, 1)?);
+        let (bytes, count) = (args.bytes(0)?, length_arg(args, 1)?);
         args.check_packet_limit("repeat", bytes.len().saturating_mul(count))?;
         Ok(if has_binary_arg(args) {
             Value::Bytes(bytes.repeat(count))
@@ -101,10 +101,10 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     .length(|it| Some(it.max_chars(0) * it.literal_count(1)?)),
     function("replace(text, text, text) like, as first", replace).length(max_replace_length),
     function("reverse(text) like", |args, _| {
-        Ok(from_string_units(args, string_units(args, 0)?.chars().rev().collect()))
+        Ok(value_from_chars(args, arg_as_chars(args, 0)?.chars().rev().collect()))
     }),
     function("right(text, whole) like", |args, _| {
-        let count = count(args, 1)?;
+        let count = length_arg(args, 1)?;
         Ok(slice_string(args.get(0), |length| length.saturating_sub(count)..length))
     })
     .length(|it| Some(it.max_chars(0).min(it.literal_count(1).unwrap_or(u64::MAX)))),
@@ -113,11 +113,11 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     })
     .length(|it| it.literal_count(1)),
     function("rtrim(text) like", |args, _| {
-        Ok(from_string_units(args, string_units(args, 0)?.trim_end_matches(' ').to_owned()))
+        Ok(value_from_chars(args, arg_as_chars(args, 0)?.trim_end_matches(' ').to_owned()))
     }),
     function("soundex(text) like", soundex).length(|it| Some(it.max_chars(0).max(4))),
     function("space(whole) letters", |args, _| {
-        let count = count(args, 0)?;
+        let count = length_arg(args, 0)?;
         args.check_packet_limit("space", count)?;
         Ok(" ".repeat(count).into())
     })
@@ -136,13 +136,13 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     .length(|it| Some(it.max_bytes(0).div_ceil(2))),
 ];
 
-/// Internal SQL functions that the translator emits.
+/// Internal string functions that the MySQL-to-SQLite translator calls in the SQL that it generates.
 pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     // `binary_bits(operator, a, b)`: a bitwise operation on binary strings of equal length.
-    ("binary_bits", binary_bits),
+    ("binary_bits", bitwise_op_on_bytes),
     // `bit_bytes(number, length)`: the bytes of a BIT value.
     ("bit_bytes", |args, _| {
-        let (number, length) = (args.int(0)?, count(args, 1)?.min(8));
+        let (number, length) = (args.int(0)?, length_arg(args, 1)?.min(8));
         Ok(Value::Bytes(number.to_be_bytes()[8 - length..].to_vec()))
     }),
     // `bytes_in(charset, text)`: encodes a string in a character set.
@@ -153,7 +153,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     }),
     ("cast_binary", cast_binary),
     ("cast_char", |args, ctx| {
-        let (text, length) = (args.text(0)?, count(args, 1)?);
+        let (text, length) = (args.text(0)?, length_arg(args, 1)?);
         let Some((end, _)) = text.char_indices().nth(length) else { return Ok(text.into_owned().into()) };
         warn_truncated(ctx, &format!("CHAR({length})"), &text);
         Ok(text[..end].into())
@@ -168,7 +168,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     // `in_length(text, length, column)`: truncates a string, or fails in strict mode, as a table column
     // would.
     ("in_length", |args, ctx| {
-        let (text, length) = (args.text(0)?, count(args, 1)?);
+        let (text, length) = (args.text(0)?, length_arg(args, 1)?);
         match text.char_indices().nth(length) {
             None => Ok(text.into_owned().into()),
             Some(_) if ctx.session.lock().variables.is_strict() => {
@@ -184,7 +184,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("my_locate", locate),
     ("my_strcmp", |args, _| {
         let (a, b, collation) = (args.bytes(0)?, args.bytes(1)?, args.text(2)?);
-        Ok(Value::Int(compare(comparison_for(&collation), &a, &b) as i64))
+        Ok(Value::Int(compare(comparison_for_collation(&collation), &a, &b) as i64))
     }),
     ("my_text", |args, _| Ok(args.text(0)?.into_owned().into())),
     ("my_trim", trim),
@@ -237,19 +237,19 @@ pub(super) fn text_or_bytes(bytes: Vec<u8>) -> Value {
     String::from_utf8(bytes).map_or_else(|error| Value::Bytes(error.into_bytes()), Value::Text)
 }
 
-fn comparison_for(name: &str) -> ComparisonRule {
+fn comparison_for_collation(name: &str) -> ComparisonRule {
     comparison_by_sqlite_name(name).unwrap_or(ComparisonRule::Binary)
 }
 
 /// Returns a string's sort key in a collation.
 pub(super) fn collation_weights(text: &[u8], collation: &str) -> Vec<u8> {
     let mut out = Vec::new();
-    push_weights(comparison_for(collation), text, &mut out);
+    push_weights(comparison_for_collation(collation), text, &mut out);
     out
 }
 
 /// Reads a length argument, treating negative values as zero.
-pub(super) fn count(args: &Args<'_>, at: usize) -> FunctionResult<usize> {
+pub(super) fn length_arg(args: &Args<'_>, at: usize) -> FunctionResult<usize> {
     Ok(usize::try_from(args.int(at)?).unwrap_or(0))
 }
 
@@ -285,7 +285,7 @@ fn substring(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 }
 
 fn substring_index(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
-    let (text, delimiter, count) = (string_units(args, 0)?, string_units(args, 1)?, args.int(2)?);
+    let (text, delimiter, count) = (arg_as_chars(args, 0)?, arg_as_chars(args, 1)?, args.int(2)?);
     if delimiter.is_empty() || count == 0 {
         return Ok("".into());
     }
@@ -295,12 +295,13 @@ fn substring_index(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     } else {
         text.rmatch_indices(&*delimiter).nth(occurrence - 1).map(|(at, _)| &text[at + delimiter.len()..])
     };
-    Ok(from_string_units(args, found.unwrap_or(&text).to_owned()))
+    Ok(value_from_chars(args, found.unwrap_or(&text).to_owned()))
 }
 
-/// `my_trim(text, pattern, side)`.
+/// Implements TRIM as `my_trim(text, pattern, side)`, which removes repetitions of `pattern` from one or both
+/// ends.
 fn trim(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
-    let (text, pattern, side) = (string_units(args, 0)?, string_units(args, 1)?, args.text(2)?);
+    let (text, pattern, side) = (arg_as_chars(args, 0)?, arg_as_chars(args, 1)?, args.text(2)?);
     let mut rest: &str = &text;
     if !pattern.is_empty() {
         while side != "TRAILING" && rest.starts_with(&*pattern) {
@@ -310,13 +311,13 @@ fn trim(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
             rest = &rest[..rest.len() - pattern.len()];
         }
     }
-    Ok(from_string_units(args, rest.to_owned()))
+    Ok(value_from_chars(args, rest.to_owned()))
 }
 
 fn replace(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
-    let (text, from, to) = (string_units(args, 0)?, string_units(args, 1)?, string_units(args, 2)?);
+    let (text, from, to) = (arg_as_chars(args, 0)?, arg_as_chars(args, 1)?, arg_as_chars(args, 2)?);
     if from.is_empty() {
-        return Ok(from_string_units(args, text));
+        return Ok(value_from_chars(args, text));
     }
     let (all, old, new) = (args.bytes(0)?.len(), args.bytes(1)?.len(), args.bytes(2)?.len());
     if new > old {
@@ -325,10 +326,10 @@ fn replace(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
             args.check_packet_limit("replace", growth.saturating_add(all))?;
         }
     }
-    Ok(from_string_units(args, text.replace(&*from, &to)))
+    Ok(value_from_chars(args, text.replace(&*from, &to)))
 }
 
-/// `text_in(charset, bytes)`
+/// Decodes bytes in the given character set to a string. It is called as `text_in(charset, bytes)`.
 fn decode_charset(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let (charset, bytes) = (args.text(0)?, args.bytes(1)?);
     let width = match &*charset {
@@ -341,7 +342,7 @@ fn decode_charset(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
             }
         },
     };
-    // Restore any missing leading zero bytes.
+    // Pad the input with leading zero bytes to a whole number of code units.
     let missing = bytes.len().next_multiple_of(width) - bytes.len();
     let full = [&[0; 4][..missing], &bytes].concat();
     let code_units =
@@ -360,16 +361,16 @@ fn has_binary_arg(args: &Args<'_>) -> bool {
 
 /// Returns an argument as a string. If any argument is binary, each byte becomes the character with that
 /// code.
-fn string_units(args: &Args<'_>, at: usize) -> FunctionResult<String> {
-    if has_binary_arg(args) { byte_units(args, at) } else { Ok(args.text(at)?.into_owned()) }
+fn arg_as_chars(args: &Args<'_>, at: usize) -> FunctionResult<String> {
+    if has_binary_arg(args) { arg_bytes_as_chars(args, at) } else { Ok(args.text(at)?.into_owned()) }
 }
 
-fn byte_units(args: &Args<'_>, at: usize) -> FunctionResult<String> {
+fn arg_bytes_as_chars(args: &Args<'_>, at: usize) -> FunctionResult<String> {
     Ok(args.bytes(at)?.iter().map(|byte| char::from(*byte)).collect())
 }
 
-/// Converts the output of `string_units` back to a string or binary value.
-fn from_string_units(args: &Args<'_>, text: String) -> Value {
+/// Converts the output of `arg_as_chars` back to a string or binary value.
+fn value_from_chars(args: &Args<'_>, text: String) -> Value {
     match has_binary_arg(args) {
         true => Value::Bytes(text.chars().map(|c| c as u8).collect()),
         false => Value::Text(text),
@@ -378,7 +379,7 @@ fn from_string_units(args: &Args<'_>, text: String) -> Value {
 
 /// Implements LPAD and RPAD. `join` combines the padding with the string.
 fn pad_string(args: &Args<'_>, join: fn(String, &str) -> String) -> FunctionResult {
-    let (text, length, pad) = (string_units(args, 0)?, args.int(1)?, string_units(args, 2)?);
+    let (text, length, pad) = (arg_as_chars(args, 0)?, args.int(1)?, arg_as_chars(args, 2)?);
     let length = usize::try_from(length).map_err(|_| EarlyExit::Null)?;
     let have = text.chars().count();
     if length > have {
@@ -395,14 +396,14 @@ fn pad_string(args: &Args<'_>, join: fn(String, &str) -> String) -> FunctionResu
     } else {
         join(pad.chars().cycle().take(length - have).collect(), &text)
     };
-    Ok(from_string_units(args, text))
+    Ok(value_from_chars(args, text))
 }
 
-/// `my_locate(needle, text, from, collation)`. As in MySQL, a match must have the needle's byte length, so
-/// `é` finds `É` but `e` does not.
+/// Implements LOCATE as `my_locate(needle, text, from, collation)`. As in MySQL, a match must have the same
+/// byte length as the needle, so `é` finds `É` but `e` does not.
 fn locate(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let (needle, text, from) = (args.text(0)?, args.text(1)?, args.int(2)?);
-    let comparison = comparison_for(&args.text(3)?);
+    let comparison = comparison_for_collation(&args.text(3)?);
     let Ok(skipped) = usize::try_from(from.saturating_sub(1)) else { return Ok(Value::Int(0)) };
     let starts = text.char_indices().map(|(at, _)| at).chain([text.len()]);
     let matches_at = |at: usize| {
@@ -415,13 +416,20 @@ fn locate(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     Ok(Value::Int(found.map_or(0, |(number, _)| number)))
 }
 
-/// `my_like(text, pattern, escape, collation)`. The collation `bytes` treats each byte as a character.
+/// Implements LIKE as `my_like(text, pattern, escape, collation)`. The collation `bytes` treats each byte as
+/// a character.
 fn like(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let escape = args.get(2).text().and_then(|e| e.chars().next());
     let collation = args.text(3)?;
     let killed = || args.kill_signal().is_set();
     let matches = if collation == "bytes" {
-        like_matches_cancellable(&byte_units(args, 0)?, &byte_units(args, 1)?, escape, None, killed)
+        like_matches_cancellable(
+            &arg_bytes_as_chars(args, 0)?,
+            &arg_bytes_as_chars(args, 1)?,
+            escape,
+            None,
+            killed,
+        )
     } else {
         let by = comparison_by_sqlite_name(&collation).filter(|_| collation.starts_with("ci"));
         like_matches_cancellable(&args.text(0)?, &args.text(1)?, escape, by, killed)
@@ -447,7 +455,7 @@ pub(super) fn unhex(text: &str) -> FunctionResult {
     Ok(Value::Bytes(digits.ok_or(EarlyExit::Null)?.chunks(2).map(|p| p[0] << 4 | p[1]).collect()))
 }
 
-fn binary_bits(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
+fn bitwise_op_on_bytes(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let (a, b) = (args.bytes(1)?, args.bytes(2)?);
     if a.len() != b.len() {
         return Err(SqlError::invalid_bitwise_operands_size().into());
@@ -462,7 +470,7 @@ fn binary_bits(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 }
 
 fn quote(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
-    let Ok(text) = string_units(args, 0) else { return Ok("NULL".into()) };
+    let Ok(text) = arg_as_chars(args, 0) else { return Ok("NULL".into()) };
     let bytes = args.bytes(0)?;
     let escapes = bytes.iter().filter(|byte| matches!(byte, b'\'' | b'\\' | 0 | 0x1a)).count();
     args.check_packet_limit("quote", bytes.len() + escapes + 2)?;
@@ -476,12 +484,13 @@ fn quote(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
         }
     }
     all.push('\'');
-    Ok(from_string_units(args, all))
+    Ok(value_from_chars(args, all))
 }
 
-/// `find_in_set(text, set, collation)`
+/// Implements FIND_IN_SET as `find_in_set(text, set, collation)`: the 1-based position of `text` in a
+/// comma-separated list, or 0.
 fn find_in_set(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
-    let comparison = comparison_for(&args.text(2)?);
+    let comparison = comparison_for_collation(&args.text(2)?);
     let (needle, set) = (args.bytes(0)?, args.bytes(1)?);
     if set.is_empty() {
         return Ok(Value::Int(0));
@@ -493,17 +502,18 @@ fn find_in_set(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     Ok(Value::Int(found.map_or(0, |n| n as i64 + 1)))
 }
 
-/// `export_set(bits, on, off[, separator[, number of bits]])`.
+/// Implements `EXPORT_SET(bits, on, off[, separator[, number of bits]])`, which writes `on` or `off` for each
+/// bit.
 fn export_set(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
-    let (bits, on, off) = (args.int(0)?, string_units(args, 1)?, string_units(args, 2)?);
-    let separator = if args.len() > 3 { string_units(args, 3)? } else { ",".to_owned() };
+    let (bits, on, off) = (args.int(0)?, arg_as_chars(args, 1)?, arg_as_chars(args, 2)?);
+    let separator = if args.len() > 3 { arg_as_chars(args, 3)? } else { ",".to_owned() };
     let count = args.get(4).int().filter(|n| (0..=64).contains(n)).unwrap_or(64);
     let ones = (0..count).filter(|n| bits >> n & 1 == 1).count();
     let (zeros, between) = (count as usize - ones, args.bytes(3).map_or(1, |separator| separator.len()));
     let values = ones * args.bytes(1)?.len() + zeros * args.bytes(2)?.len();
     args.check_packet_limit("export_set", values + between * (ones + zeros).saturating_sub(1))?;
     let parts: Vec<&str> = (0..count).map(|n| if bits >> n & 1 == 1 { &*on } else { &*off }).collect();
-    Ok(from_string_units(args, parts.join(&separator)))
+    Ok(value_from_chars(args, parts.join(&separator)))
 }
 
 /// SOUNDEX(). As in MySQL, the result is not truncated to four characters.
@@ -534,12 +544,12 @@ fn soundex(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 }
 
 fn insert(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
-    let (text, at, count, new) = (string_units(args, 0)?, args.int(1)?, args.int(2)?, string_units(args, 3)?);
+    let (text, at, count, new) = (arg_as_chars(args, 0)?, args.int(1)?, args.int(2)?, arg_as_chars(args, 3)?);
     let chars: Vec<char> = text.chars().collect();
     // The position may be past the last character as long as it is within the byte length.
     let bytes = if has_binary_arg(args) { chars.len() } else { text.len() };
     let Some(start) = usize::try_from(at.saturating_sub(1)).ok().filter(|start| *start < bytes) else {
-        return Ok(from_string_units(args, text));
+        return Ok(value_from_chars(args, text));
     };
     let start = start.min(chars.len());
     let end = usize::try_from(count).map_or(chars.len(), |n| start.saturating_add(n).min(chars.len()));
@@ -549,11 +559,11 @@ fn insert(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let mut all: String = chars[..start].iter().collect();
     all.push_str(&new);
     all.extend(&chars[end..]);
-    Ok(from_string_units(args, all))
+    Ok(value_from_chars(args, all))
 }
 
 fn cast_binary(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
-    let (mut bytes, length) = (args.bytes(0)?.into_owned(), count(args, 1)?);
+    let (mut bytes, length) = (args.bytes(0)?.into_owned(), length_arg(args, 1)?);
     args.check_packet_limit("cast_as_binary", length)?;
     if bytes.len() > length {
         warn_truncated(ctx, &format!("BINARY({length})"), &String::from_utf8_lossy(&bytes));

@@ -1,6 +1,7 @@
 //! EXTRACTVALUE and UPDATEXML, with the subset of XPath that MySQL supports.
 //!
-//! A path is evaluated while it is parsed, and a predicate is parsed again for each node.
+//! An XPath expression is evaluated while it is parsed, without a syntax tree, so a predicate is parsed again
+//! for each XML node that it tests.
 
 use std::collections::BTreeSet;
 
@@ -220,7 +221,7 @@ impl<'p> XPathEvaluator<'_, 'p> {
     }
     /// Evaluates operators whose precedence is at least `level`.
     fn binary_expression(&mut self, context: XPathContext, level: usize) -> FunctionResult<XPathValue> {
-        let Some(operators) = OPERATORS.get(level) else { return self.union(context) };
+        let Some(operators) = OPERATORS.get(level) else { return self.union_expression(context) };
         let mut left = self.binary_expression(context, level + 1)?;
         while let Some(operator) = operators.iter().find(|operator| self.consume_operator(operator)) {
             let right = self.binary_expression(context, level + 1)?;
@@ -263,10 +264,11 @@ impl<'p> XPathEvaluator<'_, 'p> {
         };
         left.iter().any(|a| right.iter().any(|b| self.args.kill_signal().is_set() || holds(a, b)))
     }
-    fn union(&mut self, context: XPathContext) -> FunctionResult<XPathValue> {
-        let mut result = self.primary(context)?;
+    fn union_expression(&mut self, context: XPathContext) -> FunctionResult<XPathValue> {
+        let mut result = self.primary_expression(context)?;
         while self.consume("|") {
-            let (XPathValue::Nodes(nodes), XPathValue::Nodes(others)) = (result, self.primary(context)?)
+            let (XPathValue::Nodes(nodes), XPathValue::Nodes(others)) =
+                (result, self.primary_expression(context)?)
             else {
                 return self.syntax_error();
             };
@@ -277,7 +279,7 @@ impl<'p> XPathEvaluator<'_, 'p> {
         Ok(result)
     }
 
-    fn primary(&mut self, context: XPathContext) -> FunctionResult<XPathValue> {
+    fn primary_expression(&mut self, context: XPathContext) -> FunctionResult<XPathValue> {
         self.rest = self.rest.trim_start();
         if self.consume("(") {
             let result = self.expression(context)?;
@@ -359,11 +361,11 @@ impl<'p> XPathEvaluator<'_, 'p> {
                 return Ok(XPathValue::Nodes(nodes));
             }
             first = false;
-            nodes = self.step(&nodes)?;
+            nodes = self.location_step(&nodes)?;
         }
     }
 
-    fn step(&mut self, from: &[usize]) -> FunctionResult<Vec<usize>> {
+    fn location_step(&mut self, from: &[usize]) -> FunctionResult<Vec<usize>> {
         let (mut axis, mut test) = ("child", "");
         if self.consume("..") {
             (axis, test) = ("parent", "node()");
@@ -394,7 +396,7 @@ impl<'p> XPathEvaluator<'_, 'p> {
                 name => node.kind != XmlNodeKind::Text && node.name == name,
             }
         };
-        // Evaluate each predicate once on the root, just to find where it ends.
+        // Evaluate each predicate once on the root node, only to find where the predicate's text ends.
         let mut predicates = Vec::new();
         while self.consume("[") {
             predicates.push(self.rest);
@@ -404,7 +406,7 @@ impl<'p> XPathEvaluator<'_, 'p> {
         let (after, mut result) = (self.rest, BTreeSet::new());
         for node in from {
             self.args.kill_signal().check()?;
-            // Positions are relative to the nodes reached from each context node.
+            // In a predicate, `position()` counts separately within the nodes reached from each context node.
             let mut group: Vec<usize> =
                 self.axis_nodes(axis, *node).into_iter().filter(passes_test).collect();
             for predicate in &predicates {
@@ -430,8 +432,8 @@ impl<'p> XPathEvaluator<'_, 'p> {
         Ok(kept)
     }
 
-    /// Implements `//`: returns the nodes, given in document order, and all their descendants except
-    /// attributes.
+    /// Implements XPath's `//`: returns the nodes in `from`, which must be in document order, and all their
+    /// descendants except attributes.
     fn with_descendants(&self, from: &[usize]) -> Vec<usize> {
         let (mut result, mut covered) = (BTreeSet::from_iter(from.iter().copied()), 0);
         for &node in from {

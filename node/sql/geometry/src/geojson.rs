@@ -21,19 +21,19 @@ const GEOJSON_TYPES: [(&str, GeometryKind); 7] = [
 ];
 
 pub(crate) fn parse_geojson(document: &str) -> Option<Shape> {
-    shape(&serde_json::from_str(document).ok()?, 0)
+    parse_shape(&serde_json::from_str(document).ok()?, 0)
 }
 
-fn shape(document: &Value, depth: usize) -> Option<Shape> {
+fn parse_shape(document: &Value, depth: usize) -> Option<Shape> {
     if depth > MAX_NESTING_DEPTH {
         return None;
     }
     let name = document.get("type")?.as_str()?;
     let all = |key: &str| -> Option<Vec<Shape>> {
-        document.get(key)?.as_array()?.iter().map(|part| shape(part, depth + 1)).collect()
+        document.get(key)?.as_array()?.iter().map(|part| parse_shape(part, depth + 1)).collect()
     };
     match name {
-        "Feature" => return shape(document.get("geometry")?, depth + 1),
+        "Feature" => return parse_shape(document.get("geometry")?, depth + 1),
         "FeatureCollection" => return build_collection(GeometryKind::Collection, all("features")?),
         "GeometryCollection" => return build_collection(GeometryKind::Collection, all("geometries")?),
         _ => {}
@@ -94,10 +94,10 @@ fn format_members(shape: &Shape, number: &impl Fn(f64) -> String) -> String {
             all.0.iter().map(|one| format!("{{{}}}", format_members(one, number))).collect();
         return format!(r#""type": "{name}", "geometries": [{}]"#, inner.join(", "));
     }
-    format!(r#""type": "{name}", "coordinates": {}"#, coordinates(shape, number))
+    format!(r#""type": "{name}", "coordinates": {}"#, format_coordinates(shape, number))
 }
 
-fn coordinates(shape: &Shape, number: &impl Fn(f64) -> String) -> String {
+fn format_coordinates(shape: &Shape, number: &impl Fn(f64) -> String) -> String {
     let point = |at: &Coord| format!("[{}, {}]", number(at.x), number(at.y));
     let list = |all: Vec<String>| format!("[{}]", all.join(", "));
     let points = |line: &geo::LineString| list(line.0.iter().map(point).collect());
@@ -107,6 +107,8 @@ fn coordinates(shape: &Shape, number: &impl Fn(f64) -> String) -> String {
         Shape::Polygon(polygon) => {
             list(std::iter::once(polygon.exterior()).chain(polygon.interiors()).map(points).collect())
         }
-        collection => list(parts(collection.clone()).iter().map(|part| coordinates(part, number)).collect()),
+        collection => {
+            list(parts(collection.clone()).iter().map(|part| format_coordinates(part, number)).collect())
+        }
     }
 }

@@ -50,7 +50,7 @@ pub fn geometry_kind(shape: &Shape) -> GeometryKind {
 /// The coordinate order in client input and output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AxisOrder {
-    /// The order defined by the SRS, which is latitude first for a geographic one.
+    /// The order that the spatial reference system defines. Geographic systems put the latitude first.
     #[default]
     SridDefined,
     LatitudeFirst,
@@ -91,7 +91,7 @@ impl AxisOrder {
 }
 
 impl Geometry {
-    /// Decodes the storage format.
+    /// Decodes a geometry from MySQL's storage format: a four-byte SRID followed by WKB.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (srid, rest) = bytes.split_first_chunk()?;
         Some(Self { srid: u32::from_le_bytes(*srid), shape: wkb::parse_wkb(rest)? })
@@ -172,8 +172,8 @@ impl Geometry {
         Ok(bytes)
     }
 
-    /// Formats the geometry as GeoJSON with `digits` decimals. In `options`, 1 adds the bounding box, and 2
-    /// or 4 adds the SRS.
+    /// Formats the geometry as GeoJSON with `digits` decimals. `options` is a bit mask: 1 adds the bounding
+    /// box, and 2 or 4 adds the spatial reference system.
     pub fn to_geojson(&self, digits: usize, options: i64) -> String {
         geojson::write_geojson(self, digits, options)
     }

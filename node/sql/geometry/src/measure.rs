@@ -12,8 +12,8 @@ use node_sql_types::error::{SqlError, SqlResult};
 use crate::srs::check_geographic_range;
 use crate::{Geometry, Shape, geometry_kind, parts};
 
-/// Returns error 3618 or 3704 for an operation that is not implemented for geographic or Cartesian systems,
-/// respectively.
+/// Returns the error for a spatial operation that is not implemented: 3618 in a geographic reference system,
+/// and 3704 in a Cartesian one.
 fn not_implemented_error(function: &str, shapes: &[&Shape], geographic: bool) -> SqlError {
     let kinds: Vec<&str> = shapes.iter().map(|shape| geometry_kind(shape).display_name()).collect();
     let (code, which) = if geographic { (3618, "geographic") } else { (3704, "Cartesian") };

@@ -35,7 +35,7 @@ pub fn relation_holds(relation: SpatialRelation, one: &Shape, other: &Shape) -> 
         return None;
     }
     Some(match relation {
-        // These three predicates do not need the full intersection matrix.
+        // These three predicates can be tested without computing the full DE-9IM intersection matrix.
         SpatialRelation::Contains => one.contains(other),
         SpatialRelation::Intersects => one.intersects(other),
         SpatialRelation::Disjoint => !one.intersects(other),

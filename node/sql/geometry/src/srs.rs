@@ -30,7 +30,8 @@ pub struct SpatialReferenceSystem {
 const GRS80: Ellipsoid = Ellipsoid { semi_major_axis: 6_378_137.0, flattening: 1.0 / 298.257_222_101 };
 const WGS84: Ellipsoid = Ellipsoid { semi_major_axis: 6_378_137.0, flattening: 1.0 / 298.257_223_563 };
 
-/// The individually listed systems, by SRID. UTM zones are computed instead.
+/// The supported spatial reference systems by SRID, except for the UTM zones, which are computed from their
+/// SRID.
 const NAMED_SYSTEMS: &[(u32, &str, Option<Ellipsoid>)] = &[
     (0, "", None),
     (2056, "CH1903+ / LV95", None),
@@ -48,7 +49,7 @@ const NAMED_SYSTEMS: &[(u32, &str, Option<Ellipsoid>)] = &[
 ];
 
 impl SpatialReferenceSystem {
-    /// Looks up a system by SRID.
+    /// Looks up a spatial reference system by SRID.
     ///
     /// # Errors
     ///
@@ -69,7 +70,7 @@ impl SpatialReferenceSystem {
         found.map(|(name, ellipsoid)| Self { srid, name, ellipsoid }).ok_or_else(missing)
     }
 
-    /// Returns all systems except the UTM zones.
+    /// Returns all supported spatial reference systems except the UTM zones.
     pub fn all() -> impl Iterator<Item = Self> {
         NAMED_SYSTEMS.iter().map(|(srid, name, ellipsoid)| Self {
             srid: *srid,
@@ -99,7 +100,7 @@ pub(crate) fn check_geographic_range(at: Coord, function: &str) -> SqlResult<()>
 }
 
 impl Distance<f64, Point, Point> for Ellipsoid {
-    /// Uses Andoyer's formula, as MySQL does.
+    /// Returns the distance between two points on the ellipsoid, using Andoyer's formula as MySQL does.
     fn distance(&self, one: Point, other: Point) -> f64 {
         let [(x1, y1), (x2, y2)] = [one, other].map(|at| (at.x().to_radians(), at.y().to_radians()));
         let ((sin1, cos1), (sin2, cos2)) = (y1.sin_cos(), y2.sin_cos());

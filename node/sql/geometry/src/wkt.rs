@@ -72,7 +72,7 @@ impl<'t> WktReader<'t> {
                     .map(Shape::Polygon);
             }
             GeometryKind::MultiPoint => {
-                // Parentheses around each point are optional.
+                // In a MULTIPOINT, the parentheses around each point are optional.
                 let parts = self.read_list(|reader| match reader.rest.trim_start().starts_with('(') {
                     true => reader.read_body(GeometryKind::Point, depth),
                     false => Some(Shape::Point(reader.point()?.into())),

@@ -118,7 +118,7 @@ pub enum ExprKind {
     BitNot(Box<Expr>),
     Binary(BinaryOp, Box<Expr>, Box<Expr>),
     IsNull(Box<Expr>, bool),
-    /// IS [NOT] TRUE / FALSE / UNKNOWN (None).
+    /// `IS [NOT] TRUE`, `FALSE` or `UNKNOWN`. `None` means UNKNOWN, and the flag is true for NOT.
     IsBool(Box<Expr>, Option<bool>, bool),
     In(Box<Expr>, Vec<Expr>, bool),
     InQuery(Box<Expr>, Box<Query>, bool),
@@ -153,9 +153,9 @@ pub enum ExprKind {
     Row(Vec<Expr>),
     /// MATCH (columns) AGAINST (text …).
     Match(Vec<Expr>, Box<Expr>, SearchMode),
-    /// VALUES(column).
+    /// `VALUES(column)`: the value that would have been inserted, in ON DUPLICATE KEY UPDATE.
     Values(String),
-    /// DEFAULT, DEFAULT(column).
+    /// A column's default value: `DEFAULT` or `DEFAULT(column)`.
     Default(Option<String>),
 }
 
@@ -265,12 +265,13 @@ pub struct FunctionCall {
     pub name: String,
     pub args: Vec<Expr>,
     pub distinct: bool,
-    /// COUNT(*).
+    /// Whether the argument is `*`, as in `COUNT(*)`.
     pub star: bool,
     pub order_by: Vec<OrderItem>,
     pub separator: Option<String>,
     pub over: Option<Window>,
-    /// The unit of EXTRACT, TIMESTAMPDIFF, TIMESTAMPADD; LEADING / TRAILING / BOTH of TRIM.
+    /// A keyword argument: the unit of EXTRACT, TIMESTAMPDIFF or TIMESTAMPADD, or the LEADING, TRAILING or
+    /// BOTH of TRIM.
     pub keyword: Option<String>,
 }
 
@@ -374,9 +375,9 @@ pub struct LockingClause {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockWaitPolicy {
     Wait,
-    /// NOWAIT.
+    /// NOWAIT: fail immediately.
     NoWait,
-    /// SKIP LOCKED.
+    /// SKIP LOCKED: leave the row out of the result.
     SkipLocked,
 }
 
@@ -515,7 +516,7 @@ impl TableRef {
     }
 }
 
-/// `[db.]table`.
+/// The name of a table or other object, optionally with its database: `[db.]table`.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct QualifiedName {
     pub database: Option<String>,
@@ -523,8 +524,8 @@ pub struct QualifiedName {
 }
 
 impl QualifiedName {
-    /// Returns `(database, name)` as a plan stores them. An omitted database is empty until the binder
-    /// fills in the session's default.
+    /// Returns `(database, name)`, the form that statement plans use. An omitted database is an empty string,
+    /// which name resolution later replaces with the session's default database.
     pub fn into_parts(self) -> (String, String) {
         (self.database.unwrap_or_default(), self.name)
     }

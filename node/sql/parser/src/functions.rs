@@ -47,11 +47,11 @@ pub fn is_reserved_function_name(word: &str) -> bool {
     contains_ignore_case(word, RESERVED_FUNCTION_NAMES)
 }
 
-pub fn is_function_token(word: &str) -> bool {
+pub fn is_space_sensitive_function(word: &str) -> bool {
     FUNCTION_TOKENS.iter().any(|function| word.eq_ignore_ascii_case(function))
 }
 
-/// The kind of a function that computes its result from several rows.
+/// Whether a function that computes its result from several rows is an aggregate or a window function.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum MultiRowFunction {
     Aggregate,
@@ -72,8 +72,8 @@ impl MultiRowFunction {
     }
 }
 
-/// Returns whether an expression is syntactically a boolean rather than a number. CHECK constraints must be
-/// boolean, and JSON distinguishes the two.
+/// Returns whether an expression is syntactically a boolean rather than a number. This matters because CHECK
+/// constraints must be boolean, and JSON distinguishes booleans from numbers.
 pub fn is_boolean_expr(expr: &Expr) -> bool {
     use ExprKind::{Between, Bool, Exists, In, InQuery, IsBool, IsNull, Like, Not, Quantified, Regexp};
     match &expr.kind {

@@ -29,9 +29,9 @@ pub enum TokenKind {
     Bytes(Vec<u8>),
     /// `@name`.
     UserVar(String),
-    /// `@@`.
+    /// The `@@` that precedes a system variable.
     AtAt,
-    /// `?`.
+    /// A `?` parameter placeholder.
     Param,
     /// An operator or punctuation mark.
     Op(&'static str),
@@ -223,8 +223,8 @@ impl<'a> Lexer<'a> {
         Ok(TokenKind::UserVar(self.text[start + 1..self.at].to_owned()))
     }
 
-    /// Returns the offset of an operator that follows `1.e`. MySQL silently skips such a number, whose
-    /// exponent has no digits.
+    /// If the input is a number whose exponent has no digits, such as `1.e`, followed by an operator, returns
+    /// the offset of that operator. MySQL silently skips such a number.
     fn skip_incomplete_exponent(&self) -> Option<usize> {
         let rest = &self.bytes[self.at..];
         let point = rest.iter().position(|b| !b.is_ascii_digit()).filter(|at| rest[*at] == b'.')?;
@@ -318,8 +318,8 @@ impl<'a> Lexer<'a> {
     }
 }
 
-/// The first of the Unicode noncharacters that encode invalid UTF-8. Each invalid byte becomes two code
-/// points, one for each nibble.
+/// The first of the Unicode noncharacters that represent bytes that are not valid UTF-8. Each such byte
+/// becomes two code points, one for each nibble.
 const HIGH_NIBBLE_BASE: u32 = 0xfdd0;
 const LOW_NIBBLE_BASE: u32 = 0xfde0;
 
@@ -414,19 +414,19 @@ pub(crate) fn tokenize_until_error(text: &str, mode: SqlMode) -> Vec<Token> {
     all
 }
 
-/// Splits a multi-statement string into the first statement and the rest after its semicolon. `sql_mode` is
-/// called only if there is a semicolon. Text with a lexical error stays in the first statement.
+/// Splits a multi-statement string into the first statement and the text after its semicolon. The `sql_mode`
+/// callback is called only if there is a semicolon. Text with a lexical error stays in the first statement.
 pub fn split_first_statement(text: &str, sql_mode: impl FnOnce() -> SqlMode) -> (&str, &str) {
     if memchr::memchr(b';', text.as_bytes()).is_none() {
         return (text, "");
     }
     let mut lexer = Lexer::new(text, sql_mode());
-    let mut program = BlockTracker::default();
+    let mut program = ProgramBlockTracker::default();
     loop {
         let Ok(token) = lexer.next_token() else { return (text, "") };
         match &token.tok {
             TokenKind::Op(";") if program.open.is_empty() => {
-                // The rest may be only a comment.
+                // If only comments follow the semicolon, there is no second statement.
                 let ends = matches!(lexer.next_token(), Ok(next) if next.tok == TokenKind::End);
                 return (&text[..token.start], if ends { "" } else { &text[token.end..] });
             }
@@ -438,7 +438,7 @@ pub fn split_first_statement(text: &str, sql_mode: impl FnOnce() -> SqlMode) -> 
 
 /// Tracks the nesting of blocks in a stored program's definition, where semicolons do not end the statement.
 #[derive(Default)]
-struct BlockTracker {
+struct ProgramBlockTracker {
     /// The number of words so far, used to decide whether the statement defines a stored program.
     word_count: usize,
     may_define_program: bool,
@@ -448,9 +448,10 @@ struct BlockTracker {
     at_statement_start: bool,
     /// Whether the previous word was END, so that the next one belongs to it, as in END IF.
     after_end: bool,
-    /// The construct whose body starts at the next DO. Any other DO is the DO statement.
-    awaiting_do: Option<DoOwner>,
-    /// Whether the previous word was a top-level REPEAT, which starts a loop unless it is the function
+    /// The construct (a WHILE loop or an event) whose body starts at the next DO keyword. If there is none,
+    /// DO starts a DO statement.
+    awaiting_do: Option<DoBodyConstruct>,
+    /// Whether the previous word was REPEAT outside any block. It starts a loop unless it is the function
     /// REPEAT().
     after_repeat: bool,
     /// Whether the previous token completed an operand, so that another operand cannot follow.
@@ -468,7 +469,7 @@ enum OpenConstruct {
 
 /// A construct whose body is introduced by DO.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum DoOwner {
+enum DoBodyConstruct {
     Event,
     WhileLoop,
 }
@@ -479,7 +480,7 @@ const KEYWORDS_BEFORE_OPERAND: &[&str] = &[
     "RLIKE", "BINARY", "DISTINCT", "INTERVAL", "IN", "OUT", "INOUT",
 ];
 
-impl BlockTracker {
+impl ProgramBlockTracker {
     fn observe(&mut self, tok: &TokenKind) {
         if std::mem::take(&mut self.after_repeat) && *tok != TokenKind::Op("(") {
             self.open.push(OpenConstruct::Block);
@@ -521,7 +522,8 @@ impl BlockTracker {
         if !self.may_define_program {
             return;
         }
-        // One of these words near the start means that the statement does not define a stored program.
+        // TABLE, VIEW, INDEX, DATABASE or SCHEMA near the start means that the statement does not define a
+        // stored program.
         let outside = self.open.is_empty();
         if outside
             && self.word_count < 8
@@ -531,8 +533,8 @@ impl BlockTracker {
             return;
         }
         match &*word {
-            "WHILE" if !after_end => self.awaiting_do = Some(DoOwner::WhileLoop),
-            "EVENT" if outside => _ = self.awaiting_do.get_or_insert(DoOwner::Event),
+            "WHILE" if !after_end => self.awaiting_do = Some(DoBodyConstruct::WhileLoop),
+            "EVENT" if outside => _ = self.awaiting_do.get_or_insert(DoBodyConstruct::Event),
             _ => {}
         }
         match &*word {
@@ -543,11 +545,13 @@ impl BlockTracker {
             }
             "CASE" if !at_statement_start => self.open.push(OpenConstruct::Value),
             "BEGIN" | "CASE" => self.open.push(OpenConstruct::Block),
-            // The body may have no BEGIN. THEN opens the block here, because IF is also a function and part
-            // of IF NOT EXISTS.
+            // A program's body need not start with BEGIN. For an IF statement, THEN counts as opening the
+            // block, because the word IF is also a function and part of IF NOT EXISTS.
             "THEN" | "LOOP" if outside => self.open.push(OpenConstruct::Block),
             "REPEAT" if outside => self.after_repeat = true,
-            "DO" if outside && do_owner == Some(DoOwner::WhileLoop) => self.open.push(OpenConstruct::Block),
+            "DO" if outside && do_owner == Some(DoBodyConstruct::WhileLoop) => {
+                self.open.push(OpenConstruct::Block)
+            }
             "IF" | "LOOP" | "WHILE" | "REPEAT" if at_statement_start => self.open.push(OpenConstruct::Block),
             _ => {}
         }

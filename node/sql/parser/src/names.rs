@@ -3,7 +3,8 @@
 use node_sql_catalog::catalog::check_identifier_length;
 use node_sql_types::error::{SqlError, SqlResult};
 
-/// Rejects an identifier that is too long, or (with `make_error`) one that is empty or ends in a space.
+/// Rejects an identifier that is too long, is empty or ends in a space. `make_error` builds the error for the
+/// last two cases.
 pub fn check_name<'n>(name: &'n str, make_error: fn(&'n str) -> SqlError) -> SqlResult<()> {
     if name.is_empty() || name.ends_with(' ') { Err(make_error(name)) } else { check_identifier_length(name) }
 }

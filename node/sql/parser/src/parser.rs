@@ -26,13 +26,13 @@ use node_sql_types::sql_mode::SqlMode;
 
 use crate::ast::{QualifiedName, Statement};
 use crate::deprecations::deprecation_warnings;
-use crate::functions::is_function_token;
+use crate::functions::is_space_sensitive_function;
 use crate::lexer::{Token, TokenKind, replace_non_bmp, syntax_error, tokenize, tokenize_until_error};
 use crate::names::check_table_name;
-use crate::stack_guard::with_stack;
+use crate::stack_guard::with_stack_growth;
 
-/// The maximum nesting of expressions and queries in a statement. It bounds stack use, and SQLite accepts
-/// little more.
+/// The maximum nesting depth of expressions and queries in a statement. The limit bounds stack use, and
+/// SQLite's own limit is not much higher.
 const MAX_NESTING_DEPTH: usize = 500;
 
 /// The maximum height of an expression tree; each operator in `a + b + c` adds a level. MySQL runs out of
@@ -111,7 +111,8 @@ pub fn parse_statement(text: &str, mode: SqlMode) -> SqlResult<ParsedStatement> 
     Ok(ParsedStatement { statement, parameters, warnings, assigned })
 }
 
-/// Returns a syntax error that precedes the first lexical error, because MySQL reports whichever comes first.
+/// If the statement has a syntax error before its first lexical error, returns the syntax error, because
+/// MySQL reports whichever comes first.
 fn syntax_error_before_lexer_error(text: &str, mode: SqlMode) -> Option<SqlError> {
     let tokens = tokenize_until_error(text, mode);
     let mut parser = Parser::new(text, mode, &tokens);
@@ -181,11 +182,12 @@ impl<'a> Parser<'a> {
             return Err(SqlError::nested_too_deeply());
         }
         self.depth += 1;
-        let result = with_stack(|| parse(self));
+        let result = with_stack_growth(|| parse(self));
         self.depth -= 1;
         result
     }
-    /// Parses one of several sibling subexpressions. The tallest of them determines the tree's height.
+    /// Parses one of several subexpressions that have the same parent. Only the tallest sibling counts
+    /// towards the limit on the height of the expression tree.
     pub(crate) fn parse_sibling<T>(&mut self, parse: impl ParseFn<'a, T>) -> SqlResult<T> {
         let others = std::mem::take(&mut self.height);
         let result = parse(self);
@@ -209,10 +211,11 @@ impl<'a> Parser<'a> {
     pub(crate) fn is_any(&self, words: &[&str]) -> bool {
         self.is_any_at(0, words)
     }
-    /// Consumes a keyword, or a space-separated sequence of keywords, if all of it is next.
+    /// If the next tokens are exactly the space-separated keywords in `words`, consumes them and returns
+    /// true.
     pub(crate) fn skip_word(&mut self, words: &str) -> bool {
         let begins = |word: &str| word.as_bytes()[0].eq_ignore_ascii_case(&words.as_bytes()[0]);
-        // Check the first letter first, because most calls do not match.
+        // Compare the first letter before the whole keyword, because most calls do not match.
         let found = matches!(self.peek(), TokenKind::Word(word) if begins(word))
             && words.split(' ').enumerate().all(|(n, word)| self.is_word_at(n, word));
         if found {
@@ -252,7 +255,7 @@ impl<'a> Parser<'a> {
         self.expect_word(word)?;
         parse(self)
     }
-    /// Parses an optional `WORD item, item, …`.
+    /// If the keyword is next, consumes it and parses the comma-separated list that follows.
     pub(crate) fn parse_list_if_keyword<T>(
         &mut self,
         word: &str,
@@ -336,17 +339,19 @@ impl<'a> Parser<'a> {
             _ => self.parse_identifier(),
         }
     }
-    /// Returns whether the next word is a built-in function name that counts as an identifier, because no
-    /// parenthesis directly follows it.
+    /// Returns whether the next word is the name of a built-in function but must be read as an identifier,
+    /// because no parenthesis directly follows it and IGNORE_SPACE is off.
     pub(crate) fn has_space_before_paren(&self, word: &str) -> bool {
         let next = self.text.as_bytes().get(self.start() + word.len());
-        !self.mode.contains(SqlMode::IGNORE_SPACE) && next != Some(&b'(') && is_function_token(word)
+        !self.mode.contains(SqlMode::IGNORE_SPACE) && next != Some(&b'(') && is_space_sensitive_function(word)
     }
     /// Parses `[database.]name`.
     pub(crate) fn parse_qualified_name(&mut self) -> SqlResult<QualifiedName> {
         if let TokenKind::Word(word) = self.peek() {
             self.reject_if(
-                self.is_op_at(1, "(") && is_function_token(word) && !self.has_space_before_paren(word),
+                self.is_op_at(1, "(")
+                    && is_space_sensitive_function(word)
+                    && !self.has_space_before_paren(word),
             )?;
         }
         let first = self.parse_identifier()?;

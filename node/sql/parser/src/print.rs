@@ -79,19 +79,20 @@ pub trait ExprPrinter {
             ExprKind::IsNull(inner, not) => self.print_is_null(inner, *not)?,
             ExprKind::IsBool(inner, None, not) => self.print_is_null(inner, *not)?,
             ExprKind::IsBool(inner, Some(is), not) => {
-                format!("({} is {}{is})", self.print_condition(inner)?, not_if(*not))
+                format!("({} is {}{is})", self.print_condition(inner)?, not_keyword_if(*not))
             }
             ExprKind::In(value, items, not) => match items.as_slice() {
                 [only] => {
                     self.print_binary(if *not { BinaryOp::NotEqual } else { BinaryOp::Equal }, value, only)?
                 }
                 _ => {
-                    format!("({} {}in ({}))", self.print_expr(value)?, not_if(*not), self.print_list(items)?)
+                    let (value, not) = (self.print_expr(value)?, not_keyword_if(*not));
+                    format!("({value} {not}in ({}))", self.print_list(items)?)
                 }
             },
             ExprKind::Between(value, low, high, not) => {
                 let (low, high) = (self.print_expr(low)?, self.print_expr(high)?);
-                format!("({} {}between {low} and {high})", self.print_expr(value)?, not_if(*not))
+                format!("({} {}between {low} and {high})", self.print_expr(value)?, not_keyword_if(*not))
             }
             ExprKind::Like { value, pattern, escape, not } => {
                 let escape = self.print_optional_clause("escape", escape.as_deref())?;
@@ -136,7 +137,12 @@ pub trait ExprPrinter {
             ExprKind::Exists(query) => format!("exists({})", self.print_subquery(query)?),
             ExprKind::Subquery(query) => format!("({})", self.print_subquery(query)?),
             ExprKind::InQuery(value, query, not) => {
-                format!("{} {}in ({})", self.print_expr(value)?, not_if(*not), self.print_subquery(query)?)
+                format!(
+                    "{} {}in ({})",
+                    self.print_expr(value)?,
+                    not_keyword_if(*not),
+                    self.print_subquery(query)?
+                )
             }
             ExprKind::Quantified(op, value, all, query) => self.print_quantified(*op, value, *all, query)?,
             ExprKind::Row(items) => format!("({})", self.print_list(items)?),
@@ -252,7 +258,7 @@ pub trait ExprPrinter {
     }
 
     fn print_is_null(&mut self, value: &Expr, not: bool) -> Option<String> {
-        Some(format!("({} is {}null)", self.print_expr(value)?, not_if(not)))
+        Some(format!("({} is {}null)", self.print_expr(value)?, not_keyword_if(not)))
     }
 
     fn print_quantified(&mut self, op: BinaryOp, value: &Expr, all: bool, query: &Query) -> Option<String> {
@@ -300,7 +306,7 @@ pub fn try_join<T>(
     Some(all.into_iter().map(text).collect::<Option<Vec<_>>>()?.join(separator))
 }
 
-fn not_if(not: bool) -> &'static str {
+fn not_keyword_if(not: bool) -> &'static str {
     if not { "not " } else { "" }
 }
 

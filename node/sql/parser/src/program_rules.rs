@@ -19,7 +19,7 @@ pub enum ProgramKind {
     Statement,
 }
 
-/// The labels in scope, and whether each one labels a loop.
+/// The labels that are in scope in a stored program, each with whether it belongs to a loop.
 #[derive(Default)]
 pub(crate) struct LabelStack(Vec<(String, bool)>);
 
@@ -132,8 +132,8 @@ pub(crate) fn check_allowed_in_program(
     }
 }
 
-/// Rejects statements that return a result set, commit or use dynamic SQL, because functions and triggers run
-/// inside another statement.
+/// Rejects a statement in a stored function or trigger if it returns a result set, commits or uses dynamic
+/// SQL. These are forbidden because functions and triggers run inside another statement.
 fn check_allowed_in_function_or_trigger(kind: &str, word: &str, statement: &Statement) -> SqlResult<()> {
     let not_allowed = |construct: &str| Err(SqlError::not_allowed_in_function_or_trigger(construct));
     let results = || Err(SqlError::sp_no_retset(kind));

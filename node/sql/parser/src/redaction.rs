@@ -13,15 +13,17 @@ const SECRET: &str = "<secret>";
 /// Keywords after which `BY 'text'` is not a password.
 const NON_PASSWORD_BY_KEYWORDS: [&str; 7] =
     ["ORDER", "GROUP", "PARTITION", "TERMINATED", "ENCLOSED", "ESCAPED", "STARTING"];
-/// A string that begins with one of these words may be a statement for PREPARE, or a part of one.
+/// A string literal that begins with one of these words may be all or part of a statement for PREPARE, so it
+/// is searched for passwords too.
 const STATEMENT_STARTS: [&str; 7] = ["CREATE", "ALTER", "GRANT", "SET", "CHANGE", "START", "IDENTIFIED"];
 /// The maximum depth to which strings nested in strings are examined. Deeper strings are redacted.
 const MAX_STRING_NESTING: usize = 4;
 
 /// Returns the statement with its passwords replaced by `<secret>`.
 ///
-/// An account statement is truncated at its first password, so that incorrect quoting cannot expose part of
-/// it. Other statements keep their structure, so that a string cannot hide what they do.
+/// An account management statement is truncated at its first password, so that incorrect quoting cannot
+/// expose part of the password. In other statements only string literals are replaced, so that a user cannot
+/// hide a statement from the logs by including something that looks like a password.
 pub fn redact_passwords<'s>(sql: &'s str, sql_mode: SqlMode) -> Cow<'s, str> {
     if !may_have_password(sql) {
         return Cow::Borrowed(sql);
@@ -29,7 +31,8 @@ pub fn redact_passwords<'s>(sql: &'s str, sql_mode: SqlMode) -> Cow<'s, str> {
     redact(sql, sql_mode, 0).map_or(Cow::Borrowed(sql), Cow::Owned)
 }
 
-/// A cheap substring test that lets most statements skip the lexer.
+/// Returns whether a statement might contain a password. This cheap substring test lets most statements skip
+/// the lexer.
 fn may_have_password(sql: &str) -> bool {
     let bytes = sql.as_bytes();
     let has = |at: usize, word: &[u8]| {
@@ -63,7 +66,8 @@ fn redact(sql: &str, mode: SqlMode, depth: usize) -> Option<String> {
     for token in all.iter().take_while(|token| truncate_at.is_none_or(|truncate_at| token.end <= truncate_at))
     {
         let TokenKind::Str(text) = &token.tok else { continue };
-        // CONCAT may take the password from any later string.
+        // Once a string looks like a statement that sets a password, redact all later strings too, because
+        // CONCAT may take the password from any of them.
         hiding = hiding || contains_password_statement(text);
         if hiding {
             output.push_str(&sql[copied..token.start]);

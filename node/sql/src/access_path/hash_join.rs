@@ -25,7 +25,8 @@ pub(crate) struct HashJoinKey {
 }
 
 impl HashJoinKey {
-    /// Asks SQLite to pass further equality constraints to the scan, and records them in the plan.
+    /// Extends an access plan so that SQLite also passes the scan those equality constraints that the index
+    /// does not cover, for use as the hash join key.
     pub(crate) fn extend_plan(
         table: &TableDef,
         statistics: &TableStatistics,
@@ -78,7 +79,7 @@ impl HashJoinKey {
         format!(" by={} used={:x}", by.join(","), self.used_columns)
     }
 
-    /// Parses the join key from the label of an access plan.
+    /// Parses the join key from an access plan's label, the string that SQLite stores with the plan.
     pub(crate) fn from_label(label: &str) -> Option<Self> {
         let (by, used) = label.rsplit_once(" by=")?.1.split_once(" used=")?;
         let pair = |pair: &str| {

@@ -19,18 +19,18 @@ const RESTART_COST: usize = 4;
 const INDEX_FETCH_COST: usize = 4;
 /// Cost of reading a row and copying it into the hash table, in scanned rows.
 const HASH_BUILD_COST: usize = 2;
-/// Accumulated cost at which a hash table is first considered.
+/// The accumulated cost of scan restarts at which building a hash table is first considered.
 const FIRST_CHECK_COST: usize = 16 * RESTART_COST;
 
-/// Identifies a scan by its access path bits and the address of its label. This distinguishes the branches of
-/// an OR on one table.
+/// Identifies a scan by its encoded access path and the address of its plan's label string. This
+/// distinguishes the scans that SQLite runs on one table for the branches of an OR.
 pub(crate) type ScanId = (i32, usize);
 
-/// The state of a scan that has been restarted.
+/// The state that decides when a repeatedly restarted scan switches to a hash join.
 pub(super) struct AdaptiveJoin {
     plan: ScanId,
     starts: usize,
-    /// Accumulated cost at which to check the table's size again.
+    /// The accumulated cost of scan restarts at which to reconsider building a hash table.
     next_check_cost: usize,
     hash_table: HashTableState,
 }
@@ -38,14 +38,14 @@ pub(super) struct AdaptiveJoin {
 enum HashTableState {
     NotBuilt,
     Built(Box<JoinHashTable>),
-    /// There is not enough memory, or the scan has no join key.
+    /// No hash table can be built, because there is not enough memory or the scan has no join key.
     Unavailable,
 }
 
 impl TableScan {
-    /// Decides whether this restart [probes the hash table](TableScan::probe_hash_table), and builds the
-    /// table once that pays off. `label` returns the plan's label, and `stopped` whether the statement has
-    /// been killed.
+    /// Decides whether this restart of the scan [probes the hash table](TableScan::probe_hash_table), and
+    /// builds the hash table once that is cheaper than further restarts. `label` returns the access plan's
+    /// label, and `stopped` returns whether the statement has been killed.
     pub(crate) fn should_use_hash_table(
         &mut self,
         plan: ScanId,
@@ -152,11 +152,12 @@ impl TableScan {
         }
     }
 
-    /// Implements [`TableScan::cell`] for a row in the hash table.
+    /// Returns a cell of the current row while the scan is probing the hash table.
     pub(super) fn hash_table_cell(&mut self, column: usize) -> SqlResult<Cell<'_>> {
         let Some(gathered) = self.hash_table_mut() else { return Ok(Cell::Null) };
         if gathered.cell(column).is_none() {
-            // SQLite also reads columns that it did not declare, especially the key.
+            // The hash table lacks this column, so fetch the full row. SQLite sometimes reads columns that it
+            // did not report as used, especially the row key.
             let tail = gathered.key().to_vec();
             self.rows = vec![self.fetch_full_row(&tail)?];
             (self.at, self.is_located) = (0, false);

@@ -134,7 +134,7 @@ impl JoinHashTable {
     /// Reserves memory for the table's current size. Returns false if not enough is available.
     pub(super) fn try_reserve_memory(&mut self) -> bool {
         let chains = self.chains.capacity() * std::mem::size_of::<(u64, u32, u32, u8)>();
-        // Both buffers are copied when they grow, so allow 50% extra.
+        // The row buffer and the chain map are copied when they grow, so reserve 50% extra.
         let bytes = (self.rows.capacity() + chains) / 2 * 3;
         bytes < BYTES_MAX && self.memory.try_reserve_optional(bytes)
     }
@@ -149,7 +149,7 @@ impl JoinHashTable {
         &self.rows[start..start + self.read_u32(row + 4) as usize]
     }
 
-    /// Positions the table at the first row that matches the scan's arguments.
+    /// Moves the hash table's cursor to the first row that matches the scan's arguments.
     pub(super) fn probe(&mut self, table: &TableDef, zone: SqlTimeZone, argument: &dyn Fn(usize) -> Value) {
         self.probe_key.clear();
         self.at = END_OF_CHAIN;

@@ -14,7 +14,8 @@ fn operation_failed(operation: &str, who: &[AccountName]) -> SqlError {
     SqlError::new(1396, format!("Operation {operation} failed for {}", names.join(",")))
 }
 
-/// Fails for the given accounts, or returns a note for each if IF EXISTS or IF NOT EXISTS allows that.
+/// Returns the error that an account statement failed for these accounts. If IF EXISTS or IF NOT EXISTS
+/// tolerates the failure, returns a note for each account instead.
 fn fail_or_notes(
     operation: &str,
     who: &[AccountName],
@@ -257,7 +258,8 @@ impl DdlExecutor<'_> {
     }
 }
 
-/// Resolves a role selection against the account's roles. Fails with 3530 for a role that is not granted.
+/// Returns the account's roles that a selection such as ALL, NONE or a list refers to. Fails with 3530 for a
+/// role that is not granted.
 pub(crate) fn resolve_roles(roles: &RoleSelection, account: &Account) -> SqlResult<Vec<AccountName>> {
     let has = |role: &AccountName| account.roles.iter().any(|(has, _)| has == role);
     match roles {

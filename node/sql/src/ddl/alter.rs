@@ -12,13 +12,13 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::ColumnType;
 
-use super::algorithm::AlterAlgorithm;
+use super::alter_algorithm::AlterAlgorithm;
+use super::altered_definition::{apply_alter_actions, is_column_replaced};
 use super::foreign_keys::check_cascades;
 use super::partitions::needs_row_validation;
-use super::redefine::{apply_alter_actions, is_replaced};
 use super::{BATCH_KEYS, DdlExecutor, SORT_BUFFER_BYTES, mark_garbage, write_table};
 use crate::auto_increment;
-use crate::connection::with_translation;
+use crate::connection::with_translate_context;
 use crate::rows::duplicate_entry;
 
 /// The actions of an ALTER TABLE, grouped by how they are executed.
@@ -54,7 +54,7 @@ impl<'a> AlterRequest<'a> {
 struct TableAlteration {
     old: TableDef,
     new: TableDef,
-    /// The rows are copied to the new definition's table id.
+    /// Whether the table is rebuilt by copying its rows to the table id of the new definition.
     copies: bool,
     /// Parent tables that are read-only while the rows are validated against new foreign keys.
     parents: Vec<TableName>,
@@ -72,15 +72,16 @@ impl DdlExecutor<'_> {
         let request = AlterRequest::from_actions(actions);
         let draft = apply_alter_actions(&table, &request.parts)?;
         self.validate_request(&table, &draft, &request)?;
-        let replaced = table.columns.iter().any(|column| is_replaced(&column.name, &request.parts));
+        let replaced = table.columns.iter().any(|column| is_column_replaced(&column.name, &request.parts));
         let needs_rebuild = replaced || request.parts.iter().any(|action| requires_rebuild(&table, action));
         let algorithm = AlterAlgorithm::for_actions(&table, &draft, actions, self.foreign_key_checks);
         algorithm.check_requested_clauses(actions)?;
         let copied = algorithm.copies_rows();
         let zeros = if copied { self.zero_dates() } else { AllowedZeroDates::ALL };
-        let rows = self.redefine(name, &request, needs_rebuild.then_some(zeros))?;
+        let rows = self.change_definition(name, &request, needs_rebuild.then_some(zeros))?;
         if let Some(change) = request.partitions {
-            // The other actions are already committed, so this step must not be retried.
+            // The other actions of this ALTER TABLE are already committed, so an error here must not cause
+            // the statement to be retried.
             self.drop_or_truncate_partitions(request.name.unwrap_or(name), change)
                 .map_err(SqlError::without_retry)?;
         }
@@ -93,12 +94,12 @@ impl DdlExecutor<'_> {
 
     /// Rebuilds a table in this release's storage format.
     pub(super) fn rebuild_table(&mut self, name: &TableName) -> SqlResult<()> {
-        self.redefine(name, &AlterRequest::default(), Some(AllowedZeroDates::ALL)).map(drop)
+        self.change_definition(name, &AlterRequest::default(), Some(AllowedZeroDates::ALL)).map(drop)
     }
 
-    /// Changes a table's definition. If `copying` is set, existing rows are copied under that zero-date
-    /// policy. Returns the number of rows copied.
-    fn redefine(
+    /// Changes a table's definition, and returns the number of rows copied. If `copying` is set, the table is
+    /// rebuilt by copying its rows, and the value says which zero dates they may contain.
+    fn change_definition(
         &mut self,
         name: &TableName,
         request: &AlterRequest<'_>,
@@ -140,8 +141,9 @@ impl DdlExecutor<'_> {
         Ok(new)
     }
 
-    /// Publishes the change immediately if it is valid for any rows. Otherwise makes the table read-only,
-    /// even if it looks empty, because a commit under the old definition may still be in flight.
+    /// Starts an ALTER TABLE. If the change is valid whatever rows the table has, stores the new definition
+    /// immediately. Otherwise makes the table read-only, even if it looks empty, because a commit under the
+    /// old definition may still be in flight.
     fn begin_change(
         &mut self,
         txn: &mut dyn StoreTxn,
@@ -184,7 +186,7 @@ impl DdlExecutor<'_> {
         request: &AlterRequest<'_>,
         zeros: AllowedZeroDates,
     ) -> SqlResult<Option<u64>> {
-        self.barrier()?;
+        self.wait_for_earlier_commits()?;
         if self.transaction(|_, txn| is_empty(txn, &change.old))? {
             return Ok(None);
         }
@@ -254,13 +256,15 @@ impl DdlExecutor<'_> {
             return Ok(());
         }
         self.store.reset_auto_increment_if_altered(old.id, old.auto_increment_resets);
-        // Other writers may have used values that this instance's counter does not know.
+        // Read the largest used AUTO_INCREMENT value from storage, because other writers may have used values
+        // above this instance's counter.
         let used = auto_increment::largest_used(old, before, txn, ReadMode::Latest)?;
         let last = used.max(self.store.last_auto_increment(old.id).unwrap_or(0));
         if last > 0 { Ok(auto_increment::record_used(txn, new.id, last)?) } else { Ok(()) }
     }
 
-    /// Replaces the old definition with the new one, and marks the keys that are no longer needed as garbage.
+    /// Replaces the table's old definition with the new one, and marks the rows and index entries that are no
+    /// longer needed for garbage collection.
     fn publish_definition(
         &mut self,
         txn: &mut dyn StoreTxn,
@@ -279,7 +283,7 @@ impl DdlExecutor<'_> {
         self.has_garbage = true;
         self.carry_over_auto_increment(txn, old, new, request)?;
         for key in &request.keys {
-            self.register_with_parent(txn, new, key)?;
+            self.register_with_parent_table(txn, new, key)?;
         }
         if let Some(to) = request.name.filter(|to| **to != TableName::from_table(old)) {
             let named = new.clone();
@@ -310,7 +314,7 @@ impl DdlExecutor<'_> {
         }
     }
 
-    /// Returns the zero-date policy of the session's `sql_mode`.
+    /// Returns which zero dates the session's `sql_mode` allows.
     fn zero_dates(&self) -> AllowedZeroDates {
         AllowedZeroDates::from_sql_mode(self.engine.context.session.lock().variables.sql_mode())
     }
@@ -335,7 +339,7 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
-    /// Validates the request before anything is written.
+    /// Validates the actions of an ALTER TABLE before anything is written.
     fn validate_request(
         &mut self,
         table: &TableDef,
@@ -345,7 +349,7 @@ impl DdlExecutor<'_> {
         if draft != table {
             self.update_own_constraints(table, &mut draft.clone())?;
             let context = &self.engine.context;
-            with_translation(context, self.catalog, |ctx| check_table_definition(draft, ctx))?;
+            with_translate_context(context, self.catalog, |ctx| check_table_definition(draft, ctx))?;
         }
         draft.foreign_keys.iter().try_for_each(|key| check_cascades(draft, key))?;
         if let Some(to) =

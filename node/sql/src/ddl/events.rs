@@ -51,8 +51,8 @@ impl DdlExecutor<'_> {
         if already_exists { self.fail_or_note(event_exists_error(name), if_not_exists) } else { Ok(()) }
     }
 
-    /// Handles an event whose schedule lies in the past: disables it if it is preserved, and otherwise
-    /// returns true to drop it.
+    /// Handles an event whose schedule lies in the past. With ON COMPLETION PRESERVE the event is disabled.
+    /// Otherwise returns true, and the caller drops it.
     fn expire_past_event(&mut self, event: &mut EventDef) -> bool {
         let past = match event.schedule {
             Schedule::Once(at) => at < self.now_micros.div_euclid(1_000_000),

@@ -32,7 +32,8 @@ impl ColumnMapping<'_> {
         for column in columns {
             match self.new_name(column) {
                 Some(name) => *column = name,
-                // The column never existed: the key was created with `foreign_key_checks` off.
+                // The column never existed, which is possible if the foreign key was created with
+                // `foreign_key_checks` off.
                 None if self.old.column(column).is_none() => {}
                 None => return Err(refusal(column)),
             }
@@ -40,7 +41,8 @@ impl ColumnMapping<'_> {
         Ok(())
     }
 
-    /// Returns the index that supported a foreign key's columns, if no index supports them any more.
+    /// If a schema change leaves a foreign key's columns without a supporting index, returns the index that
+    /// supported them before.
     fn lost_index(&self, before: &[String], now: &[String]) -> Option<&IndexDef> {
         let lost = find_supporting_index(self.new, &column_ordinals(self.new, now)).is_none();
         lost.then(|| find_supporting_index(self.old, &column_ordinals(self.old, before))).flatten()
@@ -248,8 +250,9 @@ impl DdlExecutor<'_> {
         Ok(other)
     }
 
-    /// Checks column types only if `foreign_key_checks` is on. With it off, the two tables can be altered one
-    /// after the other.
+    /// Checks that the column types on both sides of a foreign key are compatible, unless
+    /// `foreign_key_checks` is off. Turning it off lets users alter the child and parent tables one after the
+    /// other.
     fn check_changed_types(&self, child: &TableDef, key: &ForeignKey, parent: &TableDef) -> SqlResult<()> {
         if self.foreign_key_checks { check_types(child, key, parent) } else { Ok(()) }
     }
@@ -306,8 +309,8 @@ impl DdlExecutor<'_> {
         self.normalize_partitions(new)
     }
 
-    /// Updates the foreign keys that reference a changed table. That table is locked, so no such key is being
-    /// added.
+    /// Updates the foreign keys of other tables that reference a changed table. The changed table is locked,
+    /// so no new foreign key to it can be added concurrently.
     pub(super) fn update_referencing_tables(
         &self,
         txn: &mut dyn StoreTxn,
@@ -353,8 +356,8 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
-    /// Checks that every existing row has a parent for a new foreign key. Both tables stay read-only until
-    /// the schema change ends; the parent is added to `frozen`.
+    /// Checks that every existing row has a parent row for a new foreign key. The child and parent tables
+    /// stay read-only until the schema change ends, and the parent table is added to `frozen`.
     pub(super) fn validate_existing_rows(
         &mut self,
         table: &TableDef,

@@ -1,8 +1,9 @@
 //! Schema changes that span several transactions.
 //!
-//! During such a change the table is read-only, and a *pending* row lists the keys written so far. The last
-//! transaction deletes that row and publishes the change. If the instance dies earlier, the next writer, or
-//! the next session that needs the table, discards those keys and restores the table.
+//! During such a change the table is read-only, and a catalog row called the *pending* row lists the key
+//! ranges that the change writes. The last transaction deletes the pending row and stores the new definition.
+//! If the instance crashes before that, the next writer, or the next session that needs the table, discards
+//! those keys and restores the old definition.
 
 use node_sql_catalog::catalog::{TableDef, TableState};
 use node_sql_catalog::plan::TableName;
@@ -12,7 +13,7 @@ use node_sql_catalog::storage::catalog_rows::{
 use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::{DdlExecutor, definition, mark_garbage, write_table};
+use super::{DdlExecutor, decode_table_definition, mark_garbage, write_table};
 
 impl DdlExecutor<'_> {
     /// Makes the statement wait while another schema change of the table is in progress.
@@ -20,8 +21,9 @@ impl DdlExecutor<'_> {
         if table.state == TableState::Public { Ok(()) } else { Err(SqlError::ddl_wait_timeout(table.id)) }
     }
 
-    /// Builds the pending row, which lists the keys to discard if this instance dies.
-    pub(super) fn pending_record(&self, table: &TableDef, unfinished: &[GarbageKeys]) -> PendingDdl {
+    /// Builds the catalog record of an unfinished schema change. It lists the keys to discard if this
+    /// instance crashes.
+    pub(super) fn pending_ddl_record(&self, table: &TableDef, unfinished: &[GarbageKeys]) -> PendingDdl {
         let (first, more) = unfinished.split_first().unwrap_or((&GarbageKeys::NONE, &[]));
         PendingDdl {
             database: table.database.clone(),
@@ -34,8 +36,9 @@ impl DdlExecutor<'_> {
         }
     }
 
-    /// Makes a table read-only and writes its pending row. The table's rows may be read once this has
-    /// committed and [`DdlExecutor::barrier`] has returned.
+    /// Makes a table read-only and records in the catalog that a schema change is in progress. The change may
+    /// read the table's rows once this transaction has committed and
+    /// [`DdlExecutor::wait_for_earlier_commits`] has returned.
     pub(super) fn begin_schema_change(
         &mut self,
         txn: &mut dyn StoreTxn,
@@ -44,14 +47,14 @@ impl DdlExecutor<'_> {
     ) -> SqlResult<()> {
         self.engine.context.instance.tables_in_ddl.lock().insert(table.id);
         self.changing_tables.push(table.id);
-        txn.put(pending_ddl_key(table.id), encode(1, &self.pending_record(table, unfinished))?)?;
+        txn.put(pending_ddl_key(table.id), encode(1, &self.pending_ddl_record(table, unfinished))?)?;
         table.state = TableState::ReadOnly;
         table.version += 1;
         write_table(txn, table)
     }
 
-    /// Deletes the pending row. Fails if another instance considered this one dead and rolled the change
-    /// back.
+    /// Deletes the catalog record of a schema change in progress. Fails if another instance has concluded
+    /// that this instance crashed, and has rolled the change back.
     pub(super) fn end_schema_change(&self, txn: &mut dyn StoreTxn, table: &TableDef) -> SqlResult<()> {
         let row = txn.lock(&pending_ddl_key(table.id), self.wait)?;
         let pending: Option<PendingDdl> = row.map(|row| decode(&row)).transpose()?;
@@ -62,7 +65,7 @@ impl DdlExecutor<'_> {
         Ok(txn.delete(pending_ddl_key(table.id))?)
     }
 
-    /// Makes a table read-only, and waits until all its rows are visible.
+    /// Makes a table read-only, and waits until all its committed rows are visible on this instance.
     pub(super) fn freeze_table(&mut self, name: &TableName) -> SqlResult<TableDef> {
         let table = self.transaction(|executor, txn| {
             let mut table = executor.lock_table(txn, name)?;
@@ -70,7 +73,7 @@ impl DdlExecutor<'_> {
             executor.begin_schema_change(txn, &mut table, &[])?;
             Ok(table)
         })?;
-        self.barrier().inspect_err(|_| self.cancel_schema_change(name))?;
+        self.wait_for_earlier_commits().inspect_err(|_| self.cancel_schema_change(name))?;
         Ok(table)
     }
 
@@ -81,13 +84,13 @@ impl DdlExecutor<'_> {
         }
     }
 
-    /// Returns whether the instance that started the change is no longer the active writer.
+    /// Returns whether the instance that started a schema change is no longer the active writer.
     pub(super) fn is_abandoned(&self, pending: &PendingDdl) -> bool {
         !self.host.is_current_writer(&pending.owner, pending.writer_term)
     }
 
-    /// Like `is_abandoned`, but also true if a session of this instance ended without rolling its change
-    /// back.
+    /// Returns whether an unfinished schema change has lost its owner: either its instance is no longer the
+    /// active writer, or its session on this instance ended without rolling it back.
     fn is_orphaned(&self, table: u32, pending: &PendingDdl) -> bool {
         let own = (&pending.owner, pending.writer_term) == (&self.host.server_id(), self.host.writer_term());
         self.is_abandoned(pending)
@@ -108,7 +111,7 @@ impl DdlExecutor<'_> {
         if !self.is_orphaned(table, &decode(&row)?) {
             return Ok(false);
         }
-        self.roll_back_pending(&key, false)?;
+        self.roll_back_pending_ddl(&key, false)?;
         Ok(true)
     }
 
@@ -119,30 +122,31 @@ impl DdlExecutor<'_> {
             let pending: PendingDdl = decode(&row)?;
             if self.is_abandoned(&pending) {
                 tracing::info!(pending.database, pending.table, "rolling back an unfinished schema change");
-                self.roll_back_pending(&key, false)?;
+                self.roll_back_pending_ddl(&key, false)?;
             }
         }
         Ok(())
     }
 
-    /// Rolls back a table's unfinished schema change, which belongs to a failed instance or, with `own`, to
-    /// this session.
+    /// Rolls back a table's unfinished schema change. The change must belong to a failed instance or, if
+    /// `own` is set, to this session.
     pub(super) fn roll_back_change(&mut self, name: &TableName, own: bool) -> SqlResult<()> {
         let key = table_key(&name.database, &name.table);
-        let table = self.transaction(|_, txn| definition(txn.get(&key, ReadMode::Latest)?, name))?;
+        let table =
+            self.transaction(|_, txn| decode_table_definition(txn.get(&key, ReadMode::Latest)?, name))?;
         if table.state == TableState::ReadOnly {
-            self.roll_back_pending(&pending_ddl_key(table.id), own)
+            self.roll_back_pending_ddl(&pending_ddl_key(table.id), own)
         } else {
             Ok(())
         }
     }
 
     /// Drops a table that this session created with CREATE TABLE ... SELECT but could not fill.
-    pub(crate) fn discard_unfilled(&mut self, table: u32) -> SqlResult<()> {
-        self.roll_back_pending(&pending_ddl_key(table), true)
+    pub(crate) fn drop_unfilled_table(&mut self, table: u32) -> SqlResult<()> {
+        self.roll_back_pending_ddl(&pending_ddl_key(table), true)
     }
 
-    fn roll_back_pending(&mut self, key: &Key, own: bool) -> SqlResult<()> {
+    fn roll_back_pending_ddl(&mut self, key: &Key, own: bool) -> SqlResult<()> {
         let undone = self.transaction(|executor, txn| {
             let Some(row) = txn.lock(key, executor.wait)? else { return Ok(false) };
             let pending: PendingDdl = decode(&row)?;
@@ -170,7 +174,8 @@ impl DdlExecutor<'_> {
                 }
                 Some(mut table) => {
                     table.state = TableState::Public;
-                    // Skip the version that the change would have had, because plans may be cached for it.
+                    // Skip the version number that the changed definition would have had, because query plans
+                    // may already be cached under that number.
                     table.version += 2;
                     write_table(txn, &table)?;
                 }

@@ -22,7 +22,7 @@ use node_sql_types::types::{ColumnType, StorageClass, Value};
 
 use super::{DdlExecutor, write_table};
 use crate::auto_increment::{largest_used, record_used};
-use crate::connection::{BindValues, with_translation};
+use crate::connection::{BindValues, with_translate_context};
 use crate::rows::delete_row;
 
 /// Returns error 1505: the table is not partitioned.
@@ -114,7 +114,7 @@ impl DdlExecutor<'_> {
                         before.push(key);
                     }
                     if all.rule.expression.is_some() {
-                        // MySQL lists NULL first.
+                        // MySQL shows NULL first among the values of a LIST partition.
                         lists.sort_by_key(|list| list[0] != "NULL");
                     }
                 }
@@ -160,7 +160,8 @@ impl DdlExecutor<'_> {
             let missing = columns.iter().find(|name| table.column(name).is_none());
             return Err(SqlError::unknown_column(missing.map_or("", String::as_str), "partition function"));
         };
-        // Only UNIX_TIMESTAMP of a TIMESTAMP column has the same value in every time zone.
+        // UNIX_TIMESTAMP is allowed only on a TIMESTAMP column, because only then is its result the same in
+        // every time zone.
         let is_timestamp = |column: &ColumnDef| matches!(column.ty, ColumnType::Timestamp(_));
         let zoned =
             types.iter().zip(in_seconds).any(|(column, in_seconds)| is_timestamp(column) && !in_seconds);
@@ -169,7 +170,7 @@ impl DdlExecutor<'_> {
             return Err(SqlError::new(1486, text));
         }
         let shared = Arc::new(TableDef { partitioning: None, ..table.clone() });
-        let query = with_translation(&self.engine.context, self.catalog, |ctx| {
+        let query = with_translate_context(&self.engine.context, self.catalog, |ctx| {
             translate_row_expression(expression, &shared, ctx)
         })?;
         match &types[..] {
@@ -179,7 +180,8 @@ impl DdlExecutor<'_> {
         }
     }
 
-    /// Evaluates and normalizes a partition's values, and returns a key with the same sort order.
+    /// Evaluates and normalizes a partition's values, and returns a byte string that sorts in the same order
+    /// as the values.
     fn normalize_partition_values(
         &self,
         values: &mut [String],
@@ -263,7 +265,7 @@ impl DdlExecutor<'_> {
             }
             PartitionChange::Coalesce(count) => new.partitions.truncate(new.partitions.len() - count),
             PartitionChange::Reorganize(names, into) => {
-                self.reorganize(table, &mut new, names, into)?;
+                self.reorganize_partitions(table, &mut new, names, into)?;
                 return Ok(Some(new));
             }
         }
@@ -304,7 +306,7 @@ impl DdlExecutor<'_> {
         }
     }
 
-    fn reorganize(
+    fn reorganize_partitions(
         &self,
         table: &TableDef,
         all: &mut Partitioning,
@@ -349,7 +351,7 @@ impl DdlExecutor<'_> {
         self.for_each_matching_row(
             &Arc::new(new.clone()),
             &condition,
-            &rule.error_value_sql(),
+            &rule.unmatched_value_sql(),
             &mut |row| {
                 misfit.get_or_insert_with(|| row[1].display().unwrap_or_else(|| "NULL".to_owned()));
                 Ok(())
@@ -382,7 +384,7 @@ impl DdlExecutor<'_> {
         value: &str,
         on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<()> {
-        let query = with_translation(&self.engine.context, self.catalog, |ctx| {
+        let query = with_translate_context(&self.engine.context, self.catalog, |ctx| {
             translate_filtered_scan(table, TableAccess::Snapshot, condition, value, ctx)
         })?;
         self.engine.query(&query, BindValues::default(), false, on_row)?;

@@ -16,23 +16,24 @@ use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::{AllowedZeroDates, format_timestamp_in_zone, parse_datetime_prefix};
 use node_sql_types::types::{ColumnType, StorageClass, Value};
 
-use super::check::is_valid_for_type;
-use super::{BATCH_KEYS, DEADLOCK, DdlExecutor, RETRIES_MAX, definition};
+use super::check_table::is_valid_for_type;
+use super::{BATCH_KEYS, DEADLOCK, DdlExecutor, RETRIES_MAX, decode_table_definition};
 use crate::dml::{current_time, row_in_time_zone};
 use crate::row_rules::RowRules;
 use crate::rows::RowWriter;
-use crate::virtual_table::SharedSlot;
+use crate::virtual_table::SharedTxnState;
 
 /// Target size of a batch of copied rows.
 const BATCH_BYTES: usize = 4 << 20;
-/// Maximum number of warnings kept. A session does not show more.
+/// Maximum number of conversion warnings kept during a table rebuild, which is the most that SHOW WARNINGS
+/// returns.
 const WARNINGS_MAX: usize = 1024;
 
 impl DdlExecutor<'_> {
     /// Reads the latest definition of a table.
     pub(super) fn read_definition(&mut self, name: &TableName) -> SqlResult<TableDef> {
         let key = table_key(&name.database, &name.table);
-        self.transaction(|_, txn| definition(txn.get(&key, ReadMode::Latest)?, name))
+        self.transaction(|_, txn| decode_table_definition(txn.get(&key, ReadMode::Latest)?, name))
     }
 
     /// Copies a table's rows to the id of `new`, converting them to that definition, and returns the row
@@ -104,7 +105,8 @@ impl DdlExecutor<'_> {
         Ok(number as u64)
     }
 
-    /// Reads the next batch of a range, with fewer rows if they are wide. Returns `None` at the end.
+    /// Reads the next batch of rows from a key range. The batch is smaller if the rows are wide. Returns
+    /// `None` at the end of the range.
     pub(super) fn read_batch(
         &mut self,
         rest: &mut KeyRange,
@@ -201,7 +203,7 @@ impl DdlExecutor<'_> {
     fn write_rows(&mut self, table: &TableDef, rows: &[Vec<Value>]) -> SqlResult<()> {
         let mut tries = 0;
         loop {
-            let slot = SharedSlot::default();
+            let slot = SharedTxnState::default();
             let mut txn = self.store.begin(self.options.clone());
             txn.begin_statement()?;
             slot.lock().txn = Some(txn);

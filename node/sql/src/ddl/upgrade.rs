@@ -1,11 +1,11 @@
 //! Upgrades tables that an earlier release stored in an older format.
 //!
-//! | format | recorded in | upgrade |
-//! |---|---|---|
-//! | sort order of strings in keys | each table's `weights` | the table is rebuilt |
+//! The only such format is the sort order of strings in keys. Each table records its version in `weights`,
+//! and is upgraded by a rebuild.
 //!
-//! Until a table is upgraded, plans ignore its affected indexes, and writes and full-text searches wait. A
-//! crash leaves the table unchanged, and the next writer starts over.
+//! Until a table is upgraded, query plans ignore the indexes that use the old order, and writes and full-text
+//! searches on the table wait. A crash leaves the table unchanged, and the next writer starts the upgrade
+//! again.
 
 use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::plan::TableName;

@@ -7,7 +7,7 @@ use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef, TriggerEvent
 use node_sql_catalog::convert::{auto_increment_value, implicit_default, integer_value};
 use node_sql_catalog::load_data::RowReader;
 use node_sql_catalog::plan::{
-    BindSource, Insert, InsertKind, InsertRow, InsertSource, InsertValue, OnDuplicate,
+    BindSource, Insert, InsertKind, InsertRow, InsertSource, InsertValue, OnDuplicateKeyUpdate,
 };
 use node_sql_catalog::storage::row_store::StoreError;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -112,7 +112,7 @@ impl DmlExecutor<'_> {
         let strict = self.strict && insert.kind != InsertKind::Ignore;
         let mut given: Vec<Option<Value>> = vec![None; table.columns.len()];
         for (&column, value) in insert.columns.iter().zip(values.by_ref()) {
-            // Check this before an AUTO_INCREMENT value is consumed.
+            // Reject a value for a generated column before an AUTO_INCREMENT value is consumed.
             if value.is_some() && table.columns[column].generated.is_some() {
                 return Err(generated_column_error(table, &table.columns[column]));
             }
@@ -141,8 +141,9 @@ impl DmlExecutor<'_> {
         Ok(())
     }
 
-    /// Builds the row from the supplied values and defaults. If the table has BEFORE INSERT triggers, which
-    /// may fill in missing values, the AUTO_INCREMENT value is generated after them.
+    /// Builds the row to insert from the supplied values and the column defaults. If the table has BEFORE
+    /// INSERT triggers, the AUTO_INCREMENT value is generated only after they have run, because they may fill
+    /// in missing values.
     pub(super) fn build_row(
         &self,
         insert: &Insert,
@@ -214,7 +215,7 @@ impl DmlExecutor<'_> {
         }
         for position in computed {
             let shown = row_in_time_zone(table, &row, self.zone).into_owned();
-            let value = self.with_rules(table, |rules| match rules {
+            let value = self.with_row_rules(table, |rules| match rules {
                 Some(rules) => rules.evaluate_default(self.engine, position, &shown),
                 None => Ok(Value::Null),
             })?;
@@ -260,16 +261,17 @@ impl DmlExecutor<'_> {
                 // ALTER TABLE may have raised AUTO_INCREMENT after values were first allocated.
                 self.store.advance_auto_increment(table.id, next.saturating_sub(1));
             }
-            let writer = self.writer(table);
+            let writer = self.row_writer(table);
             let ordinal = table.auto_increment_column().unwrap_or(0);
             let count = state.next_reservation_size();
             let at_least = state.explicit;
             let mut last_used =
                 || writer.largest_auto_increment(ordinal).map(|largest| largest.max(at_least));
-            (state.next, state.step) = self.reserve_ids(table.id, count, &mut last_used)?;
+            (state.next, state.step) = self.reserve_auto_increment(table.id, count, &mut last_used)?;
             state.reserved = count;
         }
-        // The type's maximum value repeats once it is reached, except for BIGINT UNSIGNED.
+        // As in MySQL, once the counter reaches the maximum of the column's type, that value is generated
+        // repeatedly, except for BIGINT UNSIGNED.
         let last = match column.ty {
             ColumnType::Int { kind, unsigned, .. } => kind.range(unsigned).1,
             _ => i128::from(i64::MAX),
@@ -286,17 +288,19 @@ impl DmlExecutor<'_> {
     }
 
     /// Reserves `count` AUTO_INCREMENT values. Returns the first one and the step to the next.
-    fn reserve_ids(
+    fn reserve_auto_increment(
         &self,
         table: u32,
         count: u64,
         last_used: &mut dyn FnMut() -> Result<u64, StoreError>,
     ) -> SqlResult<(u64, u64)> {
         let session = &self.engine.context.session;
-        // In multi-master mode the store has the step, and sessions cannot change it.
+        // In multi-master mode, the row store sets the AUTO_INCREMENT step, and the session's
+        // `auto_increment_increment` is ignored.
         let (store_step, _) = self.store.auto_increment_step();
         let (step, offset) = if store_step == 1 { session.lock().variables.auto_increment() } else { (1, 1) };
-        // Any `count * step` consecutive numbers contain `count` values of the session's series.
+        // Reserve `count * step` consecutive numbers, which always contain `count` values that fit the
+        // session's AUTO_INCREMENT step and offset.
         let mut span = count.saturating_mul(step);
         let start = self.store.reserve_auto_increment(table, span, last_used)?;
         let first = start.saturating_add((offset % step + step - start % step) % step);
@@ -307,7 +311,8 @@ impl DmlExecutor<'_> {
             span -= unused;
         }
         let reserved = &mut session.lock().reserved_auto_increment;
-        // Bound the list, because triggers may reserve values for every row.
+        // Limit the list of reservations that is kept for a retry, because triggers may reserve
+        // AUTO_INCREMENT values for every row.
         if reserved.len() < RESERVATIONS_MAX {
             reserved.push((table, start, span));
         }
@@ -320,12 +325,12 @@ impl DmlExecutor<'_> {
         row: Vec<Value>,
         state: &mut InsertState,
     ) -> SqlResult<()> {
-        let writer = self.writer(&insert.table);
+        let writer = self.row_writer(&insert.table);
         let mut inserted = None;
         loop {
             let duplicate = writer.insert(&row)?;
             let Err(duplicate) = duplicate.map(|key| inserted = Some(key)) else {
-                self.check_views(insert.write_filter.as_ref(), &inserted.unwrap_or_default())?;
+                self.enforce_view_check_option(insert.write_filter.as_ref(), &inserted.unwrap_or_default())?;
                 state.affected += 1;
                 state.record_last_value(&insert.table, &row);
                 self.check_parents(&insert.table, None, &row)?;
@@ -351,7 +356,7 @@ impl DmlExecutor<'_> {
                 state.reuse_generated_value();
             }
             if let Some(on_duplicate) = &insert.on_duplicate {
-                return self.update_duplicate(insert, on_duplicate, &writer, &duplicate, &row, state);
+                return self.update_duplicate_row(insert, on_duplicate, &writer, &duplicate, &row, state);
             }
             match insert.kind {
                 InsertKind::Insert | InsertKind::Ignore => return Err(duplicate.error),
@@ -389,10 +394,10 @@ impl DmlExecutor<'_> {
         }
     }
 
-    fn update_duplicate(
+    fn update_duplicate_row(
         &self,
         insert: &Insert,
-        on_duplicate: &OnDuplicate,
+        on_duplicate: &OnDuplicateKeyUpdate,
         writer: &RowWriter<'_>,
         duplicate: &DuplicateKey,
         row: &[Value],
@@ -425,7 +430,7 @@ impl DmlExecutor<'_> {
         }
         let key = writer.update(&duplicate.row_key, &old, &new)?.map_err(|other| other.error)?;
         self.advance_auto_increment(&insert.table, &new);
-        self.check_views(insert.write_filter.as_ref(), &key)?;
+        self.enforce_view_check_option(insert.write_filter.as_ref(), &key)?;
         state.affected += 2;
         state.record_last_value(&insert.table, &new);
         self.check_parents(&insert.table, Some(&old), &new)?;
@@ -445,8 +450,8 @@ const RESERVED_MAX: u64 = 65_535;
 /// Maximum number of AUTO_INCREMENT reservations remembered in case the statement is retried.
 const RESERVATIONS_MAX: usize = 1000;
 
-/// A row and, if its AUTO_INCREMENT value is deferred, that column's position and whether the statement
-/// omitted it.
+/// A row to insert. If its AUTO_INCREMENT value is generated only after the BEFORE triggers, the second
+/// element holds that column's position and whether the statement omitted the column.
 type PendingRow = (Vec<Value>, Option<(usize, bool)>);
 
 #[derive(Default)]
@@ -463,7 +468,7 @@ pub(super) struct InsertState {
     last_reservation: u64,
     /// The next reserved AUTO_INCREMENT value.
     next: u64,
-    /// The distance between reserved values.
+    /// The step between consecutive reserved AUTO_INCREMENT values.
     step: u64,
     reserved: u64,
     /// The largest explicitly specified AUTO_INCREMENT value.
@@ -471,11 +476,12 @@ pub(super) struct InsertState {
     /// The AUTO_INCREMENT value generated for the current row.
     generated: Option<u64>,
     first_generated: Option<u64>,
-    /// See [`DmlResult::last_value`].
+    /// The AUTO_INCREMENT column of the last row written, or 0. It is reported to the client if no value was
+    /// generated.
     last_value: u64,
     /// Extra columns of the SELECT that only ON DUPLICATE KEY UPDATE uses.
     selected: Vec<Value>,
-    /// Set for LOAD DATA.
+    /// The field mapping and row state if the statement is LOAD DATA, and otherwise `None`.
     pub(super) file: Option<LoadDataState>,
 }
 
@@ -491,12 +497,13 @@ impl InsertState {
     }
     fn record_explicit_value(&mut self, value: u64) {
         self.explicit = self.explicit.max(value);
-        // Discard the reservation if its values may now be below the explicit value.
+        // Discard the reserved AUTO_INCREMENT values if they may now be below the explicitly inserted value.
         if value >= self.next {
             self.reserved = 0;
         }
     }
-    /// Returns the current row's generated value to the reservation, for use by the next row.
+    /// Gives back the AUTO_INCREMENT value that was generated for the current row, so that the next row uses
+    /// it.
     fn reuse_generated_value(&mut self) {
         if let Some(value) =
             self.generated.take().filter(|value| value.saturating_add(self.step) == self.next)
@@ -505,9 +512,9 @@ impl InsertState {
             self.reserved += 1;
         }
     }
-    /// Returns how many AUTO_INCREMENT values to reserve. If the row count is known, that is the count minus
-    /// the rows since the first reservation; otherwise the size doubles each time. Unused values are lost, as
-    /// in MySQL.
+    /// Returns how many AUTO_INCREMENT values to reserve. If the statement's row count is known, this is that
+    /// count minus the rows processed since the first reservation. Otherwise each reservation is twice as
+    /// large as the previous one. Unused values are lost, as in MySQL.
     fn next_reservation_size(&mut self) -> u64 {
         let doubled = (self.last_reservation * 2).clamp(1, RESERVED_MAX);
         let first = *self.first_reserving.get_or_insert(self.row_number);

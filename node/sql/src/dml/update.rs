@@ -13,8 +13,8 @@ use crate::rows::with_txn;
 use crate::spill::row_buffer::{BufferedRow, RowBuffer};
 
 impl DmlExecutor<'_> {
-    /// Collects the rows that an UPDATE or DELETE will change. Each target is the result column that holds
-    /// the row key, and its assignments.
+    /// Collects the rows that an UPDATE or DELETE will change. For each target table, the caller passes the
+    /// result column that holds the row key, and the table's assignments.
     fn collect_target_rows(
         &self,
         select: &Query,
@@ -23,7 +23,8 @@ impl DmlExecutor<'_> {
     ) -> SqlResult<RowBuffer> {
         let outer = std::mem::replace(&mut self.engine.slot.lock().searched, tables);
         let mut work = RowBuffer::default();
-        // These keys are locked, so the transaction size limit bounds this set.
+        // The set of rows already seen cannot grow without bound: the rows are locked, so they count towards
+        // the transaction size limit.
         let mut seen = HashSet::new();
         let several = targets.len() > 1 || select.tables.len() > 1;
         let found = self.engine.query(select, self.values, false, &mut |cells| {
@@ -114,7 +115,7 @@ impl DmlExecutor<'_> {
         strict: bool,
     ) -> SqlResult<bool> {
         let table = &target.table;
-        let writer = self.writer(table);
+        let writer = self.row_writer(table);
         let Some(old) = writer.read_with_mode(key, mode)? else { return Ok(false) };
         let mut new = old.clone();
         for (&(column, _), value) in target.assignments.iter().zip(values) {
@@ -130,7 +131,7 @@ impl DmlExecutor<'_> {
         if changes {
             let new_key = writer.update(key, &old, &new)?.map_err(|duplicate| duplicate.error)?;
             self.advance_auto_increment(table, &new);
-            self.check_views(target.write_filter.as_ref(), &new_key)?;
+            self.enforce_view_check_option(target.write_filter.as_ref(), &new_key)?;
             self.check_parents(table, Some(&old), &new)?;
             self.apply_referential_actions(table, (key, &old), Some(&new), 0)?;
         }
@@ -149,7 +150,7 @@ impl DmlExecutor<'_> {
         let mut affected = 0;
         while let Some(BufferedRow { target, key, .. }) = tasks.next()? {
             let table = &delete.targets[target].table;
-            let writer = self.writer(table);
+            let writer = self.row_writer(table);
             let Some(old) = writer.read(&key)? else { continue };
             let deleted = self.apply_with_ignore(delete.ignore, || {
                 self.fire_triggers(table, (TriggerEvent::Delete, true), &old, &mut [], 1)?;

@@ -55,7 +55,8 @@ pub(super) fn parse_natural_language(text: &str) -> SearchTerms {
     terms
 }
 
-/// Appends the words of `text`. In a compound such as `o'clock`, the first word is kept however short it is.
+/// Appends the words of `text` as search terms. In a compound such as `o'clock`, the first word is kept even
+/// if it is below the minimum word length.
 fn push_words(text: &str, sign: BooleanOperator, is_prefix: bool, terms: &mut SearchTerms) {
     let first = terms.len();
     for one in text.split_whitespace() {

@@ -6,11 +6,12 @@ use node_sql_catalog::context::SessionContext;
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::Value;
 
-use super::{ViewerPrivileges, datetime_from_seconds, row_from_cells, text};
+use super::{MetadataVisibility, datetime_from_seconds, row_from_cells, text};
 
 /// Returns all accounts if the session may read `mysql.user`, and otherwise only its own.
 pub(super) fn visible_accounts(catalog: &dyn Catalog, ctx: &SessionContext) -> SqlResult<Vec<Account>> {
-    let ViewerPrivileges { account: own, privileges: rights } = ViewerPrivileges::for_session(catalog, ctx)?;
+    let MetadataVisibility { account: own, privileges: rights } =
+        MetadataVisibility::for_session(catalog, ctx)?;
     let all = rights.on_database("mysql").contains(Privileges::SELECT);
     Ok(catalog.accounts()?.iter().filter(|account| all || account.name == own).cloned().collect())
 }
@@ -20,7 +21,8 @@ pub(super) fn accounts_with_visible_attributes(
     catalog: &dyn Catalog,
     ctx: &SessionContext,
 ) -> SqlResult<Vec<Account>> {
-    let ViewerPrivileges { account: own, privileges: rights } = ViewerPrivileges::for_session(catalog, ctx)?;
+    let MetadataVisibility { account: own, privileges: rights } =
+        MetadataVisibility::for_session(catalog, ctx)?;
     let (accounts, global) = (catalog.accounts()?, rights.global());
     let all = rights.on_database("mysql").intersects(Privileges::SELECT.union(Privileges::UPDATE));
     let alters = |who: &AccountName| {
@@ -34,8 +36,8 @@ pub(super) fn accounts_with_visible_attributes(
         .collect())
 }
 
-/// Returns an account's rows in a `..._PRIVILEGES` table, selected by its first letter: `U`ser, `S`chema,
-/// `T`able or `C`olumn.
+/// Returns an account's rows in USER_PRIVILEGES, SCHEMA_PRIVILEGES, TABLE_PRIVILEGES or COLUMN_PRIVILEGES.
+/// `of` is the first letter of that table's name.
 pub(super) fn privileges(account: &Account, of: Option<char>) -> Vec<Vec<Value>> {
     let mut rows = Vec::new();
     for Grant { on, privileges } in &account.grants {
@@ -158,14 +160,14 @@ fn format_privilege_set(privileges: Privileges) -> String {
 
 /// Returns the `..._priv` columns of `mysql.user` and `mysql.db`.
 fn privilege_cells(privileges: Privileges) -> Vec<(&'static str, Value)> {
-    // Listed in the order of the privilege bits.
+    // The columns are listed in the order of the bits in `Privileges`.
     const COLUMNS: &str = "Select_priv Insert_priv Update_priv Delete_priv Create_priv Drop_priv Reload_priv Shutdown_priv Process_priv File_priv References_priv Index_priv Alter_priv Show_db_priv Super_priv Create_tmp_table_priv Lock_tables_priv Execute_priv Repl_slave_priv Repl_client_priv Create_view_priv Show_view_priv Create_routine_priv Alter_routine_priv Create_user_priv Event_priv Trigger_priv Create_tablespace_priv Create_role_priv Drop_role_priv";
     let cells = COLUMNS.split(' ').zip(privileges.user_table_flags().map(y_or_n));
     cells.chain([("Grant_priv", y_or_n(privileges.contains(Privileges::GRANT)))]).collect()
 }
 
 /// Returns the `User_attributes` column of `mysql.user`: the account's metadata and password locking policy.
-fn attributes(account: &Account) -> Value {
+fn user_attributes_cell(account: &Account) -> Value {
     let metadata = account.attribute.as_ref().map(|attribute| format!("\"metadata\": {attribute}"));
     let rules = &account.policy;
     let locking = (rules.failed_logins > 0).then(|| {
@@ -204,7 +206,7 @@ fn user_cells(account: &Account) -> Vec<(&'static str, Value)> {
         ("authentication_string", text(account.credential.auth_string())),
         ("password_expired", y_or_n(account.expired)),
         ("account_locked", y_or_n(account.locked)),
-        ("User_attributes", attributes(account)),
+        ("User_attributes", user_attributes_cell(account)),
     ]);
     cells
 }

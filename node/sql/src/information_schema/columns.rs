@@ -6,7 +6,7 @@ use node_sql_parser::print::canonical_expression_text;
 use node_sql_types::literals::upper_hex;
 use node_sql_types::types::{ColumnType, IntKind, StorageClass, Value};
 
-use super::{ViewerPrivileges, count, text};
+use super::{MetadataVisibility, count, text};
 use crate::show::current_timestamp;
 
 pub(super) fn data_type(ty: &ColumnType) -> String {
@@ -58,7 +58,7 @@ pub(super) fn escaped_expression(expression: &str) -> String {
     canonical_expression_text(expression).replace('\\', "\\\\").replace('\'', "\\'")
 }
 
-pub(super) fn columns(table: &TableDef, viewer: &ViewerPrivileges) -> Vec<Vec<Value>> {
+pub(super) fn columns(table: &TableDef, viewer: &MetadataVisibility) -> Vec<Vec<Value>> {
     let make = |(ordinal, column): (usize, &ColumnDef)| {
         let (default, generated) = default_text(column);
         let on_update = column.on_update_now.then(|| format!("on update {}", current_timestamp(&column.ty)));
@@ -189,7 +189,7 @@ pub(super) fn statistics(table: &TableDef, TableStats { statistics, .. }: TableS
                     Some(true) => "D".into(),
                     _ => "A".into(),
                 },
-                // Assume that all geometries are distinct.
+                // For the cardinality of a spatial index, assume that all geometries are distinct.
                 count(
                     number(index)
                         .filter(|_| !index.spatial)

@@ -9,10 +9,10 @@ use node_sql_types::temporal::DateTime;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
 
-use super::{ViewerPrivileges, charset_cells, text};
+use super::{MetadataVisibility, charset_cells, text};
 
 pub(super) fn rows(catalog: &dyn Catalog, ctx: &SessionContext) -> SqlResult<Vec<Vec<Value>>> {
-    let rights = ViewerPrivileges::for_session(catalog, ctx)?.privileges;
+    let rights = MetadataVisibility::for_session(catalog, ctx)?.privileges;
     let zone = ctx.session.lock().variables.zone();
     let server = ctx.instance.variables.get("server_id")?;
     let events = catalog.events()?;

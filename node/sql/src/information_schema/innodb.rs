@@ -27,7 +27,7 @@ pub(super) fn table_row(
     let file = system_table.name == "FILES";
     let mut cells = vec![
         ("TABLE_ID", count(table.id)),
-        ("SPACE", super::dictionary::number(system_table, "SPACE", table.id.into())),
+        ("SPACE", super::innodb_dictionary::number_cell(system_table, "SPACE", table.id.into())),
         ("PATH", text(format!("./{name}.ibd"))),
         ("FILE_ID", count(table.id)),
         // InnoDB counts three system columns.
@@ -104,8 +104,8 @@ pub(super) fn index_rows(
     all
 }
 
-/// One metric per line: its subsystem, its name and its source among the [`counters`]. A trailing `=` marks a
-/// gauge.
+/// The metrics of INNODB_METRICS, one per line: the subsystem, the metric's name, and the variable in
+/// [`counters`] that supplies its value. A trailing `=` marks a gauge.
 const METRICS: &str = "
 lock lock_row_lock_current_waits Innodb_row_lock_current_waits
 lock lock_row_lock_time Innodb_row_lock_time
@@ -182,7 +182,7 @@ server innodb_rwlock_x_os_waits 0
 server innodb_rwlock_sx_os_waits 0
 ";
 
-/// The only metric that is shown as disabled. It is not counted.
+/// The only metric in INNODB_METRICS that is shown as disabled, because Borealis does not count it.
 const DISABLED_METRIC: &str = "dml_reads";
 
 /// Metrics that count the statements that failed with an error code.

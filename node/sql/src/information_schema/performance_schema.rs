@@ -29,7 +29,8 @@ fn yes_or_no(is: bool) -> Value {
     text(if is { "YES" } else { "NO" })
 }
 
-/// Returns the rows of a table, or `None` if this module does not provide it.
+/// Returns the rows of a `performance_schema` or query log table, or `None` if this module does not provide
+/// that table.
 pub(super) fn rows(
     table: &TableDef,
     catalog: &dyn Catalog,
@@ -64,18 +65,18 @@ pub(super) fn rows(
         name if name.starts_with("events_statements_summary_") => {
             all(summary_by_event_name(name, catalog, ctx)?)
         }
-        "accounts" | "users" | "hosts" => all(connections(table, ctx)),
+        "accounts" | "users" | "hosts" => all(connection_summary_rows(table, ctx)),
         "session_connect_attrs" | "session_account_connect_attrs" => {
             let own = ctx.session.lock().connection_id;
             let mut threads = visible_threads(catalog, ctx)?;
             threads.retain(|thread| table.name == "session_connect_attrs" || thread.id == own);
-            all(threads.iter().flat_map(|thread| attributes(thread)).collect())
+            all(threads.iter().flat_map(|thread| connect_attribute_rows(thread)).collect())
         }
         "table_io_waits_summary_by_table" | "objects_summary_global_by_type" => {
             let tables = performance.table_io.lock();
             let stored = matching_tables(catalog, filter, true)?;
             let used = stored.iter().filter_map(|of| Some((of, tables.table_counts(of.id)?)));
-            all(used.map(|(of, reads)| table_cells(of, reads)).collect())
+            all(used.map(|(of, reads)| table_io_cells(of, reads)).collect())
         }
         "table_io_waits_summary_by_index_usage" => all(index_usage(catalog, ctx, filter)?),
         "setup_consumers" => {
@@ -87,13 +88,13 @@ pub(super) fn rows(
             };
             all(CONSUMERS.iter().map(consumer).collect())
         }
-        "setup_instruments" => all(instruments(&performance.setup)),
+        "setup_instruments" => all(setup_instruments_rows(&performance.setup)),
         "setup_actors" => {
             let any = ["HOST", "USER", "ROLE"].map(|column| (column, text("%")));
             let on = ["ENABLED", "HISTORY"].map(|column| (column, yes_or_no(true)));
             all(vec![any.into_iter().chain(on).collect()])
         }
-        "setup_objects" => all(objects()),
+        "setup_objects" => all(setup_objects_rows()),
         "user_variables_by_thread" => {
             let session = ctx.session.lock();
             let mut variables: Vec<_> = session.user_variables.iter().collect();
@@ -123,7 +124,7 @@ pub(super) fn rows(
             let server = ctx.instance.variables.get("server_id")?;
             let cells = |entry: &QueryLogEntry| {
                 let begun = text(DateTime::from_micros(entry.start_time_micros).format(6));
-                logged_cells(entry, &begun, &server)
+                query_log_cells(entry, &begun, &server)
             };
             all(performance.query_logs.entries(&table.name).iter().map(cells).collect())
         }
@@ -131,7 +132,8 @@ pub(super) fn rows(
     })
 }
 
-/// Returns the row operations per index of each table, and those that used no index.
+/// Returns the row operation counts of each index of each table, and the counts of operations that used no
+/// index.
 fn index_usage(
     catalog: &dyn Catalog,
     ctx: &SessionContext,
@@ -140,7 +142,7 @@ fn index_usage(
     let tables = ctx.instance.performance.table_io.lock();
     let stored = matching_tables(catalog, filter, true)?;
     let of_index = |of: &TableDef, position: u8, name: Option<&IndexDef>| {
-        let mut cells = table_cells(of, tables.index_counts(of.id, position));
+        let mut cells = table_io_cells(of, tables.index_counts(of.id, position));
         cells.push(("INDEX_NAME", name.map(|index| index.name.as_str()).into()));
         cells
     };
@@ -308,7 +310,7 @@ fn summary_by_event_name(name: &str, catalog: &dyn Catalog, ctx: &SessionContext
     Ok(groups.iter().flat_map(of_group).collect())
 }
 
-fn connections(table: &TableDef, ctx: &SessionContext) -> Vec<Cells> {
+fn connection_summary_rows(table: &TableDef, ctx: &SessionContext) -> Vec<Cells> {
     let mut merged: Vec<((String, String), (u64, u64))> = Vec::new();
     for ((user, host), (now, total), _) in ctx.instance.performance.statements.accounts() {
         let key = match table.name.as_str() {
@@ -332,7 +334,7 @@ fn connections(table: &TableDef, ctx: &SessionContext) -> Vec<Cells> {
     merged.into_iter().map(cells).collect()
 }
 
-fn attributes(thread: &InstrumentedThread) -> Vec<Cells> {
+fn connect_attribute_rows(thread: &InstrumentedThread) -> Vec<Cells> {
     let attributes = thread.attributes.lock();
     let cells = attributes.iter().zip(0..).map(|((name, value), position)| {
         vec![
@@ -345,7 +347,7 @@ fn attributes(thread: &InstrumentedThread) -> Vec<Cells> {
     cells.collect()
 }
 
-fn table_cells(table: &TableDef, reads: RowIoCounts) -> Cells {
+fn table_io_cells(table: &TableDef, reads: RowIoCounts) -> Cells {
     vec![
         ("OBJECT_TYPE", text("TABLE")),
         ("OBJECT_SCHEMA", text(&table.database)),
@@ -360,7 +362,7 @@ fn table_cells(table: &TableDef, reads: RowIoCounts) -> Cells {
     ]
 }
 
-fn instruments(switches: &InstrumentationSetup) -> Vec<Cells> {
+fn setup_instruments_rows(switches: &InstrumentationSetup) -> Vec<Cells> {
     const OTHERS: &[&str] = &["wait/io/table/sql/handler", "wait/lock/metadata/sql/mdl"];
     let names: BTreeSet<&str> = statement_event_names().chain(OTHERS.iter().copied()).collect();
     let cells = |name: &str| {
@@ -376,7 +378,7 @@ fn instruments(switches: &InstrumentationSetup) -> Vec<Cells> {
     names.into_iter().map(cells).collect()
 }
 
-fn objects() -> Vec<Cells> {
+fn setup_objects_rows() -> Vec<Cells> {
     let mut all = Vec::new();
     for kind in ["EVENT", "FUNCTION", "PROCEDURE", "TABLE", "TRIGGER"] {
         for (schema, on) in
@@ -394,7 +396,7 @@ fn objects() -> Vec<Cells> {
     all
 }
 
-fn logged_cells(entry: &QueryLogEntry, begun: &Value, server: &Value) -> Cells {
+fn query_log_cells(entry: &QueryLogEntry, begun: &Value, server: &Value) -> Cells {
     let QueryLogEntry {
         user,
         host,

@@ -47,7 +47,7 @@ pub(super) fn threads(
         let more = more.map(|(column, value)| (column, text(value)));
         let memory = ["CONTROLLED_MEMORY", "MAX_CONTROLLED_MEMORY", "TOTAL_MEMORY", "MAX_TOTAL_MEMORY"];
         let memory = memory.map(|column| (column, Value::Int(0)));
-        // Only the process list shows the port.
+        // The process list shows a client's host and port, but the `threads` table shows only the host.
         let cells = cells.into_iter().zip(CELLS).map(|(value, name)| match name {
             "PROCESSLIST_HOST" => (name, value.text().rsplit_once(':').map_or("", |(host, _)| host).into()),
             _ => (name, value),
@@ -100,7 +100,8 @@ pub(super) fn rows(
         if forwarded {
             row.push(Value::Int(origin.is_some().into()));
             row.extend(match origin {
-                // The cluster name is the prefix of the instance name. There is no region.
+                // The source cluster's name is the instance name up to its last hyphen. The source region is
+                // NULL, because Borealis has no regions.
                 Some(ForwardedSession { source: (instance, session), .. }) => {
                     let cluster = instance.rsplit_once('-').map(|(cluster, _)| cluster.to_owned());
                     [count(*session), text(instance), cluster.into(), Value::Null]

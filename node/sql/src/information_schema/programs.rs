@@ -1,13 +1,13 @@
 //! System tables about stored procedures, functions and triggers.
 
 use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::catalog::{CreationContext, ParameterMode, Routine, TableDef, Trigger, TriggerEvent};
+use node_sql_catalog::catalog::{CreationCharsets, ParameterMode, Routine, TableDef, Trigger, TriggerEvent};
 use node_sql_parser::parse_characteristics;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::{ColumnType, Value};
 
 use super::columns::{data_type, precision_and_scale};
-use super::{ViewerPrivileges, count, text};
+use super::{MetadataVisibility, count, text};
 
 pub(crate) fn datetime_from_seconds(seconds: u64) -> Value {
     text(DateTime::from_micros(i64::try_from(seconds).unwrap_or(0).saturating_mul(1_000_000)).format(0))
@@ -31,11 +31,11 @@ fn type_attributes(ty: &ColumnType) -> [Value; 7] {
     ]
 }
 
-pub(crate) fn charset_cells(made_with: &CreationContext) -> [Value; 3] {
+pub(crate) fn charset_cells(made_with: &CreationCharsets) -> [Value; 3] {
     [&made_with.client, &made_with.connection, &made_with.database].map(text)
 }
 
-pub(super) fn routine_row(routine: &Routine, viewer: &ViewerPrivileges) -> Vec<Value> {
+pub(super) fn routine_row(routine: &Routine, viewer: &MetadataVisibility) -> Vec<Value> {
     let returns = routine.returns.as_ref();
     let characteristics = parse_characteristics(&routine.characteristics).unwrap_or_default();
     let mut row = vec![

@@ -11,7 +11,7 @@ use super::views::resolve_view_columns;
 use super::{INFORMATION_SCHEMA, ObjectFilter, count, datetime_from_seconds, matching_tables, text};
 
 /// Returns a table's creation time, or NULL for a system table.
-fn table_created(table: &TableDef) -> Value {
+fn table_creation_time(table: &TableDef) -> Value {
     if table.id == 0 {
         return Value::Null;
     }
@@ -38,7 +38,7 @@ fn partition_count(table: &TableDef) -> u64 {
     table.partitioning.as_ref().map_or(1, |all| all.partitions.len().max(1) as u64)
 }
 
-/// Returns the columns TABLE_ROWS to DATA_FREE.
+/// Returns the size estimates for `information_schema.TABLES`: the columns from TABLE_ROWS through DATA_FREE.
 pub(super) fn size_columns(table: &TableDef, rows: u64) -> [u64; 6] {
     let others = table.indexes.iter().filter(|index| !index.primary).count() as u64;
     // Each partition has pages of its own.
@@ -48,7 +48,7 @@ pub(super) fn size_columns(table: &TableDef, rows: u64) -> [u64; 6] {
     [rows, data.checked_div(rows).unwrap_or(0), data, 0, others * all(INDEX_ENTRY_BYTES), 0]
 }
 
-/// Returns the rows of TABLES, whose definition is `system_table`.
+/// Returns the rows of `information_schema.TABLES`. `system_table` is the definition of that table.
 pub(super) fn rows(
     system_table: &TableDef,
     catalog: &dyn Catalog,
@@ -63,7 +63,7 @@ pub(super) fn rows(
         if row[created].is_null() {
             row[created] = datetime_from_seconds(ctx.instance.performance.start_time_secs);
         }
-        // Users find broken views by the error in this comment.
+        // Show an invalid view's error in TABLE_COMMENT, which is how users find broken views.
         if let Err(invalid) = resolve_view_columns(&table, catalog, ctx) {
             row[comment] = text(invalid.message);
         }
@@ -81,7 +81,7 @@ fn table_row(
         // Clients recognize a view by its NULL columns.
         let mut row = vec!["def".into(), text(&table.database), text(&table.name), "VIEW".into()];
         row.resize(20, Value::Null);
-        row[14] = table_created(table);
+        row[14] = table_creation_time(table);
         row.push("VIEW".into());
         return row;
     }
@@ -97,11 +97,11 @@ fn table_row(
         Value::Int(10),
         if computed { Value::Null } else { "Dynamic".into() },
     ];
-    // The row count of a system table is unknown until it is computed.
+    // Show a size of 0 for a system table, because its row count is unknown until a query computes its rows.
     row.extend(size_columns(table, rows).map(|size| count(if stored { size } else { 0 })));
     row.extend([
         next.map(count).into(),
-        table_created(table),
+        table_creation_time(table),
         changed_micros.map(|micros| DateTime::from_micros(micros).format(0)).into(),
         Value::Null,
         if computed { Value::Null } else { text(table.collation.name()) },
@@ -165,7 +165,7 @@ pub(super) fn partitions(
         ];
         // Rows are not counted per partition, so each shows an equal share.
         row.extend(each.map(count));
-        row.extend([table_created(table), changed.clone(), Value::Null, Value::Null]);
+        row.extend([table_creation_time(table), changed.clone(), Value::Null, Value::Null]);
         let comment = partition.map_or("", |partition| &partition.comment);
         let group = if partition.is_some() { "default" } else { "" };
         row.extend([text(comment), group.into(), Value::Null]);

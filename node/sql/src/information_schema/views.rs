@@ -11,8 +11,8 @@ use node_sql_types::error::SqlResult;
 use node_sql_types::types::Value;
 
 use super::columns::columns;
-use super::{ObjectFilter, ViewerPrivileges, matching_tables, text};
-use crate::connection::with_translation;
+use super::{MetadataVisibility, ObjectFilter, matching_tables, text};
+use crate::connection::with_translate_context;
 
 /// Returns a view with its current columns, or a base table unchanged. Fails with 1356 for an invalid view.
 pub(super) fn resolve_view_columns(
@@ -23,17 +23,17 @@ pub(super) fn resolve_view_columns(
     if table.view.is_none() {
         return Ok(table.clone());
     }
-    let columns = with_translation(ctx, catalog, |ctx| current_view_columns(table, ctx))?;
+    let columns = with_translate_context(ctx, catalog, |ctx| current_view_columns(table, ctx))?;
     Ok(columns
         .map_or_else(|| table.clone(), |columns| Arc::new(TableDef { columns, ..TableDef::clone(table) })))
 }
 
-/// Returns the rows of COLUMNS.
+/// Returns the rows of `information_schema.COLUMNS`.
 pub(super) fn column_rows(
     catalog: &dyn Catalog,
     ctx: &SessionContext,
     filter: &ObjectFilter<'_>,
-    viewer: &ViewerPrivileges,
+    viewer: &MetadataVisibility,
 ) -> SqlResult<Vec<Vec<Value>>> {
     let mut rows = Vec::new();
     for table in matching_tables(catalog, filter, false)? {
@@ -45,7 +45,7 @@ pub(super) fn column_rows(
     Ok(rows)
 }
 
-pub(super) fn view_row(table: &TableDef, viewer: &ViewerPrivileges) -> Vec<Vec<Value>> {
+pub(super) fn view_row(table: &TableDef, viewer: &MetadataVisibility) -> Vec<Vec<Value>> {
     let row = |view: &View| {
         vec![
             "def".into(),
@@ -67,7 +67,7 @@ pub(super) fn view_row(table: &TableDef, viewer: &ViewerPrivileges) -> Vec<Vec<V
 pub(super) fn view_usage_rows(
     catalog: &dyn Catalog,
     filter: &ObjectFilter<'_>,
-    viewer: &ViewerPrivileges,
+    viewer: &MetadataVisibility,
     of_functions: bool,
 ) -> SqlResult<Vec<Vec<Value>>> {
     let mut rows = Vec::new();
@@ -75,7 +75,7 @@ pub(super) fn view_usage_rows(
         let Some(view) = table.view.as_ref().filter(|_| viewer.can_see_view_definition(table)) else {
             continue;
         };
-        // A view that cannot be parsed must not hide the others.
+        // Ignore a view that cannot be parsed, so that the other views are still listed.
         let ViewDependencies { tables, functions } =
             view_dependencies(view, &table.database).unwrap_or_default();
         for (database, name) in if of_functions { functions } else { tables } {

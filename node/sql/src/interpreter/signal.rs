@@ -26,7 +26,8 @@ impl Interpreter<'_, '_> {
         let other = signal.as_ref().is_some_and(|signal| signal.state.is_some());
         let mut session = self.runner.context().session.lock();
         if other {
-            // The new condition follows the handled one, replacing any that the handler's statements raised.
+            // The diagnostics area now lists the handled condition and then the new one. Conditions that the
+            // handler's own statements raised are discarded.
             session.clear_warnings();
             session.add_condition(condition_level(&handled), &handled);
         }

@@ -45,7 +45,8 @@ impl TableDefinitionCache {
         self.by_row.write().insert(key, CachedTable { table, version: Some(version) });
     }
 
-    /// Decodes all rows of a range and evicts the other entries in that range.
+    /// Decodes all table definitions in a catalog key range, and evicts cached definitions in that range that
+    /// no longer exist.
     pub(super) fn read_all(
         &self,
         range: &KeyRange,
@@ -64,7 +65,8 @@ impl TableDefinitionCache {
         Ok(tables)
     }
 
-    /// Evicts temporary tables, which would otherwise stay cached until the next full read.
+    /// Evicts the definitions of temporary tables, which would otherwise stay cached until all definitions
+    /// are next read.
     pub(super) fn evict_temporary_tables(&self) {
         self.by_row.write().retain(|_, found| found.table.temporary.is_none());
     }

@@ -11,7 +11,7 @@ use node_sql_types::error::{RetryReason, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::{ResultSink, Session, StatementCompletion};
-use crate::connection::{BindValues, with_translation};
+use crate::connection::{BindValues, with_translate_context};
 use crate::interpreter::{self, StatementRunner};
 use crate::stored_programs::procedure;
 
@@ -36,8 +36,8 @@ impl ResultSink for DiscardSink {
     }
 }
 
-/// Forwards result sets but drops the completions of statements without rows, because the client only gets
-/// that of the CALL.
+/// A result sink for the statements in a procedure. It passes on result sets, but drops the OK status of
+/// statements without rows, because the client only gets the status of the CALL itself.
 struct ResultSetsOnlySink<'a> {
     sink: &'a mut dyn ResultSink,
     in_result_set: bool,
@@ -60,9 +60,9 @@ impl StatementRunner for ProcedureRunner<'_> {
     fn translate(&mut self, program: &StoredProgram, piece: &SqlFragment) -> SqlResult<Arc<StatementPlan>> {
         let version = self.session.store.catalog_version();
         self.session.catalog_at_plan = version;
-        let view = self.session.view();
+        let view = self.session.schema_view();
         piece.get_or_translate(self.session.context.plan_cache_version(version), || {
-            with_translation(&self.session.context, &view, |ctx| {
+            with_translate_context(&self.session.context, &view, |ctx| {
                 translate_program_statement(program, piece, ctx)
             })
         })
@@ -92,7 +92,7 @@ impl StatementRunner for ProcedureRunner<'_> {
         self.session.prepare_retry(reason)
     }
     fn procedure(&mut self, database: &str, name: &str) -> SqlResult<Arc<CompiledRoutine>> {
-        procedure(&self.session.view(), database, name)
+        procedure(&self.session.schema_view(), database, name)
     }
     fn context(&self) -> &SessionContext {
         &self.session.context
@@ -107,7 +107,7 @@ impl Session {
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
         let outs = interpreter::call(call, values, &mut ProcedureRunner { session: self, sink })?;
-        let types = self.view().routine(&call.database, &call.name, false)?;
+        let types = self.schema_view().routine(&call.database, &call.name, false)?;
         let types = types.iter().flat_map(|called| &called.routine.parameters);
         let out_parameters: Vec<_> = types.filter(|one| one.mode != ParameterMode::In).collect();
         let types: Vec<&ColumnType> = out_parameters.iter().map(|one| &one.ty).collect();

@@ -6,8 +6,8 @@ use node_sql_types::error::SqlResult;
 use super::Session;
 
 impl Session {
-    /// Checks the tables. Findings are listed before each table's `OK` row, which is replaced if the table is
-    /// corrupt.
+    /// Executes CHECK TABLE. For each table, it returns the problems found and then a status row, which says
+    /// `OK` unless the table is corrupt.
     pub(super) fn check_tables(
         &mut self,
         planned: &[Vec<String>],

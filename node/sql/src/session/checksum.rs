@@ -72,7 +72,7 @@ fn row_checksum(table: &TableDef, row: &[Value]) -> u32 {
     let bits: Vec<bool> =
         std::iter::repeat_n(true, own).chain(nullable.map(|(_, value)| value.is_null())).collect();
     let byte = |bits: &[bool]| {
-        // Unused bits are set.
+        // The unused bits of the NULL bitmap are set to 1.
         (0..8).fold(0, |byte, position| {
             byte | u8::from(bits.get(position).copied().unwrap_or(true)) << position
         })
@@ -121,12 +121,16 @@ fn encode_value(column: &ColumnDef, value: &Value) -> Vec<u8> {
             let [year, month, day, hour, minute, second, micros] = datetime_fields(text);
             let date = (year * 13 + month) << 5 | day;
             let packed = date << 17 | hour << 12 | minute << 6 | second;
-            with_fraction(&(packed + (1 << 39)).to_be_bytes()[3..], micros, *digits)
+            append_fractional_seconds(&(packed + (1 << 39)).to_be_bytes()[3..], micros, *digits)
         }
         ColumnType::Timestamp(digits) => {
             let unix_time = parse_datetime(text).map_or(0, |unix_time| unix_time.to_micros());
             let seconds = u32::try_from(unix_time.div_euclid(1_000_000)).unwrap_or(0);
-            with_fraction(&seconds.to_be_bytes(), unix_time.rem_euclid(1_000_000).unsigned_abs(), *digits)
+            append_fractional_seconds(
+                &seconds.to_be_bytes(),
+                unix_time.rem_euclid(1_000_000).unsigned_abs(),
+                *digits,
+            )
         }
         ColumnType::Time(digits) => encode_time(parse_time(text).unwrap_or(0), *digits),
         ColumnType::Enum { labels, .. } => {
@@ -138,7 +142,7 @@ fn encode_value(column: &ColumnDef, value: &Value) -> Vec<u8> {
                 u64::from(text.split(',').any(|one| one == label)) << position
             };
             let bits: u64 = labels.iter().enumerate().map(chosen).sum();
-            bits.to_le_bytes()[..set_width(labels.len())].to_vec()
+            bits.to_le_bytes()[..set_type_byte_width(labels.len())].to_vec()
         }
         ColumnType::Char { length, collation } => {
             padded(encoded(text), *length as usize * collation.max_char_bytes() as usize, b' ')
@@ -162,11 +166,11 @@ fn encode_zero_value(ty: &ColumnType) -> Vec<u8> {
             encode_decimal("0", usize::from(*precision), usize::from(*scale))
         }
         ColumnType::Date => vec![0; 3],
-        ColumnType::DateTime(digits) => with_fraction(&[0x80, 0, 0, 0, 0], 0, *digits),
-        ColumnType::Timestamp(digits) => with_fraction(&[0; 4], 0, *digits),
+        ColumnType::DateTime(digits) => append_fractional_seconds(&[0x80, 0, 0, 0, 0], 0, *digits),
+        ColumnType::Timestamp(digits) => append_fractional_seconds(&[0; 4], 0, *digits),
         ColumnType::Time(digits) => encode_time(0, *digits),
         ColumnType::Enum { labels, .. } => vec![0; if labels.len() < 256 { 1 } else { 2 }],
-        ColumnType::Set { labels, .. } => vec![0; set_width(labels.len())],
+        ColumnType::Set { labels, .. } => vec![0; set_type_byte_width(labels.len())],
         ColumnType::Char { length, collation } => {
             vec![b' '; *length as usize * collation.max_char_bytes() as usize]
         }
@@ -186,7 +190,7 @@ fn width(kind: IntKind) -> usize {
     }
 }
 
-fn set_width(labels: usize) -> usize {
+fn set_type_byte_width(labels: usize) -> usize {
     let bytes = labels.div_ceil(8);
     if bytes > 4 { 8 } else { bytes }
 }
@@ -206,7 +210,7 @@ fn datetime_fields(text: &str) -> [u64; 7] {
 }
 
 /// Appends fractional seconds, using one byte per two digits.
-fn with_fraction(whole: &[u8], micros: u64, digits: u8) -> Vec<u8> {
+fn append_fractional_seconds(whole: &[u8], micros: u64, digits: u8) -> Vec<u8> {
     let bytes = usize::from(digits).div_ceil(2);
     let part = micros / 10_u64.pow(6 - 2 * bytes as u32);
     [whole, &part.to_be_bytes()[8 - bytes..]].concat()

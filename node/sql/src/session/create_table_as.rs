@@ -17,7 +17,8 @@ use crate::connection::BindValues;
 use crate::ddl::write_table;
 use crate::dml::DmlResult;
 
-/// Makes an unfilled table visible to this instance's sessions until dropped.
+/// Makes a table that CREATE TABLE ... SELECT is still filling visible to this instance's sessions, until the
+/// guard is dropped.
 pub(super) struct UnfilledTableGuard {
     instance: Arc<InstanceState>,
     name: (String, String),
@@ -46,7 +47,7 @@ impl Session {
     ) -> SqlResult<DmlResult> {
         let (database, name) = (table.database.clone(), table.name.clone());
         self.catalog_at_plan = self.store.catalog_version();
-        let view = if temporary { self.view() } else { self.view().without_temporary_tables() };
+        let view = if temporary { self.schema_view() } else { self.schema_view().without_temporary_tables() };
         let created = view.table(&database, &name)?;
         let created = created.ok_or_else(|| SqlError::no_such_table(&database, &name))?;
         let insert = Statement::Insert(Insert {
@@ -64,7 +65,7 @@ impl Session {
             }
             return filled;
         }
-        // Insert the rows and publish the table in one transaction.
+        // One transaction inserts the rows and makes the table visible.
         self.start_transaction(Some(false));
         let filled = self.execute_dml(&insert, values).and_then(|changed| {
             self.publish_filled_table(&created)?;
@@ -73,7 +74,7 @@ impl Session {
         });
         if filled.is_err() {
             self.reset_transaction();
-            self.with_ddl_executor(|executor| executor.discard_unfilled(created.id))?;
+            self.with_ddl_executor(|executor| executor.drop_unfilled_table(created.id))?;
         }
         filled
     }

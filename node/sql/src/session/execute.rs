@@ -28,7 +28,7 @@ use crate::ddl::resolve_roles;
 use crate::diagnostics::get_diagnostics;
 use crate::dml::{DmlExecutor, DmlResult};
 use crate::explain;
-use crate::interpreter::no_data;
+use crate::interpreter::no_data_condition;
 use crate::rows::with_txn;
 
 const ER_DUP_ENTRY: u16 = 1062;
@@ -54,7 +54,7 @@ impl Session {
             Statement::Ddl(ddl) => {
                 let dropped_before = self.dropped_temporary_tables.len();
                 let defined = self.execute_ddl(ddl, values, sink);
-                // The statement has already dropped temporary tables, so it must not be retried.
+                // If the statement has already dropped temporary tables, it must not be retried.
                 return if self.dropped_temporary_tables.len() == dropped_before {
                     defined
                 } else {
@@ -65,7 +65,8 @@ impl Session {
             Statement::Execute { name, using } => return self.execute_named(name, using, sink),
             Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) => {
                 let client = RefCell::new(&mut *sink);
-                // A client sends its file only once, so do not retry after requesting it.
+                // A client sends a LOAD DATA LOCAL file only once, so the statement cannot be retried after
+                // it has requested the file.
                 let file_requested = Cell::new(false);
                 let file = |name: &str| {
                     file_requested.set(true);
@@ -174,7 +175,7 @@ impl Session {
 
     fn set_role(&mut self, choice: &RoleSelection) -> SqlResult<()> {
         let account = self.context.session.lock().account.clone();
-        let accounts = self.view().accounts()?;
+        let accounts = self.schema_view().accounts()?;
         let roles = resolve_roles(choice, accounts.get(&account).unwrap_or(&Account::default()))?;
         self.context.session.lock().roles = roles;
         self.plans = PlanCache::default();
@@ -211,7 +212,8 @@ impl Session {
         let mut number = 0;
         let interrupt = self.interrupt.clone();
         let count = self.run_query(query, values, &mut |row| {
-            // An interrupted SLEEP gives its row only in a query without tables.
+            // If a query is killed during SLEEP(), the current row is still returned only if the query reads
+            // no tables.
             if !query.tables.is_empty() {
                 interrupt.kill.check()?;
             }
@@ -268,14 +270,16 @@ impl Session {
         }
     }
 
-    /// Checks that the table definitions at the read point match the plan, and otherwise retries the
-    /// statement. They can differ if another instance has just changed a table, or if the snapshot predates a
-    /// schema change, in which case a new index has no entries.
+    /// Checks that the table definitions visible to the transaction are those that the query was planned for,
+    /// and otherwise returns an error that retries the statement. They can differ if another instance has
+    /// just changed a table, or if the snapshot predates a schema change, in which case a new index has no
+    /// entries.
     fn verify_definitions(&self, query: &Query) -> SqlResult<()> {
         let now = self.store.catalog_version();
         let settled = now == self.catalog_at_plan && now == self.catalog_at_begin;
         if settled
-            && self.context.session.lock().variables.consistency(self.has_forwarded_write) == Freshness::Local
+            && self.context.session.lock().variables.required_read_freshness(self.has_forwarded_write)
+                == Freshness::Local
         {
             return Ok(());
         }
@@ -302,8 +306,8 @@ impl Session {
         }
     }
 
-    /// Verifies the definitions for an UPDATE or DELETE. With `sql_safe_updates`, its rows must also be found
-    /// through an index.
+    /// Checks that the table definitions used to plan an UPDATE or DELETE are still current. With
+    /// `sql_safe_updates`, also checks that the statement finds its rows through an index.
     fn verify_dml_query(&self, select: &Query) -> SqlResult<()> {
         self.verify_definitions(select)?;
         if select.require_index_tables.is_empty() {
@@ -346,7 +350,7 @@ impl Session {
                 Ok(1)
             }
             None => {
-                self.context.session.lock().add_condition(WarningLevel::Warning, &no_data());
+                self.context.session.lock().add_condition(WarningLevel::Warning, &no_data_condition());
                 Ok(0)
             }
         }
@@ -381,7 +385,7 @@ impl Session {
             let result = self.check_tables(rows, checked)?;
             return self.show(&result, sink);
         }
-        let view = self.view();
+        let view = self.schema_view();
         let (columns, rows) = crate::show::run(show, &view, &self.context)?;
         sink.columns(&columns)?;
         self.context.session.lock().rows_sent += rows.len() as u64;
@@ -421,8 +425,9 @@ impl Session {
         loop {
             self.context.session.lock().reserved_auto_increment.clear();
             match self.try_dml_once(statement, values, assume_present) {
-                // Only a conflict or a duplicate key can result from assuming that the cache is current.
-                // Never retry an unknown outcome: the row may have been inserted.
+                // The first attempt assumed that the row cache is up to date. If it was not, the result is a
+                // conflict or a duplicate key, so retry those without the assumption. Never retry an unknown
+                // outcome: the row may have been inserted.
                 Err(error) if assume_present && (error.is_conflict() || error.code == ER_DUP_ENTRY) => {
                     assume_present = false;
                     // Retry with the same AUTO_INCREMENT values.
@@ -460,7 +465,7 @@ impl Session {
                     txn.rollback_to(mark);
                 }
                 if !stored && error.code != ER_DUP_ENTRY {
-                    // No row was written, so the reserved values are unused.
+                    // No row was written, so the reserved AUTO_INCREMENT values are unused.
                     self.release_auto_increment_values();
                 }
                 Err(self.abort_statement(error))
@@ -490,13 +495,12 @@ impl Session {
             }
             _ => {}
         }
-        let view = self.view();
+        let view = self.schema_view();
         let change =
             DmlExecutor { found_rows: self.found_rows, ..DmlExecutor::new(&self.engine, &view, values) };
         change.execute(statement)
     }
 
-    // ---- transactions ----
     // ---- PREPARE and EXECUTE ----
     fn prepare_named(&mut self, name: &str, text: &Query) -> SqlResult<()> {
         let text = self.query_scalar(text, BindValues::default())?;

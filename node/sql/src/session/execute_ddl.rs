@@ -118,7 +118,7 @@ impl Session {
         &mut self,
         body: impl FnOnce(&mut DdlExecutor<'_>) -> SqlResult<T>,
     ) -> SqlResult<T> {
-        let view = self.view();
+        let view = self.schema_view();
         let (strict, foreign_keys, now_micros, zone) = {
             let session = self.context.session.lock();
             let variables = &session.variables;

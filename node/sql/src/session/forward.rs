@@ -122,7 +122,8 @@ impl Session {
                 let was_open = std::mem::take(&mut self.transaction_forwarded);
                 let error = match result {
                     Err(ForwardRequestError::Cancelled(error)) => error,
-                    // The writer rolls back the uncommitted transaction.
+                    // The connection to the writer is lost, so the writer rolls back the open transaction.
+                    // Error 1213 tells the client to retry it.
                     Err(_) if was_open => SqlError::deadlock(),
                     Err(ForwardRequestError::Refused(error)) => error,
                     Err(ForwardRequestError::ConnectionLost(reason)) => {
@@ -152,7 +153,8 @@ impl Session {
 
     fn encode_request(&self, sql: &str, parameters: &[Value]) -> SqlResult<Vec<u8>> {
         let session = self.context.session.lock();
-        // Omit this variable so that the receiving instance does not forward the statement again.
+        // Omit `aurora_replica_read_consistency`, which enables write forwarding, so that the receiving
+        // instance does not forward the statement again.
         let own =
             session.variables.overrides().filter(|(name, _)| *name != "aurora_replica_read_consistency");
         let (variables, own): (Vec<_>, Vec<_>) = own.unzip();
@@ -194,7 +196,7 @@ impl Session {
     /// Commits or rolls back the transaction that the writer has open for this session.
     pub(super) fn end_forwarded_transaction(&mut self, statement: &str) -> SqlResult<()> {
         let request = self.encode_request(statement, &[]);
-        // The transaction is over locally, whatever the outcome.
+        // This session's transaction has ended, whether or not the writer responds successfully.
         self.transaction_forwarded = false;
         let kill = self.context.session.lock().kill.clone();
         let Some(mut forwarder) = self.forwarder.take() else { return Err(SqlError::deadlock()) };
@@ -207,7 +209,8 @@ impl Session {
         });
         match result {
             Ok(()) => self.forwarder = Some(forwarder),
-            // The request never arrived, and the transaction was rolled back with the connection.
+            // The request never reached the writer, which rolled the transaction back when the connection
+            // closed.
             Err(ForwardRequestError::Refused(_)) => return Err(SqlError::deadlock()),
             Err(ForwardRequestError::Cancelled(error)) => return Err(error),
             Err(ForwardRequestError::ConnectionLost(reason)) => {
@@ -232,7 +235,7 @@ fn session_state(session: &SessionState) -> (ForwardedSessionState, Vec<&Value>)
 }
 
 /// The writer-side session that executes one replica session's forwarded statements.
-pub struct ForwardingHandler {
+pub struct ForwardedStatementHandler {
     sessions: Arc<SessionManager>,
     connection_id: u64,
     session: Option<Session>,
@@ -261,7 +264,7 @@ impl ResultSink for ResponseChunkSink<'_> {
     }
 }
 
-impl ForwardingHandler {
+impl ForwardedStatementHandler {
     /// Creates the handler for one connection. The session is opened by the first request.
     pub fn new(sessions: Arc<SessionManager>, connection_id: u64) -> Self {
         Self { sessions, connection_id, session: None }
@@ -314,14 +317,14 @@ impl ForwardingHandler {
     }
 }
 
-impl Drop for ForwardingHandler {
+impl Drop for ForwardedStatementHandler {
     fn drop(&mut self) {
         self.sessions.instance.forwarded_sessions.lock().remove(&self.connection_id);
     }
 }
 
 impl Session {
-    /// Adopts the state of the replica's session.
+    /// On the writer, copies the forwarded state of the replica's session into this session.
     fn adopt_replica_state(
         &mut self,
         request: &ForwardRequest,

@@ -19,11 +19,12 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Default)]
 struct CollectorState {
     running: bool,
-    /// More garbage was recorded since the current pass started.
+    /// Whether more tables or indexes were dropped after the current garbage collection pass started.
     rerun: bool,
 }
 
-/// Runs at most one background thread, and only while there is garbage.
+/// Deletes the keys of dropped tables and indexes. It runs at most one background thread, and only while
+/// there are keys to delete.
 #[derive(Default)]
 pub(super) struct GarbageCollector {
     state: Mutex<CollectorState>,

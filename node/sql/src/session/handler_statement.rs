@@ -48,7 +48,7 @@ impl Session {
                     quote_identifier(&database),
                     quote_identifier(table)
                 ))?;
-                let found = self.view().table(&database, table)?;
+                let found = self.schema_view().table(&database, table)?;
                 if found.is_none_or(|found| found.view.is_some()) {
                     return Err(SqlError::wrong_object_type(&database, table, "BASE TABLE"));
                 }
@@ -67,7 +67,7 @@ impl Session {
         let opened =
             self.open_handlers.get(&read.alias).ok_or_else(|| SqlError::unknown_handler(&read.alias))?;
         let OpenHandler { database, table: name, position } = opened.clone();
-        let table = self.view().table(&database, &name)?;
+        let table = self.schema_view().table(&database, &name)?;
         let table = table.ok_or_else(|| SqlError::no_such_table(&database, &name))?;
         let index = match &read.index {
             Some(index) => table.index(index).ok_or_else(|| SqlError::no_such_index(index, &read.alias))?,

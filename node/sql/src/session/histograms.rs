@@ -28,7 +28,7 @@ fn histogram_data_type(ty: &ColumnType) -> &'static str {
     }
 }
 
-fn json(value: &Value, kind: &str) -> String {
+fn histogram_value_json(value: &Value, kind: &str) -> String {
     match kind {
         "int" | "uint" | "decimal" | "double" => value.text().into_owned(),
         "string" => format!("\"base64:type254:{}\"", base64(value.text().as_bytes())),
@@ -118,7 +118,7 @@ impl Session {
                 return Ok(());
             }
             so_far += count(row);
-            let value = json(&row[0], kind);
+            let value = histogram_value_json(&row[0], kind);
             if singleton {
                 shown.push(format!("[{value}, {:?}]", share(so_far)));
                 return Ok(());

@@ -16,8 +16,8 @@ use crate::connection::BindValues;
 
 /// MySQL's error code for a syntax error.
 const ER_PARSE_ERROR: u16 = 1064;
-/// `performance_schema` stores fewer bytes of a statement than this, so the rest need not be searched for
-/// passwords.
+/// How many leading bytes of a statement are searched for passwords to mask. `performance_schema` stores less
+/// than this, so later bytes never appear there.
 const MEASURED_BYTES_MAX: usize = 2048;
 
 impl Session {

@@ -18,7 +18,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
 use super::plan_cache::PlanCache;
-use crate::connection::with_translation;
+use crate::connection::with_translate_context;
 use crate::rows::with_txn;
 use crate::schema::SchemaView;
 
@@ -28,7 +28,7 @@ pub(super) struct ExplicitLocks {
     tables: Option<MetadataLockSet>,
     changes: Option<MetadataLockSet>,
     definitions: Option<MetadataLockSet>,
-    /// All reads use one snapshot.
+    /// Whether all of the session's reads use one snapshot until it unlocks.
     pub(super) snapshot: bool,
 }
 
@@ -163,7 +163,7 @@ impl Session {
     }
 
     fn resolve_lock_set(&self, tables: &[LockedTable]) -> SqlResult<TableLockSet> {
-        let (view, mut lock_set) = (self.view(), TableLockSet::default());
+        let (view, mut lock_set) = (self.schema_view(), TableLockSet::default());
         for (place, requested) in tables.iter().enumerate() {
             let name = &requested.table;
             if tables[..place].iter().any(|it| it.alias.eq_ignore_ascii_case(&requested.alias)) {
@@ -213,7 +213,7 @@ impl Session {
         if table.view.is_some() {
             let quoted = |name: &str| format!("`{}`", name.replace('`', "``"));
             let all = format!("SELECT * FROM {}.{}", quoted(&table.database), quoted(&table.name));
-            let read = with_translation(&self.context, view, |ctx| {
+            let read = with_translate_context(&self.context, view, |ctx| {
                 node_sql_frontend::translate(&all, &TranslateContext { nested: true, ..*ctx })
             })?;
             dependencies
@@ -222,7 +222,7 @@ impl Session {
         if write {
             for program in view.triggers(table)?.iter() {
                 for piece in program.sql_fragments() {
-                    let translated = with_translation(&self.context, view, |ctx| {
+                    let translated = with_translate_context(&self.context, view, |ctx| {
                         translate_program_statement(
                             program,
                             piece,
@@ -261,7 +261,7 @@ impl Session {
         if let Ddl::DropDatabase { name, .. } = ddl {
             let name_of =
                 |table: Arc<TableDef>| TableName { database: name.clone(), table: table.name.clone() };
-            all.extend(self.view().tables(name)?.into_iter().map(name_of));
+            all.extend(self.schema_view().tables(name)?.into_iter().map(name_of));
             let filling = self.context.instance.tables_being_filled.lock().clone();
             let own = filling.into_iter().filter(|(database, _)| database == name);
             all.extend(own.map(|(database, table)| TableName { database, table }));
@@ -359,7 +359,7 @@ impl Session {
             return self.unlock_tables();
         }
         self.plans = PlanCache::default();
-        // This does not block, because the DDL statement still holds these locks.
+        // Acquiring the locks does not block, because the DDL statement still holds them.
         now.into_iter()
             .try_for_each(|place| holds.acquire(place, MetadataLockMode::NoReadWrite, &self.context))
     }

@@ -45,9 +45,8 @@ pub(super) struct PlanValidity {
     roles: Vec<AccountName>,
     database: Option<String>,
     sql_mode: SqlMode,
-    /// See [`SessionVariables::plan_generation`].
-    ///
-    /// [`SessionVariables::plan_generation`]: node_sql_catalog::variables::SessionVariables::plan_generation
+    /// A number that changes whenever a session variable that affects planning changes
+    /// (`SessionVariables::plan_generation`).
     variables: u64,
 }
 

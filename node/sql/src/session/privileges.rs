@@ -16,7 +16,7 @@ impl Session {
             let session = self.context.session.lock();
             (session.account.clone(), session.roles.clone())
         };
-        self.view().effective_privileges(&account, &roles)
+        self.schema_view().effective_privileges(&account, &roles)
     }
 
     /// Returns whether the session may kill a connection. Another user's connection requires
@@ -38,7 +38,9 @@ impl Session {
         if user == self.context.session.lock().user {
             return true;
         }
-        let (Ok(rights), Ok(accounts)) = (self.privileges(), self.view().accounts()) else { return false };
+        let (Ok(rights), Ok(accounts)) = (self.privileges(), self.schema_view().accounts()) else {
+            return false;
+        };
         let protected = accounts
             .find_for_login(&user, &host)
             .is_some_and(|account| accounts.is_system_user(&account.name));
@@ -47,7 +49,7 @@ impl Session {
     }
 
     /// Returns the process list without statement texts, for `mysqladmin debug`.
-    pub fn debug(&self) -> SqlResult<Vec<ProcessInfo>> {
+    pub fn debug_process_list(&self) -> SqlResult<Vec<ProcessInfo>> {
         if !self.privileges()?.global().contains(Privileges::SUPER) {
             return Err(SqlError::specific_access_denied_error("SUPER"));
         }

@@ -15,7 +15,7 @@ use node_sql_types::types::Value;
 
 use super::plan_cache::{CachedPlan, ParameterKind, parameter_kind};
 use super::{ResultSink, Session};
-use crate::connection::{BindValues, with_translation};
+use crate::connection::{BindValues, with_translate_context};
 
 const ER_DATA_OUT_OF_RANGE: u16 = 1690;
 /// Placeholder that functions put in an error message instead of the failing expression.
@@ -70,7 +70,7 @@ impl Session {
         if error.code == ER_DATA_OUT_OF_RANGE && error.message.ends_with(EXPRESSION_PLACEHOLDER) {
             let real = error.message.starts_with("DOUBLE");
             let expression = |ctx: &TranslateContext<'_>| out_of_range_expression(sql, real, ctx);
-            let found = with_translation(&self.context, &self.view(), expression);
+            let found = with_translate_context(&self.context, &self.schema_view(), expression);
             if let Some(expression) = found {
                 error.message = error.message.replace(EXPRESSION_PLACEHOLDER, &format!("'{expression}'"));
             }
@@ -168,7 +168,7 @@ impl Session {
         {
             return Ok(Some(translated.clone()));
         }
-        let translated = with_translation(&self.context, &self.view(), |ctx| {
+        let translated = with_translate_context(&self.context, &self.schema_view(), |ctx| {
             translate(sql, &TranslateContext { parameters, ..*ctx })
         })?;
         Ok(Some(last.insert((kinds, Arc::new(translated))).1.clone()))

@@ -33,7 +33,8 @@ impl Session {
             }
             Ddl::Alter { table, actions } => match self.stored_name(table) {
                 Some(stored) => {
-                    let taken = new_name(actions).filter(|to| *to != table && self.stored_name(to).is_some());
+                    let taken =
+                        rename_target(actions).filter(|to| *to != table && self.stored_name(to).is_some());
                     if let Some(to) = taken {
                         return Err(SqlError::table_exists(&to.table));
                     }
@@ -48,7 +49,7 @@ impl Session {
     /// Updates the session's name for a temporary table after ALTER TABLE ... RENAME.
     pub(super) fn track_temporary_rename(&mut self, ddl: &Ddl) {
         let Ddl::Alter { table, actions } = ddl else { return };
-        let Some(to) = new_name(actions) else { return };
+        let Some(to) = rename_target(actions) else { return };
         let mut session = self.context.session.lock();
         if let Some(stored) = session.temporary_tables.remove(&(table.database.clone(), table.table.clone()))
         {
@@ -141,7 +142,7 @@ impl Session {
 }
 
 /// Returns the table's new name, if the ALTER TABLE renames it.
-fn new_name(actions: &[AlterAction]) -> Option<&TableName> {
+fn rename_target(actions: &[AlterAction]) -> Option<&TableName> {
     actions.iter().rev().find_map(|action| match action {
         AlterAction::RenameTable(to) => Some(to),
         _ => None,

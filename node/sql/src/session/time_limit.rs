@@ -9,9 +9,10 @@ use node_sql_catalog::plan::Query;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
-use crate::interpreter::in_program;
+use crate::interpreter::is_in_stored_program;
 
-/// Interval at which the interrupt is repeated. SQLite ignores one that arrives before the query has started.
+/// How often a query that has exceeded its time limit is interrupted again. SQLite ignores an interrupt that
+/// arrives before the query has started.
 const REPEAT_INTERRUPT: Duration = Duration::from_millis(20);
 
 impl Session {
@@ -23,7 +24,7 @@ impl Session {
         select: impl FnOnce(&mut Self) -> SqlResult<T>,
     ) -> SqlResult<T> {
         let limit = query.time_limit.or_else(|| self.context.session.lock().variables.max_execution_time());
-        let Some(limit) = limit.filter(|_| !in_program()) else { return select(self) };
+        let Some(limit) = limit.filter(|_| !is_in_stored_program()) else { return select(self) };
         let (done, interrupt) = (Arc::new(KillSignal::default()), self.interrupt.clone());
         let ended = done.clone();
         let watch = move || {

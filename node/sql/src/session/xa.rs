@@ -18,16 +18,16 @@ impl Session {
             XaStatement::Start(xid, joining) => self.start_branch(xid, *joining),
             XaStatement::End { suspend: true, .. } => Err(invalid_arguments_error()),
             XaStatement::End { xid, .. } => {
-                let branch = self.branch_in(XaState::Active, xid)?;
+                let branch = self.xa_branch_in_state(XaState::Active, xid)?;
                 branch.state = XaState::Idle;
                 branch.check_rolled_back().map_or(Ok(()), Err)
             }
             XaStatement::Prepare(xid) => {
-                self.branch_in(XaState::Idle, xid)?;
+                self.xa_branch_in_state(XaState::Idle, xid)?;
                 self.prepare_branch(xid)
             }
-            XaStatement::Commit { xid, one_phase } => match self.own_branch(xid) {
-                None => self.end_prepared(xid, true),
+            XaStatement::Commit { xid, one_phase } => match self.xa_branch_with_id(xid) {
+                None => self.finish_prepared_xa(xid, true),
                 Some(branch) => {
                     if let Some(error) = branch.check_rolled_back() {
                         self.leave_branch();
@@ -41,8 +41,8 @@ impl Session {
                     self.commit().map_err(to_xa_error)
                 }
             },
-            XaStatement::Rollback(xid) => match self.own_branch(xid) {
-                None => self.end_prepared(xid, false),
+            XaStatement::Rollback(xid) => match self.xa_branch_with_id(xid) {
+                None => self.finish_prepared_xa(xid, false),
                 Some(branch) if branch.state == XaState::Active => Err(branch.state_error()),
                 Some(_) => {
                     self.leave_branch();
@@ -69,7 +69,7 @@ impl Session {
             None => {}
         }
         if self.context.instance.host.multi_master() {
-            // Another instance could modify the rows of a prepared branch.
+            // In multi-master mode, another instance could modify the rows of a prepared XA transaction.
             return Err(SqlError::unsupported("XA transactions in a multi-master cluster"));
         }
         if self.in_transaction() {
@@ -90,11 +90,11 @@ impl Session {
         Ok(())
     }
 
-    fn own_branch(&mut self, xid: &Xid) -> Option<&mut XaBranch> {
+    fn xa_branch_with_id(&mut self, xid: &Xid) -> Option<&mut XaBranch> {
         self.branch.as_mut().filter(|branch| branch.xid == *xid)
     }
 
-    fn branch_in(&mut self, state: XaState, xid: &Xid) -> SqlResult<&mut XaBranch> {
+    fn xa_branch_in_state(&mut self, state: XaState, xid: &Xid) -> SqlResult<&mut XaBranch> {
         match &mut self.branch {
             None => Err(wrong_state_error("NON-EXISTING")),
             Some(branch) if branch.state != state => Err(branch.state_error()),
@@ -120,7 +120,7 @@ impl Session {
         prepared.map_err(to_xa_error)
     }
 
-    fn end_prepared(&mut self, xid: &Xid, commit: bool) -> SqlResult<()> {
+    fn finish_prepared_xa(&mut self, xid: &Xid, commit: bool) -> SqlResult<()> {
         if let Some(branch) = &self.branch {
             return Err(branch.state_error());
         }
@@ -161,8 +161,8 @@ impl Session {
     }
 }
 
-/// Reports a conflict as a rolled-back branch. Other errors, such as an unknown outcome, must pass through
-/// unchanged.
+/// Converts a transaction conflict to the XA error for a rolled-back branch. Other errors, such as an unknown
+/// commit outcome, must pass through unchanged.
 fn to_xa_error(error: SqlError) -> SqlError {
     if error.code == 1213 { rolled_back_error() } else { error }
 }

@@ -23,7 +23,8 @@ struct OpenFile {
 }
 
 static METHODS: ffi::sqlite3_io_methods = ffi::sqlite3_io_methods {
-    // Version 3 would let SQLite memory-map the files.
+    // Version 1 of SQLite's file I/O interface is deliberate: version 3 would let SQLite memory-map the
+    // files.
     iVersion: 1,
     xClose: Some(close),
     xRead: Some(read),

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use node_sql_catalog::accounts::Account;
-use node_sql_catalog::context::{Host, InstanceState, ProcessInfo, ReplicaHostStatus};
+use node_sql_catalog::context::{InstanceState, ProcessInfo, ReplicaHostStatus, SessionHost};
 use node_sql_catalog::faults::InjectedFault;
 use node_sql_catalog::session::forwarding::{Forwarder, ForwardingEndpoint};
 use node_sql_catalog::storage::format_versions::MAX_SUPPORTED;
@@ -28,7 +28,7 @@ use crate::testing::MemoryStore;
 /// other instances read.
 struct SingleWriterHost(u64, u8);
 
-impl Host for SingleWriterHost {
+impl SessionHost for SingleWriterHost {
     fn server_id(&self) -> String {
         "shop-0".to_owned()
     }

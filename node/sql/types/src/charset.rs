@@ -32,8 +32,8 @@ impl CharsetEncoding {
     fn is_ascii_compatible(self) -> bool {
         matches!(self, Self::Library(_) | Self::SingleByte { first: 0x80.., .. })
     }
-    /// Appends a character's bytes, for encodings other than `Library`. Returns false if it cannot be
-    /// encoded.
+    /// Appends the encoded bytes of a character, and returns false if it cannot be encoded. Not for
+    /// [`CharsetEncoding::Library`], which an external crate encodes.
     fn encode_char(self, c: char, out: &mut Vec<u8>) -> bool {
         match self {
             Self::SingleByte { first, .. } if c < char::from(first) => out.push(c as u8),
@@ -114,7 +114,8 @@ impl Charset {
             CharsetEncoding::Library(encoding) => return encoding.decode_without_bom_handling(bytes).0,
             CharsetEncoding::SingleByte { first, table } => (first, table),
             CharsetEncoding::Utf16 { little_endian, .. } => {
-                // Pad an odd length with a leading zero byte.
+                // If the input has an odd number of bytes, prepend a zero byte to complete the first 16-bit
+                // unit.
                 let padded = [&[0_u8][..bytes.len() % 2], bytes].concat();
                 let unit = |pair: &[u8]| match little_endian {
                     true => u16::from_le_bytes([pair[0], pair[1]]),

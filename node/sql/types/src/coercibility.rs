@@ -6,15 +6,15 @@
 pub enum Coercibility {
     /// An explicit COLLATE clause.
     Explicit,
-    /// The combination of two operands with different collations and equal coercibility.
+    /// The result of combining two strings that have different collations and equal coercibility.
     None,
-    /// A column.
+    /// The collation of a column.
     Implicit,
     /// A system constant such as USER() or a variable, or a value of unknown origin.
     Sysconst,
-    /// A literal.
+    /// The collation of a string literal.
     Coercible,
-    /// A number or a date.
+    /// A number or a date that is converted to a string.
     Numeric,
     /// NULL, or an expression derived from NULL.
     Ignorable,

@@ -66,7 +66,8 @@ pub struct CollationInfo {
     pub comparison: ComparisonRule,
     /// The maximum weight length per character that MySQL reports (SORTLEN).
     pub sort_length: u8,
-    /// Earlier releases lack this collation or compare strings differently with it.
+    /// Whether earlier Borealis releases lack this collation or compare strings differently with it, so that
+    /// its use requires a newer storage format.
     pub needs_extended_format: bool,
 }
 
@@ -171,7 +172,7 @@ impl Collation {
             ComparisonRule::UnicodePad { uca_520: true } => "ci_unicode_520",
             ComparisonRule::Binary => "BINARY",
             ComparisonRule::BinaryPad => "bin_pad",
-            // The `bin` prefix marks a collation as case-sensitive.
+            // The `bin` prefix of a SQLite collation name marks the collation as case-sensitive.
             ComparisonRule::Accents { case: true } => "bin_accents",
             ComparisonRule::Accents { case: false } => "ci_accents",
             ComparisonRule::AccentsPad => "bin_pad_accents",
@@ -303,7 +304,7 @@ struct WeightTable {
     ascii: [u8; 128],
     /// Letters that sort separately rather than as an accented base letter.
     tailoring: Tailoring,
-    /// Accents are ignored only in some scripts.
+    /// Whether this is a legacy collation family, which ignores accents only in some writing systems.
     legacy: bool,
 }
 
@@ -324,12 +325,13 @@ fn unicode_table(uca_520: bool) -> &'static WeightTable {
     if uca_520 { &UNICODE_520 } else { &UNICODE }
 }
 
-/// Appends the weight of `c` if the tailoring covers it. Returns whether it does.
+/// If `c` is one of the language-specific `letters`, appends its sort weight and returns true.
 fn push_tailored_weight(weight_table: &WeightTable, letters: Tailoring, c: char, out: &mut Vec<u8>) -> bool {
     let Some((_, base, after)) = letters.iter().find(|(those, ..)| those.contains(c)) else { return false };
     out.extend(base.bytes().map(|b| weight_table.ascii[usize::from(b)]));
     if *after > 0 {
-        // 0xFF is above every weight and never starts a character's weight.
+        // 0xFF is above every weight and never starts a character's weight, so the letter sorts after all
+        // strings that start with its base letter.
         out.extend([u8::MAX, *after]);
     }
     true
@@ -378,7 +380,8 @@ fn compare_weights(weight_table: &WeightTable, a: &[u8], b: &[u8]) -> Ordering {
     match (a.first().map(weight), b.first().map(weight)) {
         (Some(x @ 1..), Some(y @ 1..)) => x.cmp(&y),
         (Some(1..) | None, None) | (None, Some(1..)) => a.len().cmp(&b.len()),
-        // The remainder may be ignorable (combining accents), so comparing lengths is not enough.
+        // The rest of the longer string may consist of ignorable characters (combining accents), so comparing
+        // lengths is not enough.
         _ => {
             let (mut wa, mut wb) = (Vec::with_capacity(a.len()), Vec::with_capacity(b.len()));
             push_primary_weights(weight_table, a, &mut wa);
@@ -407,7 +410,7 @@ fn push_primary_weights(weight_table: &WeightTable, s: &[u8], out: &mut Vec<u8>)
         {
             continue;
         }
-        // All tailored letters are Latin.
+        // Only Latin letters have language-specific sort rules.
         if c < '\u{180}' && push_tailored_weight(weight_table, weight_table.tailoring, c, out) {
             continue;
         }
@@ -431,7 +434,8 @@ fn push_char_weight(weight_table: &WeightTable, c: char, out: &mut Vec<u8>) {
         return;
     }
     if !weight_table.legacy && is_symbol(c) {
-        // Sort after all ASCII symbols and before the digits. No character's weight starts with 0xFE.
+        // Non-ASCII symbols sort after all ASCII symbols and before the digits. No character's weight starts
+        // with 0xFE.
         out.extend([table[usize::from(b'$')], 0xfe]);
     }
     for lower in c.to_lowercase() {

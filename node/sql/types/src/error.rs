@@ -26,7 +26,8 @@ pub struct SqlError {
 pub enum ErrorEffect {
     #[default]
     StatementRolledBack,
-    /// The transaction was rolled back because it lost a vote or would have deadlocked.
+    /// The transaction was rolled back because it conflicted with another transaction at commit or would have
+    /// deadlocked.
     TransactionRolledBack,
     /// The transaction has ended, but whether it committed is unknown.
     OutcomeUnknown,
@@ -46,7 +47,7 @@ pub enum RetryReason {
     RowChanged,
 }
 
-/// Condition item names and their values.
+/// The diagnostic items that SIGNAL has set, as pairs of name and value.
 pub type ConditionItems = Option<Arc<Vec<(&'static str, String)>>>;
 
 pub type SqlResult<T> = Result<T, SqlError>;
@@ -164,8 +165,8 @@ impl SqlError {
     pub fn ddl_wait_timeout(table: u32) -> Self {
         Self { effect: ErrorEffect::Retry(RetryReason::TableInDdl(table)), ..Self::lock_timeout() }
     }
-    /// SERIALIZABLE is unavailable in multi-master mode, because votes do not validate that a range stayed
-    /// empty.
+    /// Returns the error for SERIALIZABLE in multi-master mode. That level is unsupported there, because
+    /// storage nodes do not check at commit that a scanned key range has gained no rows.
     pub fn not_serializable() -> Self {
         Self::unsupported("SERIALIZABLE in a multi-master cluster")
     }
@@ -198,7 +199,7 @@ impl SqlError {
     pub fn rolls_back_transaction(&self) -> bool {
         matches!(self.effect, ErrorEffect::TransactionRolledBack | ErrorEffect::OutcomeUnknown)
     }
-    /// Returns whether the transaction was rolled back because it lost a vote or deadlocked.
+    /// Returns whether the transaction was rolled back because of a commit conflict or a deadlock.
     pub fn is_conflict(&self) -> bool {
         self.effect == ErrorEffect::TransactionRolledBack
     }

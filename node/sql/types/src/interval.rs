@@ -33,7 +33,7 @@ static INTERVAL_UNITS: [(&str, Interval); 9] = [
     ("MICROSECOND", micros(1)),
 ];
 
-/// Returns the simple units that make up a unit, largest first.
+/// Returns the simple units that make up an INTERVAL unit such as `DAY_SECOND`, largest first.
 pub fn unit_components(unit: &str) -> Option<&'static [(&'static str, Interval)]> {
     let (first, last) = unit.split_once('_').unwrap_or((unit, unit));
     let position = |name: &str| INTERVAL_UNITS.iter().position(|(known, _)| *known == name);

@@ -62,8 +62,8 @@ pub struct JsonParseError {
 /// The [`JsonParseError::reason`] for a document that is nested too deeply.
 pub const TOO_DEEP: &str = "too deep";
 
-/// Marks internally produced JSON on its way into a column. It is a whitespace sequence that clients do not
-/// write.
+/// A prefix that marks JSON text as produced by the server rather than a client, so that its decimals are
+/// preserved when it is stored in a column. It is a whitespace sequence that clients do not write.
 pub const INTERNAL_JSON_PREFIX: &str = "\r\t\r\t";
 
 impl Json {
@@ -390,7 +390,8 @@ impl JsonParser<'_> {
             self.at = begin;
             return self.error("Number too big to be stored in double.");
         }
-        // Most doubles can be ruled out as decimals cheaply, by their last digit and length.
+        // Avoid the costly comparison below for most numbers: a DECIMAL can differ from the printed double
+        // only if it ends in 0 or is longer than 15 characters.
         let may_be_decimal =
             self.allow_decimals && !has_exponent && (digits.ends_with('0') || digits.len() > 15);
         if may_be_decimal && value.to_string() != digits {

@@ -131,7 +131,8 @@ pub(crate) static LANGUAGES: &[(&str, Tailoring)] = &[
         ],
     ),
 ];
-/// Languages from this index on belong to `latin1`, which sorts ASCII by byte value.
+/// The index in [`LANGUAGES`] of the first `latin1` collation. That entry and all later ones sort ASCII by
+/// byte value.
 pub(crate) const FIRST_LATIN1_LANGUAGE: u8 = 19;
 
 /// The SQLite collation names for each of [`LANGUAGES`]: NO PAD, PAD SPACE, and accent- and case-sensitive.

@@ -185,7 +185,7 @@ pub fn parse_datetime_prefix(text: &str) -> Option<ParsedPrefix<DateTime>> {
 /// Pads a numeric date with leading zeros to its full width: `101` means 2000-01-01.
 pub fn pad_date_number(number: i64) -> String {
     let width = match number {
-        // These numbers would have month 0, so they are left unpadded.
+        // A number up to 100 is not a valid date even when padded, so it is left as it is.
         ..=100 => 0,
         101..=999_999 => 6,
         1_000_000..=99_999_999 => 8,
@@ -365,7 +365,7 @@ pub fn parse_time_prefix(text: &str) -> Option<ParsedPrefix<i64>> {
     };
     let (first, mut at) = number(0)?;
     let blanks = bytes[at..].iter().take_while(|c| c.is_ascii_whitespace()).count();
-    // Days, hours, minutes and seconds.
+    // `parts` holds the days, hours, minutes and seconds.
     let mut parts = [0, first / 10_000, first / 100 % 100, first % 100];
     let mut field = 2;
     if blanks > 0

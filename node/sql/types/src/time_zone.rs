@@ -11,7 +11,8 @@ use node_locks::RwLock;
 
 use crate::temporal::{DateTime, parse_datetime};
 
-/// Named zones that have been used. They are never evicted, because only a few hundred exist.
+/// A cache of the named time zones that have been used. They are never evicted, because only a few hundred
+/// exist.
 static ZONE_CACHE: LazyLock<RwLock<HashMap<String, &'static TimeZone>>> = LazyLock::new(RwLock::default);
 /// The bundled time zone database, so that results do not depend on the host.
 static TZ_DATABASE: LazyLock<TimeZoneDatabase> = LazyLock::new(TimeZoneDatabase::bundled);

@@ -104,15 +104,15 @@ pub fn format_float(v: f32) -> String {
 /// The storage size of an integer type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum IntKind {
-    /// 1 byte.
+    /// TINYINT: 1 byte.
     Tiny,
-    /// 2 bytes.
+    /// SMALLINT: 2 bytes.
     Small,
-    /// 3 bytes.
+    /// MEDIUMINT: 3 bytes.
     Medium,
-    /// 4 bytes.
+    /// INT: 4 bytes.
     Int,
-    /// 8 bytes.
+    /// BIGINT: 8 bytes.
     Big,
 }
 
@@ -141,13 +141,13 @@ impl IntKind {
 /// The size class of a TEXT or BLOB type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum LobKind {
-    /// 255 bytes.
+    /// TINYTEXT or TINYBLOB: up to 255 bytes.
     Tiny,
-    /// 65,535 bytes.
+    /// TEXT or BLOB: up to 65,535 bytes.
     Normal,
-    /// 16 MiB.
+    /// MEDIUMTEXT or MEDIUMBLOB: up to 16 MiB.
     Medium,
-    /// 4 GiB.
+    /// LONGTEXT or LONGBLOB: up to 4 GiB.
     Long,
 }
 
@@ -297,12 +297,12 @@ pub enum ColumnType {
     Timestamp(u8),
     Year,
     Enum {
-        /// The permitted values.
+        /// The values that the ENUM permits.
         labels: Vec<String>,
         collation: Collation,
     },
     Set {
-        /// The permitted members.
+        /// The members that the SET permits.
         labels: Vec<String>,
         collation: Collation,
     },
@@ -367,8 +367,8 @@ impl ColumnType {
             _ => None,
         }
     }
-    /// Returns whether the type has integers above `i64::MAX`. SQLite and stored rows hold those as digit
-    /// strings, which sort after all SQLite integers and compare numerically among themselves.
+    /// Returns whether the type can hold integers above `i64::MAX`. In SQLite and in stored rows, such values
+    /// are strings of digits, which sort after all SQLite integers and compare numerically among themselves.
     pub fn can_exceed_i64(&self) -> bool {
         matches!(self, Self::Int { kind: IntKind::Big, unsigned: true, .. } | Self::Bit(64))
     }
@@ -527,7 +527,8 @@ impl ColumnType {
                 }
             }
             Self::Set { labels, .. } => labels.len().div_ceil(8),
-            // These types can only be indexed by prefix.
+            // TEXT, BLOB, JSON and spatial columns cannot be indexed in full, so use InnoDB's 767-byte prefix
+            // limit.
             Self::Text { .. } | Self::Blob(_) | Self::Json | Self::Geometry { .. } => 767,
         }
     }
@@ -635,7 +636,7 @@ pub struct ColumnMeta {
     pub stored_type: Option<ColumnType>,
     /// The maximum length of an integer in characters, if it is less than the type implies.
     pub length: Option<u32>,
-    /// The coercibility of an expression, if the translator knows it.
+    /// The collation coercibility of an expression, if it is known from translating the statement.
     #[serde(skip)]
     pub coercibility: Option<Coercibility>,
 }

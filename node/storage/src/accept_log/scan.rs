@@ -14,7 +14,8 @@ use super::{
 pub(super) struct LogScan {
     pub(super) segments: VecDeque<Segment>,
     pub(super) spares: Vec<PathBuf>,
-    /// Spares that were being preallocated when the process exited. They may be shorter than a segment.
+    /// Spare segment files that were being preallocated when the process exited. They may be shorter than a
+    /// segment.
     pub(super) unfinished: Vec<PathBuf>,
     pub(super) next_sequence: u64,
 }

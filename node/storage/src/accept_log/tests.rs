@@ -142,7 +142,7 @@ fn dropped_segments_are_reused_and_their_old_batches_ignored() {
 fn oversized_batch_gets_its_own_segment_and_keeps_the_spare() {
     let dir = tempfile::tempdir().expect("temp dir");
     let mut log = new_log(dir.path());
-    log.reserve_spare().expect("reserve");
+    log.reserve_spare_segment().expect("reserve");
     let large = record(&"z".repeat(3 * SMALL_SEGMENT as usize));
     assert!(log.needs_new_segment(std::slice::from_ref(&large)));
     log.start_segment(std::slice::from_ref(&large)).expect("begin");

@@ -1,5 +1,5 @@
-//! Creates base backups for a standalone archive. A backup is built from the previous one and the change log,
-//! sharing unchanged files, or else fetched from a storage node.
+//! Creates base backups for an archive that shares no disk with the storage nodes. A backup is built from the
+//! previous one and the change log, sharing unchanged files, or else fetched from a storage node.
 
 use std::io;
 use std::path::Path;
@@ -20,7 +20,7 @@ use crate::rebuild::rebuild;
 
 /// Directory of the base backup being created.
 const STAGING_DIR: &str = "making";
-/// Delay between attempts.
+/// Delay between attempts to create a base backup.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// The reason why the archive could not get a new base backup.
@@ -60,7 +60,7 @@ pub(super) async fn run_backup_loop(
             }
             last_error.send_replace(reason);
         }
-        // Give the archiver time to adopt the backup. It checks every second.
+        // Give the archiver time to pick up the new base backup. It checks for one every second.
         tokio::select! { () = time::sleep(RETRY_DELAY) => {}, () = stop.cancelled() => return }
     }
 }

@@ -10,7 +10,7 @@ use node_base_backup::{BaseBackup, BaseBackupError};
 use super::snapshots::{SNAPSHOT_DIR, SnapshotDirectory};
 use crate::disk::{ignore_not_found, sync_dir};
 
-/// Directory that holds the other snapshots while they are being deleted.
+/// Directory to which the snapshots that are not kept are moved before they are deleted.
 const TRASH_DIR: &str = "gone";
 
 #[derive(Debug, thiserror::Error)]

@@ -38,7 +38,7 @@ const CACHE_TTL: Duration = Duration::from_secs(600);
 const EVICTION_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum wait for a client's next request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum wait for the time index to reach a very recent target time.
+/// Maximum wait for the archive to catch up with a very recent restore target time.
 const TIME_INDEX_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -79,7 +79,7 @@ struct RestoreServer {
 struct CachedRestorePoint {
     /// When the restore point was last requested or read.
     last_used: Instant,
-    /// Each reader holds a clone, which prevents eviction.
+    /// Each reader of the base backup holds a clone of this `Arc`, which prevents the backup's eviction.
     readers: Arc<()>,
 }
 
@@ -282,8 +282,8 @@ impl RestoreServer {
         }
     }
 
-    /// Waits until the time index reaches `target_time`, so that its contents are final, and returns the
-    /// latest restore point.
+    /// Waits until the archive has recorded everything up to `target_time`, so that a restore to that time
+    /// always gives the same data. Returns the latest restore point.
     async fn wait_until_indexed(
         &self,
         target_time: RestorePoint,

@@ -1,5 +1,5 @@
-//! Incrementally parses and validates the keys of a bulk payload as its fragments arrive, so that the last
-//! fragment takes no longer than any other.
+//! Incrementally parses and validates the keys of a large transaction as the fragments of its data arrive, so
+//! that the last fragment takes no longer than any other.
 
 use bytes::{Buf, Bytes, BytesMut};
 use node_core::ids::Key;
@@ -28,7 +28,8 @@ pub(super) struct PayloadKeySet {
 }
 
 impl PayloadKeySet {
-    /// Creates a parser that only validates, for volumes whose votes do not check keys.
+    /// Creates a parser that validates keys without keeping them, for single-master mode, where storage nodes
+    /// do not check keys for conflicts.
     pub(super) fn validate_only() -> PayloadKeySet {
         PayloadKeySet { validate_only: true, ..PayloadKeySet::default() }
     }

@@ -29,12 +29,12 @@ fn reordered_and_duplicate_fragments_form_a_durable_payload() {
     for (from, to, expected) in steps {
         assert_eq!(records.write_fragment(&fragment(&all, from, to)).expect("written"), expected);
     }
-    assert!(matches!(records.with_keys(&txn(1, 0)), Err(BulkPayloadError::Missing { .. })));
+    assert!(matches!(records.load_transaction_keys(&txn(1, 0)), Err(BulkPayloadError::Missing { .. })));
     assert_eq!(records.write_fragment(&fragment(&all, 700, all.len())).expect("written"), all.len() as u64);
     drop(records);
     let records = BulkPayloadStore::open(dir.path(), None).expect("open again");
     assert_eq!(records.stored_bytes(RECORD), all.len() as u64);
-    assert_eq!(records.with_keys(&txn(1, 0)).expect("it is here").writes.len(), 1);
+    assert_eq!(records.load_transaction_keys(&txn(1, 0)).expect("it is here").writes.len(), 1);
     let (total, first) = records.read_fragment(RECORD, 0).expect("read").expect("here");
     assert_eq!((total, first), (all.len() as u64, all));
 }
@@ -53,7 +53,7 @@ fn restart_discards_incomplete_payload_and_damage_is_detected() {
     let mut bytes = std::fs::read(&path).expect("read");
     bytes[20] ^= 1;
     std::fs::write(&path, bytes).expect("write");
-    assert!(matches!(records.with_keys(&txn(1, 0)), Err(BulkPayloadError::Damaged { .. })));
+    assert!(matches!(records.load_transaction_keys(&txn(1, 0)), Err(BulkPayloadError::Damaged { .. })));
 }
 
 #[test]
@@ -63,12 +63,12 @@ fn keys_of_a_new_payload_are_available_without_rereading_it() {
     let all = record(1000).bytes;
     for (from, to) in [(0, 400), (300, 700), (700, all.len())] {
         // The transaction may be proposed before the whole payload has arrived.
-        assert!(matches!(records.with_keys(&txn(1, 0)), Err(BulkPayloadError::Missing { .. })));
+        assert!(matches!(records.load_transaction_keys(&txn(1, 0)), Err(BulkPayloadError::Missing { .. })));
         records.write_fragment(&fragment(&all, from, to)).expect("written");
     }
     std::fs::remove_file(records.path(RECORD, "rec")).expect("it is there");
-    assert_eq!(records.with_keys(&txn(1, 0)).expect("it is known").writes.len(), 1);
-    assert!(records.with_keys(&txn(1, 0)).is_err(), "only once");
+    assert_eq!(records.load_transaction_keys(&txn(1, 0)).expect("it is known").writes.len(), 1);
+    assert!(records.load_transaction_keys(&txn(1, 0)).is_err(), "only once");
 }
 
 #[test]
@@ -132,11 +132,11 @@ fn payload_is_kept_while_it_is_needed() {
     let all = record(100).bytes;
     let here = || records.stored_bytes(RECORD) > 0;
     records.write_fragment(&fragment(&all, 0, all.len())).expect("written");
-    records.sweep(BTreeSet::new, IDLE_TIMEOUT);
-    records.sweep(|| BTreeSet::from([RECORD]), Duration::ZERO);
+    records.delete_unused(BTreeSet::new, IDLE_TIMEOUT);
+    records.delete_unused(|| BTreeSet::from([RECORD]), Duration::ZERO);
     assert!(here(), "it is new, or named");
     records.mark_committed(RECORD, txn(2, 0).id);
-    records.sweep(BTreeSet::new, Duration::ZERO);
+    records.delete_unused(BTreeSet::new, Duration::ZERO);
     records.discard(RECORD);
     assert!(here(), "it is committed");
     let mut applied = VersionVector::new();
@@ -145,9 +145,9 @@ fn payload_is_kept_while_it_is_needed() {
     assert!(here(), "peers may ask for it");
     records.entries.lock().get_mut(&RECORD).expect("here").total = RETAINED_BYTES + 1;
     records.mark_durable(&applied);
-    records.sweep(BTreeSet::new, IDLE_TIMEOUT);
+    records.delete_unused(BTreeSet::new, IDLE_TIMEOUT);
     assert!(here(), "it is the newest");
-    records.sweep(BTreeSet::new, Duration::ZERO);
+    records.delete_unused(BTreeSet::new, Duration::ZERO);
     assert!(!here());
     records.write_fragment(&fragment(&all, 0, 10)).expect("written");
     records.discard(RECORD);

@@ -21,13 +21,14 @@ const VERSION_FILE_PREFIX: &str = "v";
 const CURRENT_FILE: &str = "current";
 
 pub(crate) struct RowStoreFiles {
-    /// The applied vector of the captured rows.
+    /// The version vector of the transactions that the captured rows include.
     pub(crate) at: VersionVector,
     /// The immutable SSTables: source path, relative target path and checksum.
     pub(crate) sstables: Vec<(PathBuf, String, u128)>,
-    /// The small files: relative target path and content.
+    /// The files other than SSTables, which are small enough to copy into memory: relative target path and
+    /// content.
     pub(crate) small_files: Vec<(String, Vec<u8>)>,
-    /// How long applying was paused for the capture.
+    /// How long the row store stopped applying transactions while its files were captured.
     pub(crate) pause: Duration,
     /// Prevents the SSTables from being deleted.
     _pinned_versions: Vec<Box<dyn Any + Send>>,
@@ -62,8 +63,8 @@ impl RowWriter {
 impl RowStore {
     fn add_files(&self, files: &mut RowStoreFiles) -> io::Result<()> {
         let kept = [&self.latest, &self.history, &self.meta];
-        // Read the persisted sequence numbers first, so that data flushed in between is in both the journal
-        // and the SSTables.
+        // Read each keyspace's highest flushed sequence number first, so that data flushed during the capture
+        // is in both the captured journal and the captured SSTables.
         let persisted = kept.map(|keyspace| (keyspace.id(), keyspace.tree.get_highest_persisted_seqno()));
         let persisted_seqno = |keyspace| match persisted.iter().find(|(id, _)| *id == keyspace) {
             Some((_, had)) => *had,
@@ -88,7 +89,8 @@ fn add_keyspace(store: &Path, keyspace: &Keyspace, files: &mut RowStoreFiles) ->
         let version = keyspace.tree.current_version();
         let (current, list) =
             (fs::read(dir.join(CURRENT_FILE))?, dir.join(format!("{VERSION_FILE_PREFIX}{}", version.id())));
-        // fjall writes a new version to disk before using it, so retry until the two agree.
+        // fjall writes a new list of SSTables to disk before using it, so retry until the list on disk is the
+        // one in use.
         if current.first_chunk() != Some(&version.id().to_le_bytes()) {
             std::thread::yield_now();
             continue;
@@ -109,7 +111,7 @@ fn add_keyspace(store: &Path, keyspace: &Keyspace, files: &mut RowStoreFiles) ->
     }
 }
 
-/// Recursively adds a directory of small files.
+/// Recursively reads every file in `dir` into memory and adds it to the captured files.
 fn add_small_files(store: &Path, dir: &Path, files: &mut RowStoreFiles) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();

@@ -1,5 +1,5 @@
-//! Manual compactions. fjall merges files only when new ones arrive, and deletes replaced files only when it
-//! flushes.
+//! Manually triggered compactions of the LSM tree. They are needed to free disk space because fjall merges
+//! files only when new ones arrive, and deletes replaced files only when it flushes.
 
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -58,8 +58,9 @@ impl RowWriter {
         if self.has_superseded_versions() || history.disk_space() < WASTE_BYTES_MIN {
             return Ok(false);
         }
-        // The deletions must be flushed to files first. Also, fjall never deletes an old journal that waits
-        // for an empty keyspace.
+        // Before compacting, wait until the deletions of superseded versions have been flushed to SSTables.
+        // Also wait for old journal files to be deleted, because fjall never deletes one that is waiting for
+        // an empty keyspace to be flushed.
         let rotated = history.rotate_memtable().map_err(self.store.store_error("change"))?;
         if rotated || history.sealed_memtable_count() > 0 || self.store.db.journal_count() > 1 {
             return Ok(false);
@@ -102,8 +103,9 @@ impl RowWriter {
         self.flush_meta()
     }
 
-    /// Makes fjall delete the files that compactions have replaced, and its full journals.
-    pub(crate) fn release_files(&self) -> Result<(), RowStoreError> {
+    /// Makes fjall delete the SSTables that compactions have replaced, and the journal files that have filled
+    /// up.
+    pub(crate) fn delete_unused_files(&self) -> Result<(), RowStoreError> {
         let keyspaces = [&self.store.latest, &self.store.history, &self.store.txns];
         let old_journals = self.store.db.journal_count() > 1;
         for keyspace in keyspaces.iter().filter(|_| old_journals) {
@@ -113,8 +115,8 @@ impl RowWriter {
         if replaced || old_journals { self.flush_meta() } else { Ok(()) }
     }
 
-    /// Stores the garbage estimate and flushes the `meta` keyspace. Every flush also makes fjall delete files
-    /// that no reader needs.
+    /// Stores the estimated size of deleted rows and flushes the `meta` keyspace. Every flush also makes
+    /// fjall delete files that no reader needs.
     fn flush_meta(&self) -> Result<(), RowStoreError> {
         let failed = self.store.store_error("change");
         self.store.meta.insert(META_GARBAGE, &encode(&self.garbage.total())[..]).map_err(&failed)?;

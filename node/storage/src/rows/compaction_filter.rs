@@ -23,7 +23,8 @@ use super::{VALUE_HEADER_BYTES_MAX, decode};
 /// therefore written after the last copied row, as a tombstone unless it has a version.
 pub(super) const ANCHOR_KEY: &[u8] = &[0];
 
-/// The purge horizons, shared by the readers, the writer and the compactions of one open row store.
+/// The version vectors up to which old data may be removed, shared by the readers, the writer and the
+/// compactions of one open row store.
 #[derive(Default)]
 pub(super) struct PurgeState {
     pub(super) stage: RwLock<PurgeStage>,
@@ -35,8 +36,8 @@ pub(super) struct PurgeState {
     pub(super) cancelled: AtomicBool,
 }
 
-/// Returns whether an entry of the `latest` keyspace may be removed. An undecodable entry is kept for
-/// scrubbing to find.
+/// Returns whether an entry of the `latest` keyspace is a tombstone that may be purged. An undecodable entry
+/// is kept, so that the background integrity check finds it.
 pub(super) fn is_garbage(key: &[u8], value: &[u8], horizon: &VersionVector) -> bool {
     // Fast path: a tombstone is short, and its last byte says that no value follows.
     value.len() <= VALUE_HEADER_BYTES_MAX

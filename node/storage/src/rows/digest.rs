@@ -22,10 +22,10 @@ pub(crate) fn digest(rows: &[RowVersions]) -> RangeDigest {
 }
 
 impl RowStore {
-    /// Returns the rows from `start` to `end` as of `at`, stopping once they exceed `bytes_max`. Returns
-    /// `None` if `at` is not applied yet or its versions have been removed. `live` omits tombstones, and is
-    /// required on a node that purges.
-    pub(crate) fn range_at(
+    /// Returns the rows from `start` to `end` as of the version vector `at`, stopping once they exceed
+    /// `bytes_max`. Returns `None` if this node has not reached `at` yet, or has removed the row versions
+    /// that `at` needs. If `live` is set, tombstones are omitted; a node that purges tombstones requires it.
+    pub(crate) fn read_range_at(
         &self,
         start: &Key,
         end: Option<&Key>,
@@ -51,7 +51,7 @@ impl RowStore {
                 if oldest > Height(1) && stage == PurgeStage::Inactive {
                     return Ok(None);
                 }
-                continue; // the row did not exist at that vector
+                continue; // the row did not exist yet at `at`
             };
             if live && row.versions[visible].value.is_none() {
                 continue;

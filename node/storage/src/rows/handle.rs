@@ -17,7 +17,8 @@ struct SharedRowStore {
     path: PathBuf,
     memory: Memtable,
     store: RwLock<Option<RowStore>>,
-    /// True once the row store will never be reopened. `opened` signals both that and a successful reopen.
+    /// True once the row store will never be reopened. The condition variable `opened` is signaled both then
+    /// and after a successful reopen.
     closed: Mutex<bool>,
     opened: Condvar,
 }
@@ -68,10 +69,10 @@ impl RowStoreHandle {
             }
         }
     }
-    /// Waits for running reads, then closes and reopens the row store. After an error it stays closed, and
-    /// the call may be retried without a writer.
+    /// Waits for running reads, then closes and reopens the row store. After an error the row store stays
+    /// closed, and the call may be retried with `writer` set to `None`.
     pub(crate) fn reopen(&self, writer: Option<RowWriter>) -> Result<RowWriter, RowStoreError> {
-        // The writer holds fjall handles too.
+        // Drop the `RowWriter` too, because it holds fjall handles that keep the database open.
         drop(writer);
         let mut slot = self.0.store.write();
         *slot = None;

@@ -47,7 +47,8 @@ pub(super) fn trim_through_last_clear(dir: &Path) -> io::Result<()> {
     let mut files = journal_files(dir)?;
     while let Some((_, path)) = files.pop() {
         if let Some(from) = offset_after_last_clear(&path)? {
-            // Delete older files first, so that after a crash the remaining journal still contains the clear.
+            // Delete older files first, so that after a crash the remaining journal still contains the "clear
+            // keyspace" entry.
             files.iter().try_for_each(|(_, older)| fs::remove_file(older))?;
             sync_dir(dir)?;
             remove_prefix(&path, from)?;

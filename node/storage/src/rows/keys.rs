@@ -60,7 +60,8 @@ pub(super) fn clamp_range<'a>(from: &'a [u8], to: Option<&'a [u8]>) -> Option<Ke
     if to.is_some_and(|to| to <= from) {
         return None;
     }
-    // A key equal to a truncated bound sorts before the full bound.
+    // A bound that exceeds the maximum key length is truncated. A key equal to the truncated bound sorts
+    // before the original bound.
     let truncate =
         |bound: &'a [u8]| bound.get(..KEY_BYTES_MAX).filter(|truncate| truncate.len() < bound.len());
     let start = truncate(from).map_or(Bound::Included(from), Bound::Excluded);

@@ -30,11 +30,12 @@ const ROW_OVERHEAD_BYTES: usize = 200;
 /// Consecutive versions of one key, newest first.
 pub(super) type VersionChain = SmallVec<[RowVersion; 1]>;
 
-/// The rows and transaction records of one memtable generation.
+/// The rows and transaction records of one memtable, either the active one or the one being flushed.
 #[derive(Default)]
 pub(super) struct MemtableData {
     pub(super) rows: BTreeMap<Key, VersionChain>,
-    /// Transaction records. Those of large transactions only refer to their bulk payload.
+    /// The records of committed transactions. A large transaction's record omits its writes and refers to the
+    /// separate file that holds them.
     pub(super) txns: BTreeMap<TxnId, SharedTxn>,
 }
 
@@ -42,7 +43,7 @@ pub(super) struct MemtableData {
 #[derive(Clone)]
 pub(super) struct FrozenMemtable {
     pub(super) table: Arc<MemtableData>,
-    /// The applied vector on disk once this memtable has been flushed.
+    /// The version vector of the transactions that will be on disk once this memtable has been flushed.
     pub(super) applied: VersionVector,
 }
 
@@ -136,7 +137,8 @@ impl Memtable {
 
     // ---- writes ----
 
-    /// Inserts transactions and advances the applied vector to `applied`. `low` is the low-water mark.
+    /// Inserts transactions and advances the version vector of applied transactions to `applied`. `low` is
+    /// the low-water mark: the oldest snapshot still in use.
     pub(super) fn apply(&self, txns: &[&SharedTxn], applied: &VersionVector, low: &VersionVector) {
         let mut inner = self.0.write();
         let mut writes = 0;
@@ -167,8 +169,8 @@ impl Memtable {
     pub(super) fn insert_unchecked(&self, key: Key, version: RowVersion) {
         self.0.write().active.rows.entry(key).or_default().insert(0, version);
     }
-    /// Sets whether a full copy is running, during which the LSM tree may hold newer versions than the
-    /// memtable.
+    /// Sets whether all rows are being copied from another storage node. During such a copy, the LSM tree may
+    /// hold newer row versions than the memtable.
     pub(super) fn set_copying(&self, copying: bool) {
         self.0.write().copying = copying;
     }
@@ -183,7 +185,7 @@ impl Memtable {
     }
     /// Runs `inspect` on the active memtable under the read lock. Only the writer thread may call this, so
     /// that it blocks no other thread.
-    pub(super) fn with_active<T>(&self, inspect: impl FnOnce(&MemtableData) -> T) -> T {
+    pub(super) fn inspect_active<T>(&self, inspect: impl FnOnce(&MemtableData) -> T) -> T {
         inspect(&self.0.read().active)
     }
     pub(super) fn set_retained_from(&self, retained_from: Vec<(WriterSlot, StreamPosition)>) {
@@ -195,8 +197,8 @@ impl Memtable {
 
     // ---- flushes ----
 
-    /// Freezes the active memtable for flushing and returns it with true. If an earlier flush is unfinished,
-    /// returns that memtable with false instead.
+    /// Freezes the active memtable for flushing and returns `(memtable, true)`. If an earlier flush is
+    /// unfinished, returns that flush's memtable and `false` instead.
     pub(super) fn freeze(&self) -> (FrozenMemtable, bool) {
         let mut inner = self.0.write();
         if let Some(frozen) = &inner.flushing {
@@ -337,8 +339,8 @@ fn next_in_direction<'a>(
     if reverse { rows.next_back() } else { rows.next() }
 }
 
-/// Returns the record to keep for peers and subscribers. For a large transaction, it omits the writes, which
-/// are in the bulk payload.
+/// Returns the transaction record to keep for peers and subscribers. A large transaction's record omits its
+/// writes, which are stored in a separate file.
 fn retained_record(txn: &SharedTxn) -> SharedTxn {
     if txn.bulk.is_none() || txn.writes.is_empty() {
         return txn.clone();

@@ -25,20 +25,21 @@ use crate::formats::{self, ROWS_FORMAT};
 
 /// Approximate size of a stored tombstone, excluding its key.
 pub(super) const TOMBSTONE_BYTES: usize = 24;
-/// The size of the rows that a flush deletes is estimated from this many samples, or fewer once they reach
-/// [`SAMPLED_BYTES_MAX`].
+/// Number of deleted rows that are sampled to estimate how many bytes a flush deletes. Sampling stops earlier
+/// once the samples total [`SAMPLED_BYTES_MAX`].
 const SAMPLES: usize = 64;
 const SAMPLED_BYTES_MAX: u64 = 16 << 20;
-/// A range is not searched for live rows if its overlapping files exceed this size, because the search blocks
-/// applying.
+/// A key range is not searched for live rows if the SSTables that overlap it exceed this size, because no
+/// transactions are applied during the search.
 const SEARCHED_BYTES_MAX: u64 = 256 << 20;
 
 /// An estimate of the bytes of deleted rows in the store.
 #[derive(Default)]
 pub(super) struct GarbageEstimate {
-    /// Garbage that becomes purgeable once the horizon covers its version vector, oldest first.
+    /// Sizes of deleted rows that cannot be purged yet, oldest first. Each becomes purgeable once the purge
+    /// horizon covers its version vector.
     pending: VecDeque<(VersionVector, u64)>,
-    /// Garbage below the horizon, which a compaction would remove.
+    /// Bytes of rows deleted before the purge horizon, which a compaction would remove.
     pub(super) purgeable: u64,
 }
 
@@ -57,7 +58,7 @@ impl RowStore {
     pub(crate) fn purge_stage(&self) -> PurgeStage {
         *self.purged.stage.read()
     }
-    /// Returns the purge horizon. Tombstones that it covers may have been removed.
+    /// Returns the purge horizon: the version vector up to which tombstones may have been removed.
     pub(crate) fn horizon(&self) -> VersionVector {
         self.purged.tombstones.read().clone()
     }
@@ -98,7 +99,7 @@ impl RowWriter {
         self.store.purge_stage()
     }
 
-    /// Durably advances the row store to a purge stage.
+    /// Durably advances the row store to `stage`, one of the steps by which tombstone purging is enabled.
     pub(crate) fn advance_purge_stage(&mut self, stage: PurgeStage) -> Result<(), RowStoreError> {
         if stage <= self.purge_stage() {
             return Ok(());
@@ -121,14 +122,16 @@ impl RowWriter {
         Ok(())
     }
 
-    /// Raises the horizon towards the low-water mark `low`, if that makes any garbage purgeable.
+    /// Raises the purge horizon towards `low`, the oldest snapshot still in use, if that allows any deleted
+    /// rows to be purged.
     pub(crate) fn purge_up_to(&mut self, low: &VersionVector) -> Result<(), RowStoreError> {
         let horizon = low.meet(&self.durable);
         let useful = self.garbage.pending.front().is_some_and(|(at, _)| horizon.covers(at));
         if useful && !self.store.memtable.is_copying() { self.raise_horizon(&horizon) } else { Ok(()) }
     }
 
-    /// Durably raises the purge horizon to `to`, which must already be durable in the row store.
+    /// Durably raises the purge horizon to the version vector `to`. All transactions up to `to` must already
+    /// be durable in the row store.
     pub(super) fn raise_horizon(&mut self, to: &VersionVector) -> Result<(), RowStoreError> {
         if self.purge_stage() != PurgeStage::Active {
             return Ok(());
@@ -140,7 +143,7 @@ impl RowWriter {
         );
         let mut horizon = self.store.horizon();
         if horizon.is_empty() {
-            self.write_anchor()?;
+            self.write_anchor_key()?;
         }
         horizon.join(to);
         self.store.memtable.advance_complete_from(&horizon);
@@ -156,8 +159,9 @@ impl RowWriter {
         Ok(())
     }
 
-    /// Writes the [`ANCHOR_KEY`] directly to an SSTable.
-    fn write_anchor(&self) -> Result<(), RowStoreError> {
+    /// Writes [`ANCHOR_KEY`] directly to an SSTable, so that fjall does not replay older journal entries and
+    /// bring back purged rows.
+    fn write_anchor_key(&self) -> Result<(), RowStoreError> {
         let tombstone = RowVersion { ver: KeyVersion::default(), value: None };
         let version = self.read_latest(&Key::from_static(ANCHOR_KEY))?.unwrap_or(tombstone);
         let mut ingestion = self.store.latest.start_ingestion().map_err(self.store.store_error("change"))?;
@@ -167,7 +171,7 @@ impl RowWriter {
 
     /// Estimates how many bytes of garbage the deletions in the memtable will create.
     pub(crate) fn unflushed_garbage(&self) -> Result<u64, RowStoreError> {
-        self.store.memtable.with_active(|table| self.store.estimate_deleted_bytes(table))
+        self.store.memtable.inspect_active(|table| self.store.estimate_deleted_bytes(table))
     }
 
     /// Returns whether the live rows take at most `bytes_max` bytes.
@@ -196,10 +200,10 @@ impl RowWriter {
         ranges.map(|range| Key::copy_from_slice(range.min())..=Key::copy_from_slice(range.max())).collect()
     }
 
-    /// Deletes the files within a range if it holds only garbage. Unlike a compaction, this needs almost no
-    /// free space.
+    /// Deletes the SSTables within a key range if the range has no live rows. Unlike a compaction, this needs
+    /// almost no free space.
     pub(crate) fn drop_if_garbage(&mut self, range: &RangeInclusive<Key>) -> Result<(), RowStoreError> {
-        self.finish_dropping()?;
+        self.finish_range_drop()?;
         let (first, last) = (&range.start()[..], &range.end()[..]);
         let (mut overlapping, mut within) = (0, false);
         for table in self.store.latest.tree.current_version().iter_tables() {
@@ -214,12 +218,12 @@ impl RowWriter {
             return Ok(());
         }
         self.drop_files(range)?;
-        self.finish_dropping()
+        self.finish_range_drop()
     }
 
-    /// Deletes the files within a range. This may remove a tombstone while the row it hides survives in a
-    /// file that extends beyond the range. The range is therefore recorded, and reads ignore the LSM tree
-    /// within it until [`RowWriter::finish_dropping`].
+    /// Deletes the SSTables that lie within a key range. This may remove a tombstone while the row that it
+    /// hides survives in a file that extends beyond the range. The range is therefore recorded, and reads
+    /// ignore the LSM tree within it until [`RowWriter::finish_range_drop`] has run.
     pub(super) fn drop_files(&self, range: &RangeInclusive<Key>) -> Result<(), RowStoreError> {
         let bounds = (range.start().clone(), range.end().clone());
         self.store
@@ -232,9 +236,9 @@ impl RowWriter {
         dropped.map_err(|error| self.store.store_error("trim")(error.into()))
     }
 
-    /// Deletes the rows that reappeared when files were dropped. Must run before any other row is written to
-    /// the LSM tree.
-    pub(super) fn finish_dropping(&self) -> Result<(), RowStoreError> {
+    /// Deletes the rows that reappeared because [`RowWriter::drop_files`] removed their tombstones. Must run
+    /// before any other row is written to the LSM tree.
+    pub(super) fn finish_range_drop(&self) -> Result<(), RowStoreError> {
         let Some((first, last)) = self.store.memtable.dropping() else { return Ok(()) };
         let (horizon, failed) = (self.store.horizon(), self.store.store_error("change"));
         let mut ingestion = None;

@@ -17,7 +17,7 @@ const ENTRIES_MAX: usize = 64;
 /// Number of key bytes shown in messages. The table and index IDs come first.
 const KEY_PREFIX_BYTES: usize = 16;
 
-/// A committed row or index entry that is missing from the row store.
+/// A committed write of a row or index entry that was skipped because the row store could not store it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct QuarantinedWrite {
     pub(crate) txn: TxnId,
@@ -67,8 +67,8 @@ impl Quarantine {
     pub(crate) fn add_unstorable(&self, txn: TxnId, key: &Key) {
         self.insert(QuarantinedWrite { txn, key: key.clone(), unexpected: false });
     }
-    /// Quarantines a write on which the row store failed. Returns false if the list is full, which indicates
-    /// a different problem.
+    /// Quarantines a write on which the row store failed. Returns false if the quarantine list is full,
+    /// because so many failures suggest that the individual writes are not the cause.
     pub(super) fn add_failed(&self, txn: TxnId, key: &Key) -> bool {
         self.insert(QuarantinedWrite { txn, key: key.clone(), unexpected: true });
         self.has_failed(key)
@@ -83,11 +83,11 @@ impl Quarantine {
             entries.push(new);
         }
     }
-    /// Returns the keys on which the row store failed.
+    /// Returns the keys of the writes that were quarantined because the row store failed to write them.
     pub(super) fn failed_keys(&self) -> impl Iterator<Item = Key> {
         self.list().into_iter().filter(|entries| entries.unexpected).map(|entries| entries.key)
     }
-    /// Returns whether the row store failed on this key.
+    /// Returns whether a write of this key was quarantined because the row store failed to write it.
     pub(crate) fn has_failed(&self, key: &[u8]) -> bool {
         self.0.lock().iter().any(|entries| entries.unexpected && entries.key == key)
     }

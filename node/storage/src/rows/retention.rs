@@ -5,10 +5,11 @@ use node_core::ids::{StreamPosition, TxnId, VersionVector, WriterSlot};
 
 use super::{META_RETAINED_FROM, RowStoreError, RowWriter, encode, keys};
 
-/// Files of dropped records are deleted once the dropped bytes reach the retention limit divided by this
-/// number.
+/// Files of dropped transaction records are deleted once the dropped records amount to `1 / TRIM_DIVISOR` of
+/// the retention limit.
 const TRIM_DIVISOR: u64 = 16;
-/// Maximum number of records, and of bytes, in one entry of the retention list.
+/// Maximum number of transaction records, and of bytes, that are tracked together as one [`RetainedRecords`]
+/// group.
 const RECORDS_PER_ENTRY: usize = 256;
 const BYTES_PER_ENTRY: u64 = 4 << 20;
 
@@ -20,7 +21,7 @@ pub(super) struct RetainedRecords {
 }
 
 impl RowWriter {
-    pub(super) fn retain(&mut self, txn: TxnId, bytes: u64) {
+    pub(super) fn track_retained_record(&mut self, txn: TxnId, bytes: u64) {
         self.retained_bytes += bytes;
         let newest =
             self.retained.iter_mut().rev().take(4).find(|entry| entry.last.writer_slot == txn.writer_slot);
@@ -43,8 +44,9 @@ impl RowWriter {
         }
     }
 
-    /// Drops the oldest transaction records that have been delivered everywhere, down to `bytes_min`.
-    pub(crate) fn drop_delivered(
+    /// Drops the oldest transaction records that all peers and the archive have received, until the remaining
+    /// records fit in `bytes_min`.
+    pub(crate) fn drop_delivered_records(
         &mut self,
         delivered: &VersionVector,
         bytes_min: u64,
@@ -78,7 +80,8 @@ impl RowWriter {
         if self.retained_bytes < before { self.persist_retained_from() } else { Ok(()) }
     }
 
-    /// Durably stores the position from which records are retained. Compactions then drop older records.
+    /// Durably stores the position from which transaction records are retained. Compactions then drop older
+    /// records.
     pub(super) fn persist_retained_from(&mut self) -> Result<(), RowStoreError> {
         let noted = self.store.meta.insert(META_RETAINED_FROM, &encode(&self.retained_from)[..]);
         noted.map_err(self.store.store_error("change"))?;
@@ -88,8 +91,8 @@ impl RowWriter {
         Ok(())
     }
 
-    /// Deletes files that hold only dropped records. Compaction would rarely do so, because records are
-    /// appended in key order and new files do not overlap old ones.
+    /// Deletes the SSTables that hold only transaction records that are no longer retained. Compaction would
+    /// rarely do so, because records are appended in key order and new files do not overlap old ones.
     fn delete_dropped_files(&mut self) -> Result<(), RowStoreError> {
         self.untrimmed = 0;
         for (writer_slot, from) in &self.retained_from {

@@ -11,14 +11,15 @@ use super::{RowStore, RowStoreError, decode, keys};
 /// A cursor over a key range.
 pub(super) struct RangeScan<'a> {
     store: &'a RowStore,
-    /// The applied vector at which the scan reads.
+    /// The version vector of the transactions that the scan sees.
     pub(super) at: VersionVector,
     pub(super) complete_from: VersionVector,
-    /// Where the scan ends early. See [`MemtableRange::limit_key`].
+    /// The key at which the scan ends early, if the memtable's rows in the range exceeded the size limit.
     pub(super) limit_key: Option<Key>,
-    /// During a full copy, the LSM tree may hold versions newer than `at`, and the scan returns them.
+    /// Whether all rows are being copied from another storage node. The LSM tree may then hold versions newer
+    /// than `at`, and the scan returns them.
     copying: bool,
-    /// A range in which the LSM tree is ignored. See [`MemtableRange::dropping`].
+    /// A key range whose SSTables are being deleted. The scan ignores the LSM tree within it.
     dropping: Option<(Key, Key)>,
     snapshot: Snapshot,
     reverse: bool,
@@ -140,7 +141,8 @@ impl RangeScan<'_> {
             decode("old row", &value)
         })
     }
-    /// Returns a row's version from before a huge transaction that is only partly written.
+    /// Returns the version that a row had before a transaction that is being written directly to SSTables and
+    /// is not visible yet.
     fn previous_visible_version(&self, key: &Key) -> Result<Option<RowVersion>, RowStoreError> {
         for older in self.superseded_versions(key) {
             let (by, older) = older?;
@@ -162,8 +164,9 @@ impl RangeScan<'_> {
         if oldest_needed.is_none() && versions.last().is_some_and(|oldest| oldest.ver.height > Height(1)) {
             for older in self.superseded_versions(&key) {
                 let (by, older) = older?;
-                // Infer a tombstone only if `from` is still readable. For an older snapshot, the successor
-                // may have been removed as obsolete.
+                // Infer a purged tombstone from a missing successor version only if the snapshot `from` is
+                // still readable. For an older snapshot, the successor may instead have been removed as
+                // obsolete.
                 if from.covers(&self.complete_from)
                     && self.at.sees(by)
                     && versions.iter().all(|newer| newer.ver.txn != by)
@@ -187,14 +190,15 @@ impl RangeScan<'_> {
     }
 }
 
-/// Reconstructs a version's missing successor. That can only have been a tombstone, which was purged or was
-/// replaced by a write based on a floor.
+/// Reconstructs the missing version with which transaction `by` superseded the row version `of`. The missing
+/// version can only have been a tombstone: one that was purged, or that was overwritten by a transaction that
+/// assumed it had been purged.
 fn inferred_tombstone(by: TxnId, of: &RowVersion) -> RowVersion {
     RowVersion { ver: KeyVersion { height: Height(of.ver.height.0 + 1), txn: by }, value: None }
 }
 
-/// Inserts a version in height order, unless one of the same height is present. It can be the newest only
-/// during a full copy.
+/// Inserts a row version into a list sorted by height (version number), unless one of the same height is
+/// present. The inserted version can be the newest only while rows are being copied from another node.
 fn insert_version(versions: &mut Vec<RowVersion>, version: RowVersion) {
     let position =
         versions.iter().position(|have| have.ver.height <= version.ver.height).unwrap_or(versions.len());

@@ -18,8 +18,7 @@ const POINT_LOOKUPS_MAX: u32 = 1024;
 pub(super) struct SortedLookup<'a> {
     store: &'a RowStore,
     scan: Option<SequentialScan>,
-    /// Point lookups left until the next attempt at a sequential scan. `backoff` is the value that this count
-    /// started from.
+    /// Point lookups left until the next attempt at a sequential scan. The countdown starts at `backoff`.
     point_lookups_left: u32,
     backoff: u32,
 }
@@ -27,7 +26,7 @@ pub(super) struct SortedLookup<'a> {
 struct SequentialScan {
     rows: fjall::Iter,
     ahead: Option<(UserKey, UserKey)>,
-    /// Whether the scan has served more than the lookup that started it.
+    /// Whether the scan has served any lookup besides the one that started it.
     useful: bool,
 }
 

@@ -226,8 +226,8 @@ fn dropped_records_are_reported_as_gone_also_after_a_restart() {
     let check = |TestRowStore { store, .. }: &TestRowStore| {
         assert_eq!(store.read_backlog(&vector(&[(0, 1)]), 1 << 20).expect("read"), None);
         assert!(store.read_backlog(&vector(&[(0, 1990)]), 1 << 20).expect("read").is_some());
-        assert_eq!(store.txn(id(0, 1)).expect("read"), None);
-        assert!(store.txn(id(0, 2000)).expect("read").is_some());
+        assert_eq!(store.txn_record(id(0, 1)).expect("read"), None);
+        assert!(store.txn_record(id(0, 2000)).expect("read").is_some());
     };
     check(&rows);
     check(&rows.reopen());
@@ -281,7 +281,7 @@ fn dropped_records_free_disk_space_and_stay_dropped_after_restart() {
     assert!(disk < 48 << 20, "{disk} bytes for records of {LIMIT}");
     let mut rows = rows.reopen();
     assert_eq!(rows.store.read_backlog(&vector(&[(0, 1), (1, 1)]), 1 << 20).expect("read"), None);
-    assert!(rows.store.txn(id(1, 1500)).expect("read").is_some());
+    assert!(rows.store.txn_record(id(1, 1500)).expect("read").is_some());
     let counted = rows.writer.retained_bytes;
     assert!(counted <= 2 * LIMIT, "{counted} bytes count");
     rows.apply(&[put(0, 1501, &[], &[("a", 1, Some("v"))])], &[]);
@@ -302,14 +302,14 @@ fn huge_transaction_becomes_visible_atomically() {
     let low = vector(&[(0, 1)]);
     let mut parts = vec![Ok(txn.writes[..2].to_vec()), Err(RowStoreError::SnapshotTooOld)].into_iter();
     rows.writer
-        .write_huge(txn.id, &mut Key::new(), &mut || parts.next().expect("one more"))
+        .write_to_sstables(txn.id, &mut Key::new(), &mut || parts.next().expect("one more"))
         .expect_err("it is cut short");
     assert_eq!(seen(&rows, false), old);
     let write = |rows: &mut TestRowStore| {
         let mut parts = [&txn.writes[..2], &txn.writes[2..], &[]].into_iter();
         let mut next_part = || Ok(parts.next().expect("one more").to_vec());
-        let written = rows.writer.write_huge(txn.id, &mut Key::new(), &mut next_part);
-        assert_eq!(written.expect("write"), HugeWriteProgress::Complete);
+        let written = rows.writer.write_to_sstables(txn.id, &mut Key::new(), &mut next_part);
+        assert_eq!(written.expect("write"), DirectWriteProgress::Complete);
     };
     write(&mut rows);
     assert_eq!((seen(&rows, false), seen(&rows, true)), (old.clone(), old.clone()));
@@ -344,9 +344,9 @@ fn huge_transaction_spanning_several_sstables_is_atomic() {
     loop {
         let mut next_part = || Ok(next.next().map(large).into_iter().collect());
         calls += 1;
-        match rows.writer.write_huge(txn, &mut last, &mut next_part).expect("write") {
-            HugeWriteProgress::Partial => assert_eq!(row_keys(&rows.read(read("", None))), ["row-05"]),
-            end => break assert_eq!(end, HugeWriteProgress::Complete),
+        match rows.writer.write_to_sstables(txn, &mut last, &mut next_part).expect("write") {
+            DirectWriteProgress::Partial => assert_eq!(row_keys(&rows.read(read("", None))), ["row-05"]),
+            end => break assert_eq!(end, DirectWriteProgress::Complete),
         }
     }
     assert_eq!(calls, 3, "of 80 MiB");
@@ -376,7 +376,7 @@ fn unstorable_write_is_quarantined_and_others_are_applied() {
         assert_eq!(rows.store.latest(&key(&longer), &VersionVector::new()).expect("read"), None);
         assert!(rows.store.latest(&key(&longest), &VersionVector::new()).expect("read").is_some());
         // Subscribers still receive the complete transaction.
-        let record = rows.store.txn(id(0, seq)).expect("read").expect("it is here");
+        let record = rows.store.txn_record(id(0, seq)).expect("read").expect("it is here");
         assert_eq!(record.writes.len(), 4);
     };
     rows.apply(&[item(1, 1)], &[]);
@@ -413,8 +413,8 @@ fn huge_transaction_skips_unstorable_writes() {
     let mut parts = [writes.to_vec(), Vec::new()].into_iter();
     let mut next_part = || Ok(parts.next().expect("one more"));
     assert_eq!(
-        rows.writer.write_huge(txn, &mut Key::new(), &mut next_part).expect("write"),
-        HugeWriteProgress::Complete
+        rows.writer.write_to_sstables(txn, &mut Key::new(), &mut next_part).expect("write"),
+        DirectWriteProgress::Complete
     );
     rows.apply(&[FeedItem::Advance { writer_slot: WriterSlot(0), to: txn.position() }], &[]);
     assert_eq!(row_keys(&rows.read(read("", None))), ["a", "d", "e"]);
@@ -444,7 +444,7 @@ fn writes_after_a_full_copy_starts_survive_reopening() {
         assert_eq!(row_keys(&rows.read(read("", None))), ["copied", "later", "meanwhile"]);
         assert_eq!(rows.writer.applied(), &vector(&[(0, 5)]));
         assert!(
-            rows.store.txn(id(0, 4)).expect("read").is_some(),
+            rows.store.txn_record(id(0, 4)).expect("read").is_some(),
             "its record is retained for lagging peers"
         );
     }

@@ -28,32 +28,34 @@ use super::{
 
 /// The memtable is flushed once it reaches this size.
 pub(crate) const FLUSH_BYTES: usize = 16 << 20;
-/// The memtable is also flushed after this many new epochs. Epochs are forgotten only after a flush, and
-/// until then every instance that takes a writer slot must be sent all of them.
+/// The memtable is also flushed after this many new writer epochs. A storage node can discard old epochs only
+/// after a flush, and until then must send all of them to every instance that becomes a writer.
 const FLUSH_EPOCHS: usize = 256;
 /// Maximum number of superseded versions that are tracked individually for one transaction.
 const LISTED_MAX: usize = 65_536;
-/// Approximate SSTable size for a huge transaction. The thread priority is reconsidered after each SSTable.
+/// Approximate size of each SSTable written for a transaction that is too large for the memtable. The writing
+/// thread's priority is reconsidered after each SSTable.
 const HUGE_TABLE_BYTES: usize = 32 << 20;
 /// Superseded versions are deleted in batches of this size.
 const DELETE_BATCH_SIZE: usize = 4_096;
 
-/// The progress of writing a huge transaction directly to SSTables.
+/// The progress of writing a transaction that is too large for the memtable directly to SSTables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum HugeWriteProgress {
+pub(crate) enum DirectWriteProgress {
     /// More writes remain.
     Partial,
     /// All writes are in the LSM tree.
     Complete,
-    /// A write was quarantined, and the transaction must be written again from the start.
+    /// One of the writes could not be stored and was quarantined. The rest of the transaction must be written
+    /// again from the start.
     Restart,
 }
 
 /// A superseded version that is deleted once no snapshot can read it.
 struct SupersededVersion {
     by: TxnId,
-    /// The history key. `None` stands for all versions that the transaction superseded, if there are too many
-    /// to list.
+    /// The version's key in the `history` keyspace. `None` stands for all versions that the transaction
+    /// superseded, if there are too many to list.
     key: Option<Vec<u8>>,
 }
 
@@ -77,9 +79,10 @@ pub(crate) struct RowWriter {
     epochs: usize,
     /// The low-water mark: no reader uses an older snapshot.
     low: VersionVector,
-    /// The applied vector of the data on disk.
+    /// The version vector of the transactions whose rows are durable on disk.
     pub(super) durable: VersionVector,
-    /// Upper bound of the data on disk, including an unfinished flush or huge transaction.
+    /// The version vector up to which data may be on disk, including that of an unfinished flush or a partly
+    /// written transaction.
     reached: VersionVector,
     /// The oldest readable snapshot, as stored in the metadata.
     complete_from: VersionVector,
@@ -89,10 +92,10 @@ pub(crate) struct RowWriter {
     pub(super) retained_bytes: u64,
     pub(super) retained_limit: u64,
     pub(super) retained_from: Vec<(WriterSlot, StreamPosition)>,
-    /// Bytes of records dropped since their files were last deleted.
+    /// Bytes of transaction records that have been dropped since obsolete record files were last deleted.
     pub(super) untrimmed: u64,
     pub(super) garbage: GarbageEstimate,
-    /// If set, the pending flush waits until the low-water mark covers this vector.
+    /// If set, a flush has been deferred until every snapshot in use includes this version vector.
     deferred: Option<VersionVector>,
     dirty: bool,
     /// Number of quarantine entries stored in the metadata.
@@ -163,7 +166,7 @@ impl RowWriter {
             }
         }
         for (txn, bytes) in records {
-            self.retain(txn, bytes);
+            self.track_retained_record(txn, bytes);
         }
         Ok(())
     }
@@ -188,8 +191,8 @@ impl RowWriter {
         &self.reached
     }
 
-    /// Applies feed items to the memtable in order, skipping those already applied. `low` is the low-water
-    /// mark.
+    /// Applies decided transactions to the memtable in order, skipping those already applied. `low` is the
+    /// low-water mark: the oldest snapshot still in use.
     pub(crate) fn apply(&mut self, items: &[FeedItem], low: &VersionVector) {
         let mut new = Vec::new();
         for item in items {
@@ -231,12 +234,12 @@ impl RowWriter {
 
     /// Writes about one SSTable of a transaction that is too large for the memtable. `last` is the last key
     /// written by the previous call, and is empty for the first call.
-    pub(crate) fn write_huge(
+    pub(crate) fn write_to_sstables(
         &mut self,
         txn: TxnId,
         last: &mut Key,
         next_batch: &mut dyn FnMut() -> Result<Vec<Write>, RowStoreError>,
-    ) -> Result<HugeWriteProgress, RowStoreError> {
+    ) -> Result<DirectWriteProgress, RowStoreError> {
         if last.is_empty() {
             // Flush first, so that the versions this transaction replaces are in the LSM tree.
             self.persist()?;
@@ -277,7 +280,7 @@ impl RowWriter {
                 }
                 let value = encode(&version);
                 if !self.ingest(txn, &write.key, || ingestion.write(&write.key[..], &value[..]))? {
-                    return Ok(HugeWriteProgress::Restart);
+                    return Ok(DirectWriteProgress::Restart);
                 }
                 bytes += write.key.len() + value.len();
             }
@@ -289,10 +292,10 @@ impl RowWriter {
         }
         self.dirty = true;
         if !complete {
-            return Ok(HugeWriteProgress::Partial);
+            return Ok(DirectWriteProgress::Partial);
         }
         self.superseded.push_back(SupersededVersion { by: txn, key: None });
-        Ok(HugeWriteProgress::Complete)
+        Ok(DirectWriteProgress::Complete)
     }
 
     /// Flushes the memtable if a flush is due or an earlier one is unfinished.
@@ -305,15 +308,15 @@ impl RowWriter {
         if due { self.flush_or_defer() } else { Ok(()) }
     }
 
-    /// Flushes the memtable. If it holds mostly deletions, the flush is deferred until the low-water mark
-    /// passes them or the next flush is due. Otherwise every deleted row that a snapshot may still read would
-    /// be rewritten as a superseded version.
+    /// Flushes the memtable, unless it holds mostly deletions. In that case the flush is deferred until every
+    /// snapshot in use sees those deletions, or until the next flush is due. Flushing at once would rewrite,
+    /// as a superseded version, every deleted row that a snapshot may still read.
     pub(crate) fn flush_or_defer(&mut self) -> Result<(), RowStoreError> {
         let deletes = |table: &MemtableData| {
             2 * table.rows.values().filter(|chain| chain[0].value.is_none()).count() > table.rows.len()
         };
         let memory = &self.store.memtable;
-        if memory.is_flushing() || self.low.covers(&self.applied) || !memory.with_active(deletes) {
+        if memory.is_flushing() || self.low.covers(&self.applied) || !memory.inspect_active(deletes) {
             return self.persist();
         }
         self.deferred = Some(memory.freeze().0.applied);
@@ -334,7 +337,7 @@ impl RowWriter {
 
     /// Completes an unfinished flush and returns false, or else flushes the active memtable and returns true.
     fn flush_oldest(&mut self) -> Result<bool, RowStoreError> {
-        self.finish_dropping()?;
+        self.finish_range_drop()?;
         self.deferred = None;
         let (FrozenMemtable { table, applied }, all) = self.store.memtable.freeze();
         let same = applied == self.durable && self.store.memtable.complete_from() == self.complete_from;
@@ -368,11 +371,11 @@ impl RowWriter {
                 .map_err(self.store.store_error("change"))?;
         }
         ingestion.finish().map_err(self.store.store_error("change"))?;
-        // Repeat without the quarantined row after each failure.
+        // If a row cannot be written, it is quarantined and all other rows are written again.
         while !self.write_latest(table, &overtaken)? {}
 
         for (txn, bytes) in records {
-            self.retain(txn, bytes);
+            self.track_retained_record(txn, bytes);
         }
         let mut batch = self.store.db.batch();
         self.garbage.add(applied, deleted);
@@ -426,8 +429,8 @@ impl RowWriter {
         }
     }
 
-    /// Durably stores the `reached` vector. Must precede the data, so that after a crash the rows are not
-    /// assumed to be older than they are.
+    /// Durably stores `reached`, the version vector up to which data may be on disk. It must be stored before
+    /// that data, so that after a crash the rows are not assumed to be older than they are.
     fn persist_reached(&self) -> Result<(), RowStoreError> {
         self.store
             .meta
@@ -467,8 +470,9 @@ impl RowWriter {
             if visible_to_all && !copying || oldest.ver.height == Height(1) {
                 continue;
             }
-            // Only a tombstone can precede a write based on a floor, and readers infer it from the version
-            // that it deleted.
+            // A write based on a floor assumes that the key was deleted and may have been purged. Its
+            // predecessor can only be a tombstone, which need not be stored: readers infer the tombstone from
+            // the row version that it deleted.
             let on_floor = |txn: &SharedTxn| is_above_floor(oldest.ver.height, &txn.deps);
             if !copying && table.txns.get(&oldest.ver.txn).is_some_and(on_floor) {
                 continue;
@@ -533,7 +537,8 @@ impl RowWriter {
         remove(&mut keys)
     }
 
-    /// Discards all data to start a full copy of another node's rows, as of `base` or later.
+    /// Discards all data in order to copy all rows from another storage node, as of the version vector `base`
+    /// or later.
     pub(crate) fn begin_copy(&mut self, base: &VersionVector) -> Result<(), RowStoreError> {
         self.await_compaction()?;
         // Suspend purging until the copy is complete, because a copied row may be older than a local
@@ -568,8 +573,8 @@ impl RowWriter {
         Ok(())
     }
 
-    /// Finishes a full copy that covers `reach` and makes it durable. Older snapshots cannot be read on this
-    /// node.
+    /// Finishes copying all rows from another storage node and makes them durable. Snapshots older than
+    /// `reach`, the version vector that the copy covers, cannot be read on this node.
     pub(crate) fn finish_copy(&mut self, reach: &VersionVector) -> Result<(), RowStoreError> {
         self.store.memtable.advance_complete_from(reach);
         let complete = encode(&self.store.memtable.complete_from());
@@ -579,7 +584,8 @@ impl RowWriter {
             .map_err(self.store.store_error("change"))?;
         self.dirty = true;
         self.persist()?;
-        // The copy lacks the tombstones that its sources had purged.
+        // Raise the purge horizon, because the copied rows lack the tombstones that the source nodes had
+        // purged.
         self.raise_horizon(&self.durable.clone())?;
         self.store.memtable.set_copying(false);
         Ok(())
@@ -615,8 +621,8 @@ impl RowWriter {
         Ok(())
     }
 
-    /// Durably replaces rows that differ from the majority, and returns how many were replaced. If a row has
-    /// changed since the comparison, only the incorrect old version is replaced.
+    /// Durably replaces rows that differ from those of the majority of storage nodes, and returns how many
+    /// were replaced. If a row has changed since the comparison, only the incorrect old version is replaced.
     pub(crate) fn repair(&mut self, fixes: &[RowRepair]) -> Result<usize, RowStoreError> {
         // Flush first, so that only the LSM tree has to be checked.
         self.persist()?;
@@ -624,8 +630,9 @@ impl RowWriter {
         let (mut count, mut replaced) = (0, BTreeMap::new());
         for fix in fixes {
             let current = self.read_latest(&fix.key)?;
-            // A purging node compares only live rows, so a wrong tombstone appears as a missing row. A
-            // tombstone newer than the expected version is correct.
+            // A node that purges tombstones compares only live rows with its peers, so an incorrect tombstone
+            // appears as a missing row. A tombstone newer than the expected version is a later deletion, and
+            // is correct.
             let hidden = |current: &RowVersion| {
                 let older =
                     fix.expected.as_ref().is_some_and(|expected| current.ver.height <= expected.ver.height);
@@ -653,10 +660,12 @@ impl RowWriter {
         batch.commit().map_err(self.store.store_error("change"))?;
         self.store.sync()?;
         if replaced.values().any(Option::is_none) {
-            // The correct version may be a tombstone that the peers did not send.
+            // A row that the peers lack may have a tombstone that they did not send, so raise the purge
+            // horizon as if that tombstone had been purged.
             self.raise_horizon(&self.durable.clone())?;
         }
-        // Bypass the journal. See `compaction_filter::ANCHOR_KEY`.
+        // Write directly to an SSTable, because fjall could replay journal entries after a restart and bring
+        // back purged rows. See `compaction_filter::ANCHOR_KEY`.
         let mut ingestion = self.store.latest.start_ingestion().map_err(self.store.store_error("change"))?;
         for (key, expected) in replaced {
             let written = match expected {

@@ -19,20 +19,23 @@ use crate::status::add_to_counter;
 
 /// Approximate size of one compared range.
 const RANGE_BYTES: u32 = 256 << 10;
-/// Maximum bytes that a peer reads for one range. A larger range counts as a difference.
+/// Maximum bytes that a peer reads to hash one key range. If the peer has more data in the range, its rows
+/// count as different.
 const REPLY_BYTES_MAX: usize = 1 << 20;
 /// Maximum wait for the peers' replies.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Number of attempts per range, because rows may change during a comparison.
+/// Number of attempts to compare each key range, because rows may change during a comparison.
 const ATTEMPTS_MAX: usize = 5;
 /// Delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// Minimum number of digests, including this node's, for a valid comparison.
+/// Minimum number of storage nodes, including this one, that must supply a hash for the comparison of a key
+/// range to be valid.
 const DIGESTS_MIN: usize = 3;
 /// After comparing a range, the pass sleeps for this multiple of the time taken. Comparison is CPU-bound, so
 /// this backs off when the CPU is contended.
 const COOLDOWN_FACTOR: u32 = 30;
-/// Cap on the measured comparison time. Anything longer was spent waiting for replies.
+/// Upper limit on the comparison time from which the pause after each range is computed. Any time beyond it
+/// was spent waiting for replies.
 const WORK_MAX: Duration = Duration::from_millis(100);
 /// Maximum number of rows repaired individually in one pass. Beyond that, the whole row store is rebuilt.
 const REPAIRS_MAX: usize = 1_000;
@@ -41,7 +44,7 @@ pub(super) async fn scrub_rows(shared: &Arc<StorageContext>, throttle: &mut Scru
     let mut pass = RowComparison { shared: shared.clone(), next_id: 0, repaired: 0 };
     let mut start = Bytes::new();
     while !shared.stop.is_cancelled() {
-        let mut checked = RangeOutcome::Inconclusive(None);
+        let mut checked = ComparisonOutcome::Inconclusive(None);
         let mut repairs = 0;
         for _ in 0..ATTEMPTS_MAX {
             let began = Instant::now();
@@ -49,14 +52,17 @@ pub(super) async fn scrub_rows(shared: &Arc<StorageContext>, throttle: &mut Scru
             let took = began.elapsed().min(WORK_MAX);
             // Every attempt counts against the rate limit, because under heavy writes most ranges need
             // several.
-            let bytes =
-                if let RangeOutcome::Compared(bytes, _) = &checked { *bytes } else { RANGE_BYTES as usize };
-            throttle.consume(bytes, shared.config.peers.len()).await;
+            let bytes = if let ComparisonOutcome::Compared(bytes, _) = &checked {
+                *bytes
+            } else {
+                RANGE_BYTES as usize
+            };
+            throttle.wait_for_budget(bytes, shared.config.peers.len()).await;
             tokio::time::sleep(COOLDOWN_FACTOR * took).await;
             match &checked {
-                RangeOutcome::Repaired(_) => repairs += 1,
-                RangeOutcome::Inconclusive(_) => tokio::time::sleep(RETRY_DELAY).await,
-                RangeOutcome::Compared(..) | RangeOutcome::Aborted => break,
+                ComparisonOutcome::Repaired(_) => repairs += 1,
+                ComparisonOutcome::Inconclusive(_) => tokio::time::sleep(RETRY_DELAY).await,
+                ComparisonOutcome::Compared(..) | ComparisonOutcome::Aborted => break,
             }
         }
         if repairs == ATTEMPTS_MAX {
@@ -66,9 +72,9 @@ pub(super) async fn scrub_rows(shared: &Arc<StorageContext>, throttle: &mut Scru
             return damage::stop_for_damage(shared, reason);
         }
         let end = match checked {
-            RangeOutcome::Aborted => return,
-            RangeOutcome::Compared(_, end) => end,
-            RangeOutcome::Inconclusive(end) | RangeOutcome::Repaired(end) => {
+            ComparisonOutcome::Aborted => return,
+            ComparisonOutcome::Compared(_, end) => end,
+            ComparisonOutcome::Inconclusive(end) | ComparisonOutcome::Repaired(end) => {
                 add_to_counter(&shared.counters.scrub_ranges_skipped, 1);
                 end
             }
@@ -82,14 +88,14 @@ pub(super) async fn scrub_rows(shared: &Arc<StorageContext>, throttle: &mut Scru
 }
 
 /// The result of comparing one range, with the start key of the next range.
-enum RangeOutcome {
-    /// The range was compared, and has this many bytes locally.
+enum ComparisonOutcome {
+    /// The range was compared. Holds the size of its local rows in bytes.
     Compared(usize, Option<Key>),
     /// The range differed and was repaired, so it must be compared again.
     Repaired(Option<Key>),
     /// The range could not be compared in this attempt.
     Inconclusive(Option<Key>),
-    /// The pass must stop.
+    /// The scrub pass must stop.
     Aborted,
 }
 
@@ -103,9 +109,9 @@ type DigestReply = (Option<RangeDigest>, Vec<RowVersions>);
 
 impl RowComparison {
     /// Compares the range that begins at `start`, and repairs it locally if necessary.
-    async fn compare_range(&mut self, start: &Key) -> RangeOutcome {
+    async fn compare_range(&mut self, start: &Key) -> ComparisonOutcome {
         if !self.shared.is_member() {
-            return RangeOutcome::Aborted;
+            return ComparisonOutcome::Aborted;
         }
         let request = BlockRequest {
             start: start.clone(),
@@ -119,9 +125,9 @@ impl RowComparison {
             // The row store is damaged or temporarily closed.
             Some(Err(error)) => {
                 damage::stop_if_damaged(&self.shared, &error);
-                return RangeOutcome::Aborted;
+                return ComparisonOutcome::Aborted;
             }
-            None => return RangeOutcome::Aborted,
+            None => return ComparisonOutcome::Aborted,
         };
         let (end, local_digest) = (local.end.clone(), digest(&local.rows));
         let bytes = local.rows.iter().map(row_bytes).sum();
@@ -132,17 +138,17 @@ impl RowComparison {
         }
         let total: usize = votes.values().sum();
         if total < DIGESTS_MIN {
-            return RangeOutcome::Inconclusive(end);
+            return ComparisonOutcome::Inconclusive(end);
         }
         let majority = votes.iter().find(|(_, count)| **count * 2 > total).map(|(digest, _)| *digest);
         match majority {
             Some(majority) if majority == local_digest => {
                 self.report_diverged_peers(start, &replies, majority);
-                RangeOutcome::Compared(bytes, end)
+                ComparisonOutcome::Compared(bytes, end)
             }
             Some(majority) => {
                 let peer = replies.iter().find(|(_, (digest, _))| *digest == Some(majority));
-                let Some((peer, _)) = peer else { return RangeOutcome::Inconclusive(end) };
+                let Some((peer, _)) = peer else { return ComparisonOutcome::Inconclusive(end) };
                 self.repair_range(start, local, majority, *peer).await
             }
             None => {
@@ -150,7 +156,7 @@ impl RowComparison {
                     format!("{total} storage nodes have no majority for the rows starting at {start:?}");
                 tracing::error!(%finding, "rows differ between storage nodes and there is no majority");
                 self.shared.scrub.record_finding(finding, &self.shared.counters.scrub_ranges_undecided);
-                RangeOutcome::Compared(bytes, end)
+                ComparisonOutcome::Compared(bytes, end)
             }
         }
     }
@@ -178,17 +184,17 @@ impl RowComparison {
         local: RowBlock,
         majority: RangeDigest,
         peer: StorageId,
-    ) -> RangeOutcome {
+    ) -> ComparisonOutcome {
         let end = local.end.clone();
         let peer_rows = self.query_peers(start, &local, Some(peer)).await.remove(&peer);
         let Some((_, peer_rows)) = peer_rows.filter(|(_, rows)| digest(rows) == majority) else {
-            return RangeOutcome::Inconclusive(end);
+            return ComparisonOutcome::Inconclusive(end);
         };
         let mut fixes = diff_rows(&local.rows, &peer_rows);
         // Skip quarantined rows, which are known to be missing and cannot be stored.
         fixes.retain(|fix| !self.shared.quarantine.has_failed(&fix.key));
         if fixes.is_empty() {
-            return RangeOutcome::Compared(local.rows.iter().map(row_bytes).sum(), end);
+            return ComparisonOutcome::Compared(local.rows.iter().map(row_bytes).sum(), end);
         }
         let wrong = fixes.len();
         let finding = format!(
@@ -203,21 +209,21 @@ impl RowComparison {
                 &self.shared,
                 format!("too many rows differ from the majority; last finding: {finding}"),
             );
-            return RangeOutcome::Aborted;
+            return ComparisonOutcome::Aborted;
         }
         let (reply, repaired) = oneshot::channel();
         self.shared.apply_queue.request_repair(fixes, reply);
         match repaired.await {
             Ok(repaired) => {
                 add_to_counter(&self.shared.counters.scrub_rows_repaired, repaired as u64);
-                RangeOutcome::Repaired(end)
+                ComparisonOutcome::Repaired(end)
             }
-            Err(_) => RangeOutcome::Aborted,
+            Err(_) => ComparisonOutcome::Aborted,
         }
     }
 
-    /// Requests a range's digest from all peers, or its rows from the peer `rows_of`. Waits for all replies
-    /// or the timeout.
+    /// Requests the hash of a key range from all peers, or the range's rows from the one peer that `rows_of`
+    /// names. Waits for all replies or the timeout.
     async fn query_peers(
         &mut self,
         start: &Key,
@@ -299,7 +305,7 @@ pub(crate) fn handle_digest_request(
         panic!("expected a Digest or LiveDigest request");
     };
     let live = matches!(digest_request, Request::LiveDigest { .. });
-    let found = match rows.read(|store| store.range_at(start, end.as_ref(), at, REPLY_BYTES_MAX, live)) {
+    let found = match rows.read(|store| store.read_range_at(start, end.as_ref(), at, REPLY_BYTES_MAX, live)) {
         Ok(found) => found,
         Err(RowStoreError::Closed { .. }) => return,
         Err(error) if error.is_corruption() => return damage::stop_for_damage(shared, error_chain(&error)),

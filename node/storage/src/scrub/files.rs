@@ -50,7 +50,7 @@ async fn read_throttled(
         }
         at += block.len() as u64;
         consume(&block);
-        throttle.consume(block.len(), 1).await;
+        throttle.wait_for_budget(block.len(), 1).await;
     }
 }
 
@@ -80,8 +80,8 @@ pub(super) async fn scrub_log(shared: &Arc<StorageContext>, throttle: &mut Scrub
                     format!("{path} is damaged at byte {at}; no data is lost, because it is also in memory");
                 let (answer, replaced) = oneshot::channel();
                 shared.inbox.push(StorageInput::LogDamaged { generation: segment.generation, reply: answer });
-                // False means that the segment has left the log, and may have been recycled while it was
-                // read.
+                // A reply of `false` means that the segment is no longer part of the accept log. Its file may
+                // have been reused while it was read, so the mismatch is not damage.
                 if replaced.await == Ok(true) {
                     tracing::error!(%finding, "found a damaged accept log segment; replacing it with a checkpoint");
                     shared.scrub.record_finding(finding, &shared.counters.scrub_log_damaged);

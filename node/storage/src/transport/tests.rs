@@ -100,12 +100,12 @@ async fn assert_bulk_backpressure(
         tokio::task::yield_now().await;
         assert!(sent < 200, "the outbox never fills");
     }
-    assert!(futures::FutureExt::now_or_never(server.sender.ready()).is_none());
+    assert!(futures::FutureExt::now_or_never(server.sender.wait_for_bulk_capacity()).is_none());
     let mut got = 0;
     while got < sent {
         got += replies.recv().await.expect("no error").expect("not closed").len();
     }
-    server.sender.ready().await.expect("room again");
+    server.sender.wait_for_bulk_capacity().await.expect("room again");
 }
 
 #[tokio::test]

@@ -18,11 +18,11 @@ use super::tls_records::{self, RecordDecryptor, RecordEncryptor, TrafficSecrets}
 use super::{Receiver, TransportError};
 use crate::certificates::{Certificates, NodeRole};
 
-/// An empty frame after the greeting, by which a server offers TLS. Builds without TLS skip it, provided that
-/// it has wire version 4. This build ignores the version.
+/// The empty frame that a server sends after the greeting to offer TLS. The frame has wire version 4, because
+/// builds without TLS support skip it only then. This build ignores that version byte.
 pub(super) const TLS_OFFER: [u8; 5] = [1, 0, 0, 0, 4];
-/// The first bytes of a TLS handshake. Read as a frame length, the first three bytes would exceed the size of
-/// any first frame.
+/// The first bytes of a TLS handshake. They cannot be confused with a plaintext frame: read as a frame
+/// length, the handshake's first three bytes exceed the size of any client's first frame.
 const HANDSHAKE_PREFIX: [u8; 2] = [0x16, 0x03];
 const HANDSHAKE_BYTES: usize = 3;
 /// Maximum size of a TLS record.
@@ -146,7 +146,7 @@ fn detect_protocol(bytes: &[u8]) -> DetectedProtocol {
 }
 
 /// Returns whether the bytes after the greeting are a TLS offer. The wire version is ignored.
-pub(super) fn is_offered(bytes: &[u8]) -> bool {
+pub(super) fn is_tls_offer(bytes: &[u8]) -> bool {
     bytes.len() >= TLS_OFFER.len() && bytes.starts_with(&TLS_OFFER[..TLS_OFFER.len() - 1])
 }
 
@@ -157,7 +157,8 @@ enum TlsSide {
 
 struct Handshake {
     side: TlsSide,
-    /// Number of received bytes passed to rustls. It gets only whole records, and none after the handshake.
+    /// Number of received bytes passed to rustls, which is given only complete TLS records, and none after
+    /// the handshake.
     fed_bytes: usize,
 }
 

@@ -76,7 +76,7 @@ async fn decisions_far_ahead_of_a_gap_are_dropped_and_fetched_later() {
     for seq in 2..=MAX + 500 {
         client.decide(&txn(seq, &format!("key {}", seq % 97), None));
         if seq % 1000 == 0 {
-            client.sender.ready().await.expect("open");
+            client.sender.wait_for_bulk_capacity().await.expect("open");
         }
     }
     // Once this reply arrives, all earlier requests have been handled.

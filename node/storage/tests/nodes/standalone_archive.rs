@@ -8,8 +8,8 @@ use node_base_backup::BaseBackup;
 use node_core::txn::SharedTxn;
 use node_core::wire::Membership;
 use node_storage::{
-    ArchiveCommand, ArchiveConfig, ArchiveRequest, ArchiveStatus, Bootstrap, StandaloneArchive, error_chain,
-    run_archive,
+    ArchiveCommand, ArchiveConfig, ArchiveRequest, ArchiveStatus, DiskBootstrap, StandaloneArchive,
+    error_chain, run_archive,
 };
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -73,9 +73,9 @@ impl TestArchive {
         }
         seen
     }
-    fn bootstrap(&self, target_time: RestorePoint, name: &str) -> Bootstrap {
+    fn bootstrap(&self, target_time: RestorePoint, name: &str) -> DiskBootstrap {
         let (archive, cluster) = (self.address.clone(), "shop".to_owned());
-        Bootstrap {
+        DiskBootstrap {
             archive,
             cluster,
             certificates: None,
@@ -99,7 +99,7 @@ fn small_or_large_txn(seq: u64) -> SharedTxn {
     if seq.is_multiple_of(2) { large_txn(seq, 1 << 20) } else { txn(seq, &format!("small {seq}"), None) }
 }
 
-async fn bootstrap_disks(bootstrap: &Bootstrap, dir: &Path) -> Result<(), String> {
+async fn bootstrap_disks(bootstrap: &DiskBootstrap, dir: &Path) -> Result<(), String> {
     for node in 0..3 {
         let disk = dir.join(format!("node-{node}"));
         std::fs::create_dir_all(&disk).expect("a directory");
@@ -134,7 +134,7 @@ async fn volume_bootstraps_from_remote_archive_and_backtracks() {
         bootstrap_disks(&archive.bootstrap(second, "second"), &copy).await.expect_err("it holds a volume");
     assert!(refused.contains("another volume, which would be lost"), "{refused}");
 
-    let back = Bootstrap { overwrite: true, ..archive.bootstrap(second, "second") };
+    let back = DiskBootstrap { overwrite: true, ..archive.bootstrap(second, "second") };
     bootstrap_disks(&back, &copy).await.expect("forwards");
     let (others, _) = volume(&copy).await;
     assert_eq!(TestClient::connect(&others[0]).await.rows(at(20)).await.len(), 20);
@@ -170,7 +170,7 @@ async fn quorum_completes_backtrack_and_missed_disk_restores_no_old_rows() {
     for returns in ["late", "after the volume has formed", "with an empty disk"] {
         let before = nodes[0].status().membership;
         stop(nodes).await;
-        let mut back = Bootstrap { overwrite: true, ..archive.bootstrap(target_time, returns) };
+        let mut back = DiskBootstrap { overwrite: true, ..archive.bootstrap(target_time, returns) };
         nodes = Vec::new();
         for id in [1, 2] {
             back.apply(&disk(id)).await.expect("the restore point exists");

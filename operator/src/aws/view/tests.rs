@@ -49,7 +49,7 @@ fn pods(change: impl Fn(&mut ObservedPod)) -> BTreeMap<String, ObservedPod> {
 fn describe(
     resource: &AuroraCluster,
     pods: &BTreeMap<String, ObservedPod>,
-    view_state: &mut ViewState,
+    view_state: &mut RdsViewState,
 ) -> DbCluster {
     describe_clusters(std::slice::from_ref(resource), pods, "prod", view_state).remove(0)
 }
@@ -60,7 +60,7 @@ fn states(cluster: &DbCluster) -> Vec<ResourceState> {
 
 #[test]
 fn instances_have_rds_identifiers_and_pod_host_names() {
-    let cluster = describe(&resource(), &pods(|_| {}), &mut ViewState::default());
+    let cluster = describe(&resource(), &pods(|_| {}), &mut RdsViewState::default());
     assert_eq!(cluster.endpoint.as_deref(), Some("shop-cluster.prod.svc.cluster.local"));
     let [a, b] = &cluster.instances[..] else { panic!("there are two") };
     assert_eq!((a.name.as_str(), a.writer, a.zone), ("a", false, 2));
@@ -70,7 +70,7 @@ fn instances_have_rds_identifiers_and_pod_host_names() {
 
 #[test]
 fn custom_endpoint_is_listed_once_operator_has_created_it() {
-    let (mut resource, mut view_state) = (resource(), ViewState::default());
+    let (mut resource, mut view_state) = (resource(), RdsViewState::default());
     resource.spec.endpoints.insert("reports".to_owned(), Default::default());
     let mut hosts = |generation| {
         resource.metadata.generation = Some(generation);
@@ -84,7 +84,7 @@ fn custom_endpoint_is_listed_once_operator_has_created_it() {
 
 #[test]
 fn unready_instance_is_rebooting_only_if_it_was_available() {
-    let (resource, mut view_state) = (resource(), ViewState::default());
+    let (resource, mut view_state) = (resource(), RdsViewState::default());
     let first_ready = pods(|pod| pod.ready = pod.name == "shop-0");
     use ResourceState::{Available, Creating, Rebooting};
     assert_eq!(states(&describe(&resource, &first_ready, &mut view_state)), [Available, Available, Creating]);
@@ -95,7 +95,7 @@ fn unready_instance_is_rebooting_only_if_it_was_available() {
 #[test]
 fn instance_is_available_after_first_writer_and_during_failover() {
     use ResourceState::{Available, Creating, Rebooting};
-    let (with_writer, mut without, mut view_state) = (resource(), resource(), ViewState::default());
+    let (with_writer, mut without, mut view_state) = (resource(), resource(), RdsViewState::default());
     let status = without.status.as_mut().expect("it has one");
     status.instances[1].role = "reader".to_owned();
     let mut observed = |resource, pods| states(&describe(resource, &pods, &mut view_state))[1..].to_vec();
@@ -109,8 +109,9 @@ fn instance_is_available_after_first_writer_and_during_failover() {
 #[test]
 fn empty_cluster_is_available_and_hibernated_cluster_is_stopped() {
     let mut resource = resource();
-    let observed =
-        |resource: &AuroraCluster| states(&describe(resource, &BTreeMap::new(), &mut ViewState::default()));
+    let observed = |resource: &AuroraCluster| {
+        states(&describe(resource, &BTreeMap::new(), &mut RdsViewState::default()))
+    };
     resource.spec.hibernated = true;
     assert_eq!(observed(&resource), [ResourceState::Stopping; 3]);
     resource.status.as_mut().expect("it has one").phase = "Hibernated".to_owned();
@@ -127,7 +128,7 @@ fn empty_cluster_is_available_and_hibernated_cluster_is_stopped() {
 
 #[test]
 fn backtrack_that_never_stops_the_cluster_has_failed() {
-    let (mut resource, mut view_state) = (resource(), ViewState::default());
+    let (mut resource, mut view_state) = (resource(), RdsViewState::default());
     let mut at = |stage: Option<BacktrackStage>| {
         let request = stage.map(|stage| RequestedBacktrack { stage, ..RequestedBacktrack::default() });
         resource.status.as_mut().expect("it has one").requested_backtrack = request;

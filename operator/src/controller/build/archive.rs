@@ -12,8 +12,8 @@ use node_api::{ARCHIVE_PORT, HTTP_PORT};
 use serde_json::{Value, json};
 
 use super::{
-    ActiveComponents, DesiredObject, OwnerCluster, PinnedState, merge_overrides, new_object, node_tls,
-    object_store, owned_metadata, pod, service, volume_snapshots,
+    ActiveComponents, DesiredObject, ObservedBuildInputs, OwnerCluster, merge_overrides, new_object,
+    node_tls, object_store, owned_metadata, pod, service, volume_snapshots,
 };
 use crate::children::ChildKind;
 use crate::context::OperatorSettings;
@@ -28,11 +28,11 @@ const ADMIN_CREDENTIALS_DIR: &str = "/etc/borealis/administrator";
 const MAX_BACKTRACK_WINDOW: Duration = Duration::from_hours(72);
 
 /// Builds the archive's Service and StatefulSet, if the cluster needs an archive.
-pub(super) fn objects(
+pub(super) fn build_archive_objects(
     desired: &ValidatedCluster,
     owner: &OwnerCluster,
     settings: &OperatorSettings,
-    pinned: &PinnedState,
+    pinned: &ObservedBuildInputs,
 ) -> Vec<DesiredObject> {
     // A backtrack or restore in progress needs the archive, even if the spec no longer asks for one.
     let needed = (pinned.backtrack_stage.is_some() || pinned.restoring).then_some(MAX_BACKTRACK_WINDOW);
@@ -54,7 +54,7 @@ fn stateful_set(
     desired: &ValidatedCluster,
     owner: &OwnerCluster,
     settings: &OperatorSettings,
-    pinned: &PinnedState,
+    pinned: &ObservedBuildInputs,
     window: Duration,
 ) -> DesiredObject {
     let size = pinned.workloads.archive_size.as_ref().unwrap_or(&desired.archive_size);
@@ -85,14 +85,14 @@ pub(super) fn claim_spec(desired: &ValidatedCluster, size: &str) -> Value {
     claim
 }
 
-/// Builds the archive's pod template. It uses the storage pods' image and scheduling, and the instance
-/// certificate, because it follows the storage nodes as an instance does. No write waits for the archive, so
-/// a new operator may replace the pod immediately.
+/// Builds the archive's pod template. It uses the storage pods' image and scheduling settings. It uses the
+/// instances' certificate, because the archive subscribes to the storage nodes as an instance does. No write
+/// waits for the archive, so a new operator version may replace the pod immediately.
 fn pod_template(
     desired: &ValidatedCluster,
     owner: &OwnerCluster,
     settings: &OperatorSettings,
-    pinned: &PinnedState,
+    pinned: &ObservedBuildInputs,
     window: Duration,
 ) -> Value {
     let cluster = desired.name.as_str();
@@ -134,7 +134,7 @@ fn pod_template(
         }
         None => {}
     }
-    // A single pod needs no spreading.
+    // The archive is a single pod, so it needs no topology spread constraints.
     if let Some(fields) = template["spec"].as_object_mut() {
         fields.remove("topologySpreadConstraints");
     }
@@ -149,7 +149,7 @@ fn mount_admin_credentials(pod: &mut Value, desired: &ValidatedCluster) {
     let secret = json!({
         "secretName": desired.secret_name,
         "items": [file("username"), file("password")],
-        // Archiving must not wait for the Secret.
+        // The Secret is optional, so that the archive pod starts even if it does not exist yet.
         "optional": true,
     });
     let container = &mut pod["containers"][0];
@@ -173,7 +173,7 @@ mod tests {
     use crate::controller::build;
     use crate::controller::build::tests::{owner, settings, shop};
 
-    fn archive_objects(window: &str, pinned: &PinnedState) -> Vec<DesiredObject> {
+    fn archive_objects(window: &str, pinned: &ObservedBuildInputs) -> Vec<DesiredObject> {
         let desired = shop(|spec| spec.backtrack_window = Some(window.to_owned()));
         let all = build::desired_objects(&desired, &owner(), &settings(), pinned).into_iter();
         all.filter(|object| ["shop-archive", "shop-storage-log"].contains(&object.child.name.as_str()))
@@ -182,16 +182,18 @@ mod tests {
 
     #[test]
     fn archive_exists_with_backtrack_window_and_keeps_its_volume_size() {
-        assert!(archive_objects("0", &PinnedState::default()).is_empty());
-        let on_its_way =
-            PinnedState { backtrack_stage: Some(BacktrackStage::Replacing), ..PinnedState::default() };
+        assert!(archive_objects("0", &ObservedBuildInputs::default()).is_empty());
+        let on_its_way = ObservedBuildInputs {
+            backtrack_stage: Some(BacktrackStage::Replacing),
+            ..ObservedBuildInputs::default()
+        };
         assert_eq!(archive_objects("0", &on_its_way).len(), 2);
-        let size = |pinned: &PinnedState| {
+        let size = |pinned: &ObservedBuildInputs| {
             let stateful_set = archive_objects("24h", pinned).pop().expect("a set");
             let claim = &stateful_set.body["spec"]["volumeClaimTemplates"][0];
             claim["spec"]["resources"]["requests"]["storage"].as_str().map(str::to_owned)
         };
-        assert_eq!(size(&PinnedState::default()).as_deref(), Some("20Gi"));
+        assert_eq!(size(&ObservedBuildInputs::default()).as_deref(), Some("20Gi"));
         let pinned =
             build::ExistingWorkloads { archive_size: Some("7Gi".to_owned()), ..Default::default() }.into();
         assert_eq!(size(&pinned).as_deref(), Some("7Gi"));
@@ -199,7 +201,7 @@ mod tests {
 
     #[test]
     fn archive_pod_is_not_selected_as_a_storage_node() {
-        let made = archive_objects("90m", &PinnedState::default());
+        let made = archive_objects("90m", &ObservedBuildInputs::default());
         let pod_template = &made[1].body["spec"]["template"];
         assert_eq!(pod_template["metadata"]["labels"][LABEL_COMPONENT], json!("archive"));
         assert_eq!(made[0].body["spec"]["selector"], made[1].body["spec"]["selector"]["matchLabels"]);

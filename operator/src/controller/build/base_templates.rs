@@ -47,7 +47,8 @@ struct ImageTemplate {
 
 impl BaseTemplates {
     /// Adopts the pod template of a StatefulSet that an older operator created. Its pods count as up to date
-    /// if the spec is `unchanged` since then, or if it matches the template.
+    /// if the cluster's spec has not changed since then (`unchanged`), or if applying the spec leaves the
+    /// template as it is.
     pub(crate) fn adopt(
         template: &Value,
         desired: &ValidatedCluster,
@@ -83,8 +84,9 @@ impl BaseTemplates {
         self.images.last().map(|entry| entry.base_template.clone()).unwrap_or_default()
     }
 
-    /// Makes `image` the current image. If it is `operator_image` or the first image, it gets this build's
-    /// base template, which `new` generates.
+    /// Makes `image` the current image. If no base pod template is stored for it, and it is the operator's
+    /// own image or the StatefulSet's first, it gets this build's template, which the closure `new`
+    /// generates.
     pub(crate) fn with_image(
         mut self,
         image: &str,
@@ -97,7 +99,7 @@ impl BaseTemplates {
         let known = self.images.iter().position(|entry| entry.image == image);
         let entry = match known {
             Some(known) => self.images.remove(known),
-            // An unknown image is assumed to accept the same arguments as its predecessor.
+            // An unknown image is assumed to accept the same arguments as the image that it replaces.
             None if image != operator_image && !self.images.is_empty() => {
                 ImageTemplate { image: image.to_owned(), base_template: self.current_template() }
             }

@@ -17,7 +17,8 @@ const SOURCE_CERTS_VOLUME: &str = "origin";
 const SOURCE_CERTS_DIR: &str = "/etc/borealis/origin";
 /// Label of a storage pod that identifies the backtrack that is applied to its disk before the node starts.
 pub(crate) const LABEL_BACKTRACK: &str = "borealis.dev/backtrack";
-/// Label of a storage pod that was created after the backtracked volume had formed.
+/// Label of a storage pod that was created after a backtrack, once the other storage nodes had already formed
+/// the restored volume.
 pub(crate) const LABEL_VOLUME_FORMED: &str = "borealis.dev/volume-formed";
 
 /// The restore point from which all storage nodes initialize their disks.
@@ -28,12 +29,13 @@ pub(crate) struct DiskBootstrap {
     pub(crate) between_nodes: NodeTlsMode,
     /// The target time, in milliseconds since the Unix epoch.
     pub(crate) target_time: u64,
-    /// Unique name of this bootstrap. A disk applies each name only once.
+    /// Unique name of this bootstrap. A disk that has already been initialized under this name is not
+    /// initialized again.
     pub(crate) name: String,
     /// Whether existing data on the disks is erased.
     pub(crate) replaces_data: bool,
-    /// Whether the other disks have already formed the volume. An old disk is then erased and readmitted
-    /// without using the archive.
+    /// Whether the other storage nodes have already formed the restored volume. If so, a disk with old data
+    /// is erased and copies the data from its peers instead of from the archive.
     pub(crate) volume_formed: bool,
 }
 
@@ -64,7 +66,7 @@ pub(super) fn add_bootstrap_container(template: &mut Value, bootstrap: Option<&D
     let mut mounts = vec![json!({ "name": "data", "mountPath": "/data" })];
     if command.tls.is_some() {
         mounts.push(json!({ "name": SOURCE_CERTS_VOLUME, "mountPath": SOURCE_CERTS_DIR, "readOnly": true }));
-        // The volume is optional, because the pod may outlive the source cluster's Secret.
+        // The certificate volume is optional, because the pod may outlive the source cluster's Secret.
         let volume = node_tls::certificate_volume(
             SOURCE_CERTS_VOLUME,
             cluster.as_str(),
@@ -77,7 +79,8 @@ pub(super) fn add_bootstrap_container(template: &mut Value, bootstrap: Option<&D
     }
     set_init_container(pod, INIT_CONTAINER_NAME, command.build(), &mounts);
     if *volume_formed {
-        // Passed in an environment variable, which older images ignore.
+        // This flag is passed in an environment variable, because older images ignore unknown variables but
+        // reject unknown arguments.
         pod["initContainers"][0]["env"] = json!([{ "name": "BOREALIS_VOLUME_FORMED", "value": "true" }]);
         template["metadata"]["labels"][LABEL_VOLUME_FORMED] = json!("true");
     }
@@ -106,10 +109,10 @@ mod tests {
 
     use super::*;
     use crate::controller::build::tests::{owner, settings, shop};
-    use crate::controller::build::{self, PinnedState};
+    use crate::controller::build::{self, ObservedBuildInputs};
 
     fn pod(bootstrap: Option<DiskBootstrap>) -> (PodSpec, Value) {
-        let pinned = PinnedState { bootstrap, ..PinnedState::default() };
+        let pinned = ObservedBuildInputs { bootstrap, ..ObservedBuildInputs::default() };
         let sets = build::desired_objects(&shop(|_| {}), &owner(), &settings(), &pinned);
         let set = sets.into_iter().find(|object| object.body["spec"]["template"].is_object()).expect("a set");
         let template = set.body["spec"]["template"].clone();

@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 
 use super::bootstrap::DiskBootstrap;
 use super::tests::{owner, settings, shop};
-use super::{PinnedState, desired_objects};
+use super::{ObservedBuildInputs, desired_objects};
 
 const STORAGE_ADDRESSES: &str = "shop-storage-0.shop-storage:7400,shop-storage-1.shop-storage:7400,\
                                  shop-storage-2.shop-storage:7400";
 
 /// Asserts the command line of the only container with this name.
-fn assert_command(spec: &Value, pinned: &PinnedState, container: &str, expected: &str) {
+fn assert_command(spec: &Value, pinned: &ObservedBuildInputs, container: &str, expected: &str) {
     let spec: AuroraClusterSpec = serde_json::from_value(spec.clone()).expect("the spec parses");
     let cluster = shop(|default| {
         *default = spec;
@@ -34,7 +34,7 @@ fn bucket() -> Value {
 
 #[test]
 fn node_command_lines_are_unchanged() {
-    let pinned = PinnedState::default();
+    let pinned = ObservedBuildInputs::default();
     let spec = json!({
         "mode": "MultiMaster",
         "tls": { "betweenNodes": "Required" },
@@ -79,15 +79,18 @@ fn bootstrap_command_lines_are_unchanged() {
             replaces_data,
             volume_formed: replaces_data,
         };
-        let pinned = PinnedState { bootstrap: Some(bootstrap), ..PinnedState::default() };
+        let pinned = ObservedBuildInputs { bootstrap: Some(bootstrap), ..ObservedBuildInputs::default() };
         assert_command(&json!({}), &pinned, "begin", expected);
     }
 }
 
 #[test]
 fn restore_command_lines_are_unchanged() {
-    let pinned =
-        PinnedState { restoring: true, snapshot: Some("monday".to_owned()), ..PinnedState::default() };
+    let pinned = ObservedBuildInputs {
+        restoring: true,
+        snapshot: Some("monday".to_owned()),
+        ..ObservedBuildInputs::default()
+    };
     let recover = "borealis-node recover --cluster shop --into /data/archive/recovered --once u-1";
     let from_bucket = "--store-bucket own --store-prefix eu --store-endpoint http://s3 --store-region r \
                        --store-keys /etc/borealis/origin-store";

@@ -29,8 +29,8 @@ pub(crate) fn write_quorum(desired: &ValidatedCluster) -> u8 {
     desired.storage_nodes / 2 + 1
 }
 
-/// Builds the budget that allows one instance to be evicted at a time, even the only one, so that a drain
-/// never hangs.
+/// Builds the PodDisruptionBudget that allows one instance to be evicted at a time. Even a cluster's only
+/// instance may be evicted, so that a node drain never hangs.
 pub(super) fn instance_budget(desired: &ValidatedCluster, owner: &OwnerCluster) -> DesiredObject {
     disruption_budget(desired, owner, Component::Instance, &desired.name.instances(), 1)
 }

@@ -25,7 +25,8 @@ impl EndpointBackend {
         Some(EndpointBackend { address: pod.address?, pod: pod.clone() })
     }
 
-    /// Returns the pod's name and address, which also distinguish two pods with the same name.
+    /// Returns the pod's name and IP address. The address distinguishes a recreated pod from its predecessor
+    /// of the same name.
     pub(crate) fn identity(&self) -> String {
         format!("{} {}", self.pod.name, self.address)
     }

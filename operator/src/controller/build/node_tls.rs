@@ -16,14 +16,14 @@ use crate::children::ChildKind;
 
 /// Annotation of the certificate Secret with the time after which the certificates are renewed.
 pub(crate) const ANNOTATION_RENEW: &str = "borealis.dev/renew-after";
-/// Key of the CAs in their Secret.
+/// Key under which the CA Secret stores the certificate authorities.
 pub(crate) const AUTHORITIES_KEY: &str = "authorities.json";
 /// Key of the trust bundle in the certificate Secret.
 pub(crate) const TRUST_BUNDLE_KEY: &str = "ca.crt";
 const CERTS_DIR: &str = "/etc/borealis/peers";
 const CERTS_VOLUME: &str = "peers";
-/// Environment variables are used instead of arguments, so that an older image that does not know them still
-/// starts.
+/// Environment variable with the directory of the node certificates. TLS is configured through variables
+/// instead of arguments, so that an older image without TLS support still starts.
 const ENV_CERTS_DIR: &str = "BOREALIS_PEER_CERTIFICATES";
 const ENV_TLS_MODE: &str = "BOREALIS_PEER_TLS";
 

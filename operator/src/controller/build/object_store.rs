@@ -77,10 +77,10 @@ mod tests {
     use k8s_openapi::api::core::v1::PodSpec;
 
     use crate::controller::build::tests::{owner, settings, shop};
-    use crate::controller::build::{self, PinnedState};
+    use crate::controller::build::{self, ObservedBuildInputs};
 
     /// Returns the archive pod of a cluster that backs up to one bucket and is restored from another.
-    fn pod(pinned: &PinnedState) -> PodSpec {
+    fn pod(pinned: &ObservedBuildInputs) -> PodSpec {
         let backup = |text: &str| serde_json::from_str::<BackupSpec>(text).expect("it is one");
         let desired = shop(|spec| {
             let own = backup(
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn archive_uses_bucket_with_credentials_from_secret() {
-        let pod = pod(&PinnedState::default());
+        let pod = pod(&ObservedBuildInputs::default());
         assert!(pod.init_containers.is_none());
         let command = pod.containers[0].command.clone().unwrap_or_default().join(" ");
         let expected = "--store-bucket own --store-prefix eu --store-keys /etc/borealis/store --store-retention-seconds 172800";
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn restore_runs_before_archive_while_other_pods_are_stopped() {
-        let pod = pod(&PinnedState { restoring: true, ..PinnedState::default() });
+        let pod = pod(&ObservedBuildInputs { restoring: true, ..ObservedBuildInputs::default() });
         let first = &pod.init_containers.expect("one more")[0];
         let command = first.command.clone().unwrap_or_default().join(" ");
         assert!(

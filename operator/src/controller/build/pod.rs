@@ -22,8 +22,8 @@ use crate::context::OperatorSettings;
 
 /// Time between SIGTERM, on which a writer steps down, and SIGKILL.
 const GRACE_SECONDS: u32 = 30;
-/// How long a stopped instance keeps its address, because kube-proxy may take a second to apply an endpoint
-/// change.
+/// How long a stopped instance's pod lingers and keeps its IP address, because kube-proxy may take a second
+/// to apply an endpoint change.
 const LINGER: Duration = Duration::from_secs(2);
 /// User ID and group ID of the image.
 const RUN_AS_USER: u32 = 65532;
@@ -36,7 +36,7 @@ const CREDENTIALS_VOLUME: &str = "credentials";
 /// The Secret with the RDS API's access key, if that API is installed. Instances use it to verify IAM
 /// authentication tokens.
 pub(crate) const API_KEY_SECRET: &str = "borealis-aws";
-/// The keys of that Secret, named after the environment variables that AWS clients read.
+/// The keys of the [`API_KEY_SECRET`] Secret, named after the environment variables that AWS clients read.
 pub(crate) const API_KEY_FIELDS: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
 const IAM_KEYS_DIR: &str = "/etc/borealis/iam";
 const IAM_KEYS_VOLUME: &str = "iam";
@@ -55,7 +55,7 @@ pub(super) fn base_template(
     };
     let mut template = common_pod_template(container, volumes);
     if component == Component::Instance {
-        // Passed in an environment variable, which older images ignore.
+        // The directory of the IAM keys is passed in an environment variable, which older images ignore.
         let variable = json!({ "name": "BOREALIS_IAM_KEYS_DIR", "value": IAM_KEYS_DIR });
         object_store::extend_json_array(&mut template["spec"]["containers"][0]["env"], vec![variable]);
     }
@@ -292,8 +292,9 @@ fn apply_instance_settings(container: &mut Value, desired: &ValidatedCluster) {
     let mut variables = container["env"].as_array().cloned().unwrap_or_default();
     variables.retain(|variable| variable["name"] != ENV_TIERS);
     if desired.tiers().next().is_some() {
-        // All pods of a StatefulSet have one command line, so each picks its own tier from the list. The list does
-        // not follow the number of instances: otherwise scaling would change the template.
+        // All pods of a StatefulSet share one template, so each pod picks its own promotion tier from a list
+        // of all tiers. The list does not depend on the number of instances, because scaling would otherwise
+        // change the template.
         let tiers = desired.tiers().map(|(n, tier)| format!("{}={tier}", desired.name.instance(n)));
         variables.push(json!({ "name": ENV_TIERS, "value": tiers.collect::<Vec<_>>().join(",") }));
     }

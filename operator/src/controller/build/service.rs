@@ -10,15 +10,15 @@ use node_api::{HTTP_PORT, MYSQL_PORT, STORAGE_PORT};
 use serde_json::{Value, json};
 
 use super::bootstrap::LABEL_BACKTRACK;
-use super::{DesiredObject, OwnerCluster, PinnedState, new_object, owned_metadata};
+use super::{DesiredObject, ObservedBuildInputs, OwnerCluster, new_object, owned_metadata};
 use crate::children::ChildKind;
 
 /// Builds the headless Service through which nodes find the storage nodes, including those that are not
 /// ready.
-pub(super) fn headless_storage(
+pub(super) fn storage_headless_service(
     desired: &ValidatedCluster,
     owner: &OwnerCluster,
-    pinned: &PinnedState,
+    pinned: &ObservedBuildInputs,
 ) -> DesiredObject {
     let ports = json!([port("storage", STORAGE_PORT), port("http", HTTP_PORT)]);
     let mut selector = desired.name.selector(Component::Storage);
@@ -32,7 +32,7 @@ pub(super) fn headless_storage(
 }
 
 /// Builds the headless Service that gives instance pods their DNS names. A ServiceMonitor also selects it.
-pub(super) fn headless_instances(desired: &ValidatedCluster, owner: &OwnerCluster) -> DesiredObject {
+pub(super) fn instance_headless_service(desired: &ValidatedCluster, owner: &OwnerCluster) -> DesiredObject {
     let ports = json!([port("mysql", MYSQL_PORT), port("http", HTTP_PORT)]);
     let component = (Component::Instance.label(), desired.name.selector(Component::Instance));
     headless_service(desired, owner, component, &desired.name.instances(), ports)

@@ -39,7 +39,7 @@ fn all_objects(desired: &ValidatedCluster) -> Vec<DesiredObject> {
         address: "10.0.0.7".parse().expect("it is an address"),
         pod: ObservedPod { name: "shop-0".to_owned(), node: Some("n".to_owned()), ..ObservedPod::default() },
     };
-    let mut objects = desired_objects(desired, &owner(), &settings(), &PinnedState::default());
+    let mut objects = desired_objects(desired, &owner(), &settings(), &ObservedBuildInputs::default());
     objects.push(endpoint_slice(&desired.name, &owner(), "shop-cluster", &[backend], Some(3), false));
     let [authority, certificate, key] = ["ca", "crt", "key"].map(str::to_owned);
     let certificates = ServerCertificates { authority, certificate, key };
@@ -172,7 +172,7 @@ fn objects_have_cluster_owner_and_namespace() {
 }
 
 fn names(desired: &ValidatedCluster, kind: ChildKind) -> Vec<String> {
-    let objects = desired_objects(desired, &owner(), &settings(), &PinnedState::default());
+    let objects = desired_objects(desired, &owner(), &settings(), &ObservedBuildInputs::default());
     objects.into_iter().filter(|o| o.child.kind == kind).map(|o| o.child.name).collect()
 }
 
@@ -194,7 +194,7 @@ fn multi_master_has_instance_endpoints_only() {
 }
 
 fn workload(desired: &ValidatedCluster, name: &str) -> Value {
-    let objects = desired_objects(desired, &owner(), &settings(), &PinnedState::default());
+    let objects = desired_objects(desired, &owner(), &settings(), &ObservedBuildInputs::default());
     let found = objects.into_iter().find(|o| o.child.kind == ChildKind::StatefulSet && o.child.name == name);
     found.expect("there is such a StatefulSet").body
 }

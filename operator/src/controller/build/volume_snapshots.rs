@@ -8,7 +8,9 @@ use node_api::command::{RecoverCommand, RecoverSource};
 use serde_json::{Value, json};
 
 use super::object_store::RESTORE_DIR;
-use super::{DesiredObject, OwnerCluster, PinnedState, archive, bootstrap, new_object, owned_metadata};
+use super::{
+    DesiredObject, ObservedBuildInputs, OwnerCluster, archive, bootstrap, new_object, owned_metadata,
+};
 use crate::children::ChildKind;
 use crate::controller::volume_snapshots::{GROUP, volume_snapshot_name};
 
@@ -79,7 +81,12 @@ pub(crate) fn restored_archive_claim(
 
 /// Adds the init container that restores the cluster's initial data from a snapshot on the archive's own
 /// volume.
-pub(super) fn add_restore_container(pod: &mut Value, cluster: &str, pinned: &PinnedState, restore_id: &str) {
+pub(super) fn add_restore_container(
+    pod: &mut Value,
+    cluster: &str,
+    pinned: &ObservedBuildInputs,
+    restore_id: &str,
+) {
     let command = RecoverCommand {
         cluster: cluster.to_owned(),
         into: RESTORE_DIR.into(),

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::base_templates::BaseTemplates;
 use super::{
-    ActiveComponents, DesiredObject, OwnerCluster, PinnedState, bootstrap, new_object, owned_metadata, pod,
+    ActiveComponents, DesiredObject, ObservedBuildInputs, OwnerCluster, bootstrap, new_object,
+    owned_metadata, pod,
 };
 use crate::children::ChildKind;
 use crate::context::OperatorSettings;
@@ -16,7 +17,7 @@ pub(super) fn storage_stateful_set(
     desired: &ValidatedCluster,
     owner: &OwnerCluster,
     settings: &OperatorSettings,
-    pinned: &PinnedState,
+    pinned: &ObservedBuildInputs,
 ) -> DesiredObject {
     let name = desired.name.storage();
     let mut claim = json!({
@@ -45,7 +46,7 @@ pub(super) fn instance_stateful_set(
     desired: &ValidatedCluster,
     owner: &OwnerCluster,
     settings: &OperatorSettings,
-    pinned: &PinnedState,
+    pinned: &ObservedBuildInputs,
 ) -> DesiredObject {
     let mut set =
         stateful_set(desired, owner, settings, Component::Instance, pinned.workloads.instances.clone());

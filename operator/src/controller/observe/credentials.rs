@@ -12,10 +12,10 @@ use crate::children::{ChildKind, ChildRef, ClusterRef, ObjectVersion, ObservedCh
 use crate::context::{CachedSecret, Context, ReconcileCache};
 use crate::controller::build::GeneratedCredentials;
 
-/// How long a Secret that was found is assumed to exist.
+/// How long the credentials Secret is assumed to still exist after it was last read.
 const SECRET_CACHE_TTL: Duration = Duration::from_secs(60);
-/// How long pods keep being refreshed after their Secret changes, because a kubelet may see the pod update
-/// before the Secret update.
+/// How long after the credentials Secret changes the operator keeps making kubelets resync the pods. One
+/// resync is not enough, because a kubelet may see the pod update before the Secret update.
 const SECRET_REFRESH_PERIOD: Duration = Duration::from_secs(4);
 
 pub(super) struct ObservedCredentials {

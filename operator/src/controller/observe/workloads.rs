@@ -16,10 +16,10 @@ use crate::controller::build::archive::ANNOTATION_SIZE;
 use crate::controller::build::base_templates::ANNOTATION_BASE_TEMPLATES;
 use crate::controller::build::workload::stateful_set_name;
 use crate::controller::build::{BaseTemplates, ExistingWorkloads};
-use crate::controller::volumes::{ObservedVolumes, VerifiedSizes};
+use crate::controller::volumes::{CachedVolumeSizes, ObservedVolumes};
 
-/// Collects the state of the StatefulSets. `volumes` holds the sizes that this reconciliation read, and
-/// `verified` holds the sizes that are known to match the spec.
+/// Collects the state of the cluster's StatefulSets. `volumes` holds the volume sizes that this
+/// reconciliation read, and `verified` holds those that an earlier one found to match the spec.
 pub(super) async fn observe(
     context: &Context,
     at: &ClusterRef,
@@ -27,7 +27,7 @@ pub(super) async fn observe(
     desired: &ValidatedCluster,
     children: &BTreeMap<ChildRef, ObservedChild>,
     instances: &[ObservedInstance],
-    (volumes, verified): (Option<&ObservedVolumes>, Option<&VerifiedSizes>),
+    (volumes, verified): (Option<&ObservedVolumes>, Option<&CachedVolumeSizes>),
 ) -> Result<ExistingWorkloads, ObserveError> {
     let storage = load_base_templates(context, at, cluster, desired, Component::Storage, children).await?;
     let storage_set = ChildRef { kind: ChildKind::StatefulSet, name: desired.name.storage() };
@@ -50,8 +50,8 @@ fn archive_size(desired: &ValidatedCluster, children: &BTreeMap<ChildRef, Observ
     children.get(&set)?.annotations.get(ANNOTATION_SIZE).cloned()
 }
 
-/// Returns a StatefulSet's base templates from its annotation. A StatefulSet from an older operator has none,
-/// so it is read once and adopted.
+/// Returns a StatefulSet's base pod templates from its annotation. A StatefulSet from an older operator lacks
+/// the annotation, so its pod template is read once and adopted as the base template.
 async fn load_base_templates(
     context: &Context,
     at: &ClusterRef,

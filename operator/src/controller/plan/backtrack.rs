@@ -20,7 +20,7 @@ use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::runtime::events::EventType;
 
-use super::requests::acknowledge;
+use super::requests::mark_handled;
 use super::snapshots::archived_snapshots;
 use super::{PlanStep, ReconcilePlan};
 use crate::children::ObservedPod;
@@ -29,14 +29,16 @@ use crate::controller::build::disruption_budget::{max_unavailable_storage_nodes,
 use crate::controller::observe::{ObservedCluster, ObservedStorageNode};
 use crate::controller::status::ClusterEvent;
 
-/// How long to wait for the archive to record the last writes. After that the backtrack proceeds, but cannot
-/// be reversed all the way.
+/// How long a backtrack waits for the archive to record the last writes. After that it proceeds, but the
+/// unrecorded writes cannot be recovered by reversing it.
 const RECORDING_TIMEOUT: SignedDuration = SignedDuration::from_secs(20);
-/// How long a missing pod may take to return before the request is refused. The cluster serves meanwhile.
+/// How long a backtrack waits for an unavailable pod before the request is rejected. The cluster keeps
+/// serving in the meantime.
 const PREPARING_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 /// How long pods may take to terminate: twice their grace period, and longer than DNS caches their addresses.
 const TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
-/// How long a quorum of storage nodes waits for the remaining nodes.
+/// How long a backtrack waits for the remaining storage nodes once a quorum has restarted from the restore
+/// point.
 const BOOTSTRAP_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
 /// Why a requested backtrack cannot start.
@@ -59,11 +61,12 @@ pub(super) fn steps(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
 ) -> (Vec<PlanStep>, Option<RequestedBacktrack>) {
-    let handled = || acknowledge(observed, ANNOTATION_BACKTRACK_TO);
+    let handled = || mark_handled(observed, ANNOTATION_BACKTRACK_TO);
     match (&observed.backtrack_to, &observed.status.requested_backtrack) {
-        (None, None) => (replace_late_pods(observed), None),
+        (None, None) => (evict_failing_storage_pods(observed), None),
         (Some(to), None) => match start_backtrack(desired, observed, to) {
-            // The annotation is acknowledged only after the request has been stored in the status.
+            // Store the backtrack request in the status first. A later reconciliation marks the annotation as
+            // handled.
             Ok(request) => (vec![], Some(request)),
             Err(cause) => (vec![handled(), rejection_event(cause)], None),
         },
@@ -93,8 +96,9 @@ fn start_backtrack(
     if desired.hibernated {
         return Err(BacktrackError::Hibernated);
     }
-    // A resource that is recreated from its manifest has lost its record of handled requests, but still has
-    // its volumes.
+    // Reject a manifest's backtrack request while the cluster is starting. An `AuroraCluster` recreated from
+    // its manifest keeps its volumes but forgets which requests were handled, so it would repeat an old
+    // backtrack.
     let starts = observed.workloads.is_new_cluster()
         || observed.status.phase.is_empty()
         || observed.status.phase == Phase::Creating.to_string();
@@ -138,7 +142,7 @@ fn advance_backtrack(
         (vec![rejection_event(cause)], None)
     };
     match request.stage {
-        // The archive's response decides the next stage when the step is applied.
+        // The backtrack's next stage is chosen when this step is applied, from the archive's response.
         BacktrackStage::Preparing if awaited.is_empty() => {
             let address = observed.archive.as_ref().and_then(|archive| archive.pod.address);
             let target_time = u64::try_from(request.moment).unwrap_or_default();
@@ -160,7 +164,8 @@ fn advance_backtrack(
         BacktrackStage::Stopping if observed.workloads.no_instance_pods => {
             (vec![], enter(BacktrackStage::Recording))
         }
-        // An instance that may still be running must not connect to the new volume.
+        // Abandon the backtrack, because an instance that may still be running must not connect to the
+        // restored volume.
         BacktrackStage::Stopping if exceeds(TERMINATION_TIMEOUT) => abandon("these pods did not terminate"),
         BacktrackStage::Stopping => (vec![], same()),
         BacktrackStage::Recording => {
@@ -204,8 +209,8 @@ fn advance_backtrack(
     }
 }
 
-/// Returns whether a storage node votes in the new volume. A terminating pod may still be voting in the old
-/// one.
+/// Returns whether a storage node votes in the volume that the backtrack has restored. A terminating pod does
+/// not count, because it may still be voting in the old volume.
 fn has_joined_new_volume(node: &ObservedStorageNode) -> bool {
     node.is_voting() && node.pod.as_ref().is_some_and(|pod| !pod.deleting)
 }
@@ -217,7 +222,8 @@ fn is_archive_reachable(observed: &ObservedCluster) -> bool {
 /// Returns whether the backtrack can proceed although some storage pods are stuck terminating.
 fn can_proceed_with_quorum(desired: &ValidatedCluster, observed: &ObservedCluster) -> bool {
     let remaining: Vec<&ObservedPod> = observed.storage.iter().filter_map(|node| node.pod.as_ref()).collect();
-    // Older images need all disks to form a volume.
+    // Only the operator's own image is known to restore a volume from a quorum of disks. Older images need
+    // all disks.
     let is_own_image = observed.status.upgrade_available.is_none();
     is_own_image
         && is_archive_reachable(observed)
@@ -225,10 +231,11 @@ fn can_proceed_with_quorum(desired: &ValidatedCluster, observed: &ObservedCluste
         && remaining.iter().all(|pod| pod.deleting)
 }
 
-/// Returns the pods that a stage is waiting for, with their names.
+/// Returns the pods that a backtrack stage is waiting for, with their names.
 fn awaited_pods(observed: &ObservedCluster, stage: BacktrackStage) -> Vec<(String, Option<&ObservedPod>)> {
     let storage = observed.storage.iter().filter(|node| match stage {
-        // A node need not be voting, because a backtrack also recovers from lost or full disks.
+        // A storage node must be reachable but need not be voting, because a backtrack also recovers from
+        // lost or full disks.
         BacktrackStage::Preparing => {
             node.live_status().is_none() || node.pod.as_ref().is_none_or(|pod| pod.deleting)
         }
@@ -237,8 +244,8 @@ fn awaited_pods(observed: &ObservedCluster, stage: BacktrackStage) -> Vec<(Strin
         BacktrackStage::Beginning => !has_joined_new_volume(node),
     });
     let instances = observed.instances.iter().filter(|instance| match (stage, &instance.pod) {
-        // The pod's Kubernetes node is probably unreachable, so the pod would not terminate. A crashing pod
-        // would.
+        // Wait for an instance that is unreachable without reporting a failure: its Kubernetes node is
+        // probably down, so its pod would not terminate. A crashing pod does not block the backtrack.
         (BacktrackStage::Preparing, Some(pod)) => {
             pod.address.is_some() && pod.failure.is_none() && instance.live_status().is_none()
         }
@@ -273,8 +280,8 @@ pub(crate) fn progress_message(observed: &ObservedCluster, request: &RequestedBa
     }
 }
 
-/// Returns the backtrack that some storage node has missed. `next` is the request's state after this
-/// reconciliation.
+/// Returns the backtrack that has not been applied to every storage node yet. `next` is the backtrack
+/// request's state after this reconciliation.
 pub(crate) fn incomplete_backtrack(
     observed: &ObservedCluster,
     next: Option<&RequestedBacktrack>,
@@ -291,9 +298,9 @@ pub(crate) fn required_backtrack(observed: &ObservedCluster) -> Option<&Requeste
     running.or(observed.status.incomplete_backtrack.as_ref())
 }
 
-/// Replaces failing pods created before the new volume formed, because the restore point that they request
-/// may have expired.
-fn replace_late_pods(observed: &ObservedCluster) -> Vec<PlanStep> {
+/// Evicts failing storage pods that were created during a backtrack, before the other nodes had formed the
+/// restored volume. The restore point that these pods request may have expired.
+fn evict_failing_storage_pods(observed: &ObservedCluster) -> Vec<PlanStep> {
     let late = observed
         .storage
         .iter()
@@ -306,18 +313,25 @@ fn replace_late_pods(observed: &ObservedCluster) -> Vec<PlanStep> {
 
 /// Resumes the backtrack that a deleted resource of the same name recorded on its PVCs, before any pod is
 /// created.
-pub(crate) fn resume(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<ReconcilePlan> {
+pub(crate) fn resume_backtrack(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+) -> Option<ReconcilePlan> {
     if !observed.workloads.is_new_cluster() || observed.status.requested_backtrack.is_some() {
         return None;
     }
     let mut claims = observed.claims.iter().flatten().filter(|claim| claim.is_usable_by(&desired.name));
     let request = claims.find_map(|claim| claim.incomplete_backtrack())?;
     let (steps, _) = steps(desired, observed);
-    Some(ReconcilePlan { steps, requested_backtrack: Some(request), ..super::endpoints(desired, observed) })
+    Some(ReconcilePlan {
+        steps,
+        requested_backtrack: Some(request),
+        ..super::plan_endpoints_only(desired, observed)
+    })
 }
 
-/// Returns the value of [`LABEL_BACKTRACK`] that the storage Service must select, so that no client finds a
-/// node of the old volume.
+/// Returns the value of [`LABEL_BACKTRACK`] that the storage Service must select, so that no client reaches a
+/// storage node with data from before the backtrack.
 pub(crate) fn storage_fence_label(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<String> {
     if active_backtrack(observed).is_some_and(|request| request.stage == BacktrackStage::Replacing) {
         return Some("none".to_owned());
@@ -332,7 +346,8 @@ pub(crate) fn active_backtrack(observed: &ObservedCluster) -> Option<&RequestedB
     observed.status.requested_backtrack.as_ref().filter(|request| request.stage != BacktrackStage::Preparing)
 }
 
-/// Returns the restore point for the disks, from the last stage until all disks have been initialized.
+/// Returns the restore point from which the storage disks must be initialized. It is set from the backtrack's
+/// last stage until all disks have been initialized.
 pub(crate) fn disk_bootstrap(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
@@ -343,7 +358,8 @@ pub(crate) fn disk_bootstrap(
         cluster: desired.name.clone(),
         between_nodes: desired.between_nodes.unwrap_or_default(),
         target_time,
-        // Include the stage's start time, because the same target may be requested again.
+        // Include the stage's start time in the name, so that a second backtrack to the same target time gets
+        // a different name.
         name: format!("back to {target_time} since {}", request.since),
         replaces_data: true,
         volume_formed: observed.status.incomplete_backtrack.as_ref() == Some(request),

@@ -13,7 +13,7 @@ use crate::controller::observe::ObservedCluster;
 use crate::controller::status::bootstrap::is_bootstrapped;
 use crate::controller::volume_snapshots::SourceVolumeSnapshot;
 
-/// The API server records creation times in whole seconds.
+/// Precision of `metadata.creationTimestamp`, which the API server records in whole seconds.
 const CREATION_TIME_PRECISION: SignedDuration = SignedDuration::from_secs(1);
 
 /// What has to happen next for a cluster to get its initial data.
@@ -70,8 +70,8 @@ fn restore_state(
     }
 }
 
-/// Returns the time that the archive has restored. Once it is in the status, it no longer depends on the
-/// archive.
+/// Returns the point in time to which the archive has restored the data. Once that time is recorded in the
+/// cluster's status, it is read from there instead of from the archive.
 pub(crate) fn restored_time(observed: &ObservedCluster) -> Option<u64> {
     let reported: Option<Timestamp> =
         observed.status.bootstrap_time.as_ref().and_then(|time| time.parse().ok());
@@ -156,7 +156,7 @@ impl BootstrapState {
         desired: &ValidatedCluster,
         observed: &ObservedCluster,
     ) -> Option<ReconcilePlan> {
-        let mut plan = super::endpoints(desired, observed);
+        let mut plan = super::plan_endpoints_only(desired, observed);
         match self {
             BootstrapState::NotNeeded
             | BootstrapState::InitializeDisks(_)

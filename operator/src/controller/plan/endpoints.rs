@@ -32,7 +32,7 @@ pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
     match desired.mode {
         ClusterMode::SingleMaster => single_master_steps(desired, observed),
         ClusterMode::MultiMaster => {
-            let mut steps = secondary_slice_steps(desired, observed, None);
+            let mut steps = plan_endpoint_slices(desired, observed, None);
             steps.extend(role_label_steps(observed, |_| Some(ROLE_WRITER)));
             steps
         }
@@ -41,21 +41,23 @@ pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
 
 fn single_master_steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
     let published = published_writer(desired, observed);
-    // Ignore a writer with an older epoch than the published one; storage rejects its writes too.
+    // Ignore a writer whose epoch is older than that of the writer that the cluster endpoint points to. The
+    // storage nodes reject its writes too.
     let writer = observed.writer(desired).filter(|(_, epoch)| *epoch >= published.epoch);
     let Some((writer, epoch)) = writer else {
         return if is_promotion_expected(observed) {
             vec![]
         } else {
-            secondary_slice_steps(desired, observed, None)
+            plan_endpoint_slices(desired, observed, None)
         };
     };
     let identity = writer.pod.as_ref().and_then(EndpointBackend::from_pod).map(|backend| backend.identity());
     if identity.is_none_or(|writer| published != PublishedWriter { epoch, writer }) {
-        // Wait for the publisher. Its update of the cluster endpoint triggers the next reconciliation.
+        // Wait until the `publisher` task has pointed the cluster endpoint at the new writer. That update
+        // triggers the next reconciliation.
         return vec![];
     }
-    let mut steps = secondary_slice_steps(desired, observed, Some(writer));
+    let mut steps = plan_endpoint_slices(desired, observed, Some(writer));
     steps.extend(role_label_steps(observed, |instance| match role(instance, &writer.name) {
         Some(Role::Writer) => Some(ROLE_WRITER),
         Some(Role::Reader) => Some(ROLE_READER),
@@ -86,10 +88,10 @@ pub(super) fn managed_slice_names(desired: &ValidatedCluster) -> Vec<String> {
     names
 }
 
-/// Plans the slices of all endpoints except the cluster endpoint; in multi-master mode only those of custom
-/// endpoints. They stay unchanged while no instance is reachable, because the operator itself may be
-/// partitioned.
-fn secondary_slice_steps(
+/// Plans the EndpointSlices of all endpoints except the cluster endpoint; in multi-master mode, only those of
+/// custom endpoints. They stay unchanged while no instance is reachable, because the operator itself may be
+/// cut off from the network.
+fn plan_endpoint_slices(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     writer: Option<&ObservedInstance>,
@@ -100,11 +102,11 @@ fn secondary_slice_steps(
     let mut steps = vec![];
     if desired.mode == ClusterMode::SingleMaster {
         let own = observed.instances.iter().filter(|instance| instance.ordinal < desired.instances);
-        steps.extend(reader_slice(desired, observed, writer));
-        steps.extend(own.filter_map(|instance| instance_slice(desired, observed, instance, writer)));
+        steps.extend(plan_reader_slice(desired, observed, writer));
+        steps.extend(own.filter_map(|instance| plan_instance_slice(desired, observed, instance, writer)));
     }
     steps.extend(
-        desired.endpoints.iter().filter_map(|custom| custom_slice(desired, observed, custom, writer)),
+        desired.endpoints.iter().filter_map(|custom| plan_custom_slice(desired, observed, custom, writer)),
     );
     steps
 }
@@ -122,7 +124,7 @@ fn apply_slice_if_changed(
 }
 
 /// Plans a custom endpoint's slice, which contains the ready instances that the endpoint includes.
-fn custom_slice(
+fn plan_custom_slice(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     custom: &CustomEndpoint,
@@ -140,9 +142,9 @@ fn custom_slice(
     apply_slice_if_changed(desired, observed, &service, &backends)
 }
 
-/// Plans an instance endpoint's slice, which contains the pod while it is ready. A terminating writer stays
-/// in it until another instance is promoted.
-fn instance_slice(
+/// Plans an instance endpoint's EndpointSlice, which contains the instance's pod while that pod is ready. A
+/// terminating writer stays in the slice until another instance is promoted.
+fn plan_instance_slice(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     instance: &ObservedInstance,
@@ -198,7 +200,7 @@ fn uses_ipv6(observed: &ObservedCluster) -> Option<bool> {
 }
 
 /// Plans the reader endpoint's slice: the ready replicas, or the writer if there are none.
-fn reader_slice(
+fn plan_reader_slice(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     writer: Option<&ObservedInstance>,

@@ -12,7 +12,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::runtime::events::EventType;
 
 use super::PlanStep;
-use super::requests::acknowledge;
+use super::requests::mark_handled;
 use crate::controller::observe::ObservedCluster;
 use crate::controller::status::ClusterEvent;
 
@@ -53,7 +53,7 @@ fn start_failover(
     observed: &ObservedCluster,
     to: &str,
 ) -> (Vec<PlanStep>, Option<RequestedFailover>) {
-    let handled = acknowledge(observed, ANNOTATION_FAILOVER_TO);
+    let handled = mark_handled(observed, ANNOTATION_FAILOVER_TO);
     match plan_switchover(desired, observed, to) {
         Ok((steps, request)) => ([handled].into_iter().chain(steps).collect(), Some(request)),
         Err(cause) => {
@@ -119,7 +119,8 @@ fn track_failover(
         .writer(desired)
         .is_some_and(|(_, epoch)| i64::try_from(epoch).unwrap_or(i64::MAX) > request.from_epoch);
     if promoted {
-        // The `WriterPromoted` event reports the success.
+        // The failover has succeeded. No event is needed here, because the status update emits
+        // `WriterPromoted`.
         return (vec![], None);
     }
     let deadline: Option<Timestamp> = request.deadline.parse().ok();

@@ -26,7 +26,7 @@ pub(crate) fn choose_image(
     named.or(existing).filter(|_| !in_maintenance_window).unwrap_or(operator_image).to_owned()
 }
 
-/// Writes the chosen image, which `desired` already has, to the spec if it differs.
+/// Plans a patch that writes the image in `desired` to the cluster's spec, if the spec has a different one.
 pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
     let Some(image) = desired.image.as_ref().filter(|image| observed.image.as_ref() != Some(image)) else {
         return vec![];

@@ -38,11 +38,13 @@ fn target_mode(observed: &ObservedCluster) -> Option<NodeTlsMode> {
     observed.specified_between_nodes.or_else(|| encrypts().then_some(NodeTlsMode::Required))
 }
 
-/// Writes the chosen mode to the spec if it has none. This happens before any object is created, because a
-/// reconciliation of a stale resource would otherwise mistake a new cluster for an existing one.
+/// Plans a patch that writes the chosen TLS mode to `spec.tls.betweenNodes` if that is unset. This happens
+/// before any object is created, because a reconciliation of a stale resource would otherwise mistake a new
+/// cluster for an existing one.
 pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<PlanStep> {
     let decided = desired.between_nodes.filter(|_| observed.specified_between_nodes.is_none())?;
-    // `Preferred` was not requested here; it is only a step on the way to `Required`.
+    // Never write `Preferred` to the spec: when the operator chooses that TLS mode, it is only a step on the
+    // way to `Required`.
     let target = if decided == NodeTlsMode::Disabled { decided } else { NodeTlsMode::Required };
     Some(PlanStep::PatchSpec(json!({ "tls": { "betweenNodes": target } })))
 }

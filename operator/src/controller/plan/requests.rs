@@ -9,11 +9,12 @@ use crate::controller::observe::ObservedCluster;
 use crate::controller::status::ClusterEvent;
 use crate::requests::handled_values;
 
-/// How many values of each annotation are recorded. Older ones matter when a manifest is rolled back.
+/// How many handled values of each request annotation are remembered. Older values keep a rolled-back
+/// manifest from repeating its request.
 const RECORDED_MAX: usize = 32;
 
 /// Returns the step that marks the annotation's current request as handled.
-pub(super) fn acknowledge(observed: &ObservedCluster, annotation: &'static str) -> PlanStep {
+pub(super) fn mark_handled(observed: &ObservedCluster, annotation: &'static str) -> PlanStep {
     match observed.manifest.present.get(annotation) {
         Some(value) => record_handled(observed, annotation, value),
         None => PlanStep::RemoveAnnotation(annotation),
@@ -30,8 +31,8 @@ pub(super) fn is_handled(observed: &ObservedCluster, annotation: &str) -> bool {
 }
 
 fn record_handled(observed: &ObservedCluster, annotation: &'static str, value: &str) -> PlanStep {
-    // A failover loses no data, so remember only the last value and let a manifest move the writer back and
-    // forth.
+    // Repeating a failover loses no data, so remember only the last failover target. A manifest can then move
+    // the writer back and forth.
     let limit = if annotation == ANNOTATION_FAILOVER_TO { 1 } else { RECORDED_MAX };
     let others = handled_values(&observed.status, annotation).iter().filter(|other| *other != value);
     let mut values: Vec<String> = others.cloned().chain([value.to_owned()]).collect();
@@ -42,7 +43,8 @@ fn record_handled(observed: &ObservedCluster, annotation: &'static str, value: &
 /// Updates the record of handled values for annotations that have no pending request.
 pub(super) fn steps(observed: &ObservedCluster) -> Vec<PlanStep> {
     let mut steps = Vec::new();
-    // Earlier releases removed a handled annotation and recorded nothing.
+    // Earlier operator releases removed a handled annotation without recording its value, so record those
+    // that the last applied manifest still contains.
     for annotation in [ANNOTATION_BACKTRACK_TO, ANNOTATION_FAILOVER_TO, ANNOTATION_DELETE_SNAPSHOT] {
         if let Some(value) = observed.manifest.removed.get(annotation)
             && handled_values(&observed.status, annotation).is_empty()

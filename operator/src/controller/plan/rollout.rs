@@ -19,9 +19,9 @@ use crate::controller::build::BaseTemplates;
 use crate::controller::build::base_templates::pod_revision;
 use crate::controller::observe::{ObservedCluster, ObservedInstance, ObservedStorageNode};
 
-/// How long no pod's readiness may have changed before the switchover. kube-proxy syncs at most once a
-/// second, so a recent change would delay the switch to the new writer, and readiness times have one-second
-/// precision.
+/// How long the readiness of all pods must be unchanged before the writer is switched. kube-proxy syncs at
+/// most once a second, so a recent change would delay routing to the new writer. The period also allows for
+/// the one-second precision of readiness times.
 const QUIET_PERIOD: SignedDuration = SignedDuration::from_secs(3);
 
 /// The progress of a rolling update.
@@ -35,7 +35,7 @@ pub(crate) struct RolloutProgress {
     pub(crate) stalled: bool,
 }
 
-/// The rollout's view of one desired pod.
+/// The state of one of the cluster's pods, as far as it matters for a rolling update.
 struct RolloutPod<'a> {
     name: &'a str,
     pod: Option<&'a ObservedPod>,
@@ -96,7 +96,8 @@ fn next_action<'a>(
     failover_pending: bool,
 ) -> RolloutAction<'a> {
     if observed.workloads.recreating_storage_set {
-        // A pod deleted now would not be recreated until its StatefulSet is.
+        // Do not evict a pod while its StatefulSet is being recreated, because nothing would replace the pod
+        // until then.
         return RolloutAction::Wait("waiting for the storage StatefulSet to be recreated".to_owned());
     }
     let replaceable =

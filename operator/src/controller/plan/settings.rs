@@ -40,7 +40,8 @@ pub(super) fn needs_no_restart(
         }
         // Older releases read their settings only at startup.
         Some((tier, None)) => started_with_parameters() && tier == desired.tier(instance.ordinal),
-        // The parameters that the pod was started with may be why it fails to start.
+        // The instance has reported no status. If its pod is failing and was started with other parameters,
+        // those may be the cause, so it needs a restart.
         None => pod.failure.is_none() || started_with_parameters(),
     }
 }

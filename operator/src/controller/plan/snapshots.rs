@@ -8,7 +8,7 @@ use crds::validate::ValidatedCluster;
 use node_api::SnapshotStatus;
 
 use super::PlanStep;
-use super::requests::{acknowledge, is_handled};
+use super::requests::{is_handled, mark_handled};
 use crate::controller::build::{self, DesiredObject};
 use crate::controller::observe::ObservedCluster;
 use crate::controller::volume_snapshots::{ObservedVolumeSnapshot, volume_snapshot_name as copy_name};
@@ -86,16 +86,16 @@ pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
             .then(|| copy_name(desired, &one.name, one.time)),
     };
     let mut steps: Vec<PlanStep> = archived.iter().filter(should_delete).map(delete_step).collect();
-    // Acknowledge the deletion last, because clients assume that a snapshot in the status exists unless the
-    // annotation names it.
+    // Remove the deletion annotation only after the snapshot has left the status. Clients assume that a
+    // snapshot in the status exists unless that annotation names it.
     let reported = observed.status.snapshots.iter().map(|one| &one.name);
     let mut existing = archived.iter().map(|one| &one.name).chain(reported);
     if observed.delete_snapshot.as_ref().is_some_and(|name| existing.all(|one| one != name)) {
-        steps.push(acknowledge(observed, ANNOTATION_DELETE_SNAPSHOT));
+        steps.push(mark_handled(observed, ANNOTATION_DELETE_SNAPSHOT));
     }
     let in_manifest = observed.manifest.present.contains_key(ANNOTATION_SNAPSHOT);
     if in_manifest && created_snapshot(observed).is_some() && !is_handled(observed, ANNOTATION_SNAPSHOT) {
-        steps.push(acknowledge(observed, ANNOTATION_SNAPSHOT));
+        steps.push(mark_handled(observed, ANNOTATION_SNAPSHOT));
     }
     steps.extend(
         pending_snapshot(observed)

@@ -8,7 +8,7 @@ use super::*;
 use crate::children::{ObjectVersion, ObservedChild, ObservedPod};
 use crate::controller::build::tests::{owner, settings, shop};
 use crate::controller::build::{
-    ANNOTATION_WRITER, BaseTemplates, ExistingWorkloads, GeneratedCredentials, PinnedState,
+    ANNOTATION_WRITER, BaseTemplates, ExistingWorkloads, GeneratedCredentials, ObservedBuildInputs,
 };
 use crate::controller::observe::{ObservedInstance, ObservedStorageNode};
 use crate::node_status::ObservedNode;
@@ -307,7 +307,8 @@ fn multi_master_publishes_nothing_and_labels_every_instance_a_writer() {
 #[test]
 fn unchanged_objects_are_not_reapplied() {
     let mut observed = observed_cluster("---");
-    let objects = build::desired_objects(&default_spec(), &owner(), &settings(), &PinnedState::default());
+    let objects =
+        build::desired_objects(&default_spec(), &owner(), &settings(), &ObservedBuildInputs::default());
     for object in &objects {
         observed.children.insert(object.child.clone(), ObservedChild::default());
         observed.applied.insert(object.child.clone(), (object.hash(), ObjectVersion::default()));
@@ -330,7 +331,7 @@ fn scale_down_deletes_instance_services() {
         &plan(
             &desired,
             &observed,
-            build::desired_objects(&desired, &owner(), &settings(), &PinnedState::default()),
+            build::desired_objects(&desired, &owner(), &settings(), &ObservedBuildInputs::default()),
         )
         .steps,
     );

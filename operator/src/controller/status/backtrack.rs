@@ -11,7 +11,8 @@ use crate::controller::observe::ObservedCluster;
 /// Minimum step between updates of `latestRestorableTime`. The actual value changes every second, and each
 /// status update triggers another reconciliation.
 const LATEST_TIME_UPDATE_INTERVAL: SignedDuration = SignedDuration::from_secs(60);
-/// Maximum number of gaps in the condition message. Every archive restart and every backtrack adds a gap.
+/// Maximum number of gaps in the restorable time range that the condition message lists. Every archive
+/// restart and every backtrack adds a gap.
 const MAX_GAPS_LISTED: usize = 5;
 
 /// Returns the `Backtrack` condition, if the cluster has a backtrack window.

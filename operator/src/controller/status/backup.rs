@@ -45,7 +45,10 @@ pub(super) fn condition(desired: &ValidatedCluster, observed: &ObservedCluster) 
 }
 
 /// Returns the last reported time range that can be restored from object storage.
-pub(super) fn summary(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<BackupSummary> {
+pub(super) fn backup_summary(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+) -> Option<BackupSummary> {
     desired.backup.as_ref()?;
     let previous = observed.status.backup.clone();
     let Some(current) = backup_status(observed).filter(|current| current.latest_restorable_time.is_some())

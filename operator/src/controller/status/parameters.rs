@@ -20,7 +20,7 @@ pub(super) fn warning_condition(
     let reports = observed.instances.iter().filter_map(|one| one.live_status()?.settings.as_ref());
     let reports: Vec<_> = reports.filter(|settings| settings.told.parameters == desired.parameters).collect();
     let message = if reports.is_empty() && !desired.parameters.is_empty() {
-        // The warning stays until an instance has the current parameters.
+        // Keep the previous warning until some instance reports that it has received the current parameters.
         find_condition(&observed.status, CONDITION_TYPE).message
     } else {
         // Each warning is a sentence that names its parameter.

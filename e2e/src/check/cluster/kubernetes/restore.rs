@@ -53,7 +53,8 @@ impl RestorableCluster for KubernetesCluster {
         run(&mut plugin).map(drop)
     }
 
-    /// Cordons the archiver's Kubernetes node, so that its pod is not rescheduled while the action runs.
+    /// Keeps the archive pod down while the action runs, by cordoning its Kubernetes node so that the pod
+    /// cannot be rescheduled.
     fn with_archive_down(&self, meanwhile: impl FnOnce()) -> Result<(), ClusterError> {
         let archive = format!("{}-storage-log-0", self.cluster);
         let pod = self.kubectl_json(&["get", "pod", &archive])?;

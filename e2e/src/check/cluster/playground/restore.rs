@@ -5,7 +5,7 @@ use super::super::{ClusterError, RestorableCluster, retry_until_timeout, run};
 use super::{PlaygroundCluster, START_TIMEOUT, create_temp_dir, name, unexpected_state};
 
 impl PlaygroundCluster {
-    /// Waits until the archive has an earliest restorable time.
+    /// Waits until the playground's archive has at least one restore point.
     pub(crate) fn wait_until_restorable(self) -> Result<PlaygroundCluster, ClusterError> {
         let first = || {
             self.state()?["archive"]["earliest_restorable_time"]

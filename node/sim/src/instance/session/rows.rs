@@ -5,10 +5,10 @@ use node_core::ids::Key;
 use node_core::instance::SessionRequest;
 use node_core::wire::{BlockRequest, RowBlock, RowVersion};
 
-use super::{POINT_BYTES, SessionWait, StatementInterrupt, StepResult, TxnFailure};
+use super::{POINT_BYTES, SessionWait, StatementStopReason, StepResult, TxnFailure};
 use crate::context::SimContext;
 use crate::instance::workload::table_end;
-use crate::instance::{PendingFetch, SimInstance};
+use crate::instance::{PendingBlockRead, SimInstance};
 
 impl SimInstance {
     pub(in crate::instance) fn read_row(
@@ -42,17 +42,17 @@ impl SimInstance {
         }
         if let Some(fetch) = self.fetches.iter_mut().find(|fetch| fetch.start == gap.start) {
             fetch.waiting.push(session);
-            return Err(StatementInterrupt::Wait(SessionWait::Fetch));
+            return Err(StatementStopReason::Wait(SessionWait::Fetch));
         }
         let Some((id, at_least)) = self.engine.cache.begin_fetch(gap.clone(), false) else { return Ok(()) };
-        self.fetches.push(PendingFetch { id, start: gap.start.clone(), waiting: vec![session] });
+        self.fetches.push(PendingBlockRead { id, start: gap.start.clone(), waiting: vec![session] });
         let from = self.engine.low_water_mark();
         let CacheGap { start, end } = gap;
         let request =
             BlockRequest { id: 0, start, end, reverse: false, bytes_max, from, newest: false, at_least };
         context.oracle.counts.fetches += 1;
         self.queue_request(SessionRequest::BlockRead(request, id), context);
-        Err(StatementInterrupt::Wait(SessionWait::Fetch))
+        Err(StatementStopReason::Wait(SessionWait::Fetch))
     }
 
     /// Handles the end of a block read. `block` is `None` if the read failed.
@@ -75,11 +75,12 @@ impl SimInstance {
             }
             return;
         };
-        match self.engine.install(id, block) {
+        match self.engine.install_block(id, block) {
             Ok(()) | Err(InstallError::Invalidated) => {}
             Err(error) => panic!("instance {}: {error}", self.index),
         }
-        // Let the sessions read before anything is evicted, so that no fetch is wasted.
+        // Let the waiting sessions read the fetched rows before the cache evicts anything, so that no fetch
+        // is wasted.
         for number in waiting {
             if self.sessions[number].state == SessionWait::Fetch {
                 self.sessions[number].state = SessionWait::Running;

@@ -17,7 +17,7 @@ impl Administrator {
     pub fn current(&self) -> Arc<Account> {
         self.0.read().clone()
     }
-    /// Returns whether the account has not been replaced since `previous` was read.
+    /// Returns whether `previous` is still the configured administrator account.
     pub fn is_current(&self, previous: &Arc<Account>) -> bool {
         Arc::ptr_eq(&self.0.read(), previous)
     }

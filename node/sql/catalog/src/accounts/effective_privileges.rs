@@ -82,13 +82,14 @@ impl EffectivePrivileges {
         let best = matching.max_by_key(|(pattern, _)| (pattern == database, specificity(pattern)));
         self.server.union(best.map_or(Privileges::NONE, |best| best.1))
     }
-    /// Returns the privileges held on every database that a pattern matches. A `_` in a grant does not cover
-    /// a `%`.
+    /// Returns the privileges held on every database that a LIKE pattern matches. A `_` wildcard in a grant
+    /// does not cover a `%` wildcard in the pattern.
     pub fn on_database_pattern(&self, pattern: &str) -> Privileges {
         if !pattern.contains('%') || self.databases.iter().any(|(granted, _)| granted == pattern) {
             return self.on_database(pattern);
         }
-        // Substitute a string longer than any name, which only `%` can match.
+        // Replace each `%` with a string longer than any database name, which only a `%` in a grant can
+        // match.
         self.on_database(&pattern.replace('%', &"\0".repeat(256)))
     }
     pub fn on_table(&self, database: &str, table: &str) -> Privileges {

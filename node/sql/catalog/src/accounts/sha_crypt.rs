@@ -53,12 +53,13 @@ impl SaltedHash {
     }
 }
 
-/// Digests of verified passwords, keyed by salted hash, so that later logins need only a challenge response.
-/// FLUSH PRIVILEGES clears the cache. A changed password has a new hash and misses it.
+/// Caches the digests of verified passwords, keyed by salted hash, so that later logins need only a challenge
+/// response. FLUSH PRIVILEGES clears the cache. A changed password has a new salted hash and therefore no
+/// cache entry.
 #[derive(Default)]
 pub struct LoginCache(Mutex<HashMap<SaltedHash, [u8; 32]>>);
 
-/// The cache is cleared when it reaches this size.
+/// The login cache is cleared when it reaches this many entries.
 const MAX_CACHED_LOGINS: usize = 10_000;
 
 impl LoginCache {

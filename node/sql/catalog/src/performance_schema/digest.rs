@@ -22,7 +22,8 @@ pub struct Digest {
     pub hash: Arc<str>,
 }
 
-/// Maps keywords to the synonym that MySQL prints in digests, which is the last one listed in its grammar.
+/// Maps each keyword to the synonym that MySQL prints for it in statement digests. MySQL prints the synonym
+/// that its grammar lists last.
 const KEYWORD_ALIASES: &[(&str, &str)] = &[
     ("ANY", "SOME"),
     ("BIGINT", "INT8"),
@@ -68,7 +69,7 @@ const KEYWORD_ALIASES: &[(&str, &str)] = &[
     ("VARIANCE", "VAR_POP"),
 ];
 
-/// Words that are keywords only before a parenthesis, in addition to those that the parser knows.
+/// Words that are keywords only before a parenthesis. These supplement the SQL parser's list of such words.
 const EXTRA_FUNCTION_KEYWORDS: &[&str] = &["ADDDATE", "SESSION_USER", "SUBDATE", "SYSTEM_USER"];
 
 /// Keywords after which `+` or `-` is part of the following number.
@@ -77,7 +78,8 @@ const KEYWORDS_BEFORE_UNARY_SIGN: &[&str] = &[
     "LIKE", "MOD", "NOT", "OR", "RETURN", "RLIKE", "SELECT", "STARTS", "UNTIL", "WHEN", "WHILE", "XOR",
 ];
 
-/// Maps each keyword to its digest spelling and whether it is a keyword only in a function call.
+/// Maps each keyword to its spelling in statement digests, and to a flag that is set if it is a keyword only
+/// in a function call.
 static DIGEST_KEYWORDS: LazyLock<HashMap<&'static str, (&'static str, bool)>> = LazyLock::new(|| {
     let canonical = |word: &'static str| {
         KEYWORD_ALIASES.iter().find(|(from, _)| *from == word).map_or(word, |(_, to)| *to)
@@ -131,7 +133,7 @@ impl DigestBuilder {
         self.text.push_str(display);
         self.text.push(' ');
     }
-    /// Appends a token that is joined directly to the next one.
+    /// Appends a token to the digest text without a trailing space.
     fn push_without_space(&mut self, display: &str) {
         self.tokens.push((DigestToken::Other, self.text.len()));
         self.text.push_str(display);
@@ -181,7 +183,7 @@ impl DigestBuilder {
         }
         self.push(one, display);
     }
-    /// NULL counts as a literal, except after IS or NOT.
+    /// Appends NULL to the digest text. It counts as a literal, except after IS or NOT.
     fn push_null(&mut self, before: &str) {
         if matches!(before, "IS" | "NOT") {
             self.push(DigestToken::Other, "NULL")
@@ -328,7 +330,8 @@ fn push_identifier(out: &mut DigestBuilder, identifier: &str) {
     out.push(DigestToken::Other, &format!("`{identifier}`"));
 }
 
-/// Appends an unquoted word. Returns it in uppercase if it is a keyword, and an empty string otherwise.
+/// Appends an unquoted word to the digest text. Returns the word in uppercase if it is a keyword, and an
+/// empty string otherwise.
 fn push_word(out: &mut DigestBuilder, word: &str, calls: bool, before: &str) -> String {
     let upper = word.to_ascii_uppercase();
     if word.starts_with('_')
@@ -352,7 +355,8 @@ fn push_word(out: &mut DigestBuilder, word: &str, calls: bool, before: &str) -> 
     upper
 }
 
-/// Appends a number, or an identifier that starts with digits, and returns its end offset.
+/// Appends a number, or an identifier that starts with digits, to the digest text. Returns the offset in
+/// `sql` at which it ends.
 fn scan_number(out: &mut DigestBuilder, sql: &str, start: usize) -> usize {
     let bytes = sql.as_bytes();
     let digits = |from: usize| from + bytes[from..].iter().take_while(|byte| byte.is_ascii_digit()).count();
@@ -381,7 +385,7 @@ fn scan_number(out: &mut DigestBuilder, sql: &str, start: usize) -> usize {
     end
 }
 
-/// Appends an operator or punctuation mark and returns its end offset.
+/// Appends an operator or punctuation mark to the digest text. Returns the offset in `sql` at which it ends.
 fn scan_operator(out: &mut DigestBuilder, sql: &str, start: usize) -> usize {
     const MULTI_CHAR_OPERATORS: &[&str] =
         &["<=>", "->>", "<<", ">>", "<=", ">=", "<>", "!=", ":=", "||", "&&", "->"];

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use node_locks::RwLock;
 
-/// The consumers, each with whether it is enabled by default.
+/// The rows of `performance_schema.setup_consumers`: each consumer's name, and whether it is enabled by
+/// default.
 pub const CONSUMERS: &[(&str, bool)] = &[
     ("events_stages_current", false),
     ("events_stages_history", false),
@@ -29,7 +30,7 @@ pub const CONSUMERS: &[(&str, bool)] = &[
 pub struct InstrumentationSetup {
     /// Overridden values by table, row name and column.
     set: RwLock<HashMap<(String, String, String), String>>,
-    /// Cached flags that every statement reads.
+    /// Cached copies of the settings that every statement checks.
     pub statements: AtomicBool,
     pub digests: AtomicBool,
     pub history: AtomicBool,
@@ -58,7 +59,7 @@ impl InstrumentationSetup {
         let default_value = CONSUMERS.iter().any(|(known, on)| *known == name && *on);
         self.get("setup_consumers", name, "ENABLED").map_or(default_value, |value| value == "YES")
     }
-    /// Applies an UPDATE to the named row. Returns whether the value changed.
+    /// Applies an UPDATE to the named row of a `setup_…` table. Returns whether the value changed.
     pub fn set(&self, table: &str, name: &str, column: &str, value: &str) -> bool {
         let key = (table.to_owned(), name.to_owned(), column.to_uppercase());
         // Everything except some consumers is enabled by default.

@@ -16,7 +16,7 @@ const HISTORY_SIZE: usize = 10;
 const HISTORY_LONG_SIZE: usize = 10_000;
 /// `performance_schema_digests_size`. Any further digests are aggregated in one overflow row.
 const MAX_DIGESTS: usize = 10_000;
-/// Number of latency histogram buckets. There are four buckets per power of two microseconds.
+/// Number of latency histogram buckets. Each doubling of the latency in microseconds spans four buckets.
 const LATENCY_BUCKETS: usize = 128;
 
 /// The error and row counts of a finished statement.
@@ -149,7 +149,8 @@ pub struct InstrumentedThread {
     pub host: String,
     /// Connection attributes sent by the client.
     pub attributes: Mutex<Vec<(String, String)>>,
-    /// The inverse of the `INSTRUMENTED` and `HISTORY` columns of `threads`.
+    /// Whether the `INSTRUMENTED` and `HISTORY` columns of `performance_schema.threads` are turned off for
+    /// this session.
     disabled: [AtomicBool; 2],
     inner: Mutex<ThreadStatements>,
 }
@@ -194,7 +195,7 @@ pub struct ErrorSummary {
 /// User and host, current and total connections, and statement totals by event name.
 pub(super) type AccountSummary = ((String, String), (u64, u64), HashMap<&'static str, StatementTotals>);
 
-/// The database name and digest hash.
+/// Identifies a row of the statement digest summary: the database name and the digest hash.
 type DigestKey = (Option<String>, Option<Arc<str>>);
 
 /// Statement statistics for the whole instance.
@@ -386,7 +387,8 @@ impl StatementStats {
         all.sort_by(|a, b| a.0.cmp(&b.0));
         all
     }
-    /// Resets the data behind a statement table. Returns false for any other table.
+    /// Resets the statistics shown by one of the `performance_schema` statement tables. Returns false for any
+    /// other table.
     pub fn truncate_table(&self, table: &str) -> bool {
         match table {
             "events_statements_summary_by_digest" => self.digests.lock().clear(),

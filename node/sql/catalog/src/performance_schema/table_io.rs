@@ -2,7 +2,8 @@
 
 use std::collections::HashMap;
 
-/// Above this many tables all counters are cleared, because most of those tables have been dropped.
+/// When more than this many tables have I/O counters, all counters are cleared, because most of those tables
+/// have probably been dropped.
 const MAX_TRACKED_TABLES: usize = 20_000;
 
 /// Numbers of rows read and written.

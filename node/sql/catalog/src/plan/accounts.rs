@@ -17,7 +17,7 @@ pub struct AccountSpec {
     /// The specified resource limits and password options.
     pub policy_options: Vec<PolicyOption>,
     pub attribute: Option<String>,
-    /// Set only by CREATE USER.
+    /// The account's default roles, which only CREATE USER sets.
     pub default_roles: Vec<AccountName>,
 }
 

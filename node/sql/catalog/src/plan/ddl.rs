@@ -4,7 +4,7 @@ use node_sql_types::collation::Collation;
 
 use super::{AccountChange, InsertKind, Query, TableName};
 use crate::catalog::{
-    CheckConstraint, ColumnDef, ColumnDefault, CreationContext, ForeignKey, Routine, RoutineCharacteristics,
+    CheckConstraint, ColumnDef, ColumnDefault, CreationCharsets, ForeignKey, Routine, RoutineCharacteristics,
     TableDef, Trigger,
 };
 use crate::schema::event_schedule::{EventStatus, Schedule};
@@ -34,9 +34,10 @@ pub enum Ddl {
         name: String,
         if_exists: bool,
     },
-    /// CREATE TABLE. All IDs in the definition are 0; `ddl` assigns IDs and versions. Indexes are already
-    /// named: `PRIMARY` for the primary key, and by default the first column's name with `_2`, `_3` … if
-    /// needed. For `AS SELECT`, the translator has added the result columns to the definition.
+    /// CREATE TABLE. All IDs in the definition are 0, because IDs and versions are assigned during execution.
+    /// Indexes are already named: `PRIMARY` for the primary key, and by default the first column's name with
+    /// `_2`, `_3` … if needed. For `AS SELECT`, the translator has added the result columns to the
+    /// definition.
     CreateTable {
         table: Box<TableDef>,
         if_not_exists: bool,
@@ -122,7 +123,7 @@ pub struct EventSpec {
     pub name: TableName,
     pub definer: String,
     pub sql_mode: String,
-    pub creation_context: CreationContext,
+    pub creation_context: CreationCharsets,
     /// The session time zone, set once the schedule has been evaluated.
     pub zone: String,
     pub schedule: Option<Schedule>,
@@ -158,7 +159,7 @@ pub struct IndexSpec {
     pub name: Option<String>,
     /// Names of columns, with prefix lengths.
     pub columns: Vec<(String, Option<u32>)>,
-    /// See [`crate::catalog::IndexDef::descending`].
+    /// Which columns were declared DESC; see [`crate::catalog::IndexDef::descending`].
     pub descending: Vec<bool>,
     pub unique: bool,
     pub primary: bool,
@@ -166,9 +167,10 @@ pub struct IndexSpec {
     pub spatial: bool,
     pub ngram: bool,
     pub invisible: bool,
-    /// See [`crate::catalog::IndexDef::generated`].
+    /// Whether the index is created implicitly for a foreign key; see
+    /// [`crate::catalog::IndexDef::generated`].
     pub generated: bool,
-    /// See [`crate::catalog::IndexDef::btree`].
+    /// Whether the index was declared USING BTREE; see [`crate::catalog::IndexDef::btree`].
     pub btree: bool,
     pub comment: String,
 }
@@ -176,7 +178,7 @@ pub struct IndexSpec {
 /// The position of an added or modified column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ColumnPosition {
-    /// Last for ADD COLUMN; unchanged for MODIFY.
+    /// No position was given: ADD COLUMN appends the column, and MODIFY leaves it where it is.
     Default,
     First,
     After(String),
@@ -192,11 +194,11 @@ pub enum PartitionChange {
     /// `ADD PARTITION PARTITIONS n`.
     AddCount(usize),
     Drop(Vec<String>),
-    /// An empty list means ALL.
+    /// TRUNCATE PARTITION with these partition names. An empty list means ALL.
     Truncate(Vec<String>),
     Reorganize(Vec<String>, Vec<Partition>),
     Coalesce(usize),
-    /// A no-op, because partitioning does not affect how rows are stored.
+    /// Rebuilds partitions. This has no effect, because partitioning does not affect how rows are stored.
     Rebuild,
 }
 
@@ -244,7 +246,8 @@ pub enum AlterAction {
     AutoIncrement(u64),
     /// `COMMENT = '…'`.
     Comment(String),
-    /// See [`TableDef::options`]. An empty value removes the option.
+    /// Sets table options that are only displayed, such as `ROW_FORMAT` ([`TableDef::options`]). An empty
+    /// value removes the option.
     Options(Vec<(String, String)>),
     /// Sets the default collation for columns added later.
     Collation(Collation),

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use super::{Query, TableName};
 use crate::catalog::TableDef;
 
-/// CHECKSUM TABLE. Each table has its display name, and `None` if it does not exist.
+/// CHECKSUM TABLE. Lists each table's display name with its definition, or with `None` if the table does not
+/// exist.
 #[derive(Clone, Debug)]
 pub struct ChecksumTable {
     pub tables: Vec<(String, Option<Arc<TableDef>>)>,
-    /// QUICK: report only a stored checksum, of which there is none.
+    /// QUICK: report only a stored checksum. This server stores none.
     pub quick: bool,
 }
 
@@ -26,7 +27,8 @@ pub enum HistogramError {
 #[derive(Clone, Debug)]
 pub struct HistogramUpdate {
     pub table: Arc<TableDef>,
-    /// Column names. Each column that supports a histogram has a query for its sorted value frequencies.
+    /// The named columns, each with a query that returns its sorted values and their frequencies, or with the
+    /// reason why it cannot have a histogram.
     pub columns: Vec<(String, Result<Query, HistogramError>)>,
     /// The number of buckets; `None` drops the histograms.
     pub buckets: Option<u32>,
@@ -37,7 +39,7 @@ pub struct HistogramUpdate {
 pub enum InstrumentationChange {
     /// UPDATE of a `setup_…` table or `threads`. The query returns the row names and the new column values.
     Set { table: String, columns: Vec<String>, query: Box<Query> },
-    /// Resets the data behind a table.
+    /// Resets the statistics or log entries that a `performance_schema` or log table shows.
     Truncate { database: String, table: String },
     /// Moves a query log's entries to its `_backup` table.
     RotateLog { log: String },

@@ -6,7 +6,8 @@ use super::{Query, TableName};
 use crate::accounts::{AccountName, Privileges};
 use crate::catalog::TableDef;
 
-/// A SHOW statement, or another statement with a computed result.
+/// The plan of a SHOW statement, or of a similar statement (such as HELP or CHECK TABLE) whose result rows
+/// are built directly instead of by a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Show {
     CreateTable {
@@ -22,7 +23,7 @@ pub enum Show {
     },
     /// SHOW CREATE PROCEDURE, FUNCTION and TRIGGER.
     CreateProgram {
-        /// The uppercase object type.
+        /// The type of stored program: `PROCEDURE`, `FUNCTION` or `TRIGGER`.
         kind: &'static str,
         database: String,
         name: String,
@@ -35,7 +36,7 @@ pub enum Show {
     Warnings {
         /// True for SHOW ERRORS.
         errors_only: bool,
-        /// `(offset, count)`.
+        /// The LIMIT clause, as `(offset, count)`.
         limit: Option<(u64, u64)>,
     },
     /// SHOW COUNT(*) WARNINGS.
@@ -44,13 +45,13 @@ pub enum Show {
         errors_only: bool,
     },
     Grants {
-        /// `None` means the current account.
+        /// The account whose grants are shown; `None` means the current account.
         account: Option<AccountName>,
         /// Roles whose privileges are included.
         using: Vec<AccountName>,
     },
     CreateUser {
-        /// `None` means the current account.
+        /// The account to show; `None` means the current account.
         account: Option<AccountName>,
     },
     /// ANALYZE TABLE, CHECK TABLE and other table maintenance statements.
@@ -65,9 +66,10 @@ pub enum Show {
     /// HELP, with its search string.
     Help(String),
     Profiles,
-    /// An always-empty result with these space-separated column names. Requires any one of the privileges.
+    /// A SHOW statement that always returns no rows. Holds the result's column names, separated by spaces,
+    /// and the privileges that allow the statement (any one is enough).
     Empty(&'static str, Privileges),
-    /// A constant result, computed during translation.
+    /// A result whose rows are already known when the statement is planned.
     Rows {
         columns: &'static [&'static str],
         rows: Vec<Vec<String>>,

@@ -1,5 +1,5 @@
-//! Parses the column specifications of system tables: `name type!=default~collation as type`. Only the name
-//! and the first type are required.
+//! Parses the one-line column definitions of system tables. The format is `name type!=default~collation as
+//! result_type`, where `!` means NOT NULL. The parts after `type` are optional.
 
 use node_sql_types::types::ColumnType;
 

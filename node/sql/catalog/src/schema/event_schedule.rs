@@ -1,13 +1,13 @@
-//! Event definitions and the computation of their run times.
+//! Definitions of scheduled events (CREATE EVENT), and the computation of their run times.
 
 use node_sql_types::interval::{Interval, add_intervals, parse_interval};
 use node_sql_types::temporal::DateTime;
 use node_sql_types::time_zone::SqlTimeZone;
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::CreationContext;
+use crate::catalog::CreationCharsets;
 
-/// A recurring event that is later than this skips the run.
+/// A run of a recurring event is skipped if it is overdue by more than this many seconds.
 const MAX_LATENESS_SECS: i64 = 60;
 
 /// An event's schedule. Times are in Unix seconds.
@@ -50,7 +50,7 @@ pub struct EventDef {
     pub altered: i64,
     #[serde(default)]
     #[serde(rename = "made_with")]
-    pub creation_context: CreationContext,
+    pub creation_context: CreationCharsets,
 }
 
 impl EventDef {
@@ -85,7 +85,8 @@ impl EventDef {
         let Some(span) = self.interval() else { return (None, None) };
         let zone = SqlTimeZone::by_name(&self.zone).unwrap_or_default();
         let first = zone.utc_to_local(DateTime::from_micros(starts.saturating_mul(1_000_000)));
-        // Count from the start time, because months vary in length.
+        // Compute each run time from the start time instead of from the previous run, because months vary in
+        // length.
         let nth = |count: i64| {
             let at = add_intervals(first, span, count)?;
             Some(zone.local_to_utc(at).to_micros().div_euclid(1_000_000)).filter(|at| *at <= ends)
@@ -146,7 +147,7 @@ mod tests {
             comment: String::new(),
             created: 0,
             altered: 0,
-            creation_context: CreationContext::default(),
+            creation_context: CreationCharsets::default(),
         };
         for (event, now, last, next) in [
             (event("1", "MONTH", "SYSTEM", "2024-01-31", None), "2024-03-01", "2024-02-29", "2024-03-31"),

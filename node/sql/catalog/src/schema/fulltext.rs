@@ -63,7 +63,7 @@ pub fn index_tokens<'t>(index: &IndexDef, text: &'t str) -> Vec<&'t str> {
     }
 }
 
-/// Returns the comparison rule of an index. All its columns share one collation.
+/// Returns the rule by which a FULLTEXT index compares words. All columns of the index share one collation.
 pub fn comparison(table: &TableDef, index: &IndexDef) -> ComparisonRule {
     let ty = index.columns.first().map(|column| &table.columns[*column].ty);
     ty.and_then(|ty| ty.collation()).map_or(ComparisonRule::Binary, |collation| collation.info().comparison)

@@ -133,8 +133,9 @@ fn check_spatial(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> SqlRe
     Err(SqlError::new(code, text))
 }
 
-/// Returns the prefix lengths that are shorter than their columns, or an empty list if there are none.
-fn needed_prefixes(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> Vec<Option<u32>> {
+/// Returns the prefix length of each index column, ignoring prefixes that cover the whole column. The list is
+/// empty if no column has a shorter prefix.
+fn effective_prefix_lengths(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> Vec<Option<u32>> {
     let needed = |(column, (_, prefix)): (&usize, &(String, Option<u32>))| {
         let full_length = match &table.columns[*column].ty {
             ColumnType::Char { length, .. } | ColumnType::VarChar { length, .. } => Some(*length),
@@ -181,7 +182,7 @@ pub fn build_index_def(table: &TableDef, spec: &IndexSpec) -> SqlResult<IndexDef
     let spatial = spec.spatial || !spec.fulltext && columns.iter().zip(&spec.columns).any(is_geometry);
     let spec = &IndexSpec { spatial, ..spec.clone() };
     check_key_parts(table, &columns, spec)?;
-    let prefixes = needed_prefixes(table, &columns, spec);
+    let prefixes = effective_prefix_lengths(table, &columns, spec);
     let name = match explicit_name {
         _ if spec.primary => "PRIMARY".to_owned(),
         Some(name) => name.clone(),
@@ -234,8 +235,8 @@ impl IndexCoverage {
         Self { columns: columns.collect(), generated: index.generated }
     }
 
-    /// Returns whether `other` makes this implicit index redundant. Of two implicit indexes the longer is
-    /// kept, or the later if they are equally long.
+    /// Returns whether this is a foreign key's implicit index that `other` makes redundant. If both indexes
+    /// are implicit, the one with more columns is kept, or the later one in a tie.
     fn is_superseded_by(&self, other: &Self, is_later: bool) -> bool {
         let wins = !other.generated || other.columns.len() > self.columns.len() || is_later;
         self.generated && wins && other.columns.starts_with(&self.columns)
@@ -245,7 +246,7 @@ impl IndexCoverage {
 /// Returns the new indexes that the table needs, omitting a foreign key's implicit index if another index
 /// starts with its columns. Existing implicit indexes are dropped by the same rule before names are assigned,
 /// so their names can be reused.
-pub fn needed_indexes<'s>(table: &mut TableDef, new: Vec<&'s IndexSpec>) -> Vec<&'s IndexSpec> {
+pub fn non_redundant_indexes<'s>(table: &mut TableDef, new: Vec<&'s IndexSpec>) -> Vec<&'s IndexSpec> {
     let stored = table.indexes.iter().map(|index| IndexCoverage::from_index(table, index));
     let all: Vec<IndexCoverage> =
         stored.chain(new.iter().map(|spec| IndexCoverage::from_spec(spec))).collect();

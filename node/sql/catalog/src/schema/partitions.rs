@@ -85,7 +85,7 @@ pub const MAXVALUE: &str = "MAXVALUE";
 
 impl PartitionRule {
     /// Returns the SQL expressions that are compared or hashed to choose a partition.
-    fn key_expressions(&self, table: &TableDef) -> Vec<String> {
+    fn partition_key_expressions(&self, table: &TableDef) -> Vec<String> {
         if let Some(expression) = &self.expression {
             return vec![format!("({expression})")];
         }
@@ -118,10 +118,10 @@ impl PartitionRule {
 
     /// Returns the predicate for partition `number` out of `count` under HASH or KEY partitioning.
     fn hash_predicate(&self, table: &TableDef, number: usize, count: usize) -> String {
-        let terms = self.key_expressions(table).join(",");
+        let terms = self.partition_key_expressions(table).join(",");
         let term = match self.method {
             PartitionMethod::Key => format!("CRC32(CONCAT_WS(',',{terms}))"),
-            // MySQL treats NULL as the smallest BIGINT here.
+            // MySQL's HASH partitioning treats NULL as the smallest BIGINT.
             _ => format!("COALESCE({terms},-9223372036854775808)"),
         };
         if self.linear {
@@ -180,9 +180,9 @@ fn in_list_predicate(terms: &[String], lists: &[Vec<String>]) -> String {
 }
 
 impl Partitioning {
-    /// Returns the predicate for the partition at an index.
+    /// Returns the SQL predicate that selects the rows of the partition at `position`.
     fn predicate_at(&self, table: &TableDef, position: usize) -> String {
-        let terms = self.rule.key_expressions(table);
+        let terms = self.rule.partition_key_expressions(table);
         match &self.partitions[position].values {
             PartitionValues::Any => self.rule.hash_predicate(table, position, self.partitions.len()),
             PartitionValues::In(lists) => in_list_predicate(&terms, lists),
@@ -228,7 +228,7 @@ impl Partitioning {
     /// Returns the predicate that a row must satisfy to belong to some partition, or `None` if every row
     /// does.
     pub fn any_partition_predicate(&self, table: &TableDef) -> Option<String> {
-        let terms = self.rule.key_expressions(table);
+        let terms = self.rule.partition_key_expressions(table);
         match self.partitions.last().map(|last| &last.values) {
             Some(PartitionValues::LessThan(limit)) if limit[0] != MAXVALUE => {
                 Some(less_than_predicate(&terms, limit, true))
@@ -245,7 +245,7 @@ impl Partitioning {
     }
 
     /// Returns the SQL expression whose value is reported when a row matches no partition.
-    pub fn error_value_sql(&self) -> String {
+    pub fn unmatched_value_sql(&self) -> String {
         let column_list = || quote_string("from column_list");
         self.rule.expression.as_ref().map_or_else(column_list, |expression| format!("({expression})"))
     }
@@ -317,7 +317,8 @@ impl Partition {
 impl Display for Partitioning {
     /// Formats the PARTITION BY clause for SHOW CREATE TABLE.
     fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
-        // The version comment names the first MySQL release that supports this syntax.
+        // The `/*!NNNNN … */` comment around the clause names the first MySQL release that supports this
+        // partitioning syntax.
         let columns = self.rule.expression.is_none() && self.rule.method != PartitionMethod::Key;
         let mut rules = [Some(&self.rule), self.subpartition_rule.as_ref()].into_iter().flatten();
         let by_seconds =

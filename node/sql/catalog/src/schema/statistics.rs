@@ -70,7 +70,8 @@ fn sample_rows_per_key(table: &TableDef, index: &IndexDef, store: &dyn RowStore)
     }
     let id = if index.primary { ROW_INDEX } else { index.id };
     let keys = store.sample_keys(&index_range(table.id, id));
-    // Each of n rows with the same value contributes 1/n of a distinct value.
+    // Estimate the number of distinct values: a sampled row whose value occurs in n rows counts as 1/n of a
+    // distinct value.
     let mut parts = vec![0.0; index.columns.len()];
     for key in &keys {
         let mut end = KEY_PREFIX_LEN;

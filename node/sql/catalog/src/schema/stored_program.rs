@@ -29,7 +29,8 @@ pub struct SqlFragment {
     pub text: String,
     /// The variables in scope, innermost last.
     pub locals: Arc<Vec<LocalVariable>>,
-    /// The cached plan and its catalog version. Set only if the plan does not depend on the session.
+    /// The cached plan, with the catalog version for which it was built. Set only if the plan does not depend
+    /// on the session.
     plan: Mutex<Option<(u64, Arc<StatementPlan>)>>,
 }
 
@@ -37,7 +38,8 @@ impl SqlFragment {
     pub fn new(text: String, locals: Arc<Vec<LocalVariable>>) -> Self {
         Self { text, locals, plan: Mutex::default() }
     }
-    /// Returns the cached plan for this catalog version, or translates the fragment again.
+    /// Returns the fragment's cached plan if it was built for this catalog version, and otherwise plans the
+    /// fragment again.
     pub fn get_or_translate(
         &self,
         catalog: Option<u64>,
@@ -130,7 +132,8 @@ impl HandlerCondition {
 /// A SIGNAL statement.
 pub struct Signal {
     pub state: Option<String>,
-    /// The SET items, under their GET DIAGNOSTICS names.
+    /// The assignments in the SET clause of SIGNAL, each with its GET DIAGNOSTICS item name, such as
+    /// MESSAGE_TEXT.
     pub items: Vec<(&'static str, SqlFragment)>,
 }
 
@@ -148,7 +151,8 @@ pub struct StoredProgram {
     pub definer: Option<AccountName>,
     /// The definer's default roles.
     pub definer_roles: Vec<AccountName>,
-    /// Why the program cannot run: its definer does not exist, or lacks EXECUTE or TRIGGER.
+    /// The error that prevents the program from running: its definer does not exist, or lacks the EXECUTE or
+    /// TRIGGER privilege.
     pub definer_error: Option<SqlError>,
     /// For a trigger, its subject table.
     pub trigger_table: Option<TableName>,

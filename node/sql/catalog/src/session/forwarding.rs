@@ -17,8 +17,8 @@ pub struct ForwardingEndpoint {
     pub address: String,
     /// The shared secret that authenticates replicas.
     pub secret: String,
-    /// The writer's term ([`crate::context::Host::writer_term`]), stored as the row's version stamp. 0 if an
-    /// earlier release wrote the row.
+    /// Identifies the writer's period in the writer role ([`crate::context::SessionHost::writer_term`]). It is
+    /// stored as the catalog row's version stamp, and is 0 if an earlier release wrote the row.
     #[serde(skip)]
     pub writer_term: u64,
 }

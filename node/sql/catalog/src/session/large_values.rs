@@ -42,7 +42,7 @@ fn heap_bytes(value: &Value) -> usize {
 }
 
 impl SessionState {
-    /// Reserves memory for all user variables, assuming that `name` is set to `value`.
+    /// Reserves the memory that all of the session's user variables will need once `name` is set to `value`.
     pub(crate) fn reserve_variable_memory(&mut self, name: &str, value: &Value) -> SqlResult<()> {
         let new = heap_bytes(value);
         if new < large::LARGE_VALUE_BYTES && self.variable_memory.is_empty() {

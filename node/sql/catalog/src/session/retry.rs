@@ -54,7 +54,8 @@ impl SessionState {
     pub fn begin_retry_scope(&mut self) {
         self.variable_undo.statement_starts.push(self.variable_undo.entries.len());
     }
-    /// Ends the retry scope and merges its undo entries into those of the enclosing statement.
+    /// Stops recording variable changes for the current statement, and merges its undo entries into those of
+    /// the enclosing statement.
     pub fn end_retry_scope(&mut self) {
         let statement_entries = self.variable_undo.entries.split_off(self.variable_undo.current_start());
         self.variable_undo.statement_starts.pop();

@@ -46,13 +46,13 @@ pub enum MetadataLockMode {
     Read,
     /// Modifying rows or locking them for update.
     Write,
-    /// ALTER TABLE, once no transaction still uses the old definition.
+    /// Held by ALTER TABLE once no transaction still uses the old table definition.
     Alter,
     /// LOCK TABLES … READ, which blocks all writes.
     ReadOnly,
     /// LOCK TABLES … WRITE.
     NoReadWrite,
-    /// Changing the table definition.
+    /// Held while a table definition is changed.
     Exclusive,
 }
 
@@ -81,7 +81,8 @@ impl MetadataLockMode {
                 matches!(self, MetadataLockMode::Read | MetadataLockMode::Write | MetadataLockMode::ReadOnly)
             }
             MetadataLockMode::Write => self == MetadataLockMode::ReadOnly,
-            // On the global locks, a stream of writers would otherwise starve the waiting request.
+            // On the two global locks, new writes queue behind a waiting read-only lock request, which they
+            // would otherwise starve.
             MetadataLockMode::ReadOnly => self == MetadataLockMode::Write && key < LockKey(2),
             MetadataLockMode::Read | MetadataLockMode::Alter => false,
         }
@@ -92,7 +93,7 @@ impl MetadataLockMode {
 type LockRequests = SmallVec<[(LockKey, MetadataLockMode); 2]>;
 
 struct Waiter {
-    /// The locks still needed. The session is currently waiting for the first.
+    /// The locks that the waiting session has yet to acquire, in order. It is currently blocked on the first.
     requested: LockRequests,
     /// The waiting session's connection ID.
     connection: u64,
@@ -121,8 +122,9 @@ impl MetadataLockState {
         let others = self.held(key).iter().filter(move |(holder, _)| *holder != owner);
         others.filter(move |(_, held)| !requested.is_compatible_with(*held)).map(|(holder, _)| *holder)
     }
-    /// Returns whether a waiter takes precedence on this key. This includes a waiter that will request the
-    /// key next, because the lock it was waiting for has just been released.
+    /// Returns whether a waiting session must get the lock on `key` before a new request does. This also
+    /// applies if the waiter has not reached `key` yet, but the lock that it was blocked on has just been
+    /// released.
     fn has_priority(
         &self,
         waiter: u64,
@@ -137,7 +139,7 @@ impl MetadataLockState {
             at == 0 || self.conflicting_holders(waiter, waiting_request.requested[0]).next().is_none()
         })
     }
-    /// Returns the owners for which `owner` must wait.
+    /// Returns the lock owners (sessions) that block this lock request of `owner`.
     fn blockers(&self, owner: u64, (key, requested): (LockKey, MetadataLockMode)) -> Vec<u64> {
         if self.held(key).iter().any(|(holder, held)| *holder == owner && held.covers(requested)) {
             return Vec::new();
@@ -221,7 +223,7 @@ impl MetadataLockManager {
         DdlWaitGuard { locks: self, connection }
     }
 
-    /// Acquires locks in order. On error, none of them is held.
+    /// Acquires the requested metadata locks in order. On error, none of them is held.
     fn acquire(
         &self,
         owner: u64,
@@ -292,7 +294,8 @@ impl MetadataLockManager {
     }
 }
 
-/// See [`MetadataLockManager::register_ddl_wait`].
+/// Reports a session as waiting for a schema change until it is dropped. Created by
+/// [`MetadataLockManager::register_ddl_wait`].
 pub struct DdlWaitGuard<'a> {
     locks: &'a MetadataLockManager,
     connection: u64,
@@ -319,7 +322,8 @@ impl MetadataLockSet {
         let owner = instance.table_locks.next_owner_id.fetch_add(1, Ordering::Relaxed);
         Self { instance, owner, held: SmallVec::new() }
     }
-    /// Creates an empty set with the same owner, so that the session never blocks on its own locks.
+    /// Creates an empty lock set with the same owner as this one, so that the session never blocks on its own
+    /// locks.
     pub fn new_with_same_owner(&self) -> Self {
         Self { instance: self.instance.clone(), owner: self.owner, held: SmallVec::new() }
     }

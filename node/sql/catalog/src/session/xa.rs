@@ -2,7 +2,7 @@
 
 use node_sql_types::error::SqlError;
 
-/// Maximum length of `gtrid` and of `bqual`.
+/// Maximum length of an XID's global transaction identifier (`gtrid`) and of its branch qualifier (`bqual`).
 pub const MAX_XID_PART_BYTES: usize = 64;
 
 /// The identifier of an XA transaction branch.
@@ -67,7 +67,7 @@ pub enum XaStartMode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum XaState {
     Active,
-    /// After XA END.
+    /// The IDLE state, which a branch enters with XA END.
     Idle,
     RollbackOnly,
 }

@@ -52,11 +52,11 @@ pub fn table_key(database: &str, table: &str) -> Key {
 pub fn definition_key(table: &TableDef) -> Key {
     table_key(&table.database, table.stored_name())
 }
-/// Returns the key of the row that records a temporary table's owner.
+/// Returns the key of the catalog row that records the owner of a temporary table.
 pub fn temporary_table_key(database: &str, stored: &str) -> Key {
     catalog_key(KIND_TEMPORARY, &[database.as_bytes(), stored.as_bytes()])
 }
-/// Returns the key range of all temporary-table owner rows.
+/// Returns the key range of the catalog rows that record the owners of temporary tables.
 pub fn temporary_tables_range() -> KeyRange {
     catalog_range(KIND_TEMPORARY, &[])
 }
@@ -76,7 +76,8 @@ pub fn databases_range() -> KeyRange {
 pub fn garbage_key(table: u32, index: Option<u32>) -> Key {
     catalog_key(KIND_GARBAGE, &[&table.to_be_bytes(), &index.unwrap_or(0).to_be_bytes()])
 }
-/// Returns the key range of all [`GarbageKeys`] rows.
+/// Returns the key range of the catalog rows that schedule dropped tables and indexes for deletion
+/// ([`GarbageKeys`]).
 pub fn garbage_range() -> KeyRange {
     catalog_range(KIND_GARBAGE, &[])
 }
@@ -84,7 +85,7 @@ pub fn garbage_range() -> KeyRange {
 pub fn pending_ddl_key(table: u32) -> Key {
     catalog_key(KIND_PENDING, &[&table.to_be_bytes()])
 }
-/// Returns the key range of all [`PendingDdl`] rows.
+/// Returns the key range of the catalog rows that mark schema changes in progress ([`PendingDdl`]).
 pub fn pending_ddl_range() -> KeyRange {
     catalog_range(KIND_PENDING, &[])
 }
@@ -148,13 +149,14 @@ pub struct PendingDdl {
     pub table: String,
     /// The instance that runs the schema change.
     pub owner: String,
-    /// The owner's [`crate::context::Host::writer_term`].
+    /// Identifies the period in the writer role during which `owner` ran the schema change
+    /// ([`crate::context::SessionHost::writer_term`]).
     #[serde(default)]
     #[serde(rename = "run")]
     pub writer_term: u64,
-    /// Keys written so far, to be deleted on rollback.
+    /// The table or index that the schema change has partly written. Its keys are deleted on rollback.
     pub unfinished: GarbageKeys,
-    /// Additional keys to delete on rollback.
+    /// Other partly written tables or indexes, whose keys are also deleted on rollback.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "more")]
     pub more_unfinished: Vec<GarbageKeys>,
@@ -172,7 +174,8 @@ impl PendingDdl {
     }
 }
 
-/// Set in the format version byte to distinguish it from the first byte of JSON.
+/// A bit that is set in a catalog value's format version byte. It distinguishes that byte from the start of
+/// the JSON in a value that has no version byte.
 const FORMAT_VERSION_FLAG: u8 = 0x80;
 
 /// Encodes a catalog value in the initial format: a version stamp followed by JSON.

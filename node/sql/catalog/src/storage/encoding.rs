@@ -39,7 +39,7 @@ const TAG_INT: u8 = 1;
 const TAG_DOUBLE: u8 = 3;
 const TAG_TEXT: u8 = 4;
 const TAG_BYTES: u8 = 5;
-/// Used only by `push_values`, never in stored rows.
+/// The type tag of an unsigned integer. Only `push_values` writes it; it never appears in stored rows.
 const TAG_UNSIGNED: u8 = 6;
 
 /// Returns the prefix shared by all keys of an index.
@@ -100,8 +100,9 @@ fn truncate_to_prefix(text: &str, prefix: Option<u32>) -> &str {
     text.char_indices().nth(characters as usize).map_or(text, |(at, _)| &text[..at])
 }
 
-/// Appends a column value to a key. The value must have the type's storage class (see
-/// [`node_sql_types::types`]), or be a string where a comparison represents it as one.
+/// Appends a column value to a key, encoded so that keys sort like the values. The value must have the
+/// storage class of `ty` (see [`node_sql_types::types`]), or be the string that represents such a value in
+/// comparisons.
 pub fn push_key(value: &Value, ty: &ColumnType, prefix: Option<u32>, out: &mut Vec<u8>) {
     if value.is_null() {
         out.push(0);
@@ -184,14 +185,14 @@ pub fn row_key(table: &TableDef, primary: &IndexDef, row: &[Value]) -> Key {
     key.into()
 }
 
-/// Returns the row key for a table without a primary key.
+/// Returns the row key for a table without a primary key, built from the row's hidden row number.
 pub fn hidden_row_key(table: u32, number: u64) -> Key {
     let mut key = index_prefix(table, ROW_INDEX);
     key.extend_from_slice(&number.to_be_bytes());
     key.into()
 }
 
-/// Extracts the row number from a hidden row key.
+/// Extracts the hidden row number from the row key of a table without a primary key.
 pub fn hidden_row_number(key: &[u8]) -> Option<u64> {
     key.get(KEY_PREFIX_LEN..).and_then(|rest| rest.try_into().ok()).map(u64::from_be_bytes)
 }
@@ -220,8 +221,8 @@ pub fn index_entry(table: &TableDef, index: &IndexDef, row: &[Value], row_key: &
     let unique = index.unique && !null;
     if !unique {
         let tail = row_key.get(KEY_PREFIX_LEN..).unwrap_or_default();
-        // If appending the row key would make the key too long, append its hash. Equal values are then not in
-        // row key order.
+        // If appending the row key would make the index key too long, append the row key's hash instead.
+        // Entries with equal column values are then not sorted by row key.
         match key.len() + tail.len() > KEY_BYTES_MAX {
             true => key.extend_from_slice(&Sha256::digest(tail)),
             false => key.extend_from_slice(tail),
@@ -266,7 +267,8 @@ fn push_value(value: &Value, out: &mut Vec<u8>) {
             push_varint(((v << 1) ^ (v >> 63)) as u64, out);
         }
         Value::UInt(v) => {
-            // Values above `i64::MAX` arrive as strings, so this one fits.
+            // Unsigned values above `i64::MAX` are represented as strings, so this value fits in a signed
+            // integer.
             out.push(TAG_INT);
             push_varint(v << 1, out);
         }
@@ -411,14 +413,15 @@ pub(crate) fn retain_columns(table: &TableDef, row: &[u8]) -> SqlResult<Bytes> {
 /// Lazily computed byte offsets of the columns in an encoded row.
 #[derive(Default)]
 pub struct ColumnOffsets {
-    /// 0 means that the column is not stored or has not been reached yet.
+    /// The byte offset of each column; 0 if the row does not store the column or has not been parsed that
+    /// far.
     offsets: Vec<u32>,
     position: usize,
     next_column: usize,
 }
 
 impl ColumnOffsets {
-    /// Prepares for a new row of a table with `columns` columns.
+    /// Clears the offsets before reading another row of a table with `columns` columns.
     pub fn reset(&mut self, columns: usize) {
         self.offsets.clear();
         self.offsets.resize(columns, 0);
@@ -457,13 +460,13 @@ impl ColumnOffsets {
     }
 }
 
-/// Decodes the cell at an offset from [`ColumnOffsets`].
+/// Decodes the column value at a byte offset from [`ColumnOffsets`].
 pub fn cell_at(bytes: &[u8], offset: u32) -> Option<Cell<'_>> {
     let mut at = offset as usize;
     read_cell(bytes, &mut at)
 }
 
-/// Returns the encoded bytes of the cell at an offset.
+/// Returns the encoded bytes of the column value at a byte offset in a row.
 pub fn cell_bytes(bytes: &[u8], offset: u32) -> Option<&[u8]> {
     let mut end = offset as usize;
     read_cell(bytes, &mut end)?;

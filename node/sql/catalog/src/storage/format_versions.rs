@@ -11,16 +11,17 @@
 //! changing anything.
 //!
 //! Every instance advertises the highest version that it can read, and writes a version above 1 only if all
-//! other instances support it ([`crate::context::Host::all_support_format`]). Instances can therefore be
+//! other instances support it ([`crate::context::SessionHost::all_support_format`]). Instances can therefore be
 //! upgraded or downgraded one at a time.
 
 use node_sql_types::error::{SqlError, SqlResult};
 
 /// The format that every release can read.
 pub const INITIAL: u8 = 1;
-/// Adds [`crate::catalog::TableState::Unfilled`].
+/// The format version that adds tables that are still being populated
+/// ([`crate::catalog::TableState::Unfilled`]).
 pub const UNFILLED_TABLES: u8 = 2;
-/// Adds spatial types, multi-valued indexes, and the collations marked
+/// The format version that adds spatial types, multi-valued indexes, and the collations marked
 /// [`node_sql_types::collation::CollationInfo::needs_extended_format`].
 pub const EXTENDED_TYPES: u8 = 3;
 /// The highest format version that this build can read.

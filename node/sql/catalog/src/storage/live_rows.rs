@@ -16,7 +16,8 @@ use crate::storage::catalog_rows::{
 use crate::storage::encoding::{ROW_INDEX, retain_columns};
 use crate::storage::row_store::KeyRange;
 
-/// Filters the rows of a volume. Rows must arrive in key order, which puts the catalog first.
+/// Removes the data of dropped tables, indexes and columns from a snapshot export. Rows must arrive in key
+/// order, so that the catalog is read first.
 #[derive(Default)]
 pub struct LiveRowFilter {
     /// Permanent tables by ID.
@@ -54,8 +55,8 @@ impl LiveRowFilter {
         if contains(&all_tables_range(), key) {
             let table: TableDef = decode(value)?;
             if table.temporary.is_some() {
-                // The session that owns a temporary table does not exist in a cluster restored from the
-                // export.
+                // Omit temporary tables, because their sessions do not exist in a cluster that is restored
+                // from the export.
                 self.dropped.insert((table.id, None));
             } else {
                 self.tables.insert(table.id, table);

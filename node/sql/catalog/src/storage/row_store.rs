@@ -13,14 +13,15 @@ use node_sql_types::error::{ErrorEffect, RetryReason, SqlError};
 
 use crate::plan::IsolationLevel;
 
-/// An encoded key; see `encoding`.
+/// The encoded key of a row or index entry. The `encoding` module describes the format.
 pub type Key = Bytes;
 
 /// A row store error. Converts to a MySQL error from [`node_sql_types::error`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
-    /// The transaction lost a conflict: it lost the vote, was doomed, or met a newer version under
-    /// `innodb_snapshot_isolation`. Error 1213; the whole transaction has been rolled back.
+    /// The transaction conflicted with another: the storage nodes rejected its commit, another instance
+    /// changed its rows, or it met a newer row version under `innodb_snapshot_isolation`. Error 1213; the
+    /// whole transaction has been rolled back.
     #[error("write conflict: {detail}")]
     Conflict {
         /// A description of the conflict, for logging.
@@ -35,7 +36,7 @@ pub enum StoreError {
     /// A row lock was not granted in time. Error 1205; only the statement is rolled back.
     #[error("lock wait timeout")]
     LockTimeout,
-    /// This instance is a replica or a fenced writer. Error 1290.
+    /// This instance cannot write: it is a replica, or a former writer that has been fenced off. Error 1290.
     #[error("this instance is read-only")]
     ReadOnly,
     /// The session or statement was killed. Error 1317.
@@ -99,16 +100,17 @@ pub enum ReadMode {
     /// Like `GapLock`, but fails immediately with [`StoreError::LockTimeout`] if the range has an uncommitted
     /// insert.
     GapLockNoWait,
-    /// Like `Latest`, for rows of which some will then be locked with `LockIfUnchanged`.
+    /// Reads like `Latest`, without locking. The statement later locks the rows that it needs with
+    /// `LockIfUnchanged`.
     Optimistic,
     /// For single keys: like `Update`, but fails if the key has changed since the statement's first
     /// `Optimistic` read.
     LockIfUnchanged,
-    /// Takes a shared lock (`LOCK IN SHARE MODE`) and reads the latest committed version. The key becomes a
-    /// read check of the transaction.
+    /// Takes a shared lock (`LOCK IN SHARE MODE`) and reads the latest committed version. The commit fails if
+    /// that version is no longer current.
     Share,
-    /// Takes an exclusive lock (`FOR UPDATE`, UPDATE, DELETE) and reads the latest committed version. The key
-    /// becomes a read check unless the transaction later writes it.
+    /// Takes an exclusive lock (`FOR UPDATE`, UPDATE, DELETE) and reads the latest committed version. Even if
+    /// the transaction does not write the key, the commit fails if that version is no longer current.
     Update,
 }
 
@@ -144,10 +146,12 @@ pub enum Isolation {
 /// Which commits a snapshot must include.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Freshness {
-    /// Everything applied on this instance (`INSTANCE_RAW`, replicas).
+    /// Every commit that this instance has applied. Used by replicas and by the consistency level
+    /// `INSTANCE_RAW` (read-after-write on one instance).
     #[default]
     Local,
-    /// Everything acknowledged by any instance (`REGIONAL_RAW`, `aurora_replica_read_consistency=GLOBAL`).
+    /// Every commit that any instance has acknowledged. Used by the consistency level `REGIONAL_RAW`
+    /// (read-after-write across the cluster) and by `aurora_replica_read_consistency=GLOBAL`.
     Global,
 }
 
@@ -155,9 +159,10 @@ pub enum Freshness {
 #[derive(Clone, Debug, Default)]
 pub struct TxnOptions {
     pub isolation: Isolation,
-    /// The level that the session requested, reported in lock diagnostics. `isolation` implements it.
+    /// The isolation level that the session requested, reported in lock diagnostics. The level actually used
+    /// is `isolation`.
     pub requested_isolation: IsolationLevel,
-    /// Applies to both snapshots and reads of the latest version.
+    /// Which commits the transaction's reads must see, both in snapshots and in reads of the latest version.
     pub freshness: Freshness,
     /// `innodb_snapshot_isolation`: locking or writing a row that changed after the snapshot is a conflict.
     pub snapshot_isolation: bool,
@@ -178,11 +183,11 @@ pub struct TxnOptions {
 /// A transaction that holds or is waiting for a lock.
 #[derive(Clone, Debug, Default)]
 pub struct OpenTransaction {
-    /// Unique within this instance.
+    /// The transaction's ID, unique within this instance.
     pub id: u64,
-    /// See [`TxnOptions::connection`].
+    /// The connection ID of the session that runs the transaction.
     pub connection: u64,
-    /// See [`TxnOptions::requested_isolation`].
+    /// The isolation level that the session requested.
     pub isolation: IsolationLevel,
     /// Time since the transaction took its first lock.
     pub age: Duration,
@@ -240,14 +245,15 @@ pub trait RowStore: Send + Sync + 'static {
     }
     /// Returns whether this instance may write (the inverse of `@@innodb_read_only`).
     fn is_writable(&self) -> bool;
-    /// The schema change barrier (`docs/rfcs/0015-schema-changes.md`). Blocks until this instance has applied
-    /// every transaction that other writers have committed so far, including those not yet acknowledged. A
-    /// single writer applies its commits in order and never has to wait.
+    /// Blocks until this instance has applied every transaction that other writers have committed so far,
+    /// including those not yet acknowledged. Schema changes use this as a barrier
+    /// (`docs/rfcs/0015-schema-changes.md`). A single writer applies its commits in order and never has to
+    /// wait.
     ///
     /// # Errors
     ///
     /// [`StoreError::Unavailable`], [`StoreError::Killed`].
-    fn barrier(&self, _killed: &AtomicBool) -> Result<(), StoreError> {
+    fn wait_for_other_writers(&self, _killed: &AtomicBool) -> Result<(), StoreError> {
         Ok(())
     }
     /// Reserves `count` consecutive AUTO_INCREMENT values for a table and returns the first. Values are
@@ -269,7 +275,8 @@ pub trait RowStore: Send + Sync + 'static {
     ///
     /// [`auto_increment_resets`]: crate::catalog::TableDef::auto_increment_resets
     fn reset_auto_increment_if_altered(&self, table: u32, reset_count: Option<u64>);
-    /// Returns unused reserved values to the counter, if no later values have been reserved.
+    /// Gives unused reserved AUTO_INCREMENT values back to the table's counter, if no later values have been
+    /// reserved.
     fn release_auto_increment(&self, table: u32, first: u64, count: u64);
     /// Returns the largest AUTO_INCREMENT value allocated or seen for a table, or `None` if none was
     /// requested.
@@ -309,12 +316,13 @@ pub trait StoreTxn: Send {
     ///
     /// # Errors
     ///
-    /// [`StoreError::Conflict`] if a remote commit has doomed the transaction, which is then rolled back.
+    /// [`StoreError::Conflict`] if another instance has committed a change to the transaction's rows. The
+    /// transaction is then rolled back.
     fn begin_statement(&mut self) -> Result<(), StoreError>;
-    /// Lets the current statement treat this instance's state as up to date. This is safe if the statement
-    /// only writes based on what it reads, because the vote rejects writes based on stale versions. A
-    /// conflict or duplicate key may then be spurious, and is real only if the statement also fails without
-    /// this option.
+    /// Lets the current statement read this instance's data without first catching up with other writers.
+    /// This is safe if the statement uses its reads only to compute its writes, because the storage nodes
+    /// reject a commit that is based on stale row versions. A conflict or duplicate-key error may then be
+    /// spurious; it is real only if the statement also fails without this option.
     fn allow_stale_reads(&mut self) {}
     /// Makes the statement's reads of the latest version include every commit acknowledged by other writers,
     /// regardless of [`Freshness`] and [`StoreTxn::allow_stale_reads`].
@@ -351,7 +359,7 @@ pub trait StoreTxn: Send {
     /// [`StoreError::TooLarge`], [`StoreError::OutOfMemory`].
     fn put(&mut self, key: Key, value: Bytes) -> Result<(), StoreError>;
     /// Like [`StoreTxn::put`], for an index entry whose key contains its row's key. If the row has never
-    /// existed, neither has the entry, so no read is needed.
+    /// existed, neither has the entry, so the entry's previous version need not be read.
     fn put_index_entry(&mut self, key: Key, row: Key) -> Result<(), StoreError> {
         self.put(key, row)
     }
@@ -361,14 +369,16 @@ pub trait StoreTxn: Send {
     /// version, if it has not read the key). Takes a shared local lock. Writes use this on their tables'
     /// catalog rows to conflict with concurrent DDL.
     fn add_read_check(&mut self, key: &Key) -> Result<(), StoreError>;
-    /// Seals a parent row that the transaction has deleted or re-keyed, before it searches for referencing
-    /// rows. The commit then fails if another instance committed a [`StoreTxn::add_read_check`] on the row
-    /// that was not yet visible. With a single writer, local locks are sufficient.
+    /// Protects the deletion or key change of a foreign key's parent row against concurrent child rows. Call
+    /// it before searching for referencing rows. The commit then fails if a transaction on another instance,
+    /// not yet visible here, has committed with a [`StoreTxn::add_read_check`] on the parent row. With a
+    /// single writer, local locks are sufficient.
     fn seal(&mut self, _key: &Key) -> Result<(), StoreError> {
         Ok(())
     }
-    /// Makes the exclusive lock on a row exclude other instances too: if the transaction writes anything, it also writes
-    /// this row, unchanged, so that only one of two such transactions commits.
+    /// Extends an exclusive row lock, which is local to this instance, to other instances. If the transaction
+    /// writes anything, it also rewrites this row unchanged, so that only one of two concurrent transactions
+    /// that locked the row can commit.
     fn intend_write(&mut self, _key: &Key) {}
     /// Returns a savepoint at the transaction's current state.
     fn savepoint(&self) -> Savepoint;

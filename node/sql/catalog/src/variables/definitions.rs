@@ -47,9 +47,11 @@ pub(super) enum VariableScopes {
 pub(super) enum AssignmentEffect {
     /// The value takes effect.
     Applied,
-    /// A cluster parameter takes effect when the instance starts; SET fails with error 1238.
+    /// The variable can be set only as a cluster parameter, which takes effect when the instance starts. SET
+    /// fails with error 1238.
     AtStartup,
-    /// Every value is honoured, because it only allows the server to skip work.
+    /// The variable only permits the server to skip work, so any value is accepted and none changes the
+    /// server's behaviour.
     PermissionOnly,
     /// The value is stored and shown, with a warning that it has no effect.
     StoredOnly,
@@ -75,8 +77,9 @@ pub(super) struct VariableDef {
 }
 
 impl VariableDef {
-    /// Calls `f` with this definition, or with its target if it is an alias.
-    pub(super) fn with_target<T>(&'static self, f: impl FnOnce(&'static Self) -> T) -> T {
+    /// Calls `f` with this variable's definition or, if this is an alias, with the definition of the aliased
+    /// variable.
+    pub(super) fn with_alias_resolved<T>(&'static self, f: impl FnOnce(&'static Self) -> T) -> T {
         f(self.alias_of.and_then(|alias_of| definition(alias_of).ok()).unwrap_or(self))
     }
 }
@@ -257,7 +260,8 @@ pub(super) fn validate_value(variable: &VariableDef, value: &Value) -> SqlResult
     }
 }
 
-/// Applies a flag assignment to the previous value. A bare `default` resets all flags.
+/// Applies an assignment such as `name=on,other=off` to the previous value of a flag list variable. A bare
+/// `default` resets all flags.
 pub(super) fn apply_flags(variable: &VariableDef, before: &str, given: &str) -> SqlResult<Value> {
     let mut all: Vec<(&str, &str)> = before.split(',').filter_map(|flag| flag.split_once('=')).collect();
     let default =

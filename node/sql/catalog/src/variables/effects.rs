@@ -1,4 +1,5 @@
-//! Decides whether an assigned value takes effect. SET and cluster parameters follow the same rules.
+//! Decides whether a value assigned to a system variable takes effect. SET statements and cluster parameters
+//! follow the same rules.
 
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
@@ -38,15 +39,15 @@ pub(super) struct IneffectiveSetting {
 }
 
 impl IneffectiveSetting {
-    /// The variable keeps its `effective` value.
+    /// Describes an assignment that is ignored, so that the variable keeps its `effective` value.
     fn reverted(variable: &VariableDef, reason: &str, effective: Value) -> Self {
         let (name, shown) = (variable.name, display_value(variable, &effective));
         let message = format!("Setting '{name}' has no effect: {reason}. The value in force is '{shown}'");
         Self { stored: effective, message, refusal: None }
     }
 
-    /// The variable stores `value` anyway, because no other value is in effect and tools read back what they
-    /// set.
+    /// Describes an assignment that has no effect but is stored anyway, because no other value is in effect
+    /// and tools read back what they set.
     fn stored(variable: &VariableDef, reason: &str, value: &Value) -> Self {
         let message = format!("Setting '{}' has no effect: {reason}", variable.name);
         Self { stored: value.clone(), message, refusal: None }
@@ -58,7 +59,8 @@ impl IneffectiveSetting {
 }
 
 impl GlobalVariables {
-    /// Returns `None` if `value` takes effect. It must already have passed [`validate_value`].
+    /// Returns why assigning `value` to the variable has no effect, or `None` if it takes effect. The value
+    /// must already have passed [`validate_value`].
     pub(super) fn check_effect(
         &self,
         variable: &VariableDef,
@@ -137,7 +139,8 @@ impl GlobalVariables {
             VariableScopes::Session if value != default => {
                 Some(IneffectiveSetting::reverted(variable, "only a session can set it", default))
             }
-            // The value depends on the instance's role, which changes at failover.
+            // Such a variable reports the instance's role, which changes at failover, so a parameter cannot
+            // override it.
             _ if variable.effect == AssignmentEffect::InstanceState => (value != default).then(|| {
                 IneffectiveSetting::stored(variable, "it reports the state of the instance", &value)
             }),
@@ -155,7 +158,7 @@ impl GlobalVariables {
             }
         };
         if variable.effect != AssignmentEffect::InstanceState {
-            self.put_with_linked(variable.name, value);
+            self.put_with_linked_variable(variable.name, value);
         }
         Ok(())
     }

@@ -31,7 +31,8 @@ pub(super) struct ProgramScope {
 }
 
 impl SessionVariables {
-    /// Opens the scope of a stored program that was created with this `sql_mode`.
+    /// Starts a stored program's variable scope, whose variables are restored when the program ends.
+    /// `sql_mode` is the mode that the program was created with.
     pub fn enter_program(&mut self, sql_mode: SqlMode) {
         self.program_scopes
             .push(ProgramScope { scoped_variables: PROGRAM_SCOPED_VARIABLES, saved: Vec::new() });
@@ -41,7 +42,7 @@ impl SessionVariables {
             self.refresh_cached_values();
         }
     }
-    /// Opens the scope of a function call or trigger, before its program is entered.
+    /// Starts the variable scope of a stored function call or trigger. Called before `enter_program`.
     pub fn enter_function(&mut self) {
         self.program_scopes
             .push(ProgramScope { scoped_variables: FUNCTION_SCOPED_VARIABLES, saved: Vec::new() });
@@ -62,7 +63,8 @@ impl SessionVariables {
         self.plan_generation += 1;
         self.refresh_cached_values();
     }
-    /// Saves a variable's value before it is set, if an open scope must restore it.
+    /// Saves a session variable's value before it is set, if it must be restored when a running stored
+    /// program ends.
     pub(super) fn save_if_scoped(&mut self, name: &'static str) {
         if let Some(scope) =
             self.program_scopes.iter_mut().rev().find(|scope| scope.scoped_variables.contains(&name))

@@ -126,7 +126,9 @@ fn ineffective_values_are_reported_by_set_and_parameters() {
     let globals = started_with(false, &[]);
     let mut session = SessionVariables::new(&globals);
     let mut checked = 0;
-    for variable in definitions::all().iter().filter(|it| it.with_target(|meant| meant.name == it.name)) {
+    for variable in
+        definitions::all().iter().filter(|it| it.with_alias_resolved(|meant| meant.name == it.name))
+    {
         let (name, effect) = (variable.name, variable.effect);
         if matches!(
             effect,
@@ -203,7 +205,8 @@ fn multi_master_refuses_auto_increment_and_serializable_changes() {
 
 #[test]
 fn instance_raw_consistency_reads_locally() {
-    let freshness = |parameters| SessionVariables::new(&started_with(true, parameters)).consistency(false);
+    let freshness =
+        |parameters| SessionVariables::new(&started_with(true, parameters)).required_read_freshness(false);
     assert_eq!(freshness(&[]), Freshness::Global);
     assert_eq!(freshness(&[("aurora_mm_session_consistency_level", "INSTANCE_RAW")]), Freshness::Local);
 }

@@ -26,7 +26,7 @@ pub(crate) fn canonical_view_text(
     query: &Query,
     columns: &[ColumnMeta],
 ) -> Option<String> {
-    // The canonical text uses backslash escapes in strings.
+    // The canonical text uses backslash escapes in strings, so it cannot be used under NO_BACKSLASH_ESCAPES.
     if binder.ctx.session.variables.no_backslash_escapes() {
         return None;
     }
@@ -38,7 +38,7 @@ pub(crate) fn canonical_view_text(
     parse(&text, mode).is_ok().then_some(text)
 }
 
-/// Renames view columns that are named after their expression text, if that name is invalid or a duplicate.
+/// Renames each view column whose default name (the text of its expression) is invalid or a duplicate.
 /// Returns whether any column was renamed.
 pub(crate) fn make_column_names_unique(columns: &mut [ColumnMeta], query: &Query) -> bool {
     let items = first_select_list(&query.body);
@@ -175,7 +175,8 @@ fn qualified_column_name(table: &ScopeTable, column: &str) -> String {
     format!("{database}{}.{}", quote_identifier(&table.alias), quote_identifier(column))
 }
 
-/// Prints strings without an introducer, because a view stores the character set that it was created with.
+/// Prints string literals without a character set introducer such as `_utf8mb4`, because a view stores the
+/// character set that it was created with.
 impl ExprPrinter for ViewPrinter<'_, '_> {
     /// Prints a column qualified with its table.
     fn print_column(&self, qualifier: &[String], name: &str) -> Option<String> {
@@ -239,7 +240,8 @@ impl ViewPrinter<'_, '_> {
     }
 
     fn print_call(&mut self, call: &FunctionCall) -> Option<String> {
-        // The parser gives a quoted, unqualified function name an empty database.
+        // The parser represents a quoted function name without a database qualifier by an empty database
+        // name.
         let named = call.database.as_ref().filter(|database| !database.is_empty());
         let database = named.or(self.binder.ctx.session.database.as_ref());
         let calls_builtin = call.database.is_none() && is_builtin(&call.name);
@@ -368,8 +370,8 @@ impl ViewPrinter<'_, '_> {
         ))
     }
 
-    /// Prints ORDER BY or GROUP BY terms. Positions are replaced by their select items, and literals, which
-    /// have no effect, by `''`.
+    /// Prints ORDER BY or GROUP BY terms. A column position (`ORDER BY 2`) is printed as the select item that
+    /// it refers to. A literal has no effect and is printed as `''`.
     fn print_order_terms(&mut self, items: &[OrderItem], list: &[PrintedItem]) -> Option<String> {
         try_join(items, ",", |item| {
             let position = match item.expr.kind {
@@ -514,8 +516,8 @@ impl ViewPrinter<'_, '_> {
         Some(if names.len() == 1 { pairs } else { format!("({pairs})") })
     }
 
-    /// Prints the condition that joins two ranges of tables. The inner option is `None` if there is no
-    /// condition, which can also happen with NATURAL.
+    /// Prints the join condition between two consecutive groups of tables. The inner option is `None` if the
+    /// join has no condition, as for a NATURAL join without common columns.
     fn print_join_condition(
         &mut self,
         condition: &JoinCondition,

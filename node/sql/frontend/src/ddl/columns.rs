@@ -15,8 +15,8 @@ use node_sql_types::types::{ColumnMeta, ColumnType, LobKind, Value, flags, forma
 
 use crate::binder::Binder;
 
-/// Applies the column list of a derived table or common table expression. Without a list, checks that the
-/// names are unique.
+/// Renames the result columns of a derived table or common table expression according to its column list.
+/// Without a list, checks that the result column names are unique.
 pub(crate) fn apply_column_names(
     mut columns: Vec<ColumnMeta>,
     names: &[String],
@@ -175,7 +175,7 @@ impl Binder<'_> {
             Value::Int(0) if column.ty == ColumnType::Year => "0000".to_owned(),
             Value::Bytes(_) | Value::Null => text.clone(),
             value if column.ty.collation().is_none() => format_default_value(&value, &column.ty),
-            // The conversion has removed excess spaces and sorted SET members.
+            // Store the converted string, in which excess spaces are removed and SET members are sorted.
             Value::Text(normalized) => normalized,
             _ => text.clone(),
         })))
@@ -195,7 +195,8 @@ impl Binder<'_> {
             table => self.ctx.catalog.table(&meta.database, table)?,
         };
         let origin = table.as_ref().and_then(|table| Some(&table.columns[table.column(&meta.org_name)?]));
-        // AUTO_INCREMENT is not inherited, so such a column gets the same default as an expression.
+        // A column copied from an AUTO_INCREMENT column loses that attribute, so it gets the same default as
+        // a column built from an expression.
         if let Some(origin) = origin.filter(|origin| !origin.auto_increment) {
             let absent = nullable.then_some(ColumnDefault::Null);
             let (default, comment) = (origin.default.clone().or(absent), origin.comment.clone());

@@ -1,5 +1,5 @@
-//! Validates a table definition as a whole. Like MySQL, it reports errors when the table is created, not on
-//! the first insert.
+//! Validates a table definition as a whole. As in MySQL, errors are reported when the table is created, not
+//! on the first insert.
 
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ impl ExpressionOwner<'_> {
             Self::Generated(column) => {
                 SqlError::generated_column_named_function_is_not_allowed(column, function)
             }
-            // A default may be non-deterministic.
+            // A column's DEFAULT expression may call non-deterministic functions.
             Self::Default(_) => return Ok(()),
             Self::Check(check) => SqlError::check_constraint_named_function_is_not_allowed(check, function),
         })
@@ -89,7 +89,7 @@ pub fn check_table_definition(table: &TableDef, ctx: &TranslateContext<'_>) -> S
                 position,
                 &ExpressionOwner::Generated(&column.name),
             )?;
-            check_self_contained(
+            reject_tables_and_stored_calls(
                 &generated.expression,
                 &table,
                 ctx,
@@ -98,7 +98,7 @@ pub fn check_table_definition(table: &TableDef, ctx: &TranslateContext<'_>) -> S
         }
         if let Some(ColumnDefault::Expression(expression)) = &column.default {
             check_depends_only_on_row(expression, &table, position, &ExpressionOwner::Default(&column.name))?;
-            check_self_contained(expression, &table, ctx, &ExpressionOwner::Default(&column.name))?;
+            reject_tables_and_stored_calls(expression, &table, ctx, &ExpressionOwner::Default(&column.name))?;
         }
     }
     for CheckConstraint { name, expression, .. } in &table.checks {
@@ -106,14 +106,14 @@ pub fn check_table_definition(table: &TableDef, ctx: &TranslateContext<'_>) -> S
         if !is_boolean_expr(&parse_expression_text(expression)?) {
             return Err(SqlError::non_boolean_expr_for_check_constraint(name));
         }
-        check_self_contained(expression, &table, ctx, &ExpressionOwner::Check(name))?;
+        reject_tables_and_stored_calls(expression, &table, ctx, &ExpressionOwner::Check(name))?;
     }
     Ok(())
 }
 
 /// Rejects an expression that reads a table or calls a stored function, because it would run with the
 /// privileges of each user who writes a row.
-fn check_self_contained(
+fn reject_tables_and_stored_calls(
     text: &str,
     table: &Arc<TableDef>,
     ctx: &TranslateContext<'_>,
@@ -158,8 +158,9 @@ fn check_size_limits(table: &TableDef) -> SqlResult<()> {
     Ok(())
 }
 
-/// Rejects an expression that is not a deterministic function of the row: subqueries, aggregates, variables,
-/// columns of other tables, and columns that are not yet computed when the column at `position` is.
+/// Rejects an expression that is not a deterministic function of the row. It must not use subqueries,
+/// aggregates, variables, columns of other tables, or columns that are computed after the column at
+/// `position`.
 fn check_depends_only_on_row(
     expression: &str,
     table: &TableDef,
@@ -186,8 +187,8 @@ fn check_depends_only_on_row(
     })
 }
 
-/// Checks that a referenced column already has its value. Columns are computed in order, and before the
-/// AUTO_INCREMENT value is generated.
+/// Checks that a column used by a generated column or default expression is computed before that expression.
+/// Columns are computed in order, and the AUTO_INCREMENT value is generated last.
 fn check_column_available(read: &ColumnDef, is_before: bool, owner: &ExpressionOwner<'_>) -> SqlResult<()> {
     let computed = read.generated.is_some();
     match owner {

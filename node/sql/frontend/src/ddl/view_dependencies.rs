@@ -63,7 +63,7 @@ impl<'a> DependencyCollector<'a> {
     }
 
     fn visit_body(&mut self, body: &'a QueryBody) {
-        stack_guard::with_stack(|| match body {
+        stack_guard::with_stack_growth(|| match body {
             QueryBody::Select(select) => self.visit_select(select),
             QueryBody::Set { left, right, .. } => {
                 [left, right].into_iter().for_each(|side| self.visit_body(side))
@@ -101,7 +101,7 @@ impl<'a> DependencyCollector<'a> {
     }
 
     fn visit_expr(&mut self, expr: &'a Expr) {
-        for part in stack_guard::with_stack(|| expr.subexpressions()) {
+        for part in stack_guard::with_stack_growth(|| expr.subexpressions()) {
             part.subquery().into_iter().for_each(|query| self.visit_query(query));
             match &part.kind {
                 ExprKind::Function(call) => self.visit_call(call),

@@ -16,8 +16,9 @@ pub(crate) fn invalid_view_error(view: &TableDef) -> SqlError {
     SqlError::view_invalid(format!("{}.{}", view.database, view.name), reason)
 }
 
-/// Returns a view's columns based on the current table definitions. Returns `None` if the stored columns
-/// apply: the table is not a user-defined view, or its query fails for another reason.
+/// Returns a view's columns based on the current table definitions. Returns `None` if the columns stored in
+/// the catalog should be used instead: the table is not a user-defined view, or its query fails with an error
+/// other than a missing object.
 ///
 /// # Errors
 ///

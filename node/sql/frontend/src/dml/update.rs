@@ -77,7 +77,7 @@ impl Binder<'_> {
             target.assignments.retain(|(assigned, _)| *assigned != ordinal);
             target.assignments.push((ordinal, list.len()));
             if in_place_table == Some(destination.table) {
-                // Later assignments see the new value.
+                // Later assignments in the same UPDATE see the column's new value.
                 let column = &mut self.scope_mut().tables[destination.table].columns[destination.column];
                 column.sql = new_value.as_stored_in_column(&defined.ty);
                 column.source = ColumnOrigin::Computed;
@@ -120,8 +120,8 @@ impl Binder<'_> {
         assignments.iter().map(resolve_destination).collect()
     }
 
-    /// Rejects a non-updatable view as the only table of a statement. A view with an outer join may still be
-    /// modified in a multi-table statement.
+    /// Rejects a single-table UPDATE or DELETE on a view that is not updatable. A view with an outer join may
+    /// still be modified in a multi-table statement.
     pub(super) fn check_view_is_updatable(&self, tables: &TableRef, statement: &str) -> SqlResult<()> {
         let TableRef::Table { name, alias, .. } = tables else { return Ok(()) };
         // A common table expression has no database, and needs no privilege.
@@ -136,8 +136,8 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// Fails with 1393 if more than one base table of a view is modified. `changed` holds sorted pairs of
-    /// scope index and base index.
+    /// Fails with error 1393 if the statement modifies more than one base table of a view. `changed` lists
+    /// the modified tables, sorted, as (index in the scope, index among the view's base tables).
     fn check_one_base_table_per_view(&self, changed: &[(usize, usize)]) -> SqlResult<()> {
         let twice = changed.windows(2).find(|pair| pair[0].0 == pair[1].0);
         match twice.and_then(|pair| self.scope().tables[pair[0].0].view.as_ref()) {

@@ -48,15 +48,16 @@ fn wrap_in_subquery(value: TypedExpr, from: &'static str) -> TypedExpr {
     TypedExpr { node: TypedNode::Subquery { sql, reads_tables: !from.is_empty() }, ..value }
 }
 
-/// Returns an argument as MySQL reads it back from a temporary table: rounded to its display scale for a
-/// window function (`over`), and as a plain string if it is the result of a conditional expression.
-fn as_materialized(value: TypedExpr, over: bool) -> TypedExpr {
+/// Converts a function argument to the value that MySQL would read back from a temporary table. For a window
+/// function (`over`), a decimal is rounded to its display scale. The result of a conditional expression
+/// becomes a plain string.
+fn as_read_from_temp_table(value: TypedExpr, over: bool) -> TypedExpr {
     let digits = if over { DecimalScale::Declared } else { value.digits };
     let sql = if over { value.sql() } else { value.unrounded().sql() };
     let sql = match &value.node {
         _ if value.constant => return value,
         TypedNode::Conditional(_) | TypedNode::StringWithNumber(..) | TypedNode::TemporalString { .. } => {
-            let as_text = value.has_separate_number() && type_class(&value.ty) == TypeClass::Text;
+            let as_text = value.has_separate_numeric_form() && type_class(&value.ty) == TypeClass::Text;
             if as_text { sql!("my_text({})", sql) } else { sql }
         }
         _ if digits == value.digits => return value,
@@ -84,7 +85,8 @@ impl Binder<'_> {
         let named = self.referenced_scopes & (u64::MAX >> (63 - here.min(63)));
         let owner_scope =
             if call.over.is_some() { here } else { named.checked_ilog2().map_or(here, |at| at as usize) };
-        // If that query does not allow aggregates here, it belongs to the next inner query that does.
+        // If the query that owns the aggregate is in a clause that allows no aggregates, such as WHERE, the
+        // aggregate belongs to the next inner query that allows one.
         let allows_aggregates =
             |scope: &Scope| scope.targets.is_empty() && !matches!(scope.clause, "where clause" | "on clause");
         let is_allowed_at = |at: &usize| self.scopes.get(*at).is_none_or(allows_aggregates);
@@ -112,7 +114,8 @@ impl Binder<'_> {
         self.in_aggregate = outer;
         self.referenced_scopes |= referenced_scopes;
         if outer && at < here {
-            // The enclosing aggregate sees this one as a value from a more deeply nested query.
+            // This aggregate is nested in another. Tell the enclosing aggregate that it uses a value of the
+            // query just inside the one that owns this aggregate.
             self.referenced_scopes = referenced_scopes | 1 << (at + 1).min(63);
         }
         let Some(scope) = self.scopes.get_mut(at) else { return Ok(value) };
@@ -124,8 +127,8 @@ impl Binder<'_> {
         }
         scope.column_uses.truncate(use_counts[at]);
         scope.has_aggregates |= call.name != "any_value";
-        // Inside a subquery, SQLite accepts an outer query's aggregate even in clauses that allow no
-        // aggregates.
+        // Wrap an outer query's aggregate in a subquery, because SQLite then accepts it even in clauses that
+        // allow no aggregates.
         Ok(if at < here { wrap_in_subquery(value, "") } else { value })
     }
 
@@ -200,12 +203,12 @@ impl Binder<'_> {
             }
         }
         if over.is_some() || call.distinct {
-            // MySQL materializes the rows first, which rounds decimals to their display scale and turns
-            // conditional results into plain strings.
-            args = args.into_iter().map(|arg| as_materialized(arg, over.is_some())).collect();
+            // MySQL first writes the rows to a temporary table, which rounds decimals to their display scale
+            // and turns the results of IF and CASE into plain strings.
+            args = args.into_iter().map(|arg| as_read_from_temp_table(arg, over.is_some())).collect();
         }
         if function_kind == MultiRowFunction::Window {
-            self.check_window_row_count(call, &args)?;
+            self.check_window_count_argument(call, &args)?;
             return Ok(self.bind_window_function(call, &args, &over.unwrap_or_default()));
         }
         if args.is_empty() {
@@ -312,7 +315,7 @@ impl Binder<'_> {
             let suffix = if call.distinct { collate_suffix(only) } else { Sql::default() };
             return sql!("{}{}", only.sql(), suffix);
         }
-        // Several arguments are combined into one key, which is NULL if any of them is.
+        // COUNT with several arguments combines them into one key, which is NULL if any argument is NULL.
         let part = |arg: &TypedExpr| sql!("{},'{}'", arg.sql(), arg.ty.sqlite_collation());
         sql!("distinct_key({})", Sql::join(args.iter().map(part), ","))
     }
@@ -346,7 +349,8 @@ impl Binder<'_> {
         }
         let result = (u32::from(scale) + u32::from(more)).min(30);
         let ty = decimal(u32::from(precision) + u32::from(more), result);
-        // SQLite allows only one argument with DISTINCT, so the scale is passed to the enclosing function.
+        // SQLite allows a DISTINCT aggregate only one argument, so the result's scale is passed to the
+        // enclosing `dec_average` call instead.
         let digits = quotient_scale(scale, 0, more);
         TypedExpr::new(sql!("dec_average(my_average({}){},{})", operand, over, digits), ty)
             .with_extended_scale()
@@ -365,7 +369,8 @@ impl Binder<'_> {
         };
         let args: Vec<TypedExpr> = args.iter().map(in_bytes).collect();
         let (value, collation) = match args.as_slice() {
-            // A non-constant value is materialized first, with the scale of its type.
+            // MySQL first writes a non-constant IF or CASE result to a temporary table, so it gets the scale
+            // of its type instead of that of the selected branch.
             [only] if !only.constant && only.branch_scale_sql().is_some() => {
                 (only.sql(), only.ty.sqlite_collation())
             }
@@ -395,7 +400,7 @@ impl Binder<'_> {
         }
         let order = match terms.is_empty() {
             true => Sql::default(),
-            // Rows with equal sort keys are output in reverse order.
+            // GROUP_CONCAT outputs rows with equal sort keys in reverse input order.
             false => sql!(" ORDER BY {},next_number() DESC", self.bind_order_terms(&terms)?),
         };
         let sql = sql!("my_group_concat({},{},'{}'{})", value, separator, distinct, order);
@@ -419,7 +424,7 @@ impl Binder<'_> {
 
     /// Checks that the row count or offset of NTILE, LAG, LEAD or NTH_VALUE is known before execution and is
     /// in range.
-    fn check_window_row_count(&self, call: &FunctionCall, args: &[TypedExpr]) -> SqlResult<()> {
+    fn check_window_count_argument(&self, call: &FunctionCall, args: &[TypedExpr]) -> SqlResult<()> {
         let (counted, least) = match call.name.as_str() {
             "ntile" => (0, 1),
             "lag" | "lead" => (1, 0),

@@ -34,15 +34,16 @@ impl TypedExpr {
         if *ty == ColumnType::Year && type_class(&self.ty).is_temporal() {
             return Self::new(sql!("my_year({})", self.as_datetime()), ty.clone());
         }
-        // A cast to an integer parses the string form of a conditional expression.
+        // When a conditional expression with a string result is cast to an integer, MySQL parses the string
+        // instead of using the selected branch's numeric value.
         let is_text = matches!(type_class(&self.ty), TypeClass::Text | TypeClass::Blob);
-        let read = (self.has_separate_number() || self.has_separate_temporal())
+        let read = (self.has_separate_numeric_form() || self.has_separate_temporal_form())
             && is_text
             && ty.storage_class() == StorageClass::Integer;
         if numeric && self.has_special_numeric_value() && !read {
             return self.as_number().cast(ty);
         }
-        // A cast string has implicit coercibility, like a column.
+        // The string that CAST returns has implicit collation coercibility, like a column.
         let mut result = Self::new(self.cast_sql(ty), ty.clone()).with_coercibility(Coercibility::Implicit);
         result.nullable = self.nullable;
         result
@@ -52,7 +53,7 @@ impl TypedExpr {
         let from = type_class(&self.ty);
         let is_typed = !self.is_parameter();
         let sql = match ty.storage_class() {
-            _ if (from == TypeClass::Time || self.has_separate_temporal())
+            _ if (from == TypeClass::Time || self.has_separate_temporal_form())
                 && type_class(ty) != TypeClass::Time
                 && type_class(ty).is_temporal() =>
             {
@@ -76,7 +77,7 @@ impl TypedExpr {
             }
             ColumnType::Float { .. } => sql!("to_float({})", self.as_real()),
             ColumnType::Double { .. } => self.as_real(),
-            // The whole integer part of the number is read as a date.
+            // When a number is cast to a date, all digits of its integer part are parsed as the date.
             ColumnType::Date | ColumnType::DateTime(_)
                 if matches!(from, TypeClass::Decimal | TypeClass::Double) =>
             {
@@ -204,7 +205,8 @@ impl Binder<'_> {
         let collation = collation_by_name(name)?;
         let mut value = self.bind_expr(inner)?;
         let own = match type_class(&value.ty) {
-            // System constants have a different character set in MySQL, so skip the check for them.
+            // System constants such as USER() have a different character set in MySQL, so do not check that
+            // the collation matches their character set.
             TypeClass::Text if value.coercibility == Coercibility::Sysconst || value.is_parameter() => None,
             TypeClass::Text => value.collation(),
             TypeClass::Blob | TypeClass::Null => Some(Collation::binary()),

@@ -52,7 +52,7 @@ impl TypedExpr {
 
     /// Returns the SQL of the value as displayed, except that a decimal IF or CASE keeps the scale of the
     /// selected branch.
-    pub(crate) fn with_natural_scale(&self) -> Sql {
+    pub(crate) fn sql_with_branch_scale(&self) -> Sql {
         self.branch_scale_sql().unwrap_or_else(|| self.sql())
     }
 
@@ -64,7 +64,7 @@ impl TypedExpr {
     /// Returns the SQL of the value as a string argument. FLOAT needs formatting, because SQLite holds it as
     /// a double with spurious digits.
     pub(crate) fn as_string(&self) -> Sql {
-        let sql = self.with_natural_scale();
+        let sql = self.sql_with_branch_scale();
         if self.ty.is_zerofill() && !matches!(self.ty, ColumnType::Int { .. }) {
             let plain = match &self.ty {
                 ColumnType::Float { digits: None, .. } => sql!("float_text({})", sql),
@@ -103,8 +103,9 @@ impl TypedExpr {
         Self { nullable: self.nullable, ..Self::new(sql, ColumnType::VarBinary(bits.into())) }
     }
 
-    /// Returns whether the expression carries a numeric value separately from its string form.
-    pub(crate) fn has_separate_number(&self) -> bool {
+    /// Returns whether the expression has a numeric value of its own, which numeric contexts use instead of
+    /// parsing its string form.
+    pub(crate) fn has_separate_numeric_form(&self) -> bool {
         match &self.node {
             TypedNode::Conditional(choice) => choice.has_numeric_value(),
             TypedNode::StringWithNumber(..) | TypedNode::TemporalString { .. } => true,
@@ -117,7 +118,7 @@ impl TypedExpr {
     pub(crate) fn has_special_numeric_value(&self) -> bool {
         type_class(&self.ty).is_temporal()
             || is_enum_or_set(&self.ty)
-            || self.has_separate_number()
+            || self.has_separate_numeric_form()
             || self.is_bytes_literal()
     }
 
@@ -126,8 +127,8 @@ impl TypedExpr {
         self.as_number_with("my_num")
     }
 
-    /// Converts the value to a number for comparison with an integer. Long IDs keep digits that a double
-    /// would lose.
+    /// Converts the value to a number for comparison with an integer. A long string of digits, such as an ID,
+    /// keeps the precision that a double would lose.
     pub(crate) fn as_exact_number(&self) -> Self {
         self.as_number_with("whole_num")
     }
@@ -216,7 +217,8 @@ impl TypedExpr {
             return self.as_number().as_bits();
         }
         match (type_class(&self.ty), self.as_conditional()) {
-            // Convert each branch separately, because the selected one may exceed the signed range.
+            // Convert each branch of a conditional expression separately, because the selected branch may
+            // exceed the range of a signed integer.
             (TypeClass::Decimal, Some(choice)) => choice.as_bits(),
             (TypeClass::Int, _) if !self.ty.can_exceed_i64() && !self.is_parameter() => self.sql(),
             (TypeClass::Decimal, None) => sql!("cast_int({})", self.sql()),
@@ -224,25 +226,26 @@ impl TypedExpr {
         }
     }
 
-    /// Adds a BIGINT range check to a computed double. Only stored values, literals and parameters are
-    /// clamped to the nearest integer.
+    /// Wraps a computed DOUBLE in a check that fails if it is outside the BIGINT range. Columns, literals and
+    /// parameters are not checked, because they are clamped to that range instead.
     pub(crate) fn check_bigint_range(&self, sql: Sql) -> Sql {
         let computed = !self.is_table_column() && !self.is_literal() && !self.is_parameter();
         if computed && type_class(&self.ty) == TypeClass::Double { sql!("in_bigint({})", sql) } else { sql }
     }
 
-    /// Returns whether temporal functions read a value other than the expression's string form.
-    pub(crate) fn has_separate_temporal(&self) -> bool {
+    /// Returns whether the expression has a date or time value of its own, which date and time functions use
+    /// instead of parsing its string form.
+    pub(crate) fn has_separate_temporal_form(&self) -> bool {
         matches!(self.node, TypedNode::TemporalString { .. })
             || self.as_conditional().is_some_and(ConditionalExpr::has_temporal_value)
     }
 
     pub(crate) fn has_temporal_value(&self) -> bool {
-        type_class(&self.ty).is_temporal() || self.has_separate_temporal()
+        type_class(&self.ty).is_temporal() || self.has_separate_temporal_form()
     }
 
-    /// Returns the SQL of the value as a datetime argument. A TIME gets today's date, but the string
-    /// `10:11:12` is a date in 2010.
+    /// Returns the SQL of the value as a datetime argument. A TIME value gets today's date, whereas the
+    /// string `10:11:12` is parsed as the date 2010-11-12.
     pub(crate) fn as_datetime(&self) -> Sql {
         match &self.node {
             TypedNode::TemporalString { date, .. } => date.clone(),
@@ -252,8 +255,8 @@ impl TypedExpr {
         }
     }
 
-    /// Returns the SQL of the value as a date argument. For a number, the whole integer part is read as a
-    /// date.
+    /// Returns the SQL of the value as a date argument. For a number, all digits of its integer part are
+    /// parsed as the date.
     pub(crate) fn as_date(&self) -> Sql {
         match type_class(&self.ty) {
             TypeClass::Decimal | TypeClass::Double => sql!("date_number({})", self.sql()),
@@ -266,7 +269,7 @@ impl TypedExpr {
         match &self.node {
             TypedNode::TemporalString { time, .. } => time.clone(),
             TypedNode::Conditional(choice) if choice.has_temporal_value() => choice.as_time(self),
-            // MySQL reads a subquery's result as a string here.
+            // When a subquery's result is used as a time, MySQL reads it as a string.
             TypedNode::Subquery { reads_tables: true, .. } => self.sql(),
             _ if type_class(&self.ty) == TypeClass::Date => self.coerce_to(&ColumnType::DateTime(0)),
             _ => self.sql(),
@@ -292,7 +295,7 @@ impl TypedExpr {
                 }
             }
             (TypeClass::Decimal | TypeClass::Int, TypeClass::Double) => sql!("CAST({} AS REAL)", self.sql()),
-            (TypeClass::Decimal, TypeClass::Text) => self.with_natural_scale(),
+            (TypeClass::Decimal, TypeClass::Text) => self.sql_with_branch_scale(),
             (TypeClass::Int, TypeClass::Text) => sql!("CAST({} AS TEXT)", self.sql()),
             (TypeClass::Double, TypeClass::Text) => sql!("my_text({})", self.as_string()),
             (TypeClass::Blob, TypeClass::Text) => sql!("my_text({})", self.sql()),
@@ -323,8 +326,9 @@ fn enum_display_sql(ty: &ColumnType, sql: Sql) -> Sql {
     }
 }
 
-/// Returns the argument that tells `my_num` which trailing characters MySQL ignores without a warning: all in
-/// a TEXT column, and two bytes in a short VARCHAR.
+/// Returns the option that tells the string-to-number function `my_num` how many trailing non-numeric
+/// characters MySQL ignores without a warning: any number in a TEXT column, and two bytes in a short VARCHAR
+/// column.
 pub(crate) fn trailing_garbage_option(ty: &ColumnType, is_column: bool) -> &'static str {
     match ty {
         _ if !is_column => "",

@@ -65,7 +65,8 @@ impl DerivedCollation {
         } else if self.coercibility == Coercibility::Explicit {
             return None;
         } else {
-            // A `_bin` collation wins. Two other collations leave the result with coercibility NONE.
+            // At equal coercibility, a `_bin` collation takes precedence. If neither collation is `_bin`, the
+            // result has coercibility NONE.
             let binary = |derived: &Self| derived.collation.name().ends_with("_bin");
             let bytes = Collation::by_name(&format!("{charset}_bin")).unwrap_or(self.collation);
             let neither = Self { collation: bytes, coercibility: Coercibility::None, ..self };

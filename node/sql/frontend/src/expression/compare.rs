@@ -1,7 +1,7 @@
 //! Binding of comparisons: chooses the type and collation in which the operands are compared.
 
 mod dates;
-mod membership;
+mod in_predicates;
 mod numbers;
 mod patterns;
 mod rows;
@@ -20,7 +20,7 @@ use crate::binder::Binder;
 use crate::sql::{Sql, sql};
 
 pub(crate) use dates::{invalid_date_as_zero, is_date};
-use membership::may_be_row_valued;
+use in_predicates::may_be_row_valued;
 use years::treat_year_as_integer;
 
 impl Binder<'_> {
@@ -35,7 +35,8 @@ impl Binder<'_> {
         if l.trailing_collation().is_some() || !(l.has_collate() || r.has_collate()) {
             return Ok((l, r));
         }
-        // SQLite applies a COLLATE anywhere inside an operand to the whole operand, so override it.
+        // SQLite applies a COLLATE anywhere inside an operand to the whole operand, so override it with an
+        // explicit outer COLLATE.
         let implied = || left.implied_collation().or_else(|| right.implied_collation());
         let own = r.trailing_collation().or_else(implied).unwrap_or("BINARY");
         Ok((l.collate(own), r))
@@ -43,7 +44,7 @@ impl Binder<'_> {
 
     fn coerce_operands(&mut self, left: &TypedExpr, right: &TypedExpr) -> SqlResult<(Sql, Sql)> {
         if left.has_extended_scale() || right.has_extended_scale() {
-            // Compare division results at their full internal scale.
+            // Compare division results with all their internal decimal digits, without rounding for display.
             return self.coerce_operands(&left.unrounded(), &right.unrounded());
         }
         let (l, r) = (type_class(&left.ty), type_class(&right.ty));
@@ -87,8 +88,8 @@ impl Binder<'_> {
         }
     }
 
-    /// Converts `value` if comparing it with `other` changes how MySQL interprets it. Returns `None`
-    /// otherwise.
+    /// Converts `value` to the type that MySQL gives it when it is compared with `other`. Returns `None` if
+    /// no conversion is needed.
     fn reinterpret_operand(&self, value: &TypedExpr, other: &TypedExpr) -> Option<TypedExpr> {
         if let Some(text) = hex_literal_as_string(value, other) {
             return Some(text);
@@ -188,8 +189,8 @@ impl Binder<'_> {
         Ok(test)
     }
 
-    /// Returns whether a comparison with `value` can be replaced by NULL. It cannot in a query with
-    /// aggregates, because dropping one would change the number of rows.
+    /// Returns whether a comparison with `value` can be replaced by the constant NULL. This is not allowed in
+    /// a query with aggregates, because removing an aggregate would change the number of result rows.
     fn can_fold_to_null(&self, value: &TypedExpr) -> bool {
         value.is_null_literal() && !self.has_aggregates()
     }
@@ -258,12 +259,13 @@ impl TypedExpr {
 
 /// Returns the SQL of two strings such that SQLite compares them in the `required` collation.
 fn apply_collation(left: &TypedExpr, right: &TypedExpr, required: &'static str) -> (Sql, Sql) {
-    // SQLite prefers the left operand's collation. A derived table's column has one too, but it may be the
-    // wrong one.
+    // SQLite uses the left operand's collation if it has one. That includes a derived table's column, whose
+    // collation in SQLite may differ from the one that MySQL would use.
     let plain = left.is_literal() || left.is_parameter();
     let right_collation = || right.implied_collation().filter(|_| plain);
     let implied = left.implied_collation().or_else(right_collation).unwrap_or("BINARY");
-    // An index lookup works for every ENUM member except ''.
+    // When an ENUM is compared with a non-empty string literal, its stored form can be compared directly, so
+    // an index can be used.
     let can_use_index = |side: &TypedExpr, other: &TypedExpr| {
         let named = other.string_literal().is_some_and(|text| !text.is_empty());
         named && matches!(side.ty, ColumnType::Enum { .. })
@@ -280,7 +282,8 @@ fn apply_collation(left: &TypedExpr, right: &TypedExpr, required: &'static str) 
 
 fn as_blob(value: &TypedExpr) -> Sql {
     match (type_class(&value.ty), value.string_literal()) {
-        // This includes a literal that is binary only because the connection's character set is.
+        // Convert any string literal to bytes, including one that is binary only because the connection's
+        // character set is `binary`.
         (_, Some(text)) => {
             TypedExpr::literal(Value::Bytes(text.as_bytes().to_vec()), ColumnType::VarBinary(0)).sql()
         }

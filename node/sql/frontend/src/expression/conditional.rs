@@ -14,11 +14,12 @@ use crate::sql::{Sql, sql};
 pub(crate) struct ConditionalExpr {
     selector: BranchSelector,
     values: Vec<TypedExpr>,
-    /// The expression in the common type of all branches.
+    /// The SQL of the whole expression, with each branch converted to the branches' common type.
     sql: Sql,
     /// Whether the numeric value can differ from the result of parsing the string form.
     has_numeric_value: bool,
-    /// Whether temporal functions read a value other than the string form.
+    /// Whether date and time functions use the selected branch's own value instead of parsing the result's
+    /// string form.
     has_temporal_value: bool,
 }
 
@@ -80,12 +81,14 @@ impl ConditionalExpr {
     pub(crate) fn has_temporal_value(&self) -> bool {
         self.has_temporal_value
     }
-    /// Returns a decimal IF or CASE in which each branch keeps its own scale, as string functions see it.
+    /// Returns the SQL of a decimal IF or CASE in which each branch keeps its own scale. String functions use
+    /// this form.
     pub(crate) fn with_branch_scale(&self) -> Option<Sql> {
         let own = |value: &TypedExpr| match type_class(&value.ty) {
-            // As a number, an integer branch would be displayed with the scale of the other branches.
+            // Convert an integer branch to text, because as a number it would be displayed with the scale of
+            // the other branches.
             TypeClass::Int => sql!("CAST({} AS TEXT)", value.sql()),
-            _ => value.with_natural_scale(),
+            _ => value.sql_with_branch_scale(),
         };
         match self.selector {
             BranchSelector::Case { .. } => Some(self.selector.build_sql(self.values.iter().map(own))),
@@ -155,7 +158,7 @@ fn is_string(ty: &ColumnType) -> bool {
 
 /// Returns whether converting a branch to the common type `ty` could change its numeric value.
 fn conversion_changes_number(values: &[TypedExpr], ty: &ColumnType) -> bool {
-    let is_plain = |value: &TypedExpr| value.ty == *ty && !value.has_separate_number();
+    let is_plain = |value: &TypedExpr| value.ty == *ty && !value.has_separate_numeric_form();
     let is_number =
         |value: &TypedExpr| value.has_special_numeric_value() || type_class(&value.ty).is_number();
     (is_string(ty) || type_class(ty).is_temporal())

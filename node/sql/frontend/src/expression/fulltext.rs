@@ -36,7 +36,7 @@ impl Binder<'_> {
         };
         let ExprKind::Match(columns, against, mode) = &search.kind else { return Ok(None) };
         let (arguments, key) = self.resolve_fulltext_search(columns, against, *mode)?;
-        // For a NULL-complemented row of an outer join, the result must be false, not NULL.
+        // For a row that an outer join has filled with NULLs, the MATCH condition must be false, not NULL.
         let rows = sql!("SELECT unhex(value) FROM json_each(match_rows({}))", arguments);
         let found = sql!("({} IN ({}) AND {} IS NOT NULL)", &key, rows, &key);
         if !has_threshold {
@@ -96,7 +96,8 @@ impl Binder<'_> {
         let search = FulltextSearch { database, table, index: index.id, mode };
         let search = serde_json::to_string(&search).map_err(SqlError::internal)?;
         let search = TypedExpr::literal(Value::Text(search), ColumnType::Json).sql();
-        // The search runs in the statement's transaction.
+        // Treat the full-text search like a stored function call, because it also runs in the statement's
+        // transaction.
         self.calls_functions = true;
         Ok((sql!("{},{}", search, text), base.key))
     }
@@ -113,7 +114,7 @@ fn excludes_zero_relevance(threshold: &Expr, or_zero: bool) -> bool {
     number > 0.0 || or_zero && number == 0.0
 }
 
-/// Returns the first MATCH that is a conjunct of the condition.
+/// Returns the first MATCH … AGAINST among the AND-ed terms of a condition.
 fn first_required_match(filter: &Expr) -> Option<&Expr> {
     match &filter.kind {
         ExprKind::Match(..) => Some(filter),

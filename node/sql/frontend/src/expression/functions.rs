@@ -1,10 +1,10 @@
 //! Binding of function calls.
 //!
 //! Most built-in functions are bound from a signature that is declared next to their implementation
-//! (`functions::signature`). This module also defines the special forms, whose binding depends on more than
-//! the argument types.
+//! (`functions::signature`). This module also defines the functions that need custom binding logic, because
+//! their binding depends on more than the argument types.
 
-mod choices;
+mod control_flow;
 mod numbers;
 mod strings;
 mod temporal;
@@ -17,7 +17,7 @@ use node_sql_functions::{
     ReturnType, Signature, UNLIMITED_ARGS, is_session_dependent, signatures,
 };
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
-use node_sql_parser::functions::{MultiRowFunction, is_boolean_expr, is_function_token};
+use node_sql_parser::functions::{MultiRowFunction, is_boolean_expr, is_space_sensitive_function};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -29,7 +29,7 @@ use crate::binder::Binder;
 use crate::sql::{Sql, quote_text, sql};
 
 /// A built-in function with custom binding logic.
-struct SpecialForm {
+struct CustomBoundFunction {
     /// The function's name and its synonyms, separated by spaces.
     names: &'static str,
     /// The minimum and maximum number of arguments.
@@ -40,11 +40,15 @@ struct SpecialForm {
 
 type BindFn = fn(&mut Binder<'_>, &FunctionCall) -> SqlResult<TypedExpr>;
 
-const fn special_form(names: &'static str, arguments: (usize, usize), translate: BindFn) -> SpecialForm {
-    SpecialForm { names, arity: arguments, translate, result_properties: ResultMetadata::UNKNOWN }
+const fn custom_bound(
+    names: &'static str,
+    arguments: (usize, usize),
+    translate: BindFn,
+) -> CustomBoundFunction {
+    CustomBoundFunction { names, arity: arguments, translate, result_properties: ResultMetadata::UNKNOWN }
 }
 
-impl SpecialForm {
+impl CustomBoundFunction {
     const fn length(mut self, length: ResultLength) -> Self {
         self.result_properties.length = length;
         self
@@ -71,73 +75,80 @@ impl SpecialForm {
     }
 }
 
-/// Returns all special forms, indexed by name.
-fn special_forms() -> &'static HashMap<&'static str, &'static SpecialForm> {
-    static ALL: OnceLock<HashMap<&'static str, &'static SpecialForm>> = OnceLock::new();
+/// Returns all built-in functions that have custom binding logic, indexed by name.
+fn custom_bound_functions() -> &'static HashMap<&'static str, &'static CustomBoundFunction> {
+    static ALL: OnceLock<HashMap<&'static str, &'static CustomBoundFunction>> = OnceLock::new();
     ALL.get_or_init(|| {
-        let all =
-            [choices::FUNCTIONS, numbers::FUNCTIONS, strings::FUNCTIONS, temporal::FUNCTIONS, MISC_FUNCTIONS];
+        let all = [
+            control_flow::FUNCTIONS,
+            numbers::FUNCTIONS,
+            strings::FUNCTIONS,
+            temporal::FUNCTIONS,
+            MISC_FUNCTIONS,
+        ];
         all.into_iter()
             .flatten()
-            .flat_map(|special_form| special_form.names.split(' ').map(move |name| (name, special_form)))
+            .flat_map(|custom_bound| custom_bound.names.split(' ').map(move |name| (name, custom_bound)))
             .collect()
     })
 }
 
 /// Returns whether a lower-case name is one of MySQL's built-in functions.
 pub(crate) fn is_builtin(name: &str) -> bool {
-    special_forms().contains_key(name)
+    custom_bound_functions().contains_key(name)
         || signatures().contains_key(name)
         || MultiRowFunction::by_name(name).is_some()
 }
 
 /// Returns all built-in functions except aggregates, with their minimum and maximum number of arguments.
 pub fn builtin_functions() -> impl Iterator<Item = (&'static str, (usize, usize))> {
-    let special_form = special_forms().iter().map(|(name, special_form)| (*name, special_form.arity));
-    let others = signatures().iter().filter(|(name, _)| !special_forms().contains_key(*name));
-    special_form.chain(others.map(|(name, signature)| (*name, signature.arg_count)))
+    let custom_bound =
+        custom_bound_functions().iter().map(|(name, custom_bound)| (*name, custom_bound.arity));
+    let others = signatures().iter().filter(|(name, _)| !custom_bound_functions().contains_key(*name));
+    custom_bound.chain(others.map(|(name, signature)| (*name, signature.arg_count)))
 }
 
-const MISC_FUNCTIONS: &[SpecialForm] = &[
-    special_form("grouping", (1, UNLIMITED_ARGS), |binder, call| binder.bind_grouping_function(call)),
-    special_form("name_const", (2, 2), |binder, call| match binder.bind_args(call)?.as_slice() {
-        // The first argument names the result column; see `source_text`.
+const MISC_FUNCTIONS: &[CustomBoundFunction] = &[
+    custom_bound("grouping", (1, UNLIMITED_ARGS), |binder, call| binder.bind_grouping_function(call)),
+    custom_bound("name_const", (2, 2), |binder, call| match binder.bind_args(call)?.as_slice() {
+        // NAME_CONST returns its second argument. The first only names the result column; see `source_text`.
         [name, value] if name.is_literal() && value.is_literal() && !type_class(&value.ty).is_temporal() => {
             Ok(value.clone())
         }
         _ => Err(SqlError::wrong_arguments("NAME_CONST")),
     }),
-    special_form("json_quote", (1, 1), |binder, call| {
+    custom_bound("json_quote", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         if is_number_or_temporal(&args[0]) || args[0].ty == ColumnType::Json {
             return Err(SqlError::incorrect_type());
         }
         binder.bind_by_signature(call, args)
     }),
-    special_form("json_valid", (1, 1), |binder, call| {
+    custom_bound("json_valid", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         if is_number_or_temporal(&args[0]) {
             return Ok(super::coerce::integer_literal(0));
         }
         binder.bind_by_signature(call, args)
     }),
-    // The parser rewrites RETURNING as a single argument: a CAST of the plain call.
-    special_form("json_value", (1, 2), |binder, call| match call.args.as_slice() {
+    // The parser rewrites `JSON_VALUE(… RETURNING type)` as a call with a single argument: a CAST of the call
+    // without RETURNING.
+    custom_bound("json_value", (1, 2), |binder, call| match call.args.as_slice() {
         [value] => binder.bind_expr(value),
         _ => {
             let args = binder.bind_args(call)?;
             binder.bind_by_signature(call, args)
         }
     }),
-    special_form("version", (0, 0), |binder, call| {
+    custom_bound("version", (0, 0), |binder, call| {
         let length = binder.ctx.session.variables.get("version")?.text().len() as u32;
         let version = binder.bind_by_signature(call, Vec::new())?;
         Ok(TypedExpr { ty: varchar(length, Collation::system()), ..version })
     }),
 ];
 
-/// MySQL functions that are not implemented. Missing spatial functions are recognized by the prefixes `st_`
-/// and `mbr`.
+/// MySQL functions that are not implemented. Unimplemented spatial functions are not listed, because they are
+/// recognized by the prefixes `st_` and `mbr`.
 const UNSUPPORTED_FUNCTIONS: &str = "distance gtid_subset gtid_subtract json_schema_valid json_schema_validation_report \
     json_storage_free master_pos_wait source_pos_wait validate_password_strength wait_for_executed_gtid_set";
 
@@ -145,7 +156,7 @@ const UNSUPPORTED_FUNCTIONS: &str = "distance gtid_subset gtid_subtract json_sch
 pub(crate) fn result_properties(name: &str) -> ResultMetadata {
     let known = signatures().get(name).map(|signature| signature.metadata);
     known
-        .or_else(|| special_forms().get(name).map(|special_form| special_form.result_properties))
+        .or_else(|| custom_bound_functions().get(name).map(|custom_bound| custom_bound.result_properties))
         .unwrap_or(ResultMetadata::UNKNOWN)
 }
 
@@ -156,8 +167,8 @@ pub(crate) fn argument_count_error(name: &str) -> SqlError {
 
 /// Returns whether a function's result depends on the time or on the session.
 pub(crate) fn is_volatile(name: &str, arguments: usize) -> bool {
-    let is_niladic_form = |special_form: &SpecialForm| {
-        special_form.arity.0 == 0 && special_form.names.split(' ').any(|special_form| special_form == name)
+    let is_niladic_form = |custom_bound: &CustomBoundFunction| {
+        custom_bound.arity.0 == 0 && custom_bound.names.split(' ').any(|custom_bound| custom_bound == name)
     };
     let reads_clock = || temporal::FUNCTIONS.iter().any(is_niladic_form);
     is_session_dependent(name) || reads_clock() && (name != "unix_timestamp" || arguments == 0)
@@ -224,8 +235,8 @@ fn coerce_argument(arg_type: ArgType, value: &TypedExpr, written: Option<&Expr>)
     }
 }
 
-/// Converts a value that is inserted into a JSON document. It must be tagged, because SQLite cannot tell JSON
-/// or decimals from strings, or booleans from integers.
+/// Converts a value that is inserted into a JSON document. The value must be tagged with its type, because
+/// SQLite cannot distinguish JSON or decimals from strings, or booleans from integers.
 fn as_json_argument(value: &TypedExpr, written: Option<&Expr>) -> Sql {
     match type_class(&value.ty) {
         _ if value.ty == ColumnType::Json => sql!("as_json({})", value.sql()),
@@ -263,15 +274,15 @@ impl Binder<'_> {
         if call.over.is_some() || call.distinct || call.star {
             return Err(SqlError::syntax(&call.name, 1));
         }
-        let special_form = special_forms().get(&*call.name);
-        let known = special_form.map(|special_form| special_form.arity);
+        let custom_bound = custom_bound_functions().get(&*call.name);
+        let known = custom_bound.map(|custom_bound| custom_bound.arity);
         let known = known.or_else(|| signatures().get(&*call.name).map(|signature| signature.arg_count));
         let Some((min_args, max_args)) = known else { return self.bind_stored_function(call) };
         if call.args.len() < min_args || call.args.len() > max_args {
             return Err(argument_count_error(&call.name));
         }
-        if let Some(special_form) = special_form {
-            return (special_form.translate)(self, call);
+        if let Some(custom_bound) = custom_bound {
+            return (custom_bound.translate)(self, call);
         }
         let args = self.bind_args(call)?;
         let value = self.bind_by_signature(call, args)?;
@@ -281,7 +292,7 @@ impl Binder<'_> {
         })
     }
 
-    /// Returns the definer as a `user@host` literal, inside a view that runs with its definer's privileges.
+    /// Inside a view with SQL SECURITY DEFINER, returns the view's definer as a `user@host` literal.
     fn view_definer(&self) -> Option<Sql> {
         let definer = self.definer.as_ref().filter(|_| self.view_depth > 0)?;
         Some(Sql::from(quote_text(&definer.to_string())))
@@ -327,7 +338,8 @@ impl Binder<'_> {
         }
     }
 
-    /// Attaches the result type that the signature declares to the SQL of a call.
+    /// Builds the typed expression of a function call from its SQL and the result type that its signature
+    /// declares.
     fn typed_result(&self, signature: &Signature, sql: Sql, args: &[TypedExpr]) -> TypedExpr {
         let binary = if signature.any_binary {
             args.iter().any(is_binary)
@@ -412,7 +424,8 @@ impl Binder<'_> {
         let database = database.map_err(|error| if native { unsupported() } else { error })?;
         let missing = || {
             let name = format!("{database}.{}", call.name);
-            if call.database.as_ref().is_some_and(String::is_empty) && is_function_token(&call.name) {
+            if call.database.as_ref().is_some_and(String::is_empty) && is_space_sensitive_function(&call.name)
+            {
                 let reason =
                     "Check the 'Function Name Parsing and Resolution' section in the Reference Manual";
                 return SqlError::func_inexistent_name_collision(&name, reason);

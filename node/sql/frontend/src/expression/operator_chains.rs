@@ -62,12 +62,13 @@ impl Binder<'_> {
                 value = TypedExpr { node: TypedNode::Computed(last), ..value };
             }
         }
-        // The deepest operand determines the height.
+        // The height of an operator chain is that of its deepest operand.
         self.chain.height = if is_link { self.chain.height.max(outer.1) } else { outer.1 };
         Ok(value)
     }
 
-    /// Saves a value under a new number and returns an expression that reads it back.
+    /// Saves an intermediate result of a long operator chain under a new number, and returns an expression
+    /// that reads it back.
     fn save_intermediate_value(&mut self, value: TypedExpr) -> TypedExpr {
         let chain = &mut self.chain;
         chain.saved_count += 1;

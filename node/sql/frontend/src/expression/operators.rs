@@ -50,8 +50,8 @@ pub(crate) fn quotient_scale(dividend: u8, divisor: u8, increment: u8) -> u8 {
     round_up_to_nine(padded + increment.saturating_sub(padded - actual)).min(72)
 }
 
-/// Returns whether the value is a binary string. Hexadecimal literals are excluded, because they act as
-/// numbers here.
+/// Returns whether a bit operator treats the value as a binary string. Hexadecimal literals are excluded,
+/// because bit operators treat them as numbers.
 fn is_binary(value: &TypedExpr) -> bool {
     type_class(&value.ty) == TypeClass::Blob && !value.is_literal()
 }
@@ -133,7 +133,7 @@ impl Binder<'_> {
             return Ok(TypedExpr::literal(value, ty));
         }
         let mut sql = sql!("num_neg({})", number.sql());
-        // Negating a large unsigned value can overflow BIGINT; the division checks the range.
+        // Negating a large unsigned value can overflow BIGINT. Integer division by 1 adds the range check.
         if ty == ColumnType::BIGINT && number.ty.is_unsigned() {
             sql = sql!("num_idiv({},1)", sql);
         }
@@ -193,7 +193,8 @@ impl Binder<'_> {
             if l.is_literal() && r.is_literal() {
                 return Ok(TypedExpr::literal(Value::Null, ColumnType::Null));
             }
-            // Keep the other operand: if it is an aggregate, dropping it would change the number of rows.
+            // The result is NULL, but keep the non-NULL operand in the SQL: if it is an aggregate, removing
+            // it would change the number of result rows.
             return Ok(TypedExpr::new(sql!("({} + {})", l.sql(), r.sql()), ColumnType::Null));
         }
         let parameter = left.is_parameter() || right.is_parameter();
@@ -301,7 +302,7 @@ fn integer_arithmetic(
     unsigned: bool,
     parameter: bool,
 ) -> Option<Sql> {
-    // Unsigned results are checked if they might be below zero.
+    // An unsigned result needs a run-time range check if either operand may be negative.
     let positive =
         |value: &TypedExpr| value.ty.is_unsigned() || value.integer_literal().is_some_and(|value| value >= 0);
     let checked = unsigned && !(positive(left) && positive(right));

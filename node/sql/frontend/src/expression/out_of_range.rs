@@ -1,5 +1,5 @@
-//! Finds the expression to quote in a "value is out of range" error. This runs only after a statement has
-//! failed, so successful statements do not pay for it.
+//! Finds the expression to quote in a "value is out of range" error. The search runs only after a statement
+//! has failed, so it does not slow down successful statements.
 
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, InsertValues, QueryBody, Statement, TableRef};
 use node_sql_parser::parse;
@@ -11,9 +11,9 @@ use crate::binder::Binder;
 use crate::scope::Scope;
 
 /// Prints expressions with each column qualified by its database and table.
-struct QualifyingPrinter(Scope);
+struct QualifiedColumnPrinter(Scope);
 
-impl ExprPrinter for QualifyingPrinter {
+impl ExprPrinter for QualifiedColumnPrinter {
     fn print_column(&self, qualifier: &[String], name: &str) -> Option<String> {
         let (table, column) = self.0.find_column(qualifier, name).ok().flatten()?;
         let scope_table = &self.0.tables[table];
@@ -75,5 +75,5 @@ pub fn out_of_range_expression(sql: &str, real: bool, ctx: &TranslateContext<'_>
         Some(from) => Binder::new(ctx, sql).resolve_table_scope(from).ok()?,
         None => Scope::new(),
     };
-    QualifyingPrinter(scope).print_expr(one)
+    QualifiedColumnPrinter(scope).print_expr(one)
 }

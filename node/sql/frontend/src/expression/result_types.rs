@@ -79,7 +79,8 @@ const MAX_VARCHAR_RESULT_CHARS: u32 = 16_383;
 /// String results longer than this become TEXT columns when they are stored.
 const MAX_VARCHAR_COLUMN_CHARS: u32 = 512;
 
-/// Sets the nullability, length and stored type of an expression from its operands.
+/// Derives an expression's nullability, its maximum length and the type that it gets as a table column from
+/// its operands.
 pub(crate) fn infer_result_properties(
     expr: &Expr,
     value: &mut TypedExpr,
@@ -89,7 +90,7 @@ pub(crate) fn infer_result_properties(
     if let ExprKind::Column { .. } | ExprKind::Subquery(_) | ExprKind::Param(_) = expr.kind {
         return;
     }
-    // The stored type is already known, for example from a stored function's RETURNS clause.
+    // The expression's column type is already known, for example from a stored function's RETURNS clause.
     if value.stored_type.is_some() {
         return;
     }
@@ -142,8 +143,8 @@ fn is_temporal_cast(expr: &Expr) -> bool {
     matches!(expr.kind, ExprKind::Cast(_, ColumnType::Date | ColumnType::Time(_) | ColumnType::DateTime(_)))
 }
 
-/// Returns how the result's nullability depends on its operands. [`Nullability::Always`] leaves it as the binder
-/// set it.
+/// Returns how the result's nullability depends on its operands. For [`Nullability::Always`], the nullability
+/// that the binder has set is kept.
 fn nullability(expr: &Expr) -> Nullability {
     match &expr.kind {
         ExprKind::Not(_)

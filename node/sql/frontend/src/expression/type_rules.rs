@@ -129,8 +129,8 @@ pub(crate) fn precision_and_scale(ty: &ColumnType) -> (u8, u8) {
     }
 }
 
-/// Returns the precision and scale of an operand. An integer literal has only its written digits, and a
-/// converted date or time those of its format.
+/// Returns the DECIMAL precision and scale of an operand. The precision of an integer literal is its number
+/// of digits. That of a date or time is the number of digits in its numeric format.
 pub(crate) fn operand_precision_and_scale(value: &TypedExpr) -> (u8, u8) {
     match (value.literal_value(), &value.ty, value.length) {
         (Some(Value::Int(value)), _, _) => (value.unsigned_abs().to_string().len() as u8, 0),
@@ -183,7 +183,8 @@ impl Binder<'_> {
             .map(Borrow::<TypedExpr>::borrow)
             .filter(|b| !matches!(b.ty, ColumnType::Null))
             .collect();
-        // Values derived from NULL make the result binary only if there are no other values.
+        // A string computed only from NULLs is binary, but makes the common type binary only if all operands
+        // are such strings.
         let typed = match typed.iter().all(|b| b.is_derived_from_null()) {
             true => typed,
             false => typed.into_iter().filter(|b| !b.is_derived_from_null()).collect(),
@@ -207,7 +208,8 @@ impl Binder<'_> {
             return decimal(integer_digits + scale, scale);
         }
         if classes.iter().all(|c| c.is_number()) {
-            // FLOAT mixed with integers stays FLOAT, except with INT or with a BIGINT that precedes it.
+            // The common type of FLOAT and integers is FLOAT, unless one of the integers is an INT, or is a
+            // BIGINT that precedes the first FLOAT.
             let first = typed.iter().position(|b| matches!(b.ty, ColumnType::Float { .. })).unwrap_or(0);
             let float = |(at, b): (usize, &&TypedExpr)| match &b.ty {
                 ColumnType::Float { .. } => true,

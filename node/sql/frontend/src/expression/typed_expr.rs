@@ -24,7 +24,7 @@ pub(crate) struct TypedExpr {
     pub(crate) constant: bool,
     /// The maximum length in characters, where it is known more precisely than from the type.
     pub(crate) length: Option<u32>,
-    /// See [`ColumnMeta::stored_type`].
+    /// The type that the expression gets as a column of a created table or view, if it differs from `ty`.
     pub(crate) stored_type: Option<ColumnType>,
 }
 
@@ -47,8 +47,9 @@ pub(crate) enum TypedNode {
     SelectedOperand(Sql),
     /// A string whose numeric value is not obtained by parsing it, such as the result of DAYNAME.
     StringWithNumber(Sql, Box<TypedExpr>),
-    /// A string that a temporal function returns for a string argument, with the forms that date and time
-    /// functions read. `folded` is its value if it was computed at translation time.
+    /// The string that a date or time function returns for a string argument. `date` and `time` are the SQL
+    /// that other date and time functions use instead of parsing it. `folded` is its value if it was computed
+    /// when the statement was planned.
     TemporalString { text: Sql, date: Sql, time: Sql, folded: Option<Value> },
     /// Any other expression.
     Computed(Sql),
@@ -57,12 +58,12 @@ pub(crate) enum TypedNode {
 /// The scale of a decimal value at run time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DecimalScale {
-    /// The scale of its type.
+    /// The value has the scale that its DECIMAL type declares.
     Declared,
-    /// A higher scale than its type displays. MySQL keeps the extra digits of a quotient in further
-    /// calculations.
+    /// The value has more decimal digits than its type displays. MySQL keeps the extra digits of a quotient
+    /// in further calculations.
     Extended,
-    /// Whatever scale the current value has, as for a user variable.
+    /// The scale varies with the value, as for a user variable.
     Dynamic,
 }
 
@@ -105,7 +106,8 @@ impl TypedExpr {
         }
         self
     }
-    /// Marks a decimal as having an extended scale if any of its operands does.
+    /// Marks a decimal as having more digits than its type displays, if any of its operands has such extra
+    /// digits.
     pub(crate) fn with_scale_of(self, operands: &[Self]) -> Self {
         if operands.iter().any(Self::has_extended_scale) { self.with_extended_scale() } else { self }
     }
@@ -113,7 +115,8 @@ impl TypedExpr {
         self.nullable = false;
         self
     }
-    /// Sets the coercibility if the value is a string, or if the new coercibility is that of NULL.
+    /// Sets the expression's collation coercibility. For a value that is not a string, only the coercibility
+    /// of NULL can be set.
     pub(crate) fn with_coercibility(mut self, coercibility: Coercibility) -> Self {
         if self.collation().is_some() || coercibility == Coercibility::Ignorable {
             self.coercibility = coercibility;
@@ -175,8 +178,8 @@ impl TypedExpr {
     pub(crate) fn is_column(&self) -> bool {
         matches!(self.node, TypedNode::TableColumn(..) | TypedNode::DerivedColumn(_))
     }
-    /// Turns a table column reference into a computed expression, which drops its origin and implied
-    /// collation.
+    /// Turns a table column reference into a computed expression, so that it no longer has a source column or
+    /// that column's SQLite collation.
     pub(crate) fn into_computed(self) -> Self {
         match self.node {
             TypedNode::TableColumn(sql, _) => Self { node: TypedNode::Computed(sql), ..self },
@@ -186,8 +189,8 @@ impl TypedExpr {
     pub(crate) fn has_extended_scale(&self) -> bool {
         self.digits != DecimalScale::Declared
     }
-    /// Returns whether the value is a string function's result over only NULLs. Clients see it as binary, but
-    /// it does not affect collations.
+    /// Returns whether the value is the result of a string function whose arguments are all NULL. Clients see
+    /// it as a binary string, but it does not affect the choice of collation.
     pub(crate) fn is_derived_from_null(&self) -> bool {
         self.coercibility == Coercibility::Ignorable
     }

@@ -18,22 +18,24 @@ pub(crate) struct VariableAssignments {
     pub(crate) names: Vec<String>,
     /// The number of reads and assignments of these variables bound so far.
     pub(crate) uses: usize,
-    /// If the current SELECT is a scalar subquery, the index of the outermost scope that it is evaluated for.
+    /// If the current SELECT is a scalar subquery: the index of the outermost enclosing query for each of
+    /// whose rows it must be evaluated.
     outer_scopes_from: Option<usize>,
-    /// The initializers of the FROM clause being bound, if it has any.
+    /// The derived tables in the current FROM clause that initialize user variables, such as `(SELECT @n :=
+    /// 0)`.
     initializers: Option<VariableInitializers>,
 }
 
-/// Derived tables such as `(SELECT @n := 0)`. MySQL evaluates them before it reads other tables, so they move to the front of
-/// the join.
+/// Derived tables that initialize user variables, such as `(SELECT @n := 0)`. MySQL evaluates them before it
+/// reads other tables, so they are moved to the front of the join.
 struct VariableInitializers {
     aliases: Vec<String>,
-    /// The SQL of the initializers bound so far.
+    /// The SQL of the variable-initializing derived tables that have been bound so far.
     tables: Vec<Sql>,
 }
 
-/// Returns the aliases of the initializers that can be hoisted: the first table, and those that are joined to
-/// all preceding tables without a condition.
+/// Returns the aliases of the derived tables like `(SELECT @n := 0)` that can be moved to the front of the
+/// join: the first table, and those that are joined to all preceding tables without a condition.
 fn movable_initializers(from: &TableRef) -> Vec<String> {
     match from {
         TableRef::Join { left, right, kind: kind @ (JoinKind::Inner | JoinKind::Left), condition } => {
@@ -63,8 +65,9 @@ impl VariableAssignments {
 }
 
 impl Binder<'_> {
-    /// Counts a read or an assignment of a variable. Returns extra arguments for its function that make SQLite evaluate it
-    /// for each joined row, and so after the tables that initialize variables, such as `(SELECT @n := 0)`.
+    /// Counts a read or an assignment of a user variable. Returns dummy arguments for the SQL function that
+    /// accesses the variable. They make SQLite call the function for each joined row, and therefore after
+    /// derived tables such as `(SELECT @n := 0)` have initialized the variable.
     pub(crate) fn record_variable_use(&mut self, name: &str) -> Sql {
         if !self.assignments.names.iter().any(|assigned| assigned == name) {
             return Sql::default();
@@ -93,8 +96,8 @@ impl Binder<'_> {
         translated
     }
 
-    /// Translates a join, with its initializers in front.
-    pub(crate) fn bind_join_after_initializers(
+    /// Binds a join, and moves the derived tables that initialize user variables to its front.
+    pub(crate) fn bind_join_variable_init_first(
         &mut self,
         join: &TableRef,
         translate: impl FnOnce(&mut Self) -> SqlResult<Sql>,
@@ -110,8 +113,8 @@ impl Binder<'_> {
         Ok(Sql::join(tables.chain([rest]), " CROSS JOIN "))
     }
 
-    /// Returns the SQL for a derived table's position in the join. An initializer is hoisted to the front and
-    /// leaves at most a placeholder.
+    /// Returns the SQL to emit at a derived table's position in the join. A table that initializes user
+    /// variables is moved to the front of the join, and at most a placeholder remains here.
     pub(crate) fn hoist_if_initializer(&mut self, alias: &str, table: Sql) -> Sql {
         let moves =
             |initializers: &&mut VariableInitializers| initializers.aliases.iter().any(|it| it == alias);
@@ -125,8 +128,9 @@ impl Binder<'_> {
         }
     }
 
-    /// Returns the operator for an inner join. If the right side has used variables since `uses`, CROSS JOIN
-    /// stops SQLite from reading it before the initializers.
+    /// Returns the SQLite operator for an inner join. `uses` is the count of user variable uses before the
+    /// right side was bound. If the right side uses variables, CROSS JOIN stops SQLite from reading it before
+    /// the derived tables that initialize them.
     pub(crate) fn inner_join_operator(&self, uses: usize) -> &'static str {
         if self.assignments.initializers.is_some() && self.assignments.uses > uses {
             "CROSS JOIN"
@@ -135,8 +139,8 @@ impl Binder<'_> {
         }
     }
 
-    /// Returns an always-true condition that makes a scalar subquery correlated, if the subquery uses an
-    /// assigned variable.
+    /// If a scalar subquery uses a user variable that the statement assigns, returns an always-true condition
+    /// on the outer tables. It makes the subquery correlated, so that SQLite evaluates it for each row.
     pub(crate) fn correlation_condition(&self, select: &Select) -> Option<Sql> {
         let from = self.assignments.outer_scopes_from.filter(|_| !self.assignments.names.is_empty())?;
         let uses = select.exprs().any(|expr| self.assignments.is_used_by(expr));
@@ -145,7 +149,8 @@ impl Binder<'_> {
         })
     }
 
-    /// Returns one dummy argument for each table in these scopes, each preceded by a comma.
+    /// Returns dummy function arguments that reference each table in these scopes, so that SQLite evaluates
+    /// the function for each row. Each argument is preceded by a comma.
     fn row_dependency_arguments(&self, scopes: std::ops::Range<usize>) -> Sql {
         let tables = self.scopes.get(scopes).into_iter().flatten().flat_map(|scope| &scope.tables);
         let columns = tables.filter_map(|table| table.columns.first());

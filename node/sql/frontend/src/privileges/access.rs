@@ -45,8 +45,9 @@ pub(crate) struct AccessSet {
     insert_target: Option<ObjectName>,
     /// Whether column reads are currently not recorded, because the client did not request them.
     muted: bool,
-    /// For a merged view: the address of its outermost SELECT. `sources` has the origin of each select item
-    /// that is a plain column.
+    /// For a view that is merged into the outer query: the memory address of its outermost SELECT node, which
+    /// identifies that node. `sources` has the source column of each of its select items that is a plain
+    /// column.
     outermost: Option<usize>,
     sources: Vec<Option<ColumnSource>>,
 }
@@ -90,13 +91,14 @@ impl TableAccess {
 }
 
 impl AccessSet {
-    /// Creates a set for an internally generated query, whose accesses are discarded.
+    /// Creates an access set for an internally generated query, whose accesses are discarded instead of being
+    /// checked.
     pub(crate) fn muted() -> Self {
         Self { muted: true, ..Self::default() }
     }
 
-    /// Creates a set for a view's query. `merged` is its SELECT if the view reads only the columns that the
-    /// statement uses.
+    /// Creates an access set for a view's query. `merged` is the view's SELECT if the view is merged into the
+    /// outer query, and so reads only the columns that the statement uses.
     pub(crate) fn for_view(merged: Option<&Select>) -> Self {
         Self { outermost: merged.map(|select| std::ptr::from_ref(select).addr()), ..Self::default() }
     }
@@ -110,12 +112,13 @@ impl AccessSet {
         std::mem::replace(&mut self.muted, muted)
     }
 
-    /// Returns whether the plain columns in this select list count as read only when the view's columns are.
-    pub(crate) fn defers_items_of(&self, select: &Select) -> bool {
+    /// Returns whether `select` is the outermost SELECT of a merged view. A plain column in its select list
+    /// needs the SELECT privilege only if the statement uses the corresponding view column.
+    pub(crate) fn defers_column_reads_of(&self, select: &Select) -> bool {
         self.outermost == Some(std::ptr::from_ref(select).addr())
     }
 
-    pub(crate) fn set_sources(&mut self, sources: Vec<Option<ColumnSource>>) {
+    pub(crate) fn set_column_sources(&mut self, sources: Vec<Option<ColumnSource>>) {
         self.sources = sources;
     }
 
@@ -185,8 +188,8 @@ impl AccessSet {
         self.functions.insert((database.to_owned(), name.to_owned()));
     }
 
-    /// Applies the accesses to a view to the tables in its query. Returns whether a write can reach any of
-    /// them.
+    /// Propagates the statement's accesses to a view to the tables in the view's query. Returns whether a
+    /// write to the view can reach any of those tables.
     fn propagate_from_view(&mut self, view: &TableAccess, sources: &BTreeMap<String, ColumnSource>) -> bool {
         let changeable = self.tables.values().any(|table| table.is_write_target);
         let mut table_privileges = view.table_privileges;
@@ -197,8 +200,9 @@ impl AccessSet {
                     let privileges = if changeable { privileges } else { privileges.without(writes) };
                     self.require(Some(table), column, privileges);
                 }
-                // The reads of a computed column were recorded with the view's query. A write cannot be
-                // traced to one column, so it applies to the whole table.
+                // This view column is an expression, and the columns that it reads were recorded with the
+                // view's query. A write to it cannot be traced to one base column, so it needs the privilege
+                // on the whole table.
                 None => table_privileges = table_privileges.union(writes),
             }
         }
@@ -228,8 +232,8 @@ impl AccessSet {
 }
 
 impl Principal {
-    /// Checks all recorded accesses to one table. Global privileges are checked for `invoker`, because a
-    /// view's definer does not lend them.
+    /// Checks the privileges for all recorded accesses to one table. Required global privileges are checked
+    /// against `invoker`, even inside a view that runs with its definer's privileges.
     fn require_table_access(
         &self,
         (database, table): &ObjectName,
@@ -300,7 +304,8 @@ impl Binder<'_> {
         principal: &Principal,
         invoker: &Principal,
     ) -> SqlResult<()> {
-        // Check written tables first, so that the error names the statement's own privilege.
+        // Check the modified tables first, so that an error names the statement's main privilege, such as
+        // UPDATE, instead of SELECT.
         let mut tables: Vec<_> = accesses.tables.into_iter().collect();
         tables.sort_by_key(|(_, access)| access.write_privileges().is_empty());
         for (name, mut access) in tables {
@@ -324,7 +329,7 @@ impl Binder<'_> {
                 )?;
                 unreached = Some(view);
             }
-            // Fail closed if a write through the view reached no base table.
+            // Deny access if a write through the view could not be traced to any base table.
             if let Some(view) = unreached.filter(|_| !reached) {
                 return Err(invalid_view_error(&view));
             }

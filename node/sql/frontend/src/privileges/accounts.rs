@@ -16,7 +16,7 @@ impl Principal {
         self.require_on_database(on_mysql, "mysql").or_else(|_| self.require_global(Privileges::CREATE_USER))
     }
 
-    /// Requires the privileges themselves and GRANT OPTION.
+    /// Requires that the account hold GRANT OPTION and every privilege that it grants or revokes.
     fn require_grant_option(&self, Grant { on, privileges }: &Grant) -> SqlResult<()> {
         let required = privileges.union(Privileges::GRANT);
         let (granted, denied) = match on {
@@ -73,7 +73,7 @@ impl Binder<'_> {
                     .iter()
                     .map(|account| &account.name)
                     .filter(|account_name| all.get(account_name).is_none());
-                return self.check_not_definers(
+                return self.check_no_orphaned_objects(
                     principal,
                     if *role { "CREATE ROLE" } else { "CREATE USER" },
                     new,
@@ -99,12 +99,16 @@ impl Binder<'_> {
                     false => principal.require_account_admin(Privileges::DELETE)?,
                 }
                 let existing = accounts.iter().filter(|account_name| all.get(account_name).is_some());
-                self.check_not_definers(principal, if *role { "DROP ROLE" } else { "DROP USER" }, existing)?;
+                self.check_no_orphaned_objects(
+                    principal,
+                    if *role { "DROP ROLE" } else { "DROP USER" },
+                    existing,
+                )?;
                 accounts.iter().collect()
             }
             AccountChange::Rename(pairs) => {
                 principal.require_account_admin(Privileges::UPDATE)?;
-                self.check_not_definers(
+                self.check_no_orphaned_objects(
                     principal,
                     "RENAME USER",
                     pairs.iter().flat_map(|(from, to)| [from, to]),
@@ -131,7 +135,9 @@ impl Binder<'_> {
                 accounts.iter().collect()
             }
         };
-        changed.into_iter().try_for_each(|account_name| self.protect_system_user(principal, account_name))
+        changed
+            .into_iter()
+            .try_for_each(|account_name| self.authorize_system_user_change(principal, account_name))
     }
 
     /// Granting or revoking a role requires its ADMIN OPTION, or ROLE_ADMIN.
@@ -139,11 +145,15 @@ impl Binder<'_> {
         if !roles.iter().all(|role| principal.privileges.has_admin_option(role)) {
             principal.require_global(Privileges::SUPER.union(Privileges::ROLE_ADMIN))?;
         }
-        roles.iter().try_for_each(|role| self.protect_system_user(principal, role))
+        roles.iter().try_for_each(|role| self.authorize_system_user_change(principal, role))
     }
 
     /// Only an account with SYSTEM_USER may change another that has it, directly or through a role.
-    fn protect_system_user(&self, principal: &Principal, account_name: &AccountName) -> SqlResult<()> {
+    fn authorize_system_user_change(
+        &self,
+        principal: &Principal,
+        account_name: &AccountName,
+    ) -> SqlResult<()> {
         if principal.privileges.global().contains(Privileges::SYSTEM_USER)
             || !self.ctx.catalog.accounts()?.is_system_user(account_name)
         {
@@ -153,15 +163,19 @@ impl Binder<'_> {
     }
 
     /// Requires SYSTEM_USER to change a view or stored program whose definer has that privilege.
-    pub(super) fn protect_definer(&self, principal: &Principal, definer: Option<&str>) -> SqlResult<()> {
+    pub(super) fn authorize_definer_object_change(
+        &self,
+        principal: &Principal,
+        definer: Option<&str>,
+    ) -> SqlResult<()> {
         definer.map_or(Ok(()), |definer| {
-            self.protect_system_user(principal, &AccountName::from_definer(definer))
+            self.authorize_system_user_change(principal, &AccountName::from_definer(definer))
         })
     }
 
-    /// Requires SET_USER_ID for an account operation that would orphan views or stored programs, or adopt
-    /// orphaned ones.
-    fn check_not_definers<'w>(
+    /// Requires SET_USER_ID to drop, rename or create an account that is named as the DEFINER of views or
+    /// stored programs, because that would orphan those objects or adopt orphaned ones.
+    fn check_no_orphaned_objects<'w>(
         &self,
         principal: &Principal,
         operation: &str,
@@ -189,7 +203,7 @@ impl Binder<'_> {
             return Ok(principal.account.to_string());
         };
         principal.require_global(Privileges::SUPER.union(Privileges::SET_USER_ID))?;
-        self.protect_system_user(&principal, &requested)?;
+        self.authorize_system_user_change(&principal, &requested)?;
         Ok(requested.to_string())
     }
 

@@ -27,14 +27,15 @@ const SELECT_AND_INSERT: Privileges = Privileges::SELECT.union(Privileges::INSER
 const RENAME_FROM: Privileges = Privileges::ALTER.union(Privileges::DROP);
 const RENAME_TO: Privileges = Privileges::CREATE.union(Privileges::INSERT);
 
-/// Rejects a plan that only the binder should build. If the parser ever produced one, it would bypass its
-/// privilege checks.
+/// Returns the error for a kind of plan that only the binder should build. If the parser ever built one
+/// directly, the plan would bypass the binder's privilege checks.
 fn missing_check_error() -> SqlResult<()> {
     Err(SqlError::internal("no privilege check is defined for this kind of statement"))
 }
 
-/// Returns whether this is a `performance_schema` table without history or totals that TRUNCATE could reset.
-fn is_read_only(TableName { database, table }: &TableName) -> bool {
+/// Returns whether this is a `performance_schema` table that cannot be truncated, because it has no history
+/// or totals to reset.
+fn is_non_truncatable_table(TableName { database, table }: &TableName) -> bool {
     let is_resettable = table.starts_with("events_")
         || table.starts_with("status_by_")
         || table.contains("_summary_")
@@ -50,16 +51,18 @@ impl Binder<'_> {
     pub(crate) fn authorize(&self, statement: &Ast) -> SqlResult<()> {
         let principal = || self.current_principal();
         match statement {
-            // These need privileges only on what they use, which `authorize_accesses` checks.
+            // These statements need privileges only on the tables, columns and functions that they use, which
+            // `authorize_accesses` checks.
             Ast::Query(_) | Ast::Insert(_) | Ast::Update(..) | Ast::Delete(..) | Ast::Do(_) => Ok(()),
             Ast::Diagnostics { .. } => Ok(()),
-            // The prepared text is checked when it is translated.
+            // The statement in PREPARE is checked for privileges when that statement is translated.
             Ast::Prepare(..) => Ok(()),
-            // The session checks the connection's owner, once the id has been evaluated.
+            // For KILL, the session checks who owns the target connection, once the connection ID has been
+            // evaluated.
             Ast::Kill { .. } => Ok(()),
             // Only the binder can tell system variables from local variables; see `authorize_resolved`.
             Ast::Set(_) => Ok(()),
-            // Checked by `authorize_preplanned`.
+            // A plan that the parser built directly is checked by `authorize_parser_built_plan`.
             Ast::Preplanned(_) => Ok(()),
             Ast::Grant { routine, on, .. } => self.check_grant_target_visible(*routine, on),
             Ast::Explain(_, inner) => self.authorize(inner),
@@ -152,7 +155,7 @@ impl Binder<'_> {
     }
 
     /// Checks a plan built by the parser, after the default database has been filled in.
-    pub(crate) fn authorize_preplanned(&self, statement: &Statement) -> SqlResult<()> {
+    pub(crate) fn authorize_parser_built_plan(&self, statement: &Statement) -> SqlResult<()> {
         let principal = || self.current_principal();
         match statement {
             Statement::Ddl(ddl) => self.authorize_ddl(&principal()?, ddl),
@@ -191,8 +194,9 @@ impl Binder<'_> {
                     Err(principal.database_denied_error(PERFORMANCE_SCHEMA))
                 }
             }
-            // The session checks these at execution time: LOCK TABLES and SELECT on each table,
-            // XA_RECOVER_ADMIN, any privilege in the database, and that the roles have been granted.
+            // The session checks the requirements of these statements when it executes them: LOCK TABLES and
+            // SELECT on each locked table, XA_RECOVER_ADMIN for XA RECOVER, any privilege in the database for
+            // USE, and that the roles have been granted for SET ROLE.
             Statement::Locking(LockStatement::Tables(_))
             | Statement::Xa(XaStatement::Recover { .. })
             | Statement::Use(_)
@@ -240,7 +244,8 @@ impl Binder<'_> {
             Ddl::DropTable { temporary: true, .. } => Ok(()),
             Ddl::DropTable { tables, .. } => tables.iter().try_for_each(drop),
             Ddl::Truncate(name)
-                if !principal.privileges.is_superuser() && is_read_only(&canonical_table_name(name)) =>
+                if !principal.privileges.is_superuser()
+                    && is_non_truncatable_table(&canonical_table_name(name)) =>
             {
                 Err(principal.table_denied_error("DROP", &name.table))
             }
@@ -256,7 +261,10 @@ impl Binder<'_> {
             | Ddl::DropRoutine { database, name, function, .. } => {
                 principal.require_on_routine(Privileges::ALTER_ROUTINE, database, name, *function)?;
                 let found = self.ctx.catalog.routine(database, name, *function)?;
-                self.protect_definer(principal, found.as_ref().map(|found| found.routine.definer.as_str()))
+                self.authorize_definer_object_change(
+                    principal,
+                    found.as_ref().map(|found| found.routine.definer.as_str()),
+                )
             }
             Ddl::DropTrigger { database, name, .. } => match self.find_trigger_table(database, name)? {
                 Some(table) => principal.require_on_table(Privileges::TRIGGER, &table),
@@ -325,7 +333,7 @@ impl Binder<'_> {
             ShowKind::BinaryLogs => {
                 principal.require_global(Privileges::SUPER.union(Privileges::REPLICATION_CLIENT))
             }
-            // Checked by `authorize_show`.
+            // The privileges for these SHOW statements are checked by `authorize_show`.
             ShowKind::Computed(_) => Ok(()),
             ShowKind::Query(..) => Ok(()),
         }
@@ -356,7 +364,8 @@ impl Binder<'_> {
                 }
             }
             Show::CreateProgram { kind, database, name } => {
-                // The body is left out for accounts that may only see the routine.
+                // An account that may see the routine but not its definition gets a result without the
+                // routine's body.
                 match self.ctx.catalog.routine(database, name, *kind == "FUNCTION")? {
                     Some(found)
                         if principal.privileges.can_see_routine(&principal.account, &found.routine) =>
@@ -376,7 +385,8 @@ impl Binder<'_> {
             Show::Grants { .. } | Show::CreateUser { .. } => Ok(()),
             Show::InnodbStatus => principal.require_global(Privileges::PROCESS),
             Show::Empty(_, any) => principal.require_global(*any),
-            // These show only the session's own state or public facts about the server.
+            // These SHOW statements need no privilege, because they show only the session's own state or
+            // public information about the server.
             Show::Warnings { .. }
             | Show::WarningCount { .. }
             | Show::Profiles
@@ -436,7 +446,7 @@ impl Binder<'_> {
     fn authorize_drop_view(&self, principal: &Principal, name: &TableName) -> SqlResult<()> {
         principal.require_on_table(Privileges::DROP, name)?;
         let found = self.ctx.catalog.permanent_table(&name.database, &name.table)?;
-        self.protect_definer(
+        self.authorize_definer_object_change(
             principal,
             found.as_ref().and_then(|found| Some(found.view.as_ref()?.definer.as_str())),
         )
@@ -455,7 +465,7 @@ impl Binder<'_> {
         let (events, database, name) =
             (self.ctx.catalog.events()?, database(&event.name)?, event.name.table.to_lowercase());
         let found = events.iter().find(|it| it.database == database && it.name.to_lowercase() == name);
-        self.protect_definer(principal, found.map(|found| found.definer.as_str()))
+        self.authorize_definer_object_change(principal, found.map(|found| found.definer.as_str()))
     }
 
     /// Returns the table of a trigger, whether or not the account may see it.

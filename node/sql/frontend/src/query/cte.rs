@@ -51,8 +51,8 @@ impl Binder<'_> {
     }
 
     /// Binds a recursive CTE. An extra last column, `level`, counts iterations so that runaway recursion can
-    /// be stopped; see `next_level`. Its collation makes all levels compare equal, because UNION could not
-    /// remove duplicates otherwise.
+    /// be stopped; see `next_level`. That column has a collation under which all values are equal, so that
+    /// UNION still removes duplicate rows from different iterations.
     fn bind_recursive_cte(&mut self, cte: &Cte, alias: &str) -> SqlResult<BoundQuery> {
         let name = &cte.name;
         // Separate the anchor, which does not reference the CTE, from the recursive members.
@@ -134,7 +134,7 @@ impl Binder<'_> {
         Ok(selected.sql)
     }
 
-    /// Adds the `level` column, with value 1, to the anchor rows.
+    /// Adds the iteration counter column `level`, with value 1, to the rows of a recursive CTE's anchor.
     fn with_initial_level(&mut self, rows: Sql, columns: &[ColumnMeta]) -> Sql {
         let alias = self.new_alias("u");
         let column = |(n, column): (usize, &ColumnMeta)| {
@@ -144,8 +144,8 @@ impl Binder<'_> {
         sql!("SELECT {}'1'{} AS level FROM ({}) AS {}", columns, Sql::collation("same"), rows, alias)
     }
 
-    /// Returns the `level` column of a recursive member, or `None` if the current query does not read the
-    /// CTE.
+    /// Returns the SQL of the iteration counter `level` for a recursive member of a CTE, or `None` if the
+    /// current query does not read the CTE.
     pub(crate) fn next_level(&self, cte_name: &str) -> Option<Sql> {
         let mut from = self.scope().tables.iter().filter(|table| table.cte_name.as_deref() == Some(cte_name));
         from.next().map(|table| sql!("next_level({}.level) AS level", &table.sql))

@@ -74,7 +74,7 @@ impl Binder<'_> {
             }
             TableRef::JsonTable { document, rows, alias } => self.bind_json_table(document, rows, alias),
             TableRef::Join { left, right, kind, condition } => self
-                .bind_join_after_initializers(from, |binder| {
+                .bind_join_variable_init_first(from, |binder| {
                     binder.bind_join(left, right, *kind, condition, locking)
                 }),
         }
@@ -110,7 +110,8 @@ impl Binder<'_> {
                 TypeClass::Blob => {
                     (sql!("unhex({})", value), sql!("iif({} IS NULL,NULL,hex({}))", &cell, &cell))
                 }
-                // Drop the JSON subtype, so that the value is embedded as a string.
+                // Concatenate an empty string to drop SQLite's JSON subtype, so that the value is embedded in
+                // the JSON array as a string.
                 TypeClass::Text => (value, sql!("({}||'')", cell)),
                 TypeClass::Double => (sql!("CAST({} AS REAL)", value), cell),
                 _ => (value, cell),
@@ -223,7 +224,7 @@ impl Binder<'_> {
             return self.bind_view_reference(&table, view, visible_name, &sql_name, changed);
         }
         self.reject_read_of_target(&table, visible_name)?;
-        let sql = self.use_table(&table, access, &sql_name);
+        let sql = self.register_table_use(&table, access, &sql_name);
         let scope_table = ScopeTable::stored(&table, visible_name, &sql_name, alias.is_none());
         let sql = match partitions {
             [] => sql,
@@ -297,9 +298,10 @@ impl Binder<'_> {
         visible_name: &str,
         changed: bool,
     ) -> SqlResult<(BoundQuery, AccessSet)> {
-        // Check for KILL, because nested views that each read the next one twice take exponential time.
+        // Check for KILL, because expanding nested views takes exponential time if each view references the
+        // next one twice.
         self.ctx.session.kill.check()?;
-        // Replacing a view can create a cycle.
+        // Limit the nesting depth, because replacing a view can create a cycle of views.
         if self.view_depth == MAX_VIEW_DEPTH {
             return Err(SqlError::too_high_level_of_nesting());
         }
@@ -310,7 +312,8 @@ impl Binder<'_> {
         let database = self.database.replace(view.database.clone());
         let merged = !view.temptable && is_mergeable(&query);
         let list = match &query.body {
-            // ORDER BY reads an item whether or not the statement does.
+            // A view's ORDER BY may read select items that the statement does not use, so in such a view all
+            // items count as read.
             QueryBody::Select(select) if merged && query.order_by.is_empty() => Some(&**select),
             _ => None,
         };
@@ -326,7 +329,7 @@ impl Binder<'_> {
             expose_bases: changed
                 && !view.temptable
                 && may_be_updatable(&query)
-                && !filter_rereads_own_table(&query.body),
+                && !where_subquery_reads_own_table(&query.body),
             ..SelectOptions::default()
         };
         self.view_depth += 1;
@@ -363,7 +366,7 @@ impl Binder<'_> {
         let metas = apply_column_names(selected.columns, &view.columns)?;
         self.accesses.record_view(table, metas.iter().map(|meta| meta.name.as_str()), accesses);
         // Record the view as a dependency, so that replacing it invalidates the plan.
-        self.use_table(table, TableAccess::Snapshot, sql_name);
+        self.register_table_use(table, TableAccess::Snapshot, sql_name);
         let database = Some(table.database.clone());
         let source = Some((table.database.clone(), table.name.clone()));
         let mut scope_table = ScopeTable {
@@ -373,8 +376,8 @@ impl Binder<'_> {
             uses_declared_names: selected.merged,
             ..ScopeTable::derived(visible_name, sql_name, &metas)
         };
-        // Views in `sys` report their declared column types, even where the query returns NULL for a value
-        // that is not measured.
+        // Views in `sys` report their declared column types, even for a column that is always NULL because
+        // Borealis does not collect that metric.
         for (column, defined) in scope_table.columns.iter_mut().zip(&table.columns).filter(|_| table.id == 0)
         {
             if column.ty == ColumnType::Null || column.ty.storage_class() == defined.ty.storage_class() {
@@ -451,7 +454,7 @@ impl Binder<'_> {
             }
             (_, JoinKind::Inner) => Sql::default(),
             (_, JoinKind::Left) => Sql::text(" ON 1"),
-            // The columns of the row-preserving side come first.
+            // In a RIGHT JOIN, the columns of the right table come first.
             (_, JoinKind::Right) => {
                 self.merge_using_columns(&[], begin.1, middle.1, true)?;
                 Sql::text(" ON 1")
@@ -497,9 +500,9 @@ impl Binder<'_> {
         common
     }
 
-    /// Returns `a.x = b.x AND …` for USING or NATURAL, where the visible columns of the two sides start at
-    /// `begin` and `middle`. Only one column of each pair stays visible. The common columns come first,
-    /// followed by the other columns of the row-preserving side.
+    /// Returns the condition `a.x = b.x AND …` for a USING or NATURAL join. The visible columns of its two
+    /// sides start at `begin` and `middle`. Only one column of each joined pair stays visible. The common
+    /// columns come first, followed by the other columns of the left table (the right table in a RIGHT JOIN).
     fn merge_using_columns(
         &mut self,
         names: &[String],
@@ -557,7 +560,7 @@ pub(crate) fn has_outer_join(body: &QueryBody) -> bool {
 
 /// Returns whether a subquery in WHERE reads a table of the query's own FROM clause. Such a view is not
 /// updatable.
-pub(crate) fn filter_rereads_own_table(body: &QueryBody) -> bool {
+pub(crate) fn where_subquery_reads_own_table(body: &QueryBody) -> bool {
     fn collect_table_names<'a>(table: &'a TableRef, all: &mut Vec<&'a str>) {
         match table {
             TableRef::Table { name, .. } => all.push(&name.name),

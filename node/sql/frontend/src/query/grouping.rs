@@ -80,8 +80,8 @@ impl Binder<'_> {
         }
     }
 
-    /// Returns whether GROUP BY refers to this non-column select item. If so, the columns inside it need not
-    /// be grouped.
+    /// Returns whether GROUP BY refers to this select item, which is an expression other than a plain column.
+    /// If so, the columns inside the item need not be in GROUP BY.
     pub(crate) fn is_grouped_by(&self, select: &Select, item: &Expr) -> bool {
         let names = |term: &OrderItem| {
             self.resolve_group_term(select, &term.expr).is_some_and(|named| std::ptr::eq(named, item))
@@ -238,9 +238,9 @@ impl Binder<'_> {
         end
     }
 
-    /// Adds the dependencies implied by the equalities in a condition. In the ON clause of an outer join,
-    /// only columns of the nullable tables (`outer`) become dependent, and they depend on all other columns
-    /// in the condition.
+    /// Adds the functional dependencies implied by the equalities in a condition. In the ON clause of an
+    /// outer join, only columns of the nullable tables (`outer`) become dependent, and they depend on all
+    /// other columns in the condition.
     fn add_condition_dependencies(
         &self,
         condition: &Expr,
@@ -274,8 +274,9 @@ impl Binder<'_> {
         }
     }
 
-    /// Without ONLY_FULL_GROUP_BY, returns the selected columns that can have several values in a group. In a
-    /// query with MIN or MAX, SQLite would take them from the extreme row instead of the first.
+    /// When ONLY_FULL_GROUP_BY is off, returns the selected columns that can have several values in a group.
+    /// MySQL takes them from the group's first row, whereas in a query with MIN or MAX, SQLite takes them
+    /// from the row with the minimum or maximum.
     pub(crate) fn nondeterministic_columns(
         &self,
         select: &Select,
@@ -349,7 +350,7 @@ impl Binder<'_> {
         if !grouped && !scope.has_aggregates {
             return Ok(());
         }
-        // Without GROUP BY there is only one row, so ORDER BY is not checked.
+        // An aggregate query without GROUP BY returns only one row, so its ORDER BY is not checked.
         let clauses = ["field list", "having clause", "order clause"];
         let determined = dependency_closure(self.group_columns(select, items), &dependencies);
         let Some(column_use) = missing(determined, &clauses[..if grouped { 3 } else { 2 }]) else {
@@ -393,8 +394,8 @@ impl Binder<'_> {
         let constant = shown(dependency_closure([], &dependencies));
         let limited = query.is_some_and(|query| query.limit.is_some());
         let grouped = scope.has_aggregates || !select.group_by.is_empty();
-        // For a materialized derived table, MySQL does not treat a column as constant, only as dependent on
-        // every other column.
+        // In a materialized derived table, MySQL does not treat a constant column as constant, but only as
+        // functionally dependent on each of the other columns.
         let mut all = match select.from.is_none() || select.distinct || limited || grouped {
             true => (0..items.len()).map(|at| (vec![at], constant.clone())).collect(),
             false => vec![(Vec::new(), constant)],

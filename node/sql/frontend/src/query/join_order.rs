@@ -1,7 +1,9 @@
-//! Predicts which table MySQL reads first in a multi-table UPDATE. MySQL updates that table's rows as it
-//! reads them, so later assignments see its new values, but the old values of all other tables.
+//! Predicts which table MySQL reads first in a multi-table UPDATE. MySQL updates the rows of that table as it
+//! reads them. Later assignments therefore see the new values of the first table, but the old values of all
+//! other tables.
 //!
-//! MySQL's statistics are not available here, so ties go to the table that is listed first.
+//! MySQL's optimizer statistics are not available here, so among equally good candidates the table that is
+//! listed first is chosen.
 
 use node_sql_parser::ast::{BinaryOp, DmlClauses, Expr, ExprKind, JoinCondition, JoinKind, TableRef};
 
@@ -23,7 +25,8 @@ enum JoinAccessType {
 /// The facts from WHERE and ON conditions that affect the join order.
 #[derive(Default)]
 struct JoinPredicates {
-    /// Each column in an equality, with the table on the other side, or `None` for a constant.
+    /// Each column that appears in an equality, with the index of the table that it is compared with, or
+    /// `None` if it is compared with a constant.
     equal: Vec<(ColumnRef, Option<usize>)>,
     referenced: Vec<ColumnRef>,
     /// The tables on the nullable side of an outer join, which cannot be read first.

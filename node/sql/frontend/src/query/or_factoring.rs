@@ -10,7 +10,8 @@ use std::borrow::Cow;
 
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
 
-/// Rewrites a condition so that the terms common to all branches of an OR precede it.
+/// Factors the equalities common to all branches out of each OR: `(a = b AND x) OR (a = b AND y)` becomes `a
+/// = b AND (x OR y)`.
 pub(crate) fn factor_disjunctions(condition: &Expr) -> Cow<'_, Expr> {
     let ExprKind::Binary(op, left, right) = &condition.kind else { return Cow::Borrowed(condition) };
     match op {

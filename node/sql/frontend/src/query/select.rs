@@ -42,7 +42,7 @@ pub(crate) struct BoundQuery {
 /// Options for binding a query.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SelectOptions {
-    /// Return decimals at their full internal scale.
+    /// Return decimals with all their internal digits, without rounding them for display.
     pub(crate) unrounded: bool,
     /// Also select the row keys of the base tables, for DML through a view.
     pub(crate) expose_bases: bool,
@@ -157,12 +157,14 @@ impl Binder<'_> {
         let dependencies = as_simple_select(&query.body).is_some_and(|select| !select.rollup);
         let uses = self.assignments.uses;
         let selected = self.bind_subquery_with_options(query, SelectOptions { dependencies, ..options })?;
-        // The rows reach the outer query's assignments in this query's order.
+        // The outer query's user variable assignments must see the rows in the order of this query's ORDER
+        // BY.
         let ordered = !self.assignments.names.is_empty() && has_order_by(query) && !options.expose_bases;
         if self.assignments.uses == uses && !ordered {
             return Ok(selected);
         }
-        // Count this as a use, so that enclosing queries preserve the order too.
+        // Count the ordered subquery as a use of a user variable, so that enclosing queries preserve its row
+        // order too.
         self.assignments.uses += 1;
         Ok(BoundQuery { sql: self.materialize(&selected.sql), ..selected })
     }
@@ -229,7 +231,7 @@ impl Binder<'_> {
                 _ => self.bind_expr(expr)?,
             };
             let sql = value.sql();
-            // LIMIT takes a number, a parameter or a local variable. The last two may be NULL.
+            // LIMIT takes a number, a parameter or a local variable. A parameter or variable may be NULL.
             if !sql.is_single_bind() {
                 return Err(SqlError::syntax(&self.source_text(expr), 1));
             }
@@ -264,7 +266,8 @@ impl Binder<'_> {
         matching.count() == 1
     }
 
-    /// Sets the clause that the innermost scope is binding.
+    /// Records which clause of the innermost query is being bound, and whether that clause can reference
+    /// select-list aliases.
     pub(crate) fn enter_clause(&mut self, clause: &'static str, alias_use: AliasLookup) {
         let scope = self.scope_mut();
         (scope.clause, scope.alias_lookup) = (clause, alias_use);
@@ -314,7 +317,8 @@ impl Binder<'_> {
             .then(|| self.expose_base_tables(&items, &mut list));
         let level = context.recursion.map(|recursion| self.next_level(recursion.cte_name));
         let reads_recursive_cte = matches!(level, Some(Some(_)));
-        // A member that does not read the CTE is not recursive, so it needs no iteration count.
+        // A SELECT in a recursive CTE that does not read the CTE is not recursive, so its iteration counter
+        // is always 1.
         list.extend(level.map(|level| level.unwrap_or_else(|| sql!("'1' AS level"))));
         let word = if select.distinct { "SELECT DISTINCT" } else { "SELECT" };
         let sql = sql!("{} {}{}", word, Sql::join(list, ","), clauses.sql());
@@ -413,7 +417,8 @@ impl Binder<'_> {
     ) -> SqlResult<Vec<ColumnMeta>> {
         let is_derived = context.options.dependencies;
         let mut columns: Vec<ColumnMeta> = items.iter().map(|item| item.meta.clone()).collect();
-        // An aggregate's result is materialized, so it has the coercibility of a column.
+        // MySQL stores an aggregate's result in a temporary table, so the result has the collation
+        // coercibility of a column.
         let is_aggregate = |expr: &Expr| matches!(&expr.kind, ExprKind::Function(call) if call.over.is_none() && MultiRowFunction::by_name(&call.name).is_some());
         for (meta, item) in columns.iter_mut().zip(items).filter(|_| is_derived) {
             if item.expr.as_ref().is_some_and(is_aggregate) {
@@ -481,7 +486,7 @@ impl Binder<'_> {
                 // ENUM and SET values are sent in their display form, and IF and CASE with the scale of the
                 // selected branch.
                 None if is_client_result && value.ty.has_empty_member() => value.as_string(),
-                None if (is_client_result || is_derived) && !stored => value.with_natural_scale(),
+                None if (is_client_result || is_derived) && !stored => value.sql_with_branch_scale(),
                 None => value.sql(),
             };
             let sql = if clauses.aggregates_only_in_having && n == 0 {
@@ -495,7 +500,8 @@ impl Binder<'_> {
         (list, exact && items.iter().any(|item| item.value.has_extended_scale()))
     }
 
-    /// Builds a SELECT whose select list assigns user variables in ORDER BY order.
+    /// Builds a SELECT that sorts its rows first, so that the user variable assignments in its select list
+    /// run in sorted order.
     fn select_with_ordered_assignments(&mut self, select: &Select, clauses: &BoundClauses) -> SqlResult<Sql> {
         let filter = Sql::clause("WHERE", clauses.filter.as_ref());
         let from = self
@@ -613,8 +619,9 @@ fn is_information_schema_table(table: &ScopeTable) -> bool {
     table.table.as_ref().is_some_and(|table| table.id == 0 && table.database == "information_schema")
 }
 
-/// Adjusts a result column to its type in a temporary table. A short computed integer becomes INT, as does a
-/// literal in a derived table (`is_table`). A system table's column gets its declared type.
+/// Changes a result column's type to the type that it would have in MySQL's temporary table. A computed
+/// BIGINT shorter than ten characters becomes INT; so does a literal if the query is a derived table
+/// (`is_table`). A system table's column gets its declared type.
 fn apply_materialized_type(meta: &mut ColumnMeta, item: &BoundSelectItem, is_table: bool) {
     if let (true, Some(stored_type)) = (item.value.is_table_column(), &meta.stored_type) {
         meta.ty = stored_type.clone();

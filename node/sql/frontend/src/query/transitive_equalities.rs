@@ -73,7 +73,8 @@ impl Binder<'_> {
         self.scopes.last().is_some_and(|scope| unique_keys(&scope.tables[table]).any(|key| key == [column]))
     }
 
-    /// Returns whether the two columns have types for which equality carries over to any third value.
+    /// Returns whether the types of two columns make equality transitive, so that `one = other` and `other =
+    /// x` imply `one = x`.
     fn is_equality_transitive(&self, one: ColumnRef, other: ColumnRef) -> bool {
         let (one, other) = (self.column_at(one).ty, self.column_at(other).ty);
         let number = |ty: &ColumnType| matches!(ty, ColumnType::Int { .. });

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-use node_sql_catalog::catalog::{CreationContext, View};
+use node_sql_catalog::catalog::{CreationCharsets, View};
 
 /// The SQL template that formats a statement on one line and abbreviates it if it is long.
 const ABBREVIATED_STATEMENT: &str = "IF(CHAR_LENGTH({}) > 64, CONCAT(LEFT(REPLACE({}, '\\n', ' '), 30), ' ... ', RIGHT(REPLACE({}, '\\n', ' '), 30)), REPLACE({}, '\\n', ' '))";
@@ -49,11 +49,11 @@ fn expand_macros(query: &str, macros: &[(&str, &str)]) -> String {
     query
 }
 
-/// Returns the definition of a `sys` view, or `None` if its data is not measured or cannot be expressed as a
-/// query.
+/// Returns the definition of a `sys` view, or `None` if Borealis does not collect the view's data or cannot
+/// express it as a query.
 pub(super) fn sys_view(name: &str, columns: Vec<String>) -> Option<View> {
     let query = QUERIES.get(name)?.clone();
-    let (definer, made_with) = ("mysql.sys@localhost".to_owned(), CreationContext::default());
+    let (definer, made_with) = ("mysql.sys@localhost".to_owned(), CreationCharsets::default());
     Some(View {
         query,
         columns,

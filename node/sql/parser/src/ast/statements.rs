@@ -21,7 +21,7 @@ pub struct InsertStatement {
     pub table: QualifiedName,
     pub columns: Option<Vec<String>>,
     pub source: InsertValues,
-    /// PARTITION (…).
+    /// The partitions named in a `PARTITION (…)` clause.
     pub partitions: Vec<String>,
     /// The alias of the new row: `AS alias(columns)`.
     pub row_alias: Option<(String, Vec<String>)>,
@@ -33,7 +33,7 @@ pub struct InsertStatement {
 pub enum InsertValues {
     Rows(Vec<Vec<Expr>>),
     Query(Box<Query>),
-    /// LOAD DATA.
+    /// The rows come from a file (LOAD DATA).
     File(Box<LoadDataSource>),
 }
 
@@ -81,8 +81,8 @@ pub struct CollationSpec {
 /// A column of CREATE TABLE / ALTER TABLE.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ColumnSpec {
-    /// The column as written. Its collation is resolved from `collation` once the table's default is known,
-    /// and it has a default value only if one was specified.
+    /// The column as written in the statement. It has a default value only if one was specified. Its
+    /// collation is filled in later from the `collation` field, once the table's default collation is known.
     pub column: ColumnDef,
     pub collation: CollationSpec,
     pub primary: bool,
@@ -97,7 +97,7 @@ pub struct ForeignKeySpec {
     pub name: Option<String>,
     /// The name of the supporting index, used if the constraint is unnamed.
     pub index_name: Option<String>,
-    /// The key without its name. The parent's database is empty unless it was specified.
+    /// The foreign key, without its name. The database of the parent table is empty unless it was specified.
     pub key: ForeignKey,
 }
 
@@ -146,7 +146,7 @@ pub enum AlterItem {
     Convert(CollationSpec),
     /// ORDER BY, which is accepted but does not reorder rows.
     OrderBy(Vec<String>),
-    /// An action that needs no binding against the table's definition.
+    /// An action that can be planned without looking at the table's current definition.
     Action(AlterAction),
 }
 
@@ -169,12 +169,14 @@ pub enum ShowKind {
     /// SHOW CREATE TABLE, or SHOW CREATE VIEW if the flag is true.
     CreateTable(QualifiedName, bool),
     BinaryLogs,
-    /// A query about one database: the database, the SQL with `?` in its place, the column that LIKE filters,
-    /// and the privileges required on the database.
+    /// A SHOW statement that is rewritten as a query about one database. The fields are the database, the SQL
+    /// text with `?` in place of the database name, the column that LIKE filters, and the privileges required
+    /// on the database.
     DatabaseQuery(Option<String>, &'static str, &'static str, Privileges),
     /// A result that the executor computes without a query; see [`Statement::Preplanned`].
     Computed(Show),
-    /// A query in MySQL syntax, and the column that LIKE filters.
+    /// A SHOW statement that is rewritten as a query: its text in MySQL syntax, and the column that LIKE
+    /// filters.
     Query(String, &'static str),
 }
 
@@ -249,7 +251,8 @@ pub enum Statement {
     },
     CreateView(Box<CreateView>),
     Call(QualifiedName, Vec<Expr>),
-    /// CREATE PROCEDURE or FUNCTION. The binder adds session settings such as `sql_mode`.
+    /// CREATE PROCEDURE or CREATE FUNCTION. Session settings such as `sql_mode` are added later, when the
+    /// statement is planned.
     CreateRoutine {
         routine: Box<Routine>,
         if_not_exists: bool,
@@ -289,7 +292,8 @@ pub enum Statement {
     AlterTable(QualifiedName, Vec<AlterItem>),
     /// CREATE INDEX and DROP INDEX.
     ChangeIndex(QualifiedName, AlterItem),
-    /// A statement that also requires global privileges: at least one from each set.
+    /// A statement that also requires global privileges. The account needs at least one privilege from each
+    /// listed set.
     Restricted {
         required: Vec<Privileges>,
         statement: Box<Statement>,
@@ -314,8 +318,8 @@ pub enum Statement {
         /// The partitions to process; an empty list means all.
         partitions: Option<Vec<String>>,
     },
-    /// A plan built directly by the parser. The binder only fills in the session's default database and
-    /// account.
+    /// A statement plan built directly by the parser. Name resolution only fills in the session's default
+    /// database and account.
     Preplanned(Box<plan::Statement>),
 }
 

@@ -191,7 +191,7 @@ impl Parser<'_> {
             };
             spec.attribute = Some(Json::parse(&attribute).map_or(attribute, |json| json.to_string()));
         } else if self.skip_any(DEFAULT_PASSWORD_POLICIES).is_some() {
-            // These options select the default, which is no restriction.
+            // These account options only select the default behaviour, which imposes no restriction.
         } else if self.skip_word("WITH") {
             self.parse_resource_limits(spec)?;
         } else if self.skip_word("FAILED_LOGIN_ATTEMPTS") {

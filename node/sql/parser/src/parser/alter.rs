@@ -147,7 +147,8 @@ impl Parser<'_> {
         Ok(AlterItem::AddColumn(Box::new(self.parse_new_column()?), self.parse_column_position()?))
     }
 
-    /// Parses an ALTER TABLE clause that needs no binding against the table's definition, if one is next.
+    /// Parses an ALTER TABLE clause that can be planned without the table's current definition, if one is
+    /// next.
     fn parse_alter_action(&mut self) -> SqlResult<Option<AlterAction>> {
         let action = if self.skip_word("DROP") {
             self.parse_alter_drop()?

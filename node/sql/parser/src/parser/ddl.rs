@@ -323,7 +323,7 @@ impl Parser<'_> {
             .is_some_and(|name| name.eq_ignore_ascii_case("BTREE")))
     }
 
-    /// Consumes `NAME [=]` if it is next, leaving the option's value.
+    /// Consumes an option's `NAME [=]` if it is next, so that the option's value is the next token.
     pub(super) fn skip_option_name(&mut self, name: &str) -> bool {
         let found = self.skip_word(name);
         if found {
@@ -559,7 +559,7 @@ impl Parser<'_> {
         }
         let sign = if ["-", "+"].into_iter().find(|sign| self.skip_op(sign)) == Some("-") { "-" } else { "" };
         let value = match self.peek() {
-            // Normalize the number as if it were converted to a string: no extra leading zeros, and no
+            // Normalize a numeric default as if it were converted to a string: no extra leading zeros, and no
             // negative zero.
             TokenKind::Int(digits) | TokenKind::Decimal(digits) => {
                 let digits = digits.trim_start_matches('0');

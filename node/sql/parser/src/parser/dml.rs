@@ -70,7 +70,8 @@ impl Parser<'_> {
             return Err(SqlError::unsupported("LOAD DATA FROM S3"));
         }
         let file = self.parse_after_keyword("INFILE", Self::parse_string)?;
-        // The server cannot interrupt the client's upload, so IGNORE is the default.
+        // As in MySQL's LOAD DATA LOCAL, duplicate rows are ignored unless REPLACE is given, because the
+        // server cannot interrupt the client's upload.
         let ignore = self.skip_any(&["REPLACE", "IGNORE"]) != Some("REPLACE");
         let table = self.parse_after_keyword("INTO TABLE", Self::parse_qualified_name)?;
         let partitions = self.parse_partition_selection()?;

@@ -39,7 +39,7 @@ impl Parser<'_> {
         Expr { kind, start, end: self.end() }
     }
 
-    pub(super) fn parse_make_call(&self, call: FunctionCall, start: usize) -> Expr {
+    pub(super) fn make_call_expr(&self, call: FunctionCall, start: usize) -> Expr {
         self.make_expr(ExprKind::Function(Box::new(call)), start)
     }
 
@@ -184,7 +184,7 @@ impl Parser<'_> {
         if self.skip_word("SOUNDS LIKE") {
             let right = self.parse_bit_expr()?;
             let [left, right] =
-                [left, right].map(|side| self.parse_make_call(new_call("soundex", vec![side]), start));
+                [left, right].map(|side| self.make_call_expr(new_call("soundex", vec![side]), start));
             return Ok(
                 self.make_expr(ExprKind::Binary(BinaryOp::Equal, Box::new(left), Box::new(right)), start)
             );
@@ -192,7 +192,7 @@ impl Parser<'_> {
         if self.is_word("MEMBER") && (self.is_word_at(1, "OF") || self.is_op_at(1, "(")) {
             self.skip_token().skip_word("OF");
             let array = self.in_parens(Self::parse_expr)?;
-            return Ok(self.parse_make_call(new_call("member_of", vec![array, left]), start));
+            return Ok(self.make_call_expr(new_call("member_of", vec![array, left]), start));
         }
         let words = ["IN", "BETWEEN", "LIKE", "REGEXP", "RLIKE"];
         let not = self.is_any_at(1, &words) && self.skip_word("NOT");
@@ -223,7 +223,8 @@ impl Parser<'_> {
         let open = (0..).take_while(|ahead| self.is_op_at(*ahead, "(")).count();
         let begins = self.is_any_at(open, &["SELECT", "WITH", "TABLE"])
             || (self.is_word_at(open, "VALUES") && self.is_word_at(open + 1, "ROW"));
-        // `query` is the depth of the parentheses known to contain only a query.
+        // The variable `query` is the nesting depth of the outermost parentheses that are known to contain
+        // only a query.
         let (mut depth, mut ahead, mut query) = (open, open, open);
         while begins && depth > 0 {
             match self.peek_ahead(ahead) {
@@ -287,9 +288,9 @@ impl Parser<'_> {
             } else if self.is_op("->") || self.is_op("->>") {
                 let unquote = *self.advance() == TokenKind::Op("->>");
                 let path = self.parse_primary()?;
-                inner = self.parse_make_call(new_call("json_extract", vec![inner, path]), start);
+                inner = self.make_call_expr(new_call("json_extract", vec![inner, path]), start);
                 if unquote {
-                    inner = self.parse_make_call(new_call("json_unquote", vec![inner]), start);
+                    inner = self.make_call_expr(new_call("json_unquote", vec![inner]), start);
                 }
             } else {
                 return Ok(inner);
@@ -391,7 +392,7 @@ impl Parser<'_> {
             "TRUE" => ExprKind::Bool(true),
             "FALSE" => ExprKind::Bool(false),
             "INTERVAL" if self.at_interval() => {
-                // `INTERVAL 1 DAY + x`
+                // The interval comes first, as in `INTERVAL 1 DAY + x`.
                 let interval = Box::new(self.parse_interval()?);
                 self.expect_op("+")?;
                 let (min_precedence, max_precedence) =

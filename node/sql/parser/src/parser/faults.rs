@@ -8,7 +8,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 use super::Parser;
 use crate::lexer::TokenKind;
 
-/// Units of `FOR INTERVAL`, in seconds.
+/// The time units of a `FOR INTERVAL` clause, with their lengths in seconds.
 const INTERVAL_UNITS: [(&str, u64); 8] = [
     ("SECOND", 1),
     ("MINUTE", 60),
@@ -24,8 +24,8 @@ impl Parser<'_> {
     /// Parses the rest of ALTER SYSTEM.
     pub(super) fn parse_fault_injection(&mut self) -> SqlResult<InjectedFault> {
         if self.skip_word("CRASH") {
-            // Aurora's instance, dispatcher and cache are a single process here, so all three targets are
-            // equivalent.
+            // In Borealis, Aurora's instance, dispatcher and cache are a single process, so the crash targets
+            // INSTANCE, DISPATCHER and NODE are equivalent.
             self.skip_any(&["INSTANCE", "DISPATCHER", "NODE"]);
             return Ok(InjectedFault::Crash);
         }

@@ -113,9 +113,10 @@ impl Parser<'_> {
                 self.expect_op(",")?;
                 function.args.push(self.parse_expr()?);
                 if self.skip_word("RETURNING") {
-                    let value = self.parse_make_call(function.clone(), self.start());
+                    let value = self.make_call_expr(function.clone(), self.start());
                     let ty = self.parse_cast_type()?;
-                    // Represent RETURNING as a single argument: a CAST of the call without it.
+                    // Represent `JSON_VALUE(… RETURNING type)` as a call with one argument: the same call
+                    // without RETURNING, cast to that type.
                     function.args = vec![self.make_expr(ExprKind::Cast(Box::new(value), ty), 0)];
                 }
                 for _ in 0..2 {
@@ -192,8 +193,8 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// Parses an ordinary argument list. The grammar allows aliases on arguments, but they are an error
-    /// except for loadable functions.
+    /// Parses an ordinary argument list. MySQL's grammar accepts an alias on any argument, but only loadable
+    /// functions may have one.
     fn parse_generic_arguments(&mut self, function: &mut FunctionCall) -> SqlResult<()> {
         let is_grammar_keyword = is_keyword(&function.name);
         let mut named = false;

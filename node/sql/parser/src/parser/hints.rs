@@ -13,7 +13,8 @@ use crate::lexer::{TokenKind, tokenize};
 impl Parser<'_> {
     /// Reads the hints that directly follow the previous token, and returns the first time limit among them.
     pub(crate) fn parse_time_limit_hint(&mut self) -> Option<Duration> {
-        // Only whitespace and comments can occur between two tokens.
+        // Optimizer hints are comments, so they are in the gap between two tokens, which holds only
+        // whitespace and comments.
         let gap = &self.text[self.end()..self.start()];
         let (hints, _) = gap.trim_start().strip_prefix("/*+")?.split_once("*/")?;
         let tokens = tokenize(hints, self.mode).ok()?;

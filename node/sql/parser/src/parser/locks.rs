@@ -54,7 +54,8 @@ impl Parser<'_> {
             let flush_option = p.expect_any(if is_log_type { &["LOGS"] } else { &all })?;
             logins |= matches!(flush_option, "PRIVILEGES" | "USER_RESOURCES");
             required.push(match flush_option {
-                // FLUSH STATUS would reset only per-session counters, and there are none.
+                // FLUSH STATUS has no effect: it resets only per-session status counters, and Borealis has
+                // none.
                 "STATUS" => RELOAD.union(Privileges::FLUSH_STATUS),
                 "USER_RESOURCES" => RELOAD.union(Privileges::FLUSH_USER_RESOURCES),
                 "OPTIMIZER_COSTS" => RELOAD.union(Privileges::FLUSH_OPTIMIZER_COSTS),

@@ -149,8 +149,8 @@ impl Parser<'_> {
         }
     }
 
-    /// Returns the source text of parenthesized values, or of a `single` value without parentheses. They are
-    /// evaluated when the table is created.
+    /// Returns the source text of a partition's parenthesized VALUES, or, if `single` is set, of one value
+    /// without parentheses. The values are evaluated when the table is created.
     fn parse_partition_values(&mut self, single: bool) -> SqlResult<Vec<String>> {
         let value = |p: &mut Self| {
             Ok(if p.skip_word("MAXVALUE") { MAXVALUE } else { p.capture_source(Self::parse_expr)? }

@@ -40,7 +40,7 @@ impl ProgramScope {
         let found = self.locals.iter().rev().find(|local| local.name.eq_ignore_ascii_case(name));
         found.map(|local| local.slot).ok_or_else(|| SqlError::undeclared_variable(name))
     }
-    fn capture_sql(&self, text: impl Into<String>) -> SqlFragment {
+    fn sql_fragment(&self, text: impl Into<String>) -> SqlFragment {
         SqlFragment::new(text.into(), Arc::new(self.locals.clone()))
     }
 }
@@ -186,7 +186,7 @@ impl Parser<'_> {
         }
         let statement = self.parse_any_statement()?;
         check_allowed_in_program(scope.kind, &word, &statement)?;
-        Ok(ProgramStatement::Sql(scope.capture_sql(&self.text[start..self.end()])))
+        Ok(ProgramStatement::Sql(scope.sql_fragment(&self.text[start..self.end()])))
     }
 
     /// Rejects `SET variable = DEFAULT` for a local variable.
@@ -220,7 +220,7 @@ impl Parser<'_> {
 
     /// Parses an expression and wraps it in a SELECT for later evaluation.
     fn parse_expression_as_query(&mut self, scope: &ProgramScope) -> SqlResult<SqlFragment> {
-        Ok(scope.capture_sql(format!("SELECT {}", self.capture_source(Self::parse_expr)?)))
+        Ok(scope.sql_fragment(format!("SELECT {}", self.capture_source(Self::parse_expr)?)))
     }
 
     fn parse_cursor_name(&mut self, scope: &ProgramScope) -> SqlResult<usize> {
@@ -268,7 +268,7 @@ impl Parser<'_> {
                     return Err(SqlError::sp_bad_cursor_select());
                 }
                 let slot = scope.cursors.len();
-                scope.cursors.push(scope.capture_sql(&self.text[start..self.end()]));
+                scope.cursors.push(scope.sql_fragment(&self.text[start..self.end()]));
                 scope.cursor_names.push((name, slot));
                 cursors.push(slot);
             } else if !cursors.is_empty() || !handlers.is_empty() {
@@ -345,7 +345,7 @@ impl Parser<'_> {
             p.expect_op("=")?;
             items.push((
                 item,
-                scope.capture_sql(format!("SELECT {}", p.capture_source(Self::parse_simple_value)?)),
+                scope.sql_fragment(format!("SELECT {}", p.capture_source(Self::parse_simple_value)?)),
             ));
             Ok(())
         })?;
@@ -369,7 +369,7 @@ impl Parser<'_> {
         let mut arms = Vec::new();
         while self.skip_word("WHEN") {
             let when = self.capture_source(Self::parse_expr)?;
-            let condition = scope.capture_sql(match &operand {
+            let condition = scope.sql_fragment(match &operand {
                 Some(operand) => format!("SELECT ({operand}) = ({when})"),
                 None => format!("SELECT {when}"),
             });

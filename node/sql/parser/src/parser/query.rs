@@ -467,7 +467,7 @@ fn new_join(left: TableRef, right: TableRef, kind: JoinKind, condition: JoinCond
     TableRef::Join { left: Box::new(left), right: Box::new(right), kind, condition }
 }
 
-/// A locking clause after parentheses applies to the query within them.
+/// Moves a locking clause (FOR UPDATE or FOR SHARE) that follows parentheses to the query inside them.
 fn push_down_locking(mut body: &mut QueryBody, locking: &LockingClause) {
     while let QueryBody::Nested(inner) = body {
         inner.locking.get_or_insert_with(|| locking.clone());

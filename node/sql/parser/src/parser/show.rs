@@ -212,7 +212,8 @@ impl Parser<'_> {
 }
 
 fn variables_query(kind: &str, scope: &str) -> ShowKind {
-    // SHOW STATUS reads a hidden table, because it includes statement counters that the public tables omit.
+    // SHOW STATUS reads a hidden system table, which includes the `Com_` statement counters that the
+    // `performance_schema` status tables omit.
     let hidden = if kind == "status" { "!" } else { "" };
     let sql = format!(
         "SELECT VARIABLE_NAME AS Variable_name, VARIABLE_VALUE AS Value FROM performance_schema.`{hidden}{scope}_{kind}` ORDER BY 1"

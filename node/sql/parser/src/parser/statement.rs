@@ -76,7 +76,7 @@ impl Parser<'_> {
                     Ok(Statement::Query(Box::new(self.parse_query_after_with(with)?)))
                 }
             }
-            // Replication is never running, so this only produces a warning.
+            // Binary log replication is never running, so STOP REPLICA only produces a warning.
             "STOP" if self.is_any_at(1, &["REPLICA", "SLAVE"]) => {
                 self.skip_rest();
                 let required = vec![Privileges::SUPER.union(Privileges::REPLICATION_SLAVE_ADMIN)];

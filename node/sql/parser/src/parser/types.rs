@@ -284,7 +284,8 @@ impl Parser<'_> {
                 let collation = named.unwrap_or_default();
                 let collation = if spec.binary { collation.binary_variant() } else { collation };
                 match length {
-                    // CHAR marks a string in the connection's character set; see `resolve_cast_type`.
+                    // A cast without a character set uses the connection's. Return CHAR, which tells
+                    // `resolve_cast_type` to fill it in.
                     _ if named.is_none() && !spec.binary => ColumnType::Char {
                         length: length.map_or(u32::MAX, |length| length as u32),
                         collation,

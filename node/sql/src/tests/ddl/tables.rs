@@ -39,9 +39,9 @@ fn only_changed_definitions_are_reloaded() {
     let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE a (x INT); CREATE TABLE b (x INT); CREATE TABLE c (x INT)");
-    let before = client.0.view().tables("test").expect("tables");
+    let before = client.0.schema_view().tables("test").expect("tables");
     client.run("ALTER TABLE b ADD y INT; DROP TABLE c");
-    let after = client.0.view().tables("test").expect("tables");
+    let after = client.0.schema_view().tables("test").expect("tables");
     assert!(Arc::ptr_eq(&before[0], &after[0]));
     assert_eq!(
         client.rows("SELECT COUNT(*) FROM information_schema.columns WHERE table_schema = 'test'"),

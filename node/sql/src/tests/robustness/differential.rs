@@ -156,7 +156,7 @@ fn random_queries_give_the_same_rows_as_sqlites_own_tables() {
     let mut client = server.client();
     let native = native();
     client.run("CREATE TABLE s (id BIGINT PRIMARY KEY, k BIGINT, c VARCHAR(10), KEY a (k, c), KEY b (c))");
-    let table = client.0.view().table("test", "s").expect("the catalog").expect("the table");
+    let table = client.0.schema_view().table("test", "s").expect("the catalog").expect("the table");
     let mut random = Random(424_242);
     for i in 0..150_u64 {
         let (k, c) = (random.number().replace(".5", ""), random.text());

@@ -23,7 +23,8 @@ messages! {
     1007 database_exists(name) "Can't create database '{name}'; database exists"
     1008 no_database_to_drop(name) "Can't drop database '{name}'; database doesn't exist"
     1031 illegal_ha(table) "Table storage engine for '{table}' doesn't have this option"
-    /// `who` must already be quoted; see `SessionState::account_for_errors`.
+    /// The account may not access the database. `who` must already be quoted; see
+    /// `SessionState::account_for_errors`.
     1044 database_denied(who, database) "Access denied for user {who} to database '{database}'"
     1045 access_denied_error(name) "Access denied for user {name} (using password: YES)"
     1046 no_database_selected() "No database selected"
@@ -66,10 +67,10 @@ messages! {
     1116 too_many_tables() "Too many tables; MySQL can only use 61 tables in a join"
     1118 too_big_rowsize(row_bytes_max) "Row size too large. The maximum row size for the used table type, not counting BLOBs, is {row_bytes_max}. This includes storage overhead, check the manual. You have to change some columns to TEXT or BLOBs"
     1128 function_not_defined(parser) "Function '{parser}' is not defined"
-    /// Row numbers start at 1.
+    /// An inserted row has the wrong number of values. `row` starts at 1.
     1136 column_count(row) "Column count doesn't match value count at row {row}"
     1140 mix_of_group_func_and_fields(number, clause, name) "In aggregated query without GROUP BY, expression #{number} of {clause} contains nonaggregated column '{name}'; this is incompatible with sql_mode=only_full_group_by"
-    /// `who` must already be quoted.
+    /// The account lacks a privilege on the table. `who` must already be quoted.
     1142 command_denied(command, who, table) "{command} command denied to user {who} for table '{table}'"
     1143 columnaccess_denied_error(command, user, column, table) "{command} command denied to user {user} for column '{column}' in table '{table}'"
     1144 illegal_grant_for_table() "Illegal GRANT/REVOKE command; please consult the manual to see which privileges can be used"
@@ -88,7 +89,7 @@ messages! {
     1193 unknown_variable(name) "Unknown system variable '{name}'"
     1200 bad_replica() "The server is not configured as replica; fix in config file or with CHANGE REPLICATION SOURCE TO"
     1205 lock_timeout() "Lock wait timeout exceeded; try restarting transaction"
-    /// `what` names a statement or a function.
+    /// A statement or function, named by `what`, was given invalid arguments.
     1210 wrong_arguments(what) "Incorrect arguments to {what}"
     1215 cannot_add_foreign_key() "Cannot add foreign key constraint"
     /// Two clauses cannot be combined.
@@ -107,7 +108,7 @@ messages! {
     1248 derived_must_have_alias() "Every derived table must have its own alias"
     1250 tablename_not_allowed_here(table, why) "Table '{table}' {why}"
     1253 wrong_collation(collation, charset) "COLLATION '{collation}' is not valid for CHARACTER SET '{charset}'"
-    /// Row numbers start at 1.
+    /// A value does not fit its column's type. `row` starts at 1.
     1264 out_of_range(column, row) "Out of range value for column '{column}' at row {row}"
     1265 truncated(column, row) "Data truncated for column '{column}' at row {row}"
     1271 cant_aggregate_ncollations() "Illegal mix of collations for operation 'UNION'"
@@ -127,7 +128,7 @@ messages! {
     1301 warn_allowed_packet_overflowed(what) "{what} - truncated"
     1302 conflicting_declarations(one, other) "Conflicting declarations: 'CHARACTER SET {one}' and 'CHARACTER SET {other}'"
     1303 sp_no_recursive_create(what) "Can't create a {what} from within another stored routine"
-    /// `kind` is FUNCTION, PROCEDURE or SAVEPOINT.
+    /// A named object does not exist. `kind` is FUNCTION, PROCEDURE or SAVEPOINT.
     1305 does_not_exist(kind, name) "{kind} {name} does not exist"
     1308 sp_lilabel_mismatch(word, label) "{word} with no matching label: {label}"
     1309 sp_label_redefine(label) "Redefining label {label}"
@@ -141,7 +142,8 @@ messages! {
     1324 sp_cursor_mismatch(name) "Undefined CURSOR: {name}"
     /// A stored program uses a variable that it has not declared.
     1327 undeclared_variable(name) "Undeclared variable: {name}"
-    /// `what` would have effects beyond the statement that invoked the function or trigger.
+    /// A stored function or trigger contains a statement (`what`) whose effects would outlast the calling
+    /// statement.
     1336 not_allowed_in_function_or_trigger(what) "{what} is not allowed in stored function or trigger"
     1337 sp_varcond_after_curshndlr() "Variable or condition declaration after cursor or handler declaration"
     1338 sp_cursor_after_handler() "Cursor declaration after handler declaration"
@@ -172,7 +174,8 @@ messages! {
     1413 sp_dup_handler() "Duplicate handler declared in the same block"
     1415 sp_no_retset(kind) "Not allowed to return a result set from a {kind}"
     1422 commit_not_allowed_in_sf_or_trg() "Explicit or implicit commit is not allowed in stored function or trigger."
-    /// The counterpart of error 1364 for a row inserted through a view.
+    /// A row inserted through a view omits a column that has no default. Error 1364 is the equivalent for
+    /// tables.
     1423 no_default_for_view_field(database, name) "Field of view '{database}.{name}' underlying table doesn't have a default value"
     1425 too_big_scale(scale, name) "Too big scale {scale} specified for column '{name}'. Maximum is 30."
     1427 m_bigger_than_d(name) "For float(M,D), double(M,D) or decimal(M,D), M must be >= D (column '{name}')."
@@ -209,7 +212,7 @@ messages! {
     1646 signal_bad_condition_type() "SIGNAL/RESIGNAL can only use a CONDITION defined with SQLSTATE"
     1674 binlog_unsafe_system_function() "Statement is unsafe because it uses a system function that may return a different value on the replica."
     1683 wrong_perfschema_usage() "Invalid performance_schema usage."
-    /// `kind` is `BIGINT`, `BIGINT UNSIGNED`, `DOUBLE` or `DECIMAL`.
+    /// An arithmetic result overflows its type. `kind` is `BIGINT`, `BIGINT UNSIGNED`, `DOUBLE` or `DECIMAL`.
     1690 value_out_of_range(kind, expression) "{kind} value is out of range in '{expression}'"
     1706 multi_update_key_conflict(why, one, other) "{why} '{one}' and '{other}'."
     1747 partition_clause_on_nonpartitioned() "PARTITION () clause on non partitioned table"

@@ -251,7 +251,11 @@ fn nodes_that_purged_at_different_times_have_the_same_live_rows() {
     }
     volumes[0].purge();
     let range = |volume: &TestVolume, seq, live| {
-        volume.rows.store.range_at(&Key::new(), None, &TestVolume::at(seq), usize::MAX, live).expect("read")
+        volume
+            .rows
+            .store
+            .read_range_at(&Key::new(), None, &TestVolume::at(seq), usize::MAX, live)
+            .expect("read")
     };
     assert_eq!(range(&volumes[0], 2, true).map(|rows| rows.len()), Some(1));
     assert_eq!(range(&volumes[0], 2, true), range(&volumes[1], 2, true));
@@ -291,7 +295,7 @@ fn idle_store_reclaims_the_space_of_deleted_rows() {
     volume.delete('t');
     volume.idle(u64::MAX / 4, &VersionVector::new());
     assert_eq!(volume.visible_at(volume.seq - 1, false, 1 << 20), loaded, "a snapshot still reads them");
-    assert!(volume.rows.store.txn(id(0, 1)).expect("read").is_some(), "a peer may lack the record");
+    assert!(volume.rows.store.txn_record(id(0, 1)).expect("read").is_some(), "a peer may lack the record");
     volume.oldest_snapshot = None;
     volume.idle(u64::MAX / 4, &volume.low());
     assert_eq!(volume.stored_keys(), 0);

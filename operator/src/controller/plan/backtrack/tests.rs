@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::*;
 use crate::controller::apply::ReconcileOutcome;
 use crate::controller::build::tests::{owner, settings, shop};
-use crate::controller::build::{self, PinnedState};
+use crate::controller::build::{self, ObservedBuildInputs};
 use crate::controller::claims::{self, ObservedClaim};
 use crate::controller::observe::ObservedArchive;
 use crate::controller::plan::tests::{IMAGE, observed_cluster};
@@ -82,10 +82,10 @@ fn ready_message(observed: &ObservedCluster) -> &str {
 
 /// Returns the selector of the storage Service and the template of the storage pods.
 fn storage_objects(observed: &ObservedCluster) -> (Value, Value) {
-    let pinned = PinnedState {
+    let pinned = ObservedBuildInputs {
         bootstrap: disk_bootstrap(&desired_spec(), observed),
         storage_fence: storage_fence_label(&desired_spec(), observed),
-        ..PinnedState::default()
+        ..ObservedBuildInputs::default()
     };
     let objects = build::desired_objects(&desired_spec(), &owner(), &settings(), &pinned);
     (objects[0].body["spec"]["selector"].clone(), objects[2].body["spec"]["template"].clone())
@@ -251,13 +251,17 @@ fn recreated_resource_resumes_backtrack_from_claims() {
         claims: Some(vec![ObservedClaim { annotations, ..claim }]),
         ..observed_cluster("---")
     };
-    assert_eq!(resume(&desired_spec(), &new), None, "this cluster has its StatefulSets");
+    assert_eq!(resume_backtrack(&desired_spec(), &new), None, "this cluster has its StatefulSets");
     let cleared = claims::steps(&desired_spec(), &new);
     assert!(
         matches!(&cleared[..], [PlanStep::AnnotateClaim { annotations, .. }] if annotations.to_string().contains("null"))
     );
     new.workloads = build::ExistingWorkloads::default();
-    new.status.requested_backtrack = resume(&desired_spec(), &new).expect("it resumes").requested_backtrack;
+    new.status.requested_backtrack =
+        resume_backtrack(&desired_spec(), &new).expect("it resumes").requested_backtrack;
     assert_eq!(disk_bootstrap(&desired_spec(), &new), disk_bootstrap(&desired_spec(), &old));
-    assert_eq!((resume(&desired_spec(), &new), claims::steps(&desired_spec(), &new)), (None, vec![]));
+    assert_eq!(
+        (resume_backtrack(&desired_spec(), &new), claims::steps(&desired_spec(), &new)),
+        (None, vec![])
+    );
 }

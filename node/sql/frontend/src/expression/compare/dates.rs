@@ -27,8 +27,8 @@ fn is_time_literal(value: &TypedExpr) -> bool {
     value.string_literal().is_some_and(|text| temporal::parse_time(text).is_some())
 }
 
-/// Replaces an invalid date literal by `0000-00-00` when it is one of several strings compared with a date.
-/// In a two-operand comparison it would be an error.
+/// Replaces an invalid date literal by `0000-00-00` when it is one of several strings compared with a date,
+/// as in an IN list. In a comparison of only two operands, the invalid literal is an error instead.
 pub(crate) fn invalid_date_as_zero(text: &TypedExpr, date: &TypedExpr) -> TypedExpr {
     let zero = match date.ty {
         ColumnType::Date => temporal::DateTime::default().format_date(),

@@ -77,15 +77,16 @@ impl Binder<'_> {
             return (left.sql(), right.sql());
         }
         if l == TypeClass::Int && r == TypeClass::Int {
-            // Wide integers may be stored as text. They need an explicit collation unless a column supplies
-            // it.
+            // Integers that can exceed the signed 64-bit range may be stored as text. Comparing them needs an
+            // explicit collation unless a column supplies it.
             let named = !(left.ty.can_exceed_i64() && right.ty.can_exceed_i64())
                 || left.is_table_column()
                 || right.is_table_column();
             return (if named { left.sql() } else { left.sql().collate("dec") }, right.sql());
         }
         let double = l == TypeClass::Double || r == TypeClass::Double;
-        // Comparisons of a wide integer with a literal are handled below.
+        // Exclude comparisons between a literal and an integer that can exceed the signed 64-bit range; they
+        // are handled below.
         let wide = left.ty.can_exceed_i64() && !right.is_literal()
             || right.ty.can_exceed_i64() && !left.is_literal();
         let inexact =

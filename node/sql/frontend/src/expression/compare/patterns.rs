@@ -53,8 +53,9 @@ impl Binder<'_> {
         } else if type_class(&all[0].ty).is_temporal() {
             self.require_common_collation(&all, "between", true)?;
         }
-        // BETWEEN uses the string form of a temporal function's string result.
-        for value in all.iter_mut().filter(|value| is_text(value) && value.has_separate_temporal()) {
+        // If a date or time function returns a string, BETWEEN compares that string instead of the date or
+        // time value.
+        for value in all.iter_mut().filter(|value| is_text(value) && value.has_separate_temporal_form()) {
             *value = value.clone().with_sql(value.sql());
         }
         if all[0].ty != ColumnType::Year {
@@ -117,7 +118,7 @@ impl Binder<'_> {
             (pattern.string_literal(), escape, type_class(&value.ty))
             && value.implied_collation() == Some(collation)
         {
-            // Add a range condition on the constant prefix, so that an index can be used.
+            // Add a range condition on the LIKE pattern's constant prefix, so that an index can be used.
             let prefix: String =
                 pattern_text.chars().take_while(|c| !matches!(c, '%' | '_' | '\\')).collect();
             if !prefix.is_empty() && prefix.chars().all(char::is_alphanumeric) {

@@ -9,7 +9,7 @@ use crate::expression::type_rules::{TypeClass, max_char_length, type_class, varc
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, sql};
 
-/// A callback that compares the columns at one index of two rows.
+/// A callback that builds the SQL comparison of the nth columns of two rows.
 type ColumnComparator<'c, 'a> = &'c mut dyn FnMut(&mut Binder<'a>, BinaryOp, usize) -> SqlResult<Sql>;
 
 /// Returns the elements of a row constructor. A scalar is a row of one element.
@@ -81,15 +81,15 @@ impl<'a> Binder<'a> {
         Ok(TypedExpr::new(sql!("({})", Sql::join(parts, connective)), ColumnType::BIGINT))
     }
 
-    /// Coerces a column of a row in an IN list to the type of the left row's column: to an integer or to a
-    /// string.
+    /// For `(a, b) IN ((…), …)`: converts a value in the list to an integer or a string, to match the type of
+    /// the corresponding column on the left.
     pub(super) fn coerce_to_left_type(&self, left: &TypedExpr, right: TypedExpr) -> TypedExpr {
         if left.is_parameter() || right.is_parameter() {
             return right;
         }
         match (type_class(&left.ty), type_class(&right.ty)) {
             (TypeClass::Int, TypeClass::Double) => TypedExpr::new(right.as_bits(), ColumnType::BIGINT),
-            (TypeClass::Int, TypeClass::Text) if right.has_separate_number() => {
+            (TypeClass::Int, TypeClass::Text) if right.has_separate_numeric_form() => {
                 TypedExpr::new(right.as_bits(), ColumnType::BIGINT)
             }
             (TypeClass::Int, TypeClass::Decimal | TypeClass::Text) => right.cast(&ColumnType::BIGINT),

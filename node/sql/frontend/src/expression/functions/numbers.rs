@@ -4,7 +4,7 @@ use node_sql_parser::ast::{BinaryOp, FunctionCall};
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::{ColumnType, IntKind, Value};
 
-use super::{SpecialForm, special_form};
+use super::{CustomBoundFunction, custom_bound};
 use crate::binder::Binder;
 use crate::expression::type_rules::{
     TypeClass, arithmetic_result_type, decimal, precision_and_scale, type_class,
@@ -12,8 +12,8 @@ use crate::expression::type_rules::{
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, sql};
 
-pub(super) const FUNCTIONS: &[SpecialForm] = &[
-    special_form("abs", (1, 1), |binder, call| {
+pub(super) const FUNCTIONS: &[CustomBoundFunction] = &[
+    custom_bound("abs", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         let number = numeric_argument(&args[0], false);
         let sql = sql!("num_abs({})", number.sql());
@@ -21,8 +21,8 @@ pub(super) const FUNCTIONS: &[SpecialForm] = &[
     })
     .length_of_first_operand()
     .null_if_any_operand_null(),
-    special_form("bin oct", (1, 1), |binder, call| binder.bind_base_conversion(call)),
-    special_form("bit_count", (1, 1), |binder, call| {
+    custom_bound("bin oct", (1, 1), |binder, call| binder.bind_base_conversion(call)),
+    custom_bound("bit_count", (1, 1), |binder, call| {
         let mut args = binder.bind_args(call)?;
         // For a binary string, BIT_COUNT counts the bits of all its bytes.
         if type_class(&args[0].ty) != TypeClass::Blob || args[0].is_literal() {
@@ -30,44 +30,44 @@ pub(super) const FUNCTIONS: &[SpecialForm] = &[
         }
         binder.bind_by_signature(call, args)
     }),
-    special_form("ceil ceiling", (1, 1), |binder, call| binder.bind_floor_or_ceiling(call, "num_ceil"))
+    custom_bound("ceil ceiling", (1, 1), |binder, call| binder.bind_floor_or_ceiling(call, "num_ceil"))
         .null_if_any_operand_null(),
-    special_form("conv", (3, 3), |binder, call| binder.bind_base_conversion(call)),
-    special_form("floor", (1, 1), |binder, call| binder.bind_floor_or_ceiling(call, "num_floor"))
+    custom_bound("conv", (3, 3), |binder, call| binder.bind_base_conversion(call)),
+    custom_bound("floor", (1, 1), |binder, call| binder.bind_floor_or_ceiling(call, "num_floor"))
         .null_if_any_operand_null(),
-    special_form("format", (2, 3), |binder, call| {
+    custom_bound("format", (2, 3), |binder, call| {
         let mut args = binder.bind_args(call)?;
         args[0] = format_operand(&args[0]);
         binder.bind_by_signature(call, args)
     }),
-    special_form("mod", (2, 2), |binder, call| {
+    custom_bound("mod", (2, 2), |binder, call| {
         let args = binder.bind_args(call)?;
         binder.bind_arithmetic(BinaryOp::Modulo, &args[0], &args[1])
     })
     .length_of_first_operand(),
-    special_form("pi", (0, 0), |binder, call| {
+    custom_bound("pi", (0, 0), |binder, call| {
         // PI() is displayed with six decimals but computed at full precision.
         let ty = ColumnType::Double { unsigned: false, digits: Some((8, 6)), zerofill: false };
         Ok(TypedExpr { ty, ..binder.bind_by_signature(call, Vec::new())? })
     }),
-    special_form("rand", (0, 1), |binder, call| {
+    custom_bound("rand", (0, 1), |binder, call| {
         let mut args = binder.bind_args(call)?;
         if args.first().is_some_and(|seed| seed.is_literal() || seed.is_parameter()) {
-            // A constant seed starts one sequence for the whole statement, identified by the number of this
-            // call.
+            // RAND with a constant seed produces one random sequence for the whole statement. Number each
+            // such call, so that it gets its own sequence.
             binder.random_calls += 1;
             args.push(TypedExpr::literal(Value::Int(binder.random_calls), ColumnType::BIGINT));
         }
         let list = Sql::join(args.iter().map(|arg| arg.unrounded().sql()), ",");
         Ok(TypedExpr::new(sql!("my_rand({})", list), ColumnType::DOUBLE))
     }),
-    special_form("round", (1, 2), |binder, call| binder.bind_round_or_truncate(call, "num_round"))
+    custom_bound("round", (1, 2), |binder, call| binder.bind_round_or_truncate(call, "num_round"))
         .null_if_any_operand_null(),
-    special_form("sign", (1, 1), |binder, call| {
+    custom_bound("sign", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         Ok(TypedExpr::new(sql!("num_sign({})", numeric_argument(&args[0], false).sql()), ColumnType::BIGINT))
     }),
-    special_form("truncate", (1, 2), |binder, call| binder.bind_round_or_truncate(call, "num_truncate"))
+    custom_bound("truncate", (1, 2), |binder, call| binder.bind_round_or_truncate(call, "num_truncate"))
         .null_if_any_operand_null(),
 ];
 

@@ -7,30 +7,30 @@ use node_sql_types::collation::{Collation, charset_default_collation};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, LobKind, Value};
 
-use super::{SpecialForm, build_call_sql, special_form};
+use super::{CustomBoundFunction, build_call_sql, custom_bound};
 use crate::binder::Binder;
 use crate::expression::type_rules::{TypeClass, max_char_length, type_class, varchar};
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, quote_text, sql};
 
-pub(super) const FUNCTIONS: &[SpecialForm] = &[
-    special_form("char", (1, UNLIMITED_ARGS), |binder, call| binder.bind_char_function(call)).never_null(),
-    special_form("charset collation", (1, 1), |binder, call| binder.bind_charset_or_collation(call))
+pub(super) const FUNCTIONS: &[CustomBoundFunction] = &[
+    custom_bound("char", (1, UNLIMITED_ARGS), |binder, call| binder.bind_char_function(call)).never_null(),
+    custom_bound("charset collation", (1, 1), |binder, call| binder.bind_charset_or_collation(call))
         .never_null(),
-    special_form("coercibility", (1, 1), |binder, call| {
+    custom_bound("coercibility", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         let number = if args[0].is_null_literal() { Coercibility::Ignorable } else { args[0].coercibility };
-        Ok(binder.static_result(&args[0], Value::Int(number as i64), ColumnType::BIGINT))
+        Ok(binder.result_known_from_type(&args[0], Value::Int(number as i64), ColumnType::BIGINT))
     })
     .digits(10)
     .never_null(),
-    special_form("concat", (1, UNLIMITED_ARGS), |binder, call| binder.bind_concat(call))
+    custom_bound("concat", (1, UNLIMITED_ARGS), |binder, call| binder.bind_concat(call))
         .null_if_any_operand_null(),
-    special_form("field", (2, UNLIMITED_ARGS), |binder, call| binder.bind_field_function(call)).digits(3),
-    special_form("find_in_set", (2, 2), |binder, call| binder.bind_find_in_set(call))
+    custom_bound("field", (2, UNLIMITED_ARGS), |binder, call| binder.bind_field_function(call)).digits(3),
+    custom_bound("find_in_set", (2, 2), |binder, call| binder.bind_find_in_set(call))
         .digits(3)
         .null_if_any_operand_null(),
-    special_form("hex", (1, 1), |binder, call| {
+    custom_bound("hex", (1, 1), |binder, call| {
         let mut args = binder.bind_args(call)?;
         if !type_class(&args[0].ty).is_number() {
             return binder.bind_by_signature(call, args);
@@ -40,29 +40,29 @@ pub(super) const FUNCTIONS: &[SpecialForm] = &[
         let digits = binder.bind_by_signature(call, args)?;
         Ok(TypedExpr { ty: varchar(16, binder.collation), ..digits })
     }),
-    special_form("instr", (2, 3), |binder, call| binder.bind_locate(call, 1, 0))
+    custom_bound("instr", (2, 3), |binder, call| binder.bind_locate(call, 1, 0))
         .digits(11)
         .null_if_any_operand_null(),
-    special_form("interval", (2, UNLIMITED_ARGS), |binder, call| {
+    custom_bound("interval", (2, UNLIMITED_ARGS), |binder, call| {
         let numbers = binder.bind_args(call)?.into_iter().map(|arg| arg.as_number().sql());
         Ok(TypedExpr::new(build_call_sql("my_interval", numbers), ColumnType::BIGINT).not_null())
     })
     .digits(2)
     .never_null(),
-    special_form("isnull", (1, 1), |binder, call| {
+    custom_bound("isnull", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         Ok(TypedExpr::new(sql!("(({}) IS NULL)", args[0].as_string()), ColumnType::BIGINT).not_null())
     })
     .digits(1)
     .never_null(),
-    special_form("locate", (2, 3), |binder, call| binder.bind_locate(call, 0, 1))
+    custom_bound("locate", (2, 3), |binder, call| binder.bind_locate(call, 0, 1))
         .digits(11)
         .null_if_any_operand_null(),
-    special_form("regexp_instr", (2, 6), |binder, call| binder.bind_regexp_call(call)),
-    special_form("regexp_like", (2, 3), |binder, call| binder.bind_regexp_call(call)).digits(1),
-    special_form("regexp_replace", (3, 6), |binder, call| binder.bind_regexp_call(call)),
-    special_form("regexp_substr", (2, 5), |binder, call| binder.bind_regexp_call(call)),
-    special_form("strcmp", (2, 2), |binder, call| {
+    custom_bound("regexp_instr", (2, 6), |binder, call| binder.bind_regexp_call(call)),
+    custom_bound("regexp_like", (2, 3), |binder, call| binder.bind_regexp_call(call)).digits(1),
+    custom_bound("regexp_replace", (3, 6), |binder, call| binder.bind_regexp_call(call)),
+    custom_bound("regexp_substr", (2, 5), |binder, call| binder.bind_regexp_call(call)),
+    custom_bound("strcmp", (2, 2), |binder, call| {
         let args = binder.bind_string_args(call)?;
         let collation = binder.argument_collation(call, &args, true)?;
         let list = Sql::join(args.iter().map(TypedExpr::as_string), ",");
@@ -70,16 +70,16 @@ pub(super) const FUNCTIONS: &[SpecialForm] = &[
     })
     .digits(2)
     .null_if_any_operand_null(),
-    special_form("trim", (1, 2), |binder, call| binder.bind_trim(call)).null_if_any_operand_null(),
-    special_form("uuid", (0, 0), |binder, call| {
+    custom_bound("trim", (1, 2), |binder, call| binder.bind_trim(call)).null_if_any_operand_null(),
+    custom_bound("uuid", (0, 0), |binder, call| {
         let uuid = binder.bind_by_signature(call, Vec::new())?;
         Ok(TypedExpr { ty: varchar(36, Collation::system()), ..uuid })
     }),
-    special_form("uuid_to_bin", (1, 2), |binder, call| {
+    custom_bound("uuid_to_bin", (1, 2), |binder, call| {
         let list = Sql::join(binder.bind_args(call)?.iter().map(TypedExpr::as_string), ",");
         Ok(TypedExpr::new(sql!("uuid_to_bin({})", list), ColumnType::VarBinary(16)))
     }),
-    special_form("weight_string", (1, 1), |binder, call| {
+    custom_bound("weight_string", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         let collation =
             if any_binary(&args) { "BINARY" } else { binder.common_collation(&args).sqlite_name() };
@@ -187,7 +187,8 @@ impl Binder<'_> {
     fn bind_trim(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
         let mut args = self.bind_string_args(call)?;
         let side = call.keyword.as_deref().unwrap_or("BOTH");
-        // In `TRIM(remove FROM text)`, the last argument determines the character set of the first.
+        // In `TRIM(remove FROM text)`, a binary `remove` is read as a character string unless `text` is
+        // binary too.
         let last = args.len() - 1;
         if type_class(&args[last].ty) != TypeClass::Blob {
             self.convert_binary_arguments(&mut args[..last]);
@@ -233,13 +234,14 @@ impl Binder<'_> {
             charset_collation.info().charset
         };
         let ty = varchar(64, Collation::system());
-        let result = self.static_result(&args[0], Value::Text(text.to_owned()), ty.clone());
+        let result = self.result_known_from_type(&args[0], Value::Text(text.to_owned()), ty.clone());
         Ok(TypedExpr { stored_type: Some(ty), nullable: true, ..result })
     }
 
-    /// Returns a result that depends only on the operand's type. In a query with aggregates the operand is
-    /// still evaluated, because dropping an aggregate would change the number of rows.
-    fn static_result(&self, operand: &TypedExpr, value: Value, ty: ColumnType) -> TypedExpr {
+    /// Returns the result of a function such as CHARSET, which depends only on its operand's type. In a query
+    /// with aggregates the operand is still evaluated, because removing an aggregate would change the number
+    /// of result rows.
+    fn result_known_from_type(&self, operand: &TypedExpr, value: Value, ty: ColumnType) -> TypedExpr {
         let literal = TypedExpr::literal(value, ty.clone());
         if !self.has_aggregates() || operand.is_literal() || operand.is_parameter() {
             return literal;

@@ -7,25 +7,25 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::{parse_datetime_prefix, parse_time_prefix};
 use node_sql_types::types::{ColumnType, Value};
 
-use super::{SpecialForm, argument_count_error, special_form};
+use super::{CustomBoundFunction, argument_count_error, custom_bound};
 use crate::binder::Binder;
 use crate::expression::type_rules::{TypeClass, decimal, fsp, precision_and_scale, type_class, varchar};
 use crate::expression::typed_expr::{TypedExpr, TypedNode};
 use crate::sql::{Sql, quote_text, sql};
 
-pub(super) const FUNCTIONS: &[SpecialForm] = &[
-    special_form("addtime", (2, 2), |binder, call| binder.bind_add_time(call, 1)),
-    special_form("convert_tz", (3, 3), |binder, call| {
+pub(super) const FUNCTIONS: &[CustomBoundFunction] = &[
+    custom_bound("addtime", (2, 2), |binder, call| binder.bind_add_time(call, 1)),
+    custom_bound("convert_tz", (3, 3), |binder, call| {
         let args = binder.bind_temporal_args(call)?;
-        let (at, digits) = (args[0].as_date(), fsp_of_argument(&args[0]));
+        let (at, digits) = (args[0].as_date(), argument_fraction_digits(&args[0]));
         let sql = sql!("to_datetime(convert_tz({},{},{}),{})", at, args[1].sql(), args[2].sql(), digits);
         Ok(TypedExpr::new(sql, ColumnType::DateTime(digits)))
     }),
-    special_form("curdate current_date", (0, 0), |_, _| Ok(current_date_call("my_curdate()"))),
-    special_form("curtime current_time", (0, 1), |_, call| {
+    custom_bound("curdate current_date", (0, 0), |_, _| Ok(current_date_call("my_curdate()"))),
+    custom_bound("curtime current_time", (0, 1), |_, call| {
         current_time_call(call, "my_curtime", ColumnType::Time)
     }),
-    special_form("dayname", (1, 1), |binder, call| {
+    custom_bound("dayname", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         let number = sql!(
             "CAST(my_weekday({}) AS REAL)",
@@ -35,49 +35,49 @@ pub(super) const FUNCTIONS: &[SpecialForm] = &[
         let number = Box::new(TypedExpr::new(number, ColumnType::DOUBLE));
         Ok(TypedExpr { node: TypedNode::StringWithNumber(name.sql(), number), ..name })
     }),
-    special_form("extract", (1, 1), |binder, call| binder.bind_extract(call)).length(ResultLength::Explicit),
-    special_form("from_unixtime", (1, 2), |binder, call| binder.bind_from_unixtime(call))
+    custom_bound("extract", (1, 1), |binder, call| binder.bind_extract(call)).length(ResultLength::Explicit),
+    custom_bound("from_unixtime", (1, 2), |binder, call| binder.bind_from_unixtime(call))
         .length(ResultLength::TextFn(max_formatted_length)),
-    special_form("get_format", (1, 1), |binder, call| {
+    custom_bound("get_format", (1, 1), |binder, call| {
         let kind = quote_text(call.keyword.as_deref().unwrap_or_default());
         let args = binder.bind_temporal_args(call)?;
         Ok(TypedExpr::new(sql!("get_format({},{})", kind, args[0].sql()), varchar(17, binder.collation)))
     }),
-    special_form("maketime", (3, 3), |binder, call| {
+    custom_bound("maketime", (3, 3), |binder, call| {
         let args = binder.bind_seconds_args(call)?;
-        let scale = fsp_of_seconds(&args[2]);
+        let scale = seconds_fraction_digits(&args[2]);
         let list = Sql::join(args.iter().map(TypedExpr::sql), ",");
         Ok(TypedExpr::new(sql!("maketime({},{})", list, scale), ColumnType::Time(scale)))
     }),
-    special_form("now current_timestamp localtime localtimestamp", (0, 1), |_, call| {
+    custom_bound("now current_timestamp localtime localtimestamp", (0, 1), |_, call| {
         current_time_call(call, "my_now", ColumnType::DateTime)
     }),
-    special_form("sec_to_time", (1, 1), |binder, call| {
+    custom_bound("sec_to_time", (1, 1), |binder, call| {
         let args = binder.bind_seconds_args(call)?;
-        let scale = fsp_of_seconds(&args[0]);
+        let scale = seconds_fraction_digits(&args[0]);
         Ok(TypedExpr::new(sql!("sec_to_time({},{})", args[0].sql(), scale), ColumnType::Time(scale)))
     }),
-    special_form("str_to_date", (2, 2), |binder, call| binder.bind_str_to_date(call)),
-    special_form("subtime", (2, 2), |binder, call| binder.bind_add_time(call, -1)),
-    special_form("sysdate", (0, 1), |_, call| current_time_call(call, "my_sysdate", ColumnType::DateTime)),
-    special_form("time", (1, 1), |binder, call| {
+    custom_bound("str_to_date", (2, 2), |binder, call| binder.bind_str_to_date(call)),
+    custom_bound("subtime", (2, 2), |binder, call| binder.bind_add_time(call, -1)),
+    custom_bound("sysdate", (0, 1), |_, call| current_time_call(call, "my_sysdate", ColumnType::DateTime)),
+    custom_bound("time", (1, 1), |binder, call| {
         let args = binder.bind_temporal_args(call)?;
-        let digits = fsp_of_argument(&args[0]);
+        let digits = argument_fraction_digits(&args[0]);
         Ok(TypedExpr::new(sql!("to_time({},{})", args[0].as_time(), digits), ColumnType::Time(digits)))
     }),
-    special_form("timediff", (2, 2), |binder, call| {
+    custom_bound("timediff", (2, 2), |binder, call| {
         let args = binder.bind_temporal_args(call)?;
         let digits = max_fsp(&args);
         let sql = sql!("time_diff({},{},{})", time_argument(&args[0]), time_argument(&args[1]), digits);
         Ok(TypedExpr::new(sql, ColumnType::Time(digits)))
     }),
-    special_form("timestamp", (1, 2), |binder, call| binder.bind_timestamp(call)),
-    special_form("timestampadd", (2, 2), |binder, call| {
+    custom_bound("timestamp", (1, 2), |binder, call| binder.bind_timestamp(call)),
+    custom_bound("timestampadd", (2, 2), |binder, call| {
         let [amount, base] = call.args.as_slice() else { return Err(argument_count_error("timestampadd")) };
         let unit = call.keyword.clone().unwrap_or_default();
         binder.bind_date_add(base, &Interval { amount: amount.clone(), unit }, false)
     }),
-    special_form("timestampdiff", (2, 2), |binder, call| {
+    custom_bound("timestampdiff", (2, 2), |binder, call| {
         let args = binder.bind_args(call)?;
         let unit = call.keyword.as_deref().unwrap_or_default();
         let has_date_unit = is_date_unit(unit);
@@ -87,11 +87,11 @@ pub(super) const FUNCTIONS: &[SpecialForm] = &[
         let sql = sql!("timestamp_diff('{}',{},{})", unit, form(&args[0]), form(&args[1]));
         Ok(TypedExpr::new(sql, ColumnType::BIGINT))
     }),
-    special_form("unix_timestamp", (0, 1), |binder, call| binder.bind_unix_timestamp(call))
+    custom_bound("unix_timestamp", (0, 1), |binder, call| binder.bind_unix_timestamp(call))
         .null_if_any_operand_null(),
-    special_form("utc_date", (0, 0), |_, _| Ok(current_date_call("my_utc_date()"))),
-    special_form("utc_time", (0, 1), |_, call| current_time_call(call, "my_utc_time", ColumnType::Time)),
-    special_form("utc_timestamp", (0, 1), |_, call| {
+    custom_bound("utc_date", (0, 0), |_, _| Ok(current_date_call("my_utc_date()"))),
+    custom_bound("utc_time", (0, 1), |_, call| current_time_call(call, "my_utc_time", ColumnType::Time)),
+    custom_bound("utc_timestamp", (0, 1), |_, call| {
         current_time_call(call, "my_utc_timestamp", ColumnType::DateTime)
     }),
 ];
@@ -140,7 +140,7 @@ fn time_argument(value: &TypedExpr) -> Sql {
 }
 
 /// Returns the fractional seconds precision of a time that is built from a number of seconds.
-fn fsp_of_seconds(seconds: &TypedExpr) -> u8 {
+fn seconds_fraction_digits(seconds: &TypedExpr) -> u8 {
     match type_class(&seconds.ty) {
         TypeClass::Int => 0,
         TypeClass::Decimal => precision_and_scale(&seconds.ty).1.min(6),
@@ -148,7 +148,7 @@ fn fsp_of_seconds(seconds: &TypedExpr) -> u8 {
     }
 }
 
-pub(super) fn fsp_of_string(value: &TypedExpr) -> u8 {
+pub(super) fn string_fraction_digits(value: &TypedExpr) -> u8 {
     match (value.string_literal(), type_class(&value.ty)) {
         (Some(text), TypeClass::Text) if parse_time_prefix(text).is_none() => 6,
         (Some(text), TypeClass::Text) => fraction_digits(text),
@@ -158,11 +158,11 @@ pub(super) fn fsp_of_string(value: &TypedExpr) -> u8 {
 }
 
 /// Returns the fractional seconds precision of a value when it is read as a time.
-fn fsp_of_argument(value: &TypedExpr) -> u8 {
+fn argument_fraction_digits(value: &TypedExpr) -> u8 {
     match type_class(&value.ty) {
         TypeClass::DateTime | TypeClass::Time => fsp(&value.ty),
-        TypeClass::Text => fsp_of_string(value),
-        TypeClass::Decimal | TypeClass::Double => fsp_of_seconds(value),
+        TypeClass::Text => string_fraction_digits(value),
+        TypeClass::Decimal | TypeClass::Double => seconds_fraction_digits(value),
         _ => 0,
     }
 }
@@ -170,8 +170,8 @@ fn fsp_of_argument(value: &TypedExpr) -> u8 {
 /// Returns the highest fractional seconds precision among the arguments.
 fn max_fsp(args: &[TypedExpr]) -> u8 {
     let of = |arg: &TypedExpr| match type_class(&arg.ty) {
-        TypeClass::Decimal | TypeClass::Double => fsp_of_seconds(arg),
-        _ => fsp(&arg.ty).max(fsp_of_string(arg)),
+        TypeClass::Decimal | TypeClass::Double => seconds_fraction_digits(arg),
+        _ => fsp(&arg.ty).max(string_fraction_digits(arg)),
     };
     args.iter().map(of).max().unwrap_or(0)
 }
@@ -222,7 +222,7 @@ impl Binder<'_> {
                 (sql!("add_time(to_datetime({},{}),{},1,{})", first, digits, time.sql(), digits), digits)
             }
             None => {
-                let digits = fsp_of_argument(&args[0]);
+                let digits = argument_fraction_digits(&args[0]);
                 (sql!("to_datetime({},{})", first, digits), digits)
             }
         };
@@ -241,8 +241,8 @@ impl Binder<'_> {
         let is_text = type_class(&ty) == TypeClass::Text;
         // A string result shows fractional seconds only if they are not zero.
         let digits = if is_text { Sql::null() } else { Sql::from(precision) };
-        // If the second argument includes a date, its time part is used for a literal, CAST or TIMESTAMP().
-        // Otherwise the result is NULL.
+        // If the second argument of ADDTIME or SUBTIME includes a date, the result is NULL. The exception is
+        // a literal, CAST or TIMESTAMP() call, whose time part is used.
         let is_literal_or_cast = match &call.args[1].kind {
             ExprKind::Cast(..) => true,
             ExprKind::Function(call) => call.name == "timestamp",
@@ -270,7 +270,7 @@ impl Binder<'_> {
         let digits = match args.first() {
             // For a string that is not a valid date, the result has six decimals.
             Some(arg) if arg.string_literal().is_some_and(|text| parse_datetime_prefix(text).is_none()) => 6,
-            first => first.map_or(0, fsp_of_argument).into(),
+            first => first.map_or(0, argument_fraction_digits).into(),
         };
         let sql = sql!("unix_timestamp({})", args.first().map(TypedExpr::as_date).unwrap_or_default());
         Ok(match digits {
@@ -285,7 +285,7 @@ impl Binder<'_> {
         if args.len() == 2 {
             return Ok(TypedExpr::new(sql, varchar(255, self.collation)));
         }
-        let scale = fsp_of_seconds(&args[0]);
+        let scale = seconds_fraction_digits(&args[0]);
         Ok(TypedExpr::new(sql!("to_datetime({},{})", sql, scale), ColumnType::DateTime(scale)))
     }
 
@@ -333,7 +333,7 @@ impl Binder<'_> {
             && !unit.contains('_')
             && unit != "SECOND"
         {
-            // Only the integer part of the string is used.
+            // If the INTERVAL amount is a string, only its integer part is used.
             amount = TypedExpr::new(sql!("to_bits({})", amount.sql()), ColumnType::BIGINT);
         }
         let has_date_unit = matches!(unit, "DAY" | "WEEK" | "MONTH" | "QUARTER" | "YEAR" | "YEAR_MONTH");
@@ -349,8 +349,8 @@ impl Binder<'_> {
             TypeClass::Date | TypeClass::DateTime => (digits.to_string(), ColumnType::DateTime(digits)),
             TypeClass::Time if !has_date_unit => (format!("t{digits}"), ColumnType::Time(digits)),
             TypeClass::Time => (digits.to_string(), ColumnType::DateTime(digits)),
-            // A string argument gives a string result, which includes a time if the argument or the unit
-            // does.
+            // Date arithmetic on a string returns a string, which includes a time of day if the argument or
+            // the interval unit has one.
             _ => (if has_date_unit { "s" } else { "S" }.to_owned(), varchar(29, self.collation)),
         };
         let at = match type_class(&base.ty) {

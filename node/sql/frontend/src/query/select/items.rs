@@ -48,8 +48,9 @@ impl Binder<'_> {
         scope.aliases.clear();
         scope.column_uses.clear();
         scope.all_aliases = select.items.iter().filter_map(SelectListItem::alias).collect();
-        // A merged view reads a plain column only if the statement uses it.
-        let defers = self.accesses.defers_items_of(select);
+        // In a view that is merged into the outer query, a plain column counts as read, for privilege checks,
+        // only if the outer statement uses it.
+        let defers = self.accesses.defers_column_reads_of(select);
         for item in &select.items {
             self.scope_mut().item_number = items.len() + 1;
             let deferred = defers && item.expr().is_none_or(|expr| self.find_column_ref(expr).is_some());
@@ -65,7 +66,7 @@ impl Binder<'_> {
         }
         if defers {
             let sources = items.iter().map(|item| self.column_source(item.column_ref?)).collect();
-            self.accesses.set_sources(sources);
+            self.accesses.set_column_sources(sources);
         }
         Ok(items)
     }
@@ -125,7 +126,7 @@ impl Binder<'_> {
                 }
                 _ => name.clone(),
             },
-            // Adjacent string literals are named after the first one.
+            // A result column made of adjacent string literals (`'a' 'b'`) is named after the first literal.
             (None, ExprKind::Str(text)) => match tokenize(&self.source_text(expr), SqlMode::default()) {
                 Ok(parts) if parts.len() > 2 => match &parts[0].tok {
                     TokenKind::Str(first) => first.clone(),

@@ -79,7 +79,8 @@ impl Binder<'_> {
         single_group: bool,
         items: &[BoundSelectItem],
     ) -> SqlResult<Sql> {
-        // In GROUP BY, a column means each row's value, not the first value in the group.
+        // A column in GROUP BY evaluates to each row's own value, so suspend the rule that replaces ungrouped
+        // columns by the group's first value.
         let nondeterministic = std::mem::take(&mut self.scope_mut().nondeterministic_columns);
         let group = self.bind_group_terms(group_by, single_group, items, !nondeterministic.is_empty());
         self.scope_mut().nondeterministic_columns = nondeterministic;
@@ -113,8 +114,8 @@ impl Binder<'_> {
                 let BoundSelectItem { value, expr, .. } = &items[position - 1];
                 match expr {
                     _ if value.is_literal() || value.is_parameter() => {}
-                    // The select item evaluates to a per-group value, so bind the expression again for each
-                    // row.
+                    // The bound select item has one value per group, but GROUP BY needs one per row, so bind
+                    // the expression again.
                     Some(expr) if nondeterministic => terms.push(collated_term(&self.bind_expr(expr)?)),
                     _ => terms.push(sql!("{}{}", position, collate_suffix(value))),
                 }

@@ -13,16 +13,16 @@ use crate::expression::typed_expr::{TypedExpr, column_coercibility};
 use crate::scope::{Scope, ScopeTable};
 use crate::sql::{Sql, sql};
 
-/// The maximum number of terms in one compound SELECT. SQLite's limit is 500; the rest is left for enclosing
-/// queries.
+/// The maximum number of terms in one compound SELECT. It is below SQLite's limit of 500, to leave some terms
+/// for enclosing queries.
 const MAX_COMPOUND_TERMS: usize = 400;
 
 /// One operand of a set operation.
 struct SetOperand {
     sql: Sql,
     columns: Vec<ColumnMeta>,
-    /// The column types that the SQL actually produces. Division results are unrounded, which is visible only
-    /// after conversion to a string.
+    /// The column types that the operand's SQL actually produces. Division results keep their extra decimal
+    /// digits, which become visible only if they are converted to strings.
     actual_columns: Vec<ColumnMeta>,
 }
 
@@ -84,8 +84,8 @@ impl Binder<'_> {
         }
     }
 
-    /// Binds a chain of UNIONs as UNION ALL. `distinct` means that the caller removes duplicates, so inner
-    /// UNIONs need not.
+    /// Binds a chain of UNIONs as UNION ALL. If `distinct` is true, the caller removes duplicate rows, so the
+    /// inner UNIONs need not remove them.
     fn bind_union(&mut self, body: &QueryBody, distinct: bool) -> SqlResult<BoundQuery> {
         let (mut first, mut others) = (body, Vec::new());
         while let QueryBody::Set { op: SetOp::Union, all, left, right } = first
@@ -230,7 +230,8 @@ impl Binder<'_> {
         for (n, (column, ty)) in columns.iter().zip(targets.iter().map(|w| &w.ty)).enumerate() {
             let mut value = TypedExpr::derived_column(&alias, n, column);
             if let ColumnType::Bit(_) = column.ty {
-                // In a set operation, a BIT value is converted to a string as a number.
+                // In a set operation, a BIT value that is converted to a string becomes its decimal digits
+                // instead of its bytes.
                 value.ty = ColumnType::BIGINT_UNSIGNED;
             }
             let mut form = value.coerce_to(ty);

@@ -8,12 +8,12 @@ use node_sql_catalog::context::SessionContext;
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::Value;
 
-pub(crate) struct ViewerPrivileges {
+pub(crate) struct MetadataVisibility {
     pub(crate) account: AccountName,
     pub(crate) privileges: Arc<EffectivePrivileges>,
 }
 
-impl ViewerPrivileges {
+impl MetadataVisibility {
     pub(crate) fn for_session(catalog: &dyn Catalog, ctx: &SessionContext) -> SqlResult<Self> {
         let (account, roles) = {
             let session = ctx.session.lock();
@@ -22,7 +22,8 @@ impl ViewerPrivileges {
         Ok(Self { privileges: catalog.effective_privileges(&account, &roles)?, account })
     }
 
-    /// Returns the account's privileges on a column. Without any, the column is hidden.
+    /// Returns the account's privileges on a column. System tables hide a column on which the account has no
+    /// privileges.
     pub(super) fn column_privileges(&self, table: &TableDef, column: &str) -> Privileges {
         let all = Privileges::SELECT
             .union(Privileges::INSERT)

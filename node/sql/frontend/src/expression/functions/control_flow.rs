@@ -11,8 +11,8 @@ use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::parse_datetime_prefix;
 use node_sql_types::types::{ColumnType, IntKind, LobKind};
 
-use super::temporal::fsp_of_string;
-use super::{SpecialForm, special_form};
+use super::temporal::string_fraction_digits;
+use super::{CustomBoundFunction, custom_bound};
 use crate::binder::Binder;
 use crate::expression::compare::{bool_as_json, invalid_date_as_zero, is_date};
 use crate::expression::conditional::{BranchSelector, ConditionalExpr};
@@ -22,30 +22,31 @@ use crate::expression::type_rules::{
 use crate::expression::typed_expr::{TypedExpr, TypedNode};
 use crate::sql::{Sql, quote_text, sql};
 
-pub(super) const FUNCTIONS: &[SpecialForm] = &[
-    special_form("coalesce", (1, UNLIMITED_ARGS), |binder, call| binder.bind_coalesce(call))
+pub(super) const FUNCTIONS: &[CustomBoundFunction] = &[
+    custom_bound("coalesce", (1, UNLIMITED_ARGS), |binder, call| binder.bind_coalesce(call))
         .length_of_longest_operand(),
-    special_form("elt", (2, UNLIMITED_ARGS), |binder, call| binder.bind_elt(call)),
-    special_form("greatest", (2, UNLIMITED_ARGS), |binder, call| binder.bind_greatest_or_least(call, "max"))
+    custom_bound("elt", (2, UNLIMITED_ARGS), |binder, call| binder.bind_elt(call)),
+    custom_bound("greatest", (2, UNLIMITED_ARGS), |binder, call| binder.bind_greatest_or_least(call, "max"))
         .length_of_longest_operand()
         .null_if_any_operand_null(),
-    special_form("if", (3, 3), |binder, call| match call.args.as_slice() {
+    custom_bound("if", (3, 3), |binder, call| match call.args.as_slice() {
         [test, yes, no] => binder.bind_case(None, [(test, yes)], Some(no)),
         _ => Err(super::argument_count_error("if")),
     })
     .length(ResultLength::IntegerFn(|operands| {
         operands.get(1..)?.iter().map(|operand| operand.characters).max()
     })),
-    special_form("ifnull", (2, 2), |binder, call| binder.bind_coalesce(call)),
-    special_form("least", (2, UNLIMITED_ARGS), |binder, call| binder.bind_greatest_or_least(call, "min"))
+    custom_bound("ifnull", (2, 2), |binder, call| binder.bind_coalesce(call)),
+    custom_bound("least", (2, UNLIMITED_ARGS), |binder, call| binder.bind_greatest_or_least(call, "min"))
         .length_of_longest_operand()
         .null_if_any_operand_null(),
-    special_form("nullif", (2, 2), |binder, call| binder.bind_null_if(call)).length_of_first_operand(),
+    custom_bound("nullif", (2, 2), |binder, call| binder.bind_null_if(call)).length_of_first_operand(),
 ];
 
 const INT_UNSIGNED: ColumnType = ColumnType::Int { kind: IntKind::Int, unsigned: true, width: None };
 
-/// Maps BIT to BIGINT UNSIGNED, the type of a result that is selected among BIT values.
+/// Maps BIT to BIGINT UNSIGNED, which is the result type when a function such as GREATEST returns one of
+/// several BIT values.
 fn bit_to_unsigned(ty: ColumnType) -> ColumnType {
     if let ColumnType::Bit(_) = ty { ColumnType::BIGINT_UNSIGNED } else { ty }
 }
@@ -56,7 +57,8 @@ impl Binder<'_> {
     pub(crate) fn coerce_to_common_type(&self, operands: &[TypedExpr]) -> (ColumnType, Vec<Sql>) {
         let mut ty = self.unify_types(operands);
         if type_class(&ty) == TypeClass::Text && operands.iter().any(|b| matches!(b.ty, ColumnType::Bit(_))) {
-            // The bytes of a BIT value have no character set.
+            // If BIT values are mixed with strings, the result is a binary string, because the bytes of a BIT
+            // value have no character set.
             ty = varchar(max_char_length(&ty), Collation::binary());
         }
         let real = type_class(&ty) == TypeClass::Double;
@@ -66,7 +68,7 @@ impl Binder<'_> {
         (ty, forms)
     }
 
-    /// Coerces the operands to their common type, but keeps decimals at their full internal scale.
+    /// Coerces the operands to their common type, without rounding decimals to their display scale.
     fn coerce_to_common_type_unrounded(&self, operands: &[TypedExpr]) -> (ColumnType, Vec<Sql>) {
         let (ty, mut forms) = self.coerce_to_common_type(operands);
         if operands.iter().any(TypedExpr::has_extended_scale) && type_class(&ty) == TypeClass::Decimal {
@@ -253,7 +255,9 @@ impl Binder<'_> {
         }
         let args: Vec<TypedExpr> = args.iter().map(|arg| self.fold_string_constant(arg)).collect();
         let digits = |arg: &TypedExpr| match (type_class(&arg.ty), arg.string_literal()) {
-            (TypeClass::Text, Some(text)) if parse_datetime_prefix(text).is_some() => fsp_of_string(arg),
+            (TypeClass::Text, Some(text)) if parse_datetime_prefix(text).is_some() => {
+                string_fraction_digits(arg)
+            }
             (TypeClass::Int, _) => 0,
             (TypeClass::Decimal, _) => precision_and_scale(&arg.ty).1.min(6),
             (class, _) if class.is_temporal() => fsp(&arg.ty),

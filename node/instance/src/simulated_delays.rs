@@ -10,7 +10,7 @@ use crate::server::integer_variable;
 
 /// The current values of the simulated delays.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RealismSettings {
+pub(crate) struct SimulatedDelays {
     /// How long endpoints wait before routing to a new writer.
     pub(crate) stale_endpoint: Duration,
     pub(crate) replica_lag: Duration,
@@ -18,10 +18,10 @@ pub(crate) struct RealismSettings {
     pub(crate) failover: (Duration, Duration),
 }
 
-impl RealismSettings {
-    pub(crate) fn from_variables(variables: &GlobalVariables) -> RealismSettings {
+impl SimulatedDelays {
+    pub(crate) fn from_variables(variables: &GlobalVariables) -> SimulatedDelays {
         let seconds = |name| Duration::from_secs(integer_variable(variables, name, 0));
-        RealismSettings {
+        SimulatedDelays {
             stale_endpoint: seconds("borealis_stale_endpoint_seconds"),
             replica_lag: Duration::from_millis(integer_variable(
                 variables,
@@ -33,15 +33,15 @@ impl RealismSettings {
     }
 }
 
-/// The delays that the volume thread reads, in milliseconds.
+/// The simulated delays, in milliseconds, shared with the thread that communicates with the storage nodes.
 #[derive(Debug, Default)]
-pub(crate) struct SharedRealismSettings {
+pub(crate) struct SharedSimulatedDelays {
     lag: AtomicU64,
     failover: [AtomicU64; 2],
 }
 
-impl SharedRealismSettings {
-    pub(crate) fn set(&self, realism: &RealismSettings) {
+impl SharedSimulatedDelays {
+    pub(crate) fn set(&self, realism: &SimulatedDelays) {
         let milliseconds = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         self.lag.store(milliseconds(realism.replica_lag), Ordering::Relaxed);
         let (min, max) = realism.failover;

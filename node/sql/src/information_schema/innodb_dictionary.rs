@@ -10,8 +10,9 @@ type Cells = Vec<(&'static str, Value)>;
 /// Returns a table's rows in INNODB_COLUMNS, INNODB_INDEXES, INNODB_FIELDS, INNODB_FOREIGN or
 /// INNODB_FOREIGN_COLS.
 pub(super) fn rows(system_table: &TableDef, table: &TableDef) -> Vec<Vec<Value>> {
-    let index_id =
-        |id: u32| ("INDEX_ID", number(system_table, "INDEX_ID", u64::from(table.id) << 16 | u64::from(id)));
+    let index_id = |id: u32| {
+        ("INDEX_ID", number_cell(system_table, "INDEX_ID", u64::from(table.id) << 16 | u64::from(id)))
+    };
     let key_id = |key: &ForeignKey| ("ID", text(format!("{}/{}", table.database, key.name)));
     let mut all: Vec<Cells> = Vec::new();
     match system_table.name.as_str() {
@@ -20,7 +21,7 @@ pub(super) fn rows(system_table: &TableDef, table: &TableDef) -> Vec<Vec<Value>>
             vec![
                 ("NAME", text(&column.name)),
                 ("POS", count(position)),
-                ("MTYPE", count(main_type(column))),
+                ("MTYPE", count(innodb_main_type(column))),
                 length,
             ]
         })),
@@ -38,10 +39,9 @@ pub(super) fn rows(system_table: &TableDef, table: &TableDef) -> Vec<Vec<Value>>
                 all.push(row(1, "GEN_CLUST_INDEX", 1, table.columns.len() + 3));
             }
             all.extend(
-                table
-                    .indexes
-                    .iter()
-                    .map(|index| row(index.id, &index.name, index_type(index), fields(table, index))),
+                table.indexes.iter().map(|index| {
+                    row(index.id, &index.name, index_type(index), index_field_count(table, index))
+                }),
             );
         }
         "INNODB_FIELDS" => {
@@ -91,15 +91,16 @@ pub(super) fn rows(system_table: &TableDef, table: &TableDef) -> Vec<Vec<Value>>
         .collect()
 }
 
-/// Returns a number for a column, as digits if the column is VARBINARY.
-pub(super) fn number(system_table: &TableDef, column: &str, number: u64) -> Value {
+/// Converts a number to a cell of a system table's column. If the column is VARBINARY, the cell holds the
+/// decimal digits.
+pub(super) fn number_cell(system_table: &TableDef, column: &str, number: u64) -> Value {
     match system_table.column(column).map(|position| &system_table.columns[position].ty) {
         Some(ColumnType::VarBinary(_)) => Value::Bytes(number.to_string().into_bytes()),
         _ => count(number),
     }
 }
 
-fn main_type(column: &ColumnDef) -> u8 {
+fn innodb_main_type(column: &ColumnDef) -> u8 {
     match &column.ty {
         ColumnType::Geometry { .. } => 14,
         ty if ty.is_lob() || *ty == ColumnType::Json => 5,
@@ -120,9 +121,10 @@ fn index_type(index: &IndexDef) -> u8 {
     bits.into_iter().filter_map(|(is, bit)| is.then_some(bit)).sum()
 }
 
-/// Returns N_FIELDS. The primary key has all columns plus InnoDB's two system columns; a secondary index also
-/// has the primary key columns that it lacks.
-fn fields(table: &TableDef, index: &IndexDef) -> usize {
+/// Returns an index's N_FIELDS value in INNODB_INDEXES. For the primary key, this counts all columns plus
+/// InnoDB's two system columns. For a secondary index, it counts the indexed columns plus any other primary
+/// key columns.
+fn index_field_count(table: &TableDef, index: &IndexDef) -> usize {
     match table.primary() {
         _ if index.fulltext => index.columns.len(),
         _ if index.primary => table.columns.len() + 2,

@@ -12,11 +12,12 @@ use node_sql_types::error::SqlResult;
 
 use super::SessionManager;
 
-/// Pause between attempts while work remains.
+/// Pause between attempts to clean up after a promotion, while work remains.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 impl SessionManager {
-    /// Starts the cleanup on a thread, which exits when it is done or this instance is no longer the writer.
+    /// Starts a thread that rolls back the previous writer's unfinished schema changes and upgrades tables
+    /// stored by an earlier release. It exits when it is done or this instance is no longer the writer.
     pub fn start_takeover_cleanup(self: &Arc<Self>) -> io::Result<JoinHandle<()>> {
         let sessions = self.clone();
         let reign = self.instance.host.writer_term();
@@ -36,8 +37,8 @@ impl SessionManager {
         thread::Builder::new().name("takeover".to_owned()).spawn(work)
     }
 
-    /// Runs one cleanup pass and returns false if work remains. A failure on one table does not stop the
-    /// others.
+    /// Makes one attempt to roll back unfinished schema changes and upgrade old tables. Returns false if work
+    /// remains. A failure on one table does not stop the others.
     fn run_takeover_cleanup(&self, is_writer: &dyn Fn() -> bool) -> SqlResult<bool> {
         let mut session = self.open_internal()?;
         session.with_ddl_executor(|executor| executor.roll_back_abandoned_changes())?;

@@ -19,7 +19,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::{ColumnType, StorageClass, Value};
 
-use super::{DdlExecutor, definition};
+use super::{DdlExecutor, decode_table_definition};
 use crate::dml::row_in_time_zone;
 use crate::foreign_keys::{find_supporting_index, has_parent};
 use crate::row_rules::RowRules;
@@ -58,7 +58,7 @@ impl DdlExecutor<'_> {
         let mut txn = self.store.begin(options);
         txn.begin_statement()?;
         let txn = &mut *txn;
-        let table = Arc::new(definition(
+        let table = Arc::new(decode_table_definition(
             txn.get(&table_key(&name.database, &name.table), ReadMode::Snapshot)?,
             name,
         )?);
@@ -161,8 +161,8 @@ impl DdlExecutor<'_> {
     }
 }
 
-/// MySQL's "no partition for value" error. Its message includes the value, so it is replaced by a fixed
-/// description for counting.
+/// The code of MySQL's "no partition for value" error. Its message includes the value, so CHECK TABLE
+/// substitutes a fixed description in order to count all such rows as one kind of problem.
 const NO_PARTITION: u16 = 1526;
 
 /// Returns the generated columns whose values do not depend on the time zone of the session that wrote the
@@ -274,8 +274,8 @@ fn describe_row(table: &TableDef, row: &[Value]) -> String {
     columns.iter().take(COLUMNS_MAX).map(shown).collect::<Vec<_>>().join(", ")
 }
 
-/// Returns whether a column of type `ty` can hold the value. Doubtful cases return true, because ALTER TABLE
-/// ... FORCE converts every value for which this is false.
+/// Returns whether a column of type `ty` can hold the value. Returns true when in doubt, so that CHECK TABLE
+/// reports only values that ALTER TABLE ... FORCE would convert.
 pub(super) fn is_valid_for_type(value: &Value, ty: &ColumnType) -> bool {
     match (ty, value) {
         (_, Value::Null) => true,

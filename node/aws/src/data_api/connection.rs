@@ -55,8 +55,8 @@ pub(super) fn execute(connection: &mut Conn, sql: &str) -> Result<(), ApiError> 
     connection.query_drop(sql).map_err(|error| to_api_error(&error))
 }
 
-/// Starts a transaction with autocommit off. A deadlock or DDL ends the transaction, and autocommit would
-/// then commit each later statement separately.
+/// Starts a transaction and turns autocommit off. If autocommit stayed on and a deadlock or DDL statement
+/// ended the transaction, each later statement would be committed separately.
 pub(super) fn begin_transaction(connection: &mut Conn) -> Result<(), ApiError> {
     execute(connection, "SET autocommit = 0")?;
     execute(connection, "START TRANSACTION")
@@ -109,7 +109,7 @@ impl CallTimeout {
         let (sender, done) = mpsc::channel();
         let thread = std::thread::Builder::new().name("aws-data".into()).spawn(move || {
             let result = work(&mut connection, &worker_login);
-            // If the caller has timed out, the connection is closed here.
+            // If the caller has already timed out, the send fails and drops the connection, which closes it.
             let _ = sender.send((connection, result));
         });
         let failed = |reason: String| ApiError::new("InternalServerErrorException", reason);

@@ -18,35 +18,36 @@ const CLOCK_SKEW_SECONDS: u64 = 300;
 
 /// The access key ids and secrets that may sign tokens. Without any, token authentication always fails.
 #[derive(Clone, Default)]
-pub struct TokenKeys {
+pub struct IamAccessKeys {
     configured: Vec<(String, String)>,
-    /// A directory that may hold one more key. It is read again for every token.
+    /// A directory that may hold an additional access key. It is read again for every token.
     dir: Option<PathBuf>,
 }
 
-/// The key's file names, which match the AWS clients' environment variables.
+/// The names of the files that hold an access key's ID and secret. They match the AWS clients' environment
+/// variables.
 const FILES: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
 
-impl FromStr for TokenKeys {
+impl FromStr for IamAccessKeys {
     type Err = &'static str;
-    fn from_str(text: &str) -> Result<TokenKeys, Self::Err> {
+    fn from_str(text: &str) -> Result<IamAccessKeys, Self::Err> {
         let keys = text.split(',').filter(|key| !key.is_empty());
         let pair = |key: &str| key.split_once(':').map(|(id, secret)| (id.to_owned(), secret.to_owned()));
         let pairs: Option<Vec<_>> = keys.map(pair).collect();
-        pairs.map(|configured| TokenKeys { configured, dir: None }).ok_or("must be ID:SECRET,…")
+        pairs.map(|configured| IamAccessKeys { configured, dir: None }).ok_or("must be ID:SECRET,…")
     }
 }
 
-impl std::fmt::Debug for TokenKeys {
+impl std::fmt::Debug for IamAccessKeys {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_list().entries(self.configured.iter().map(|(id, _)| id)).entries(&self.dir).finish()
     }
 }
 
-impl TokenKeys {
+impl IamAccessKeys {
     /// Also accepts the key stored in `dir`, whenever its files exist.
-    pub fn with_directory(self, dir: Option<PathBuf>) -> TokenKeys {
-        TokenKeys { dir, ..self }
+    pub fn with_directory(self, dir: Option<PathBuf>) -> IamAccessKeys {
+        IamAccessKeys { dir, ..self }
     }
 
     fn all(&self) -> impl Iterator<Item = (String, String)> {
@@ -63,7 +64,7 @@ impl TokenKeys {
     /// # Errors
     ///
     /// Returns the reason why the token is invalid.
-    pub(super) fn check(
+    pub(super) fn verify_token(
         &self,
         token: &[u8],
         user: &str,
@@ -109,8 +110,8 @@ impl TokenKeys {
     }
 }
 
-/// Returns whether a loopback client connected to the endpoint in its token. Other clients always pass,
-/// because they may come through forwarded ports.
+/// Returns whether the host and port in an IAM token match the address that the client connected to. Only
+/// loopback clients are checked, because others may come through forwarded ports.
 fn matches_endpoint(endpoint: &str, local_address: Option<SocketAddr>) -> bool {
     let Some(local_address) = local_address.filter(|at| at.ip().to_canonical().is_loopback()) else {
         return true;
@@ -121,7 +122,8 @@ fn matches_endpoint(endpoint: &str, local_address: Option<SocketAddr>) -> bool {
     port.parse() == Ok(local_address.port()) && (same || host.parse::<IpAddr>().is_err())
 }
 
-/// Returns the AWS Signature Version 4 signing key and string to sign of a connect request for the endpoint.
+/// Returns the AWS Signature Version 4 signing key and the "string to sign" for a request to connect to the
+/// endpoint.
 fn signing_key_and_text(
     secret: &str,
     scope: &str,
@@ -182,8 +184,8 @@ mod tests {
     const TEN: u64 = 1_798_106_400;
 
     fn check(keys: &str, token: &str, user: &str, local_address: &str, now: u64) -> Result<(), &'static str> {
-        let keys: TokenKeys = keys.parse().expect("keys");
-        keys.check(token.as_bytes(), user, Some(local_address.parse().expect("an address")), now)
+        let keys: IamAccessKeys = keys.parse().expect("keys");
+        keys.verify_token(token.as_bytes(), user, Some(local_address.parse().expect("an address")), now)
     }
 
     #[test]
@@ -215,8 +217,8 @@ mod tests {
     #[test]
     fn key_in_a_directory_is_valid_while_its_files_exist() {
         let dir = tempfile::tempdir().expect("a directory");
-        let keys = TokenKeys::default().with_directory(Some(dir.path().to_owned()));
-        let check = || keys.check(TOKEN.as_bytes(), "app user", None, TEN);
+        let keys = IamAccessKeys::default().with_directory(Some(dir.path().to_owned()));
+        let check = || keys.verify_token(TOKEN.as_bytes(), "app user", None, TEN);
         assert_eq!(check(), Err("the token's access key is unknown"));
         for (secret, wanted) in [
             ("", Err("the token's access key is unknown")),

@@ -1,9 +1,9 @@
-//! Finds and verifies the files needed to restore a point in time.
+//! Finds and verifies the archive files needed to restore a point in time.
 //!
-//! The search first trusts the chunk summaries. When a file turns out to be damaged, the index is corrected
-//! to match what is readable and the search restarts. As a result, an older base backup can replace a damaged
-//! one, damage that a restore does not depend on never blocks it, and an error suggests only a verified
-//! restore point.
+//! The search first trusts the summary at the end of each change log file. When a file turns out to be
+//! damaged, the index is corrected to match what is readable and the search restarts. As a result, an older
+//! base backup can replace a damaged one, a restore is never blocked by damage in files that it does not
+//! need, and an error suggests only a verified restore point.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -28,16 +28,17 @@ pub struct RestoreSource {
     pub base_backup: BaseBackup,
     /// The chunk files to replay on top of the base backup, in order.
     pub chunks: Vec<PathBuf>,
-    /// The directory that holds the bulk payloads.
+    /// The directory that holds the data of large transactions (bulk payloads).
     pub bulk_payload_dir: PathBuf,
-    /// For each chunk, the version vector that it must reach.
+    /// For each change log file, the position that the restore must have reached after replaying it.
     ends: Vec<VersionVector>,
-    /// The archive's shared lock, which blocks pruning.
+    /// A shared lock on the archive, which prevents the deletion of old files during the restore.
     _lock: File,
 }
 
 impl RestoreSource {
-    /// Reads a chunk's entries in order. Fails if the chunk holds less than the restore needs.
+    /// Reads the entries of a change log file in order. Fails if the file ends before the position that the
+    /// restore needs.
     pub fn read_entries(&self, chunk: &Path) -> Result<Vec<ChunkEntry>, ArchiveError> {
         let end = self.chunks.iter().position(|path| path == chunk).map(|index| &self.ends[index]);
         match read_chunk(chunk)? {
@@ -51,7 +52,7 @@ impl RestoreSource {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum VerifyLevel {
-    /// Read only the chunk that holds the target's time index entry.
+    /// Read only the change log file that holds the time index entry for the target time.
     TargetChunk,
     /// Read every file that the restore needs.
     AllFiles,
@@ -64,13 +65,13 @@ enum SearchOutcome {
 }
 
 impl Archive {
-    /// Finds the files needed to restore `target_time`, trusting the chunk summaries.
+    /// Finds the files needed to restore `target_time`, without verifying the checksums of all of them.
     pub fn find(&self, target_time: RestorePoint) -> Result<RestoreSource, ArchiveError> {
         self.search(target_time, VerifyLevel::TargetChunk)
     }
 
-    /// Like [`Archive::find`], but also verifies the checksums of the base backup, the chunks and the bulk
-    /// payloads.
+    /// Finds the files needed to restore `target_time`, and verifies the checksums of the base backup, the
+    /// change log and the data of large transactions.
     pub fn find_verified(&self, target_time: RestorePoint) -> Result<RestoreSource, ArchiveError> {
         self.search(target_time, VerifyLevel::AllFiles)
     }
@@ -138,8 +139,10 @@ fn locate_restore_point(
     depth: VerifyLevel,
 ) -> Result<SearchOutcome, ArchiveError> {
     loop {
-        let active =
-            volumes.iter().enumerate().filter_map(|(index, one)| Some((one.active_at(target_time)?, index)));
+        let active = volumes
+            .iter()
+            .enumerate()
+            .filter_map(|(index, one)| Some((one.known_active_time(target_time)?, index)));
         let Some((_, index)) = active.max() else { return Ok(SearchOutcome::NotCovered) };
         let volume = &mut volumes[index];
         let Some(target) = volume.chunk_at(target_time) else {
@@ -180,7 +183,8 @@ fn last_intact_point_before(
     volumes: &mut [VolumeIndex],
     mut limit: RestorePoint,
 ) -> Result<Option<RestorePoint>, ArchiveError> {
-    while let Some(candidate) = volumes.iter().filter_map(|volume| volume.candidate_before(limit)).max() {
+    while let Some(candidate) = volumes.iter().filter_map(|volume| volume.restorable_time_before(limit)).max()
+    {
         if let SearchOutcome::Restorable { mark, .. } =
             locate_restore_point(volumes, candidate, VerifyLevel::AllFiles)?
         {
@@ -191,7 +195,7 @@ fn last_intact_point_before(
     Ok(None)
 }
 
-/// The usable files of a volume's archive, and the faults that make the others unusable.
+/// The usable files of a volume's archive, and the problem found in each unusable file.
 struct VolumeIndex {
     dir: PathBuf,
     index: ArchiveIndex,
@@ -202,7 +206,9 @@ struct VolumeIndex {
 
 impl VolumeIndex {
     fn read(dir: PathBuf) -> Result<VolumeIndex, ArchiveError> {
-        // Read the head file first, because the writer may complete more chunks during the scan.
+        // Read the `head` file, which names the newest complete change log file, before scanning the
+        // directory. Otherwise it could name a file that was completed after the scan and so appears to be
+        // missing.
         let head = ArchiveHead::read(&dir);
         let scan = directory::scan(&dir, &ArchiveIndex::default(), false)?;
         let known = scan.index;
@@ -219,7 +225,8 @@ impl VolumeIndex {
             let truncated = newest.filter(|newest| scan.unfinished.contains(newest));
             bad.push(truncated.unwrap_or(newest.map_or(head.number, |newest| newest + 1)));
         }
-        // Pruning never removes a chunk that the oldest base backup needs, so such a chunk has been lost.
+        // If the oldest base backup needs a change log file from before the first one found, that file has
+        // been lost: pruning never deletes a file that a base backup needs.
         if let (Some(seed), Some((number @ 2.., first))) = (known.backups.first(), known.chunks.first())
             && (!seed.at.covers(&first.from)
                 || first_mark.is_some_and(|(first, _)| seed.since < first.requested_at))
@@ -237,7 +244,7 @@ impl VolumeIndex {
         })
     }
 
-    /// Returns the last chunk that has a time index entry at or before `target_time`.
+    /// Returns the last change log file that has a time index entry at or before `target_time`.
     fn chunk_at(&self, target_time: RestorePoint) -> Option<usize> {
         let begun = |(_, chunk): &(u64, ChunkSummary)| {
             chunk.first.as_ref().is_some_and(|mark| mark.requested_at <= target_time)
@@ -245,24 +252,25 @@ impl VolumeIndex {
         self.index.chunks.iter().rposition(begun)
     }
 
-    /// Returns a time, at or before `target_time`, at which this volume was the cluster's current volume.
-    fn active_at(&self, target_time: RestorePoint) -> Option<RestorePoint> {
+    /// Returns a time, at or before `target_time`, at which the cluster is known to have been using this
+    /// volume.
+    fn known_active_time(&self, target_time: RestorePoint) -> Option<RestorePoint> {
         match self.chunk_at(target_time) {
             Some(index) => self.index.chunks[index].1.first.as_ref().map(|mark| mark.requested_at),
             None => self.index.backups.first().map(|seed| seed.since).filter(|since| *since <= target_time),
         }
     }
 
-    /// Returns the fault that may have destroyed time index entries between this chunk's last entry and the
-    /// next known one.
+    /// Returns the damaged or missing file, if any, that may have held the restore points between this change
+    /// log file's last one and the next known one.
     fn fault_after_chunk(&self, chunk: usize) -> Option<FileFault> {
         let next = self.index.chunks[chunk + 1..].iter().find(|(_, chunk)| chunk.first.is_some());
         let numbers = self.index.chunks[chunk].0..next.map_or(u64::MAX, |(number, _)| *number);
         self.bad_chunks.range(numbers).next().map(|(_, fault)| fault.clone())
     }
 
-    /// Returns the fault that prevents restoring a time in this chunk from any base backup, or `None` if that
-    /// part of the change log was never archived.
+    /// Returns the damaged or missing file that prevents restoring a time in this change log file from any
+    /// base backup. Returns `None` if the gap exists because that part of the change log was never archived.
     fn cause_of_gap(&self, chunk: usize, target_time: RestorePoint) -> Option<FileFault> {
         let begin = self.index.contiguous_start(chunk);
         let previous = begin.checked_sub(1).map_or(0, |index| self.index.chunks[index].0);
@@ -271,16 +279,17 @@ impl VolumeIndex {
         bad_chunk.map(|(_, fault)| fault).or(bad_seed.map(|(_, fault)| fault)).cloned()
     }
 
-    /// Returns the latest time before `limit` that ends a chunk and appears to be restorable.
-    fn candidate_before(&self, limit: RestorePoint) -> Option<RestorePoint> {
+    /// Returns the latest time before `limit` that is the last restore point of a change log file and is
+    /// restorable according to the index. The files are not verified.
+    fn restorable_time_before(&self, limit: RestorePoint) -> Option<RestorePoint> {
         let spans = self.index.restorable_ranges();
         let ends =
             self.index.chunks.iter().rev().filter_map(|(_, chunk)| Some(chunk.last.as_ref()?.requested_at));
         ends.filter(|end| *end < limit).find(|end| spans.iter().any(|(from, to)| (from..=to).contains(&end)))
     }
 
-    /// Reads a chunk's entries. If the chunk holds less than the index says, corrects the index and returns
-    /// `None`.
+    /// Reads the entries of a change log file. If the file holds less than the index says, corrects the index
+    /// and returns `None`.
     fn read_entries(&mut self, index: usize) -> Result<Option<Vec<ChunkEntry>>, ArchiveError> {
         let (number, expected) = &mut self.index.chunks[index];
         let (number, path) = (*number, chunk_path(&self.dir, *number));
@@ -326,7 +335,8 @@ impl VolumeIndex {
             else {
                 continue;
             };
-            // The chunk is usable up to the transaction whose bulk payload is lost.
+            // A large transaction's data file is missing or damaged, so this change log file is usable only
+            // up to that transaction.
             let (number, summary) = &mut self.index.chunks[index];
             let (mut usable, _) = ChunkEncoder::start(summary.from.clone());
             entries[..position].iter().for_each(|entry| drop(usable.append(entry)));
@@ -340,8 +350,8 @@ impl VolumeIndex {
         Ok(true)
     }
 
-    /// Finds the first entry with a transaction between `from` and `to` whose bulk payload is missing or
-    /// damaged.
+    /// Finds the first change log entry with a large transaction between `from` and `to` whose data file
+    /// (bulk payload) is missing or damaged.
     fn first_bad_bulk_payload(
         &self,
         entries: &[ChunkEntry],
@@ -368,7 +378,7 @@ impl VolumeIndex {
 
     fn verify_all(&mut self) -> Result<Vec<FileFault>, ArchiveError> {
         let mut bad_records = Vec::new();
-        // Iterate backwards, because a check may remove its entry from the index.
+        // Iterate backwards, because verifying a damaged base backup removes it from the index.
         for index in (0..self.index.backups.len()).rev() {
             self.verify_base_backup(index);
         }
@@ -385,7 +395,7 @@ impl VolumeIndex {
         Ok(self.bad_backups.values().chain(self.bad_chunks.values()).cloned().chain(bad_records).collect())
     }
 
-    /// Requests a new base backup if the damage also affects the latest restore point.
+    /// Requests a new base backup if a damaged archive file prevents restoring the latest restore point.
     fn request_backup_if_needed(&self) {
         let newest = self.index.backups.last();
         let needed_from = newest

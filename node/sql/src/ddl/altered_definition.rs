@@ -1,14 +1,14 @@
 //! Computes the table definition that results from an ALTER TABLE, without reading any data.
 //!
-//! Names refer to the old definition, so columns can swap names. Drops are applied first, so a new key can
-//! reuse the name of a dropped one regardless of their order in the statement.
+//! Column names in the statement refer to the old definition, so two columns can swap names. DROP clauses are
+//! applied first, so a new key can reuse the name of a dropped one regardless of the order of the clauses.
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, IndexDef, TableDef};
 use node_sql_catalog::convert::implicit_default;
 use node_sql_catalog::plan::{AlterAction, ColumnPosition};
 use node_sql_catalog::schema::indexes::{
     add_index, build_index_def, check_index_name, column_ordinal, duplicate_key_name, index_position,
-    needed_indexes, no_such_key,
+    no_such_key, non_redundant_indexes,
 };
 use node_sql_frontend::{check_auto_increment, name_check_constraints};
 use node_sql_parser::referenced_column_names;
@@ -16,7 +16,8 @@ use node_sql_types::error::{SqlError, SqlResult};
 
 use super::alter::{find_check_constraint, set_columns};
 
-/// Returns the definition after all actions. See [`AlterAction`] for those that are handled elsewhere.
+/// Returns the table definition that results from applying the ALTER TABLE actions to `old`. [`AlterAction`]
+/// says which actions the caller must handle instead.
 pub(super) fn apply_alter_actions(old: &TableDef, actions: &[&AlterAction]) -> SqlResult<TableDef> {
     let mut table = old.clone();
     for action in actions {
@@ -85,7 +86,7 @@ pub(super) fn apply_alter_actions(old: &TableDef, actions: &[&AlterAction]) -> S
         AlterAction::AddIndex(spec) => Some(spec),
         _ => None,
     });
-    for spec in needed_indexes(&mut table, added.collect()) {
+    for spec in non_redundant_indexes(&mut table, added.collect()) {
         let index = build_index_def(&table, spec)?;
         add_index(&mut table, index);
     }
@@ -97,16 +98,17 @@ pub(super) fn apply_alter_actions(old: &TableDef, actions: &[&AlterAction]) -> S
 }
 
 /// Returns whether a column is dropped and another is added with the same name.
-pub(super) fn is_replaced(name: &str, actions: &[&AlterAction]) -> bool {
+pub(super) fn is_column_replaced(name: &str, actions: &[&AlterAction]) -> bool {
     let dropped = |action: &&AlterAction| matches!(action, AlterAction::DropColumn { name: other } if other.eq_ignore_ascii_case(name));
     let added = |action: &&AlterAction| matches!(action, AlterAction::AddColumn(column, _) if column.name.eq_ignore_ascii_case(name));
     actions.iter().any(dropped) && actions.iter().any(added)
 }
 
-/// Keeps a replaced column in its indexes, because indexes refer to columns by name.
+/// Keeps a column in its indexes if the statement drops it and adds another of the same name, because indexes
+/// refer to columns by name.
 fn keep_replaced_columns_indexed(old: &TableDef, table: &mut TableDef, actions: &[&AlterAction]) {
     for (at, index) in old.indexes.iter().enumerate() {
-        let replaced = |column: &usize| is_replaced(&old.columns[*column].name, actions);
+        let replaced = |column: &usize| is_column_replaced(&old.columns[*column].name, actions);
         let dropped = |action: &&AlterAction| match action {
             AlterAction::DropIndex { name, .. } | AlterAction::DropConstraint { name, .. } => {
                 name.eq_ignore_ascii_case(&index.name)
@@ -148,7 +150,8 @@ fn keep_replaced_columns_indexed(old: &TableDef, table: &mut TableDef, actions: 
 fn value_for_existing_rows(column: &ColumnDef) -> Option<String> {
     match &column.default {
         Some(ColumnDefault::Literal(text)) => Some(text.clone()),
-        // These defaults force a rebuild, so no old row needs a value.
+        // Adding a column with one of these defaults rebuilds the table, which writes a value into every
+        // existing row.
         Some(ColumnDefault::CurrentTimestamp | ColumnDefault::Expression(_)) => None,
         Some(ColumnDefault::Null) | None if column.nullable => None,
         Some(ColumnDefault::Null) | None => implicit_default(&column.ty).display(),
@@ -235,7 +238,7 @@ fn drop_constraint(table: &mut TableDef, name: &str, check: bool) -> SqlResult<(
     Ok(())
 }
 
-fn missing_key(table: &TableDef, name: &str) -> SqlError {
+fn missing_key_error(table: &TableDef, name: &str) -> SqlError {
     SqlError::no_such_index(name, &table.name)
 }
 
@@ -245,7 +248,7 @@ fn rename_indexes(old: &TableDef, table: &mut TableDef, actions: &[&AlterAction]
         let AlterAction::RenameIndex { old_name, new_name } = action else { continue };
         let id = index_position(old, old_name).map(|ordinal| old.indexes[ordinal].id);
         let ordinal = table.indexes.iter().position(|index| Some(index.id) == id);
-        let ordinal = ordinal.ok_or_else(|| missing_key(table, old_name))?;
+        let ordinal = ordinal.ok_or_else(|| missing_key_error(table, old_name))?;
         check_index_name(new_name)?;
         table.indexes[ordinal].name.clone_from(new_name);
         // A renamed index counts as explicitly created.
@@ -262,7 +265,7 @@ fn rename_indexes(old: &TableDef, table: &mut TableDef, actions: &[&AlterAction]
 fn apply_option_action(table: &mut TableDef, action: &AlterAction) -> SqlResult<()> {
     match action {
         AlterAction::SetIndexVisibility { name, invisible } => {
-            let ordinal = index_position(table, name).ok_or_else(|| missing_key(table, name))?;
+            let ordinal = index_position(table, name).ok_or_else(|| missing_key_error(table, name))?;
             if table.indexes[ordinal].primary && *invisible {
                 return Err(SqlError::new(3522, "A primary key index cannot be invisible"));
             }

@@ -50,8 +50,8 @@ pub(super) struct ParameterizedStatement<'a> {
 }
 
 impl<'a> ParameterizedStatement<'a> {
-    /// Splits a statement at its parameters. `no_backslash_escapes` is the SQL mode in which a backslash is
-    /// an ordinary character.
+    /// Splits a statement at its named parameters. `no_backslash_escapes` is true if the SQL mode treats a
+    /// backslash as an ordinary character.
     pub(super) fn parse(
         sql: &'a str,
         no_backslash_escapes: bool,
@@ -174,7 +174,7 @@ impl SqlParameter {
 impl TypeHint {
     /// Returns whether a string has the format that this type hint requires.
     fn accepts(self, text: &str) -> bool {
-        // In a pattern, 0 matches any digit.
+        // In the date and time patterns, the character `0` matches any digit.
         let matches_pattern = |form: &str, text: &str| {
             let same =
                 |(form, byte): (u8, u8)| if form == b'0' { byte.is_ascii_digit() } else { form == byte };

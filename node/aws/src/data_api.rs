@@ -61,7 +61,7 @@ pub(crate) const OPERATIONS: &[DataApiOperation] = &[
         name: "BeginTransaction",
         path: "/BeginTransaction",
         remark: "the transaction is rolled back after 3 minutes without a call, or after 24 hours",
-        act: DataApi::begin,
+        act: DataApi::begin_transaction,
     },
     DataApiOperation {
         name: "CommitTransaction",
@@ -213,7 +213,7 @@ impl DataApi {
         })
     }
 
-    fn begin(&self, region: &str, body: &[u8]) -> Result<Value, ApiError> {
+    fn begin_transaction(&self, region: &str, body: &[u8]) -> Result<Value, ApiError> {
         let request: BeginTransactionRequest = parse_request(body)?;
         let login = self.resolve_login(region, &request.resource_arn, &request.secret_arn)?;
         let mut connection = login.connect(request.database.as_deref())?;

@@ -1,5 +1,6 @@
-//! The ledger workload check. Each row is inserted once. At the end, every acknowledged row must exist
-//! exactly once and no rejected row may exist. A row whose insert got no response may or may not exist.
+//! Checks the ledger workload, in which clients insert rows with unique IDs, each only once. At the end of
+//! the test run, every acknowledged row must exist exactly once and no rejected row may exist. A row whose
+//! insert got no response may or may not exist.
 
 use std::collections::HashMap;
 
@@ -21,7 +22,7 @@ pub struct LedgerEntry {
 }
 
 /// Compares the attempted inserts with the rows that exist at the end of the run.
-pub fn check(entries: &[LedgerEntry], rows: &[u64]) -> Vec<Anomaly> {
+pub fn check_inserted_rows(entries: &[LedgerEntry], rows: &[u64]) -> Vec<Anomaly> {
     let mut count: HashMap<u64, usize> = HashMap::new();
     for row in rows {
         *count.entry(*row).or_default() += 1;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use consistency_checker::ClientOutcome;
-use consistency_checker::ledger::LedgerEntry;
+use consistency_checker::unique_inserts::LedgerEntry;
 
 use super::super::connect::{Connector, StatementError};
 use super::super::context::RunContext;
@@ -12,7 +12,7 @@ use super::super::random::Random;
 /// Each client's row IDs start at a multiple of this value.
 const ROWS_PER_CLIENT: u64 = 1_000_000_000;
 
-/// Inserts rows until the run ends.
+/// Inserts rows with unique IDs until the test run ends, and records the outcome of each insert.
 pub(crate) fn run(
     client: u32,
     mut connector: Connector<'_>,

@@ -171,7 +171,7 @@ impl PeerConnection {
             payload.extend_from_slice(command);
         });
         let sent = self.out.send(&mut self.stream);
-        self.out.shrink();
+        self.out.shrink_buffers();
         sent.map_err(lost)?;
         self.reader.expect_sequence(self.out.sequence());
         // Skip the column count and the single column definition.
@@ -183,7 +183,7 @@ impl PeerConnection {
             let payload = self.read_payload().map_err(lost)?;
             check_error_packet(&payload)?;
             if payload.first() == Some(&0xfe) && payload.len() < 0xff_ffff {
-                self.reader.shrink();
+                self.reader.shrink_buffers();
                 return Ok(());
             }
             on_row(PayloadReader::new(&payload).lenenc_bytes().map_err(PeerError::from)?)?;

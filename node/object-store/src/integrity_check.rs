@@ -10,12 +10,12 @@ use node_archive::{ChunkContents, ChunkEnd, FileFault, FileProblem, RestorePoint
 use xxhash_rust::xxh3::Xxh3Default;
 
 use crate::fetch::{CONCURRENT_DOWNLOADS, list_folders};
-use crate::layout::{ChunkName, ChunkSlot, FolderListing, ObjectName};
+use crate::layout::{ChunkName, ChunkOrGap, FolderListing, ObjectName};
 use crate::{Bucket, ObjectStoreError, file_error, planner};
 
-/// The result of [`audit`].
+/// The result of verifying a backup in the object store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AuditReport {
+pub struct IntegrityReport {
     /// A human-readable description of each volume.
     pub volumes: Vec<String>,
     pub snapshots: Vec<String>,
@@ -23,23 +23,23 @@ pub struct AuditReport {
     pub faults: Vec<FileFault>,
 }
 
-/// A fault, with the base backup, snapshot or chunk that it makes unusable.
-type AuditFinding = (ObjectName, FileFault);
+/// A damaged or missing file, with the base backup, snapshot or change log chunk that it makes unusable.
+type IntegrityFinding = (ObjectName, FileFault);
 
-/// Verifies all volume folders, or only the one named by `volume`. `work` is an existing directory for
-/// temporary files.
+/// Verifies the backups of all volumes in the object store, or only of the one named by `volume`. `work` is
+/// an existing directory for temporary files.
 pub async fn audit(
     bucket: &Bucket,
     volume: Option<&str>,
     work: &Path,
-) -> Result<AuditReport, ObjectStoreError> {
-    let mut audit = AuditReport::default();
+) -> Result<IntegrityReport, ObjectStoreError> {
+    let mut audit = IntegrityReport::default();
     for (folder, mut listing) in list_folders(bucket, volume).await? {
         bucket.load_manifests(&folder, &mut listing, None).await?;
         let mut findings = verify_base_backups(bucket, &folder, &listing).await?;
         findings.extend(verify_change_log(bucket, &folder, &listing, work).await?);
         if !findings.is_empty() {
-            // Ignore objects that the owning cluster pruned during the audit.
+            // Ignore objects that the cluster which owns the backup deleted during the verification.
             let now = bucket.list_folder(&folder).await?;
             let oldest = now.expected_backups().map(|seed| seed.first_chunk).min();
             findings.retain(|(affected, _)| match affected {
@@ -62,7 +62,7 @@ async fn verify_base_backups(
     bucket: &Bucket,
     folder: &str,
     listing: &FolderListing,
-) -> Result<Vec<AuditFinding>, ObjectStoreError> {
+) -> Result<Vec<IntegrityFinding>, ObjectStoreError> {
     let (mut findings, mut users) = (Vec::new(), BTreeMap::<u128, Vec<ObjectName>>::new());
     let snapshots = listing.snapshots.keys().cloned().map(ObjectName::Snapshot);
     for object in listing.expected_backups().map(ObjectName::BaseBackup).chain(snapshots) {
@@ -99,21 +99,22 @@ async fn verify_change_log(
     folder: &str,
     listing: &FolderListing,
     work: &Path,
-) -> Result<Vec<AuditFinding>, ObjectStoreError> {
+) -> Result<Vec<IntegrityFinding>, ObjectStoreError> {
     let Some(oldest) = listing.expected_backups().map(|seed| seed.first_chunk).min() else {
         return Ok(Vec::new());
     };
-    let chunks: Vec<ChunkName> = listing.timeline().into_iter().filter(|chunk| *chunk >= oldest).collect();
+    let chunks: Vec<ChunkName> =
+        listing.chunks_in_order().into_iter().filter(|chunk| *chunk >= oldest).collect();
     let mut findings = Vec::new();
-    for pair in planner::slots_until(&chunks, RestorePoint(u64::MAX)).windows(2) {
-        if let [ChunkSlot::Chunk(chunk), hole @ ChunkSlot::Hole(_)] = pair {
+    for pair in planner::chunks_and_gaps_until(&chunks, RestorePoint(u64::MAX)).windows(2) {
+        if let [ChunkOrGap::Chunk(chunk), hole @ ChunkOrGap::Hole(_)] = pair {
             findings
                 .push((ObjectName::Chunk(*chunk), bucket.object_fault(folder, hole, FileProblem::Missing)));
         }
     }
     let checks = stream::iter(chunks).map(|chunk| async move {
         let faults = verify_chunk(bucket, folder, chunk, work).await?;
-        Ok::<Vec<AuditFinding>, ObjectStoreError>(
+        Ok::<Vec<IntegrityFinding>, ObjectStoreError>(
             faults.into_iter().map(|fault| (ObjectName::Chunk(chunk), fault)).collect(),
         )
     });
@@ -131,8 +132,8 @@ async fn verify_chunk(
     let Some(bytes) = bucket.read(folder, &object).await? else {
         return Ok(vec![bucket.object_fault(folder, object, FileProblem::Missing)]);
     };
-    // A chunk that was open at shutdown has no summary. It is intact if it reaches the last time given in its
-    // name.
+    // A change log chunk that was still being written at shutdown has no closing summary. It is intact if its
+    // contents reach the end time given in its name.
     let intact = |content: &ChunkContents| match content.end {
         ChunkEnd::Complete => true,
         ChunkEnd::Open => {

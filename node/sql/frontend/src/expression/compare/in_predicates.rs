@@ -30,7 +30,7 @@ fn is_plain_text(value: &TypedExpr) -> bool {
 fn to_number_without_warning(text: &TypedExpr, other_operand: &TypedExpr) -> TypedExpr {
     let known = !text.is_literal() && !text.is_parameter() && !other_operand.is_parameter();
     if !(known && is_plain_text(text) && type_class(&other_operand.ty).is_number())
-        || text.has_separate_number()
+        || text.has_separate_numeric_form()
     {
         return text.clone();
     }
@@ -92,7 +92,8 @@ impl Binder<'_> {
         if all[0].is_null_literal() && !self.has_aggregates() {
             return Ok(TypedExpr::null(ColumnType::BIGINT));
         }
-        // Keep the unconverted value for comparison with numeric items, whatever else the list contains.
+        // Keep the left operand as it was before conversion. Numeric list items are compared with that value,
+        // whatever the types of the other items.
         let value = all[0].clone();
         if several {
             self.unify_temporal_operands(&mut all);
@@ -251,8 +252,8 @@ impl Binder<'_> {
         if type_class(&left.ty).is_number() && !type_class(&other.ty).is_number() {
             other = to_number_without_warning(&other, &left).as_number();
         }
-        // Compare with the subquery's minimum or maximum. This keeps `x` outside the subquery, as it may be
-        // an aggregate of the outer query.
+        // Rewrite ALL or ANY as a comparison with the subquery's minimum or maximum. This keeps the left
+        // operand outside the subquery, which matters if it is an aggregate of the outer query.
         let collation = match (type_class(&left.ty), type_class(&other.ty)) {
             (TypeClass::Text, TypeClass::Text) => {
                 Sql::collation(self.common_collation(&[&left, &other]).sqlite_name())

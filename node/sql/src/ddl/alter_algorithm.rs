@@ -1,9 +1,9 @@
 //! Determines which algorithm InnoDB would use for an ALTER TABLE. This decides which ALGORITHM and LOCK
 //! clauses are accepted, and whether rows are reported as copied.
 //!
-//! Migrations use these clauses to find out before production which changes would block a table. The answer
-//! is therefore InnoDB's, whether or not the table has rows, and is independent of what Borealis actually
-//! rebuilds.
+//! Migration tools use these clauses in test environments to find out which changes would block a table in
+//! production. This module therefore reports what InnoDB would do, even for an empty table, regardless of
+//! what Borealis actually rebuilds.
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
 use node_sql_catalog::plan::{AlterAction, ColumnPosition};
@@ -78,7 +78,8 @@ impl AlterAlgorithm {
         matches!(self, Self::Copy(_))
     }
 
-    /// Rejects ALGORITHM and LOCK clauses that request less than this algorithm needs.
+    /// Rejects an ALGORITHM or LOCK clause that requests a cheaper algorithm or a weaker lock than the change
+    /// needs.
     pub(super) fn check_requested_clauses(self, actions: &[AlterAction]) -> SqlResult<()> {
         let (mut algorithm, mut lock) = ("DEFAULT", "DEFAULT");
         for action in actions {
@@ -145,12 +146,13 @@ fn algorithm_for_new_column(column: &ColumnDef) -> AlterAlgorithm {
 /// Returns the algorithm needed to change a column's type.
 fn algorithm_for_type_change(old: &ColumnType, new: &ColumnType, indexed: bool) -> AlterAlgorithm {
     use ColumnType::{Char, Enum, Int, Set, Text, VarBinary, VarChar};
-    // The stored bytes stay valid, and no index changes its order.
+    // A collation change is compatible if the stored bytes stay valid and no index changes its order.
     let is_compatible = |old: &Collation, new: &Collation| {
         let charsets = (old.info().charset, new.info().charset);
         old == new || !indexed && (charsets.0 == charsets.1 || charsets == ("utf8mb3", "utf8mb4"))
     };
-    // The length prefix must keep its size: one byte up to 255 bytes, two above.
+    // A string column can grow in place only if InnoDB's length prefix keeps its size: one byte for up to 255
+    // bytes, and two bytes above that.
     let grows = |old: u32, new: u32| old <= new && (old > 255) == (new > 255);
     let (stays, algorithm) = match (old, new) {
         _ if old == new => (true, AlterAlgorithm::Instant),

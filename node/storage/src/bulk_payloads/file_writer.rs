@@ -1,4 +1,5 @@
-//! Writes a bulk payload into the archive, sequentially, as it is fetched from one storage node.
+//! Writes the data of a large transaction into the archive, sequentially, as it is fetched from one storage
+//! node.
 
 use std::fs::File;
 use std::io;

@@ -24,7 +24,8 @@ pub(super) struct OpenTransaction<Connection = Conn> {
     pub(super) last_used_at: Timestamp,
 }
 
-/// Open transactions by ID. An entry is `None` while one of its statements runs.
+/// Open Data API transactions by ID. An entry is `None` while its transaction is taken out to run a
+/// statement.
 pub(super) struct TransactionRegistry<Connection = Conn>(
     Mutex<BTreeMap<String, Option<OpenTransaction<Connection>>>>,
 );

@@ -1,4 +1,5 @@
-//! Converts statement results to Data API responses. Type names and numbers are those of JDBC.
+//! Converts statement results to Data API responses. Column types are reported with their JDBC names and
+//! numeric codes.
 
 use std::fmt::Write;
 
@@ -20,7 +21,8 @@ const FORMATTED_BYTES_MAX: usize = 10 << 20;
 const ROW_BYTES_MAX: usize = 64 << 10;
 /// MySQL's ID of the `binary` character set.
 const BINARY_CHARSET_ID: u16 = 63;
-/// Bytes that a column's length reserves for each character (utf8mb4).
+/// Maximum size of a utf8mb4 character. MySQL reports a string column's length as its number of characters
+/// times this value.
 const MAX_BYTES_PER_CHAR: u32 = 4;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -131,7 +133,8 @@ fn to_update_result(connection: &mut Conn, summary: &StatementSummary) -> Result
     if first_key == 0 {
         return Ok(UpdateResult { rows, generated: Vec::new() });
     }
-    // Parse `Records: 3  Duplicates: 0  Warnings: 0`. Each inserted record has its own generated key.
+    // A multi-row INSERT reports `Records: 3  Duplicates: 0  Warnings: 0`. Parse the number of rows from that
+    // text, because each inserted row has its own generated key.
     let info = summary.info.strip_prefix("Records:").unwrap_or_default();
     let mut numbers = info.split_whitespace().filter_map(|word| word.parse::<u64>().ok());
     let (records, duplicates) = (numbers.next().unwrap_or(1), numbers.next().unwrap_or(0));
