@@ -11,7 +11,7 @@
 # faults (random ones, for FAULT_SECONDS in each mode, from FAULT_SEED), failovers (measured, FAILOVERS of each fault;
 # failovers.sh), and, only where they are named, former (UPGRADES from the release FORMER; former.sh), moments (MOMENTS random ones
 # to go back to; back.sh), memory and policy.
-# `run.sh versions` runs small on the oldest and the newest Kubernetes, and on the most used one without IPv4. `run.sh build`
+# `run.sh versions` runs small on the oldest, the most used and the newest Kubernetes, and on one without IPv4. `run.sh build`
 # only fetches or builds what all of them will run on (once per machine).
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -156,12 +156,9 @@ case ${groups[*]} in build | versions)
     [ ${#others[@]} -gt 0 ] || skipped "installing other Kubernetes versions needs micromamba" || failed=1
     # The same images for all of them.
     export E2E_IMAGES=$work
-    ipv6=$KUBERNETES
-    for version in "${others[@]}"; do
-      if [ "$version" = "$most_used" ]; then ipv6=$version; else KUBERNETES=$version "$0" small || failed=1; fi
-    done
+    for version in "${others[@]}"; do KUBERNETES=$version "$0" small || failed=1; done
     say "without IPv4"
-    KUBERNETES=$ipv6 FAMILY=ipv6 "$0" small || failed=1
+    FAMILY=ipv6 "$0" small || failed=1
   fi
   exit "$failed"
   ;;
