@@ -25,7 +25,7 @@ usage() {
 usage: $0 COMMAND
   up [NODES]        bring a Kubernetes up, 3 nodes in 3 zones unless told otherwise (1 to 9)
   load IMAGE.tar... put images into every node
-  cut I | mend I    take node I's network away, and give it back
+  cut I | heal I    disconnect node I from the network, and reconnect it
   kill I            node I loses its power: nobody hears from it, and everything on it is gone
   start I           start it again
   policies          enforce NetworkPolicies
@@ -318,6 +318,7 @@ shift || true
 case $command in
   up) up "$@" ;;
   load | empty | policies | down) "$command" "$@" ;;
+  heal) exec "$here/cluster.sh" mend "$@" ;;
   cut | mend | kill | start)
     [ -d "$DIR/node${1:-none}" ] || fail "there is no node ${1:-}"
     "${command}_node" "$1"
