@@ -51,7 +51,7 @@ lose_disk() { # NAME: its line of the results
     [ "$(storage_state "$name")" != ready ] || break
     sleep 0.1
   done
-  said=$(grep -o 'readmitted: .* milliseconds=.*' "$data/logs/$name.log" | tail -1)
+  said=$(grep -o 'has been rebuilt .* milliseconds=.*' "$data/logs/$name.log" | tail -1)
   [ -n "$said" ] || {
     echo "$name was not readmitted" >&2
     tail -5 "$data/logs/$name.log" >&2

@@ -296,7 +296,8 @@ async fn conflicts(
 
 async fn step_down(State(node): State<HttpState>, headers: HeaderMap, body: Bytes) -> Response {
     let Some(instance) = &node.instance else {
-        return (StatusCode::NOT_FOUND, "only an instance can step down\n").into_response();
+        return (StatusCode::NOT_FOUND, "only a database instance can give up the writer role\n")
+            .into_response();
     };
     if !instance.is_authorized(&headers) {
         return unauthorized();

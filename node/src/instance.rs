@@ -235,12 +235,12 @@ fn instance_metrics(source: &InstanceHandle) -> Vec<Metric> {
         ),
         counter(
             "reproposals",
-            "Commit proposals retried after competing with another transaction",
+            "Commit attempts that the instance retried internally because they collided with a concurrent transaction",
             load(&volume.reproposed),
         ),
         counter(
             "read_indexes",
-            "Read index requests sent to storage nodes for linearizable reads",
+            "Requests that asked the storage nodes for the latest commit position, so that a read sees all committed writes",
             load(&volume.read_indexes),
         ),
         counter("block_reads", "Row blocks fetched from storage nodes", load(&volume.blocks)),

@@ -80,7 +80,7 @@ fn status_metrics(status: &NodeStatus) -> Vec<Metric> {
                 ),
                 gauge(
                     "epoch",
-                    "Writer epoch of this instance or, on a replica, of the newest known writer.",
+                    "Writer epoch, a number that increases whenever a new writer takes over. A replica reports the epoch of the newest writer that it knows.",
                     epoch,
                 ),
                 gauge(
@@ -105,7 +105,11 @@ fn status_metrics(status: &NodeStatus) -> Vec<Metric> {
         }
         NodeStatus::Storage(storage) => vec![
             flag("ready", "Whether the node is ready (1) or not (0).", storage.ready),
-            flag("voting", "Whether the storage node can vote on writes (1) or not (0).", storage.voting),
+            flag(
+                "voting",
+                "Whether the storage node counts toward the write quorum (1) or not (0).",
+                storage.voting,
+            ),
             gauge(
                 "peers",
                 "Number of other storage nodes that this node is connected to.",
@@ -113,7 +117,7 @@ fn status_metrics(status: &NodeStatus) -> Vec<Metric> {
             ),
             gauge(
                 "membership",
-                "Generation of this storage node's disk plus one, or 0 if the node is not a member of the volume.",
+                "Number that increases whenever this storage node's disk is replaced: 1 for the original disk, or 0 while the node has not joined the cluster volume.",
                 storage.membership as f64,
             ),
         ],

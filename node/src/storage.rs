@@ -123,7 +123,7 @@ fn storage_metrics(status: &node_storage::StorageStatus) -> Vec<Metric> {
     let gauges = [
         gauge(
             "rows_waiting",
-            "Whether writes to the row store are waiting for disk space (1) or not (0)",
+            "Whether the storage node's writes of table data are waiting for disk space (1) or not (0)",
             u64::from(status.rows_waiting),
         ),
         gauge(
@@ -133,20 +133,32 @@ fn storage_metrics(status: &node_storage::StorageStatus) -> Vec<Metric> {
         ),
         gauge(
             "rows_set_aside",
-            "Committed rows quarantined because the row store rejected them",
+            "Committed rows that the storage node could not store and saved in a quarantine file instead",
             status.quarantined.len() as u64,
         ),
-        gauge("undecided", "Undecided transactions recorded on this storage node", status.undecided as u64),
-        gauge("requests_queued", "Requests queued for the storage thread", status.requests_queued as u64),
+        gauge(
+            "undecided",
+            "Transactions on this storage node that are waiting to be committed or aborted",
+            status.undecided as u64,
+        ),
+        gauge(
+            "requests_queued",
+            "Requests waiting in the storage node's main queue",
+            status.requests_queued as u64,
+        ),
         gauge(
             "rows_queued",
-            "Decided transactions and other items queued for the row store",
+            "Finished transactions and other tasks waiting to be applied to the storage node's table data",
             status.rows_queued as u64,
         ),
-        gauge("log_disk_bytes", "Disk space used by the accept log, in bytes", status.log_bytes),
+        gauge(
+            "log_disk_bytes",
+            "Disk space used by the storage node's write-ahead log (accept log), in bytes",
+            status.log_bytes,
+        ),
         gauge(
             "record_disk_bytes",
-            "Disk space used by the payloads of large transactions, in bytes",
+            "Disk space used by the data files of large transactions, in bytes",
             status.bulk_payload_bytes,
         ),
     ];

@@ -333,7 +333,9 @@ where
                         self.remove_entry(&cluster, &child, &changed);
                     }
                 }
-                Err(error) => warn!(kind = ?self.kind, %error, "watch failed; restarting it"),
+                Err(error) => {
+                    warn!(kind = ?self.kind, %error, "a watch on the Kubernetes API failed; restarting the watch")
+                }
             }
         }
     }

@@ -66,9 +66,9 @@ pub(crate) enum ReconcileError {
     Incomplete,
     #[error("failed to deserialize the resource")]
     Unreadable(#[source] Box<kube::core::error_boundary::InvalidObject>),
-    #[error("failed to observe the cluster")]
+    #[error("failed to read the cluster's current state")]
     Observe(#[from] observe::ObserveError),
-    #[error("failed to apply the reconciliation plan")]
+    #[error("failed to apply changes to the cluster's Kubernetes objects")]
     Apply(#[from] apply::ApplyError),
     #[error("failed to write the status")]
     Status(#[source] Box<kube::Error>),

@@ -94,7 +94,7 @@ impl LeaderElection {
             match tokio::time::timeout(RENEW_INTERVAL, self.try_acquire_or_renew()).await {
                 Ok(Ok(LeaseAttempt::Acquired)) => return Ok(true),
                 Ok(Ok(LeaseAttempt::HeldByOther(holder))) if logged_holder.as_ref() != Some(&holder) => {
-                    info!(holder, "another replica is the leader; standing by");
+                    info!(holder, "another operator replica is the leader; standing by");
                     logged_holder = Some(holder);
                 }
                 Ok(Ok(LeaseAttempt::HeldByOther(_) | LeaseAttempt::Conflict)) => {}

@@ -136,7 +136,10 @@ async fn run_operator() -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            error!(error = controller::format_error_chain(&error), "stopped");
+            error!(
+                error = controller::format_error_chain(&error),
+                "the operator stopped because of an error"
+            );
             ExitCode::FAILURE
         }
     }
@@ -227,7 +230,7 @@ async fn run_leader_loop(
     stop: &CancellationToken,
 ) -> Result<(), OperatorError> {
     while lease.wait_until_elected(stop).await.map_err(OperatorError::Election)? {
-        info!(identity = context.settings.identity, "elected leader");
+        info!(identity = context.settings.identity, "this operator replica was elected leader");
         context.metrics.leader.set(1);
         let term = stop.child_token();
         let controller_task = async {
@@ -252,7 +255,10 @@ async fn run_leader_loop(
                 lease.release().await;
                 return Ok(());
             }
-            Err(error) => warn!(error = controller::format_error_chain(&error), "lost leadership"),
+            Err(error) => warn!(
+                error = controller::format_error_chain(&error),
+                "this operator replica is no longer the leader"
+            ),
         }
     }
     Ok(())

@@ -54,12 +54,12 @@ impl OperatorMetrics {
         );
         registry.register(
             "published_writers",
-            "Number of times this replica has pointed a cluster endpoint at a new writer",
+            "Number of times this operator replica has pointed a cluster endpoint at a new writer",
             published_writers.clone(),
         );
         registry.register(
             "watched_nodes",
-            "Number of database pods whose status this replica is watching",
+            "Number of database pods whose status this operator replica is watching",
             watched_nodes.clone(),
         );
         OperatorMetrics { registry, reconcile, failures, leader, published_writers, watched_nodes }

@@ -180,7 +180,7 @@ async fn watch_node(
                     // reconnecting fails.
                     Ok(None) => break,
                     Err(error) => {
-                        info!(node = target.name, %error, "lost a node's status stream");
+                        info!(node = target.name, %error, "lost the connection that reports a database pod's status");
                         mark_unreachable(&target, &observed, &notifier);
                         break;
                     }

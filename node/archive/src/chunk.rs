@@ -27,12 +27,12 @@ const TAG_SUMMARY: u8 = 4;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChunkError {
     #[error(
-        "the chunk has format version {found}, but this build supports versions up to {CHUNK_FORMAT}: use the release that wrote it or a newer one"
+        "the archived change log file has format version {found}, but this build supports versions up to {CHUNK_FORMAT}: use the release that wrote it or a newer one"
     )]
     NewerFormat { found: u64 },
-    #[error("the chunk is damaged")]
+    #[error("the archived change log file is damaged")]
     Damaged,
-    #[error("the chunk is damaged: {0}")]
+    #[error("the archived change log file is damaged: {0}")]
     Unreadable(#[from] DecodeError),
 }
 

@@ -90,9 +90,9 @@ pub struct FetchId(u64);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InstallError {
-    #[error("the cache was reset during the fetch")]
+    #[error("the row cache was reset while rows were being read from storage")]
     Invalidated,
-    #[error("the block is malformed: {0}")]
+    #[error("a storage node returned a malformed block of rows: {0}")]
     Malformed(&'static str),
 }
 
@@ -358,7 +358,7 @@ impl Cache {
                 && block.apply(key, version, horizon) == BlockApplyResult::MissingVersion
             {
                 return Err(InstallError::Malformed(
-                    "a row version between the response and the feed is missing",
+                    "a row version is missing between the storage node's response and the replication stream",
                 ));
             }
         }
@@ -606,7 +606,9 @@ fn validate_response(
 ) -> Result<(Key, CachedBlock), InstallError> {
     let CacheGap { start, end } = &fetch.gap;
     if !response.at.covers(&fetch.at_least) {
-        return Err(InstallError::Malformed("the response is older than the requested position"));
+        return Err(InstallError::Malformed(
+            "the storage node returned older rows than the instance requested",
+        ));
     }
     let reaches = |bound: &Option<Key>, other: &Option<Key>| {
         bound.as_ref().is_none_or(|bound| other.as_ref().is_some_and(|other| bound >= other))
@@ -616,7 +618,9 @@ fn validate_response(
         true => reaches(&response.end, end) && end.as_ref().is_none_or(|end| response.start < *end),
     };
     if !useful {
-        return Err(InstallError::Malformed("the response does not cover the requested range"));
+        return Err(InstallError::Malformed(
+            "the storage node's response does not cover the requested key range",
+        ));
     }
     let sorted = response.rows.is_sorted_by(|a, b| a.key < b.key);
     let within = response.rows.first().is_none_or(|row| row.key >= response.start)
@@ -626,7 +630,7 @@ fn validate_response(
         .iter()
         .all(|row| !row.versions.is_empty() && row.versions.is_sorted_by(|a, b| a.ver.height > b.ver.height));
     if !(sorted && within && chains) {
-        return Err(InstallError::Malformed("the rows in the response are out of order"));
+        return Err(InstallError::Malformed("the rows in the storage node's response are out of order"));
     }
     let start = Bytes::copy_from_slice(start.max(&response.start));
     let end = if reaches(&response.end, end) { end.clone() } else { response.end };

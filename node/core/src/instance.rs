@@ -344,12 +344,16 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
                 CoordinatorAction::WriterSlotAcquired(stream) => self.on_writer_slot_acquired(stream),
                 CoordinatorAction::AcquireFailed(granted) => self.on_acquire_failed(granted),
                 CoordinatorAction::WriterSlotLost(_) => {
-                    self.lose_writer_slot("a storage node reports a newer epoch", out)
+                    self.lose_writer_slot("a storage node reports that another writer has taken over", out)
                 }
                 CoordinatorAction::NodeUnable(node, reason) => {
                     if self.refusals.unable(node, &reason, self.now) {
-                        let details = format!("storage node {}: {reason}", node.0);
-                        out.push(InstanceAction::Log(LogLevel::Warn, "a storage node cannot vote", details));
+                        let details = format!("{reason} (reported by node {})", node.0);
+                        out.push(InstanceAction::Log(
+                            LogLevel::Warn,
+                            "a storage node is refusing writes",
+                            details,
+                        ));
                     }
                 }
             }
@@ -414,7 +418,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             Reply::Index { id, committed, pending, current, lease } => {
                 let named = read_index::reported_vector(committed, &pending, self.coordinator.stream());
                 if !current {
-                    self.lose_writer_slot("storage has granted a newer epoch", out);
+                    self.lose_writer_slot("the storage nodes have accepted a newer writer", out);
                 }
                 self.read_index.on_reply(node, id, &named, self.now);
                 self.links.read_leases.on_read_index_reply(node, id, lease, &named);
@@ -478,10 +482,10 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
     /// Empties the cache and skips ahead to `at`, because the transactions between the applied position and
     /// `at` are no longer available.
     fn reset_feed(&mut self, node: StorageId, at: VersionVector, out: &mut Vec<InstanceAction<A>>) {
-        let details = format!("storage node {} resumes the feed at {at}", node.0);
+        let details = format!("storage node {} resumes replication at position {at}", node.0);
         out.push(InstanceAction::Log(
             LogLevel::Info,
-            "missed changes are no longer available; restarting with an empty cache",
+            "this instance fell too far behind to replay the changes that it missed; it is clearing its row cache and continuing from the current data",
             details,
         ));
         self.with_coordinator(out, |coordinator| coordinator.on_feed_reset(&at));
@@ -568,7 +572,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
     fn poll_links(&mut self, out: &mut Vec<InstanceAction<A>>) {
         if let Some(milliseconds) = self.links.detect_stall(self.now) {
             let details = format!("for {milliseconds} ms");
-            out.push(InstanceAction::Log(LogLevel::Warn, "the volume thread was stalled", details));
+            out.push(InstanceAction::Log(LogLevel::Warn, "the thread that communicates with the storage nodes was stalled; check whether the instance is short of CPU", details));
         }
         while let Some(node) = self.links.next_timed_out_node(self.now) {
             let details = format!("storage node {}", node.0);
@@ -619,7 +623,11 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         for (target, missing) in self.read_index.slow_targets(&self.applied, now) {
             let details =
                 format!("target {target}, first missing transaction {missing:?}; {}", self.describe());
-            out.push(InstanceAction::Log(LogLevel::Warn, "a linearizable read is slow", details));
+            out.push(InstanceAction::Log(
+                LogLevel::Warn,
+                "a read has been waiting a long time for this instance to apply the latest commits",
+                details,
+            ));
         }
         for requester in self.read_index.expire(now) {
             let reason = "timed out waiting for a read quorum of storage nodes".to_owned();

@@ -85,7 +85,7 @@ pub enum CopyRetryReason {
     Refused(String),
     #[error("the source storage node disconnected")]
     PeerDisconnected,
-    #[error("in-flight transactions were not decided in time")]
+    #[error("in-flight transactions did not commit or abort in time")]
     Undecided,
 }
 
@@ -211,21 +211,21 @@ impl Readmission {
         match &self.stage {
             JoinStage::CollectReports => {
                 let count = self.reports.reporters().count();
-                format!("waiting for reports from a write quorum of members ({count} received)")
+                format!("waiting for a write quorum of storage nodes to respond ({count} have responded)")
             }
             JoinStage::FetchCheckpoint { source: Some((from, _)), .. } => {
-                format!("requesting a checkpoint from storage node {}", from.0)
+                format!("requesting a consistent copy of the data from storage node {}", from.0)
             }
             JoinStage::FetchCheckpoint { source: None, .. } => {
-                "waiting for a member that has reported to reconnect".to_owned()
+                "waiting for a storage node that responded earlier to reconnect".to_owned()
             }
             JoinStage::Copy { source: Some((from, _)), .. } => {
                 format!("copying from storage node {}, {mebibytes} MiB so far", from.0)
             }
             JoinStage::Copy { source: None, .. } => {
-                format!("waiting for a member to copy from, {mebibytes} MiB so far")
+                format!("waiting for a storage node to copy from, {mebibytes} MiB so far")
             }
-            JoinStage::Settle { .. } => "waiting for in-flight transactions to be decided".to_owned(),
+            JoinStage::Settle { .. } => "waiting for in-flight transactions to commit or abort".to_owned(),
             JoinStage::Persist { .. } => format!("flushing {mebibytes} MiB to disk"),
         }
     }

@@ -641,15 +641,13 @@ impl StorageStateMachine {
         let crowded = || {
             (self.acceptor.undecided_count() >= limit).then(|| {
                 format!(
-                    "storage node {id}: {limit} transactions are undecided; new proposals are refused until some are decided"
+                    "storage node {id}: {limit} transactions are still committing; new writes are refused until some of them finish"
                 )
             })
         };
         let behind = || {
             self.acceptor.is_behind(self.limits.ahead_large_max).then(|| {
-                format!(
-                    "storage node {id}: proposals are refused until it has caught up on missed transactions"
-                )
+                format!("storage node {id}: writes are refused until it has caught up on missed transactions")
             })
         };
         self.vote_refusal_reason().or_else(|| write_error.cloned()).or_else(crowded).or_else(behind)
@@ -661,7 +659,7 @@ impl StorageStateMachine {
         match self.disk.membership {
             Membership::Member(_) => self.log.failed.clone(),
             Membership::Empty | Membership::Forming(_) => Some(
-                "the volume is not formed yet: all storage nodes must be running at the same time once"
+                "the cluster's storage is not initialized yet: initialization needs all storage nodes to be running at the same time"
                     .to_owned(),
             ),
             Membership::Lost(_) => {
@@ -670,7 +668,7 @@ impl StorageStateMachine {
                     None => format!("storage node {id} lost its disk"),
                 };
                 let state = self.join.as_ref().map(Readmission::describe).unwrap_or_default();
-                Some(format!("{lost} and is being readmitted: {state}"))
+                Some(format!("{lost} and is being rebuilt from the other storage nodes: {state}"))
             }
         }
     }
@@ -743,7 +741,9 @@ pub fn detect_lost_state(
     if !ordered.covers(rows) {
         // The row store only receives logged transactions. If it is ahead of the log, the end of the log was
         // lost, along with the promises in it.
-        return Some(format!("the row store is at {rows}, but the accept log ends at {ordered}"));
+        return Some(format!(
+            "the stored rows are at position {rows}, but the write-ahead log ends earlier, at {ordered}"
+        ));
     }
     let other = log.generations().get(id) != generation;
     other.then(|| "another disk has replaced this storage node's disk".to_owned())

@@ -80,7 +80,7 @@ pub enum InstanceError {
     Ordinal(u16),
     #[error("the MySQL server cannot start")]
     Server(#[from] ServerError),
-    #[error("cannot start the volume thread")]
+    #[error("cannot start the thread that communicates with the storage nodes")]
     Thread(#[from] std::io::Error),
     #[error("cannot get random numbers from the operating system: {0}")]
     Random(String),

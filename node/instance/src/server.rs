@@ -170,7 +170,7 @@ impl MysqlServer {
         // This sets `@@innodb_read_only`.
         self.backend.instance.variables.set_read_only(!writer);
         if writer && let Err(error) = self.backend.sessions.start_takeover_cleanup() {
-            tracing::warn!(%error, "cannot clean up after the previous writer; cleanup is deferred until it is needed");
+            tracing::warn!(%error, "cannot clean up the previous writer's unfinished work now; the cleanup runs later, when a statement needs it");
         }
     }
     pub(crate) fn set_administrator(&self, user: &str, password: &str) {

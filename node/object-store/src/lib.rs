@@ -75,7 +75,7 @@ pub enum ObjectStoreError {
     #[error("this cluster is a restore drill, so it never writes to the object store")]
     Drill,
     #[error(
-        "cannot restore the latest point in the object store, {latest}: no base backup with a contiguous change log reaches it. {}",
+        "cannot restore the latest point in the object store, {latest}: every base backup is separated from that point by a gap in the change log. {}",
         describe_fallback(*before)
     )]
     Incomplete { latest: RestorePoint, before: Option<RestorePoint> },

@@ -278,14 +278,14 @@ impl UploadSession<'_> {
 /// Why a cluster may not write to a prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OwnershipConflict {
-    #[error("Backups start once that cluster has been inactive for five minutes")]
+    #[error("Backups start once the other cluster has been inactive for five minutes")]
     Active,
-    #[error("Backups start once that cluster's data directory has been removed")]
+    #[error("Backups start once the other cluster's data directory has been removed")]
     OwnerExists,
     #[error(
-        "Both clusters have run at the same time, so backups do not start automatically: stop that cluster and delete the `owner` object under the prefix"
+        "Both clusters have run at the same time, so backups do not start automatically: stop the other cluster and delete the `owner` object under the prefix"
     )]
     RanConcurrently,
-    #[error("That cluster has taken over the prefix")]
+    #[error("The other cluster has taken over the backup prefix")]
     TakenOver,
 }

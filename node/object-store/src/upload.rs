@@ -28,7 +28,7 @@ impl UploadSession<'_> {
             Err(error) => return Err(error),
         };
         if fault.file.exists() && self.damaged.insert(fault.file.clone()) {
-            tracing::error!(%fault, "a damaged local file was not uploaded");
+            tracing::error!(%fault, "a local backup file is damaged and was not uploaded to the object store");
         }
         Ok(Some(fault))
     }

@@ -379,7 +379,10 @@ impl<'a> UploadSession<'a> {
             Err(error @ ObjectStoreError::PrefixOwned { .. }) => return Err(error),
             Err(error) => Some((
                 Instant::now(),
-                format!("uploads work, but old objects cannot be deleted: {}", error_chain(&error)),
+                format!(
+                    "backups are being uploaded, but expired backup files cannot be deleted from the object store: {}",
+                    error_chain(&error)
+                ),
             )),
         };
         Ok(())

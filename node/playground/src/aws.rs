@@ -208,7 +208,7 @@ fn start_api_in_background(args: &UpArgs, api_dir: &DataDir) -> Result<(), Playg
         std::thread::park_timeout(POLL_INTERVAL);
     }
     let log = api_dir.log_tail("playground", 5).join("\n");
-    Err(PlaygroundError::BackgroundExited { how: "it did not respond in time".into(), log })
+    Err(PlaygroundError::BackgroundExited { how: "the RDS API server did not respond in time".into(), log })
 }
 
 /// Stops this directory's RDS API server and all its clusters. Returns false if there is no such server.

@@ -335,7 +335,7 @@ impl Supervisor {
         let (child, handoff) = match started {
             Ok(started) => started,
             Err(error) => {
-                error!(process = node_process.name, %error, "failed to start process");
+                error!(process = node_process.name, %error, "failed to start a cluster process");
                 node_process.state = LifecycleState::Crashed;
                 self.schedule_event(Duration::from_secs(1), SupervisorEvent::RestartDue { run });
                 return false;
@@ -386,11 +386,11 @@ impl Supervisor {
         match restart {
             Some(pause) => {
                 let last_log_lines = self.setup.layout.log_tail(&name, CRASH_LOG_LINES).join(" | ");
-                warn!(process = name, how, last_log_lines, restart_in = ?pause, "process exited unexpectedly and will be restarted");
+                warn!(process = name, how, last_log_lines, restart_in = ?pause, "a cluster process exited unexpectedly and will be restarted");
                 self.schedule_event(pause, SupervisorEvent::RestartDue { run });
                 self.abandon_start_if_instances_crash(&name);
             }
-            None => info!(process = name, how, "process exited"),
+            None => info!(process = name, how, "a cluster process exited"),
         }
         let response = match disk_erased {
             true => self.start_with_empty_disk(index),

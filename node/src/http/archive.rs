@@ -62,7 +62,8 @@ impl ArchiveApi {
 }
 
 fn not_an_archive() -> Response {
-    (StatusCode::NOT_FOUND, "this process is not an archive that serves restores\n").into_response()
+    (StatusCode::NOT_FOUND, "this process is not a backup archive, so it cannot serve a restore\n")
+        .into_response()
 }
 
 fn bad_request(reason: &str) -> Response {

@@ -98,7 +98,11 @@ pub(super) async fn update_settings(
     body: Bytes,
 ) -> Response {
     let Some(instance) = node.instance else {
-        return (StatusCode::NOT_FOUND, "only an instance has settings\n").into_response();
+        return (
+            StatusCode::NOT_FOUND,
+            "only a database instance has settings, and this process is not one\n",
+        )
+            .into_response();
     };
     if !instance.is_authorized(&headers) {
         return unauthorized();

@@ -57,7 +57,7 @@ pub enum LogError {
     #[error(transparent)]
     File(#[from] FileError),
     /// The disk lost data that had been made durable.
-    #[error("{path:?} is damaged at byte {at}: the votes and promises stored there are lost")]
+    #[error("{path:?} is damaged at byte {at}: the write-ahead log records stored there are lost")]
     Damaged { path: PathBuf, at: u64 },
     /// A log segment was written by a newer release, in a format that this one cannot read. Nothing on the
     /// disk was changed.

@@ -358,25 +358,27 @@ pub(crate) fn run(
                 // If the scrubber has stopped waiting for the reply, its next pass finds the rows repaired.
                 Ok(repaired) => drop(reply.send(repaired)),
                 // Without a reply, the scrubber retries. A full disk is detected again by the next write.
-                Err(error) => tracing::error!(error = %error_chain(&error), "failed to repair rows"),
+                Err(error) => {
+                    tracing::error!(error = %error_chain(&error), "failed to repair rows that differ from those on the other storage nodes; the repair will be retried")
+                }
             },
             // A full disk needs no handling here, because the next write to the row store detects it again.
             ApplyTask::ExportFiles(reply) => drop(reply.send(writer.capture_files())),
             ApplyTask::SetPurgeStage(_) => {
-                tracing::info!(stage = ?writer.purge_stage(), "purge stage changed");
+                tracing::info!(stage = ?writer.purge_stage(), "the cleanup of deleted rows has entered a new stage");
                 *shared.purge_stage.lock() = writer.purge_stage();
             }
             ApplyTask::Items(..) | ApplyTask::BeginCopy(_) | ApplyTask::CopyRows(_) | ApplyTask::Reclaim => {}
         }
         if tries > 0 {
-            tracing::info!("the row store is writable again");
+            tracing::info!("this storage node can write its data files again");
             shared.set_stall_reason(None);
         }
     }
     match writer.persist() {
         // The unflushed transactions are still in the accept log.
         Err(error) if error.is_disk_full() || error.is_poisoned() => {
-            tracing::warn!(error = %error_chain(&error), "failed to flush the row store at shutdown; the accept log will be replayed at the next start");
+            tracing::warn!(error = %error_chain(&error), "failed to flush the data files at shutdown; the write-ahead log will be replayed at the next start");
             Ok(())
         }
         result => result,
@@ -606,7 +608,7 @@ fn reopen_after_failure(
             return Err(error);
         }
         let reason = shared.disk_full_message();
-        tracing::error!(error = %error_chain(&error), %reason, "cannot write to the row store; waiting for free disk space");
+        tracing::error!(error = %error_chain(&error), %reason, "this storage node cannot write its data files and is waiting for free disk space");
         shared.set_stall_reason(Some(reason));
         // Retry immediately the first time, because space may already have been freed.
         let pause = if *tries == 1 { Duration::ZERO } else { REOPEN_PAUSE };

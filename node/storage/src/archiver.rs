@@ -101,7 +101,7 @@ enum FollowError {
     Closed(#[from] transport::ConnectionClosed),
     #[error(transparent)]
     Handshake(#[from] TransferError),
-    #[error("the storage node is not a member of a volume")]
+    #[error("the storage node has not joined a cluster volume yet")]
     NotMember,
     #[error("the storage node did not respond in time")]
     Timeout,
@@ -189,7 +189,7 @@ async fn archive_transactions(
         tracing::info!(
             storage = address,
             reason = text,
-            "feed interrupted; switching to another storage node"
+            "the backup archive stopped receiving changes from a storage node and is switching to another one"
         );
         let full = matches!(&follow_error, FollowError::DiskFull)
             || matches!(&follow_error, FollowError::Archive(error) if error.is_disk_full());
@@ -264,7 +264,7 @@ impl Archiver {
         self.earlier_ranges = self.archive.restorable_ranges()?;
         writer.restorable_ranges().iter().for_each(|own| self.earlier_ranges.retain(|span| span != own));
         sender.send(&Request::Subscribe { number: 1, from: writer.position().clone() })?;
-        tracing::info!(storage = address, volume = format!("{volume:016x}"), at = %writer.position(), "recording");
+        tracing::info!(storage = address, volume = format!("{volume:016x}"), at = %writer.position(), "the backup archive is recording changes from a storage node");
         let mut ticks = time::interval(TIME_INDEX_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         if let Some(uploader) = &self.config.uploader {
@@ -362,7 +362,7 @@ impl Archiver {
             Reply::Feed { items, .. } => self.append_items(items, address, writer).await?,
             Reply::FeedReset { at } => {
                 if !writer.position().is_empty() {
-                    tracing::warn!(had = %writer.position(), goes_on = %at, "part of the change log is no longer available; requesting a new base backup");
+                    tracing::warn!(had = %writer.position(), goes_on = %at, "the storage nodes no longer have some changes that the backup archive missed; requesting a new base backup");
                 }
                 writer.skip_to(at)?;
             }
@@ -396,7 +396,7 @@ impl Archiver {
                 && writer.position().get(writer_slot) < to
                 && !self.fetch_bulk_payload(bulk, address, writer).await?
             {
-                tracing::warn!(txn = %txn.id, "the bulk payload of a large transaction is no longer available; requesting a new base backup");
+                tracing::warn!(txn = %txn.id, "the data of a large transaction is no longer available for archiving; requesting a new base backup");
                 writer.append_items(std::mem::take(&mut small))?;
                 let mut behind = writer.position().clone();
                 behind.advance(writer_slot, to);

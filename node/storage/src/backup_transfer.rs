@@ -36,9 +36,9 @@ pub enum TransferError {
     Transport(#[from] TransportError),
     #[error(transparent)]
     Closed(#[from] ConnectionClosed),
-    #[error("the peer refused the request: {0}")]
+    #[error("the other node refused the backup transfer: {0}")]
     Refused(String),
-    #[error("the peer did not respond in time")]
+    #[error("the other node did not respond in time during the backup transfer")]
     Timeout,
     #[error(transparent)]
     BaseBackup(#[from] BaseBackupError),

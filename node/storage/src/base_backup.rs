@@ -63,7 +63,7 @@ pub enum CreateBackupError {
     Rows(#[from] RowStoreError),
     #[error(transparent)]
     BaseBackup(#[from] BaseBackupError),
-    #[error("the journal ends at {found} instead of {expected}")]
+    #[error("the changes copied into the backup end at position {found} instead of {expected}")]
     VectorMismatch { found: Box<VersionVector>, expected: Box<VersionVector> },
     #[error("the copy in {0:?} cannot be opened")]
     Unopenable(PathBuf, #[source] Box<CreateBackupError>),
@@ -262,7 +262,7 @@ pub(crate) fn restore_bootstrap_backup(
     }
     backup.restore_files(dir)?;
     let at = node_archive::backup_vector(manifest);
-    tracing::info!(cluster = manifest.cluster, %at, "bootstrapping from a base backup");
+    tracing::info!(cluster = manifest.cluster, %at, "initializing this storage node from a base backup");
     Ok(Some(at))
 }
 

@@ -50,10 +50,10 @@ pub struct DiskBootstrap {
 #[derive(Debug, thiserror::Error)]
 pub enum BootstrapError {
     #[error(
-        "the disk holds another volume, which would be lost: delete the previous cluster's PersistentVolumeClaims, or choose another cluster name"
+        "the disk holds another cluster's data, which would be lost: delete the previous cluster's PersistentVolumeClaims, or choose another cluster name"
     )]
     DiskInUse,
-    #[error("cannot fetch the restore point from the archive at {address}")]
+    #[error("cannot fetch the data to restore from the backup archive at {address}")]
     Transfer { address: String, source: TransferError },
     #[error("cannot use the disk {0:?}")]
     Disk(PathBuf, #[source] io::Error),
@@ -81,7 +81,10 @@ impl DiskBootstrap {
             return write_durably(dir, APPLIED_BOOTSTRAPS_FILE, &applied_names).map_err(failed);
         }
         if self.overwrite && self.volume_formed {
-            tracing::warn!(cluster = self.cluster, "this disk missed a backtrack; erasing it");
+            tracing::warn!(
+                cluster = self.cluster,
+                "the cluster was backtracked while this storage node was down; erasing the node's outdated data"
+            );
             ignore_not_found(std::fs::remove_dir_all(dir.join(DOWNLOAD_DIR))).map_err(failed)?;
             let erased = remove_founder_file(dir).and_then(|()| erase_disk(dir));
             return erased

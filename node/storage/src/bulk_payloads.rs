@@ -59,16 +59,16 @@ const BYTES_PER_INTENT: usize = 256;
 
 #[derive(Debug, thiserror::Error)]
 pub enum BulkPayloadError {
-    #[error("failed to {action} the bulk payload {path:?}")]
+    #[error("failed to {action} the large-transaction data file {path:?}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
-    #[error("the bulk payload {path:?} is damaged")]
+    #[error("the large-transaction data file {path:?} is damaged")]
     Damaged { path: PathBuf },
     /// The large transaction's data has a valid checksum but is malformed.
-    #[error("cannot decode the bulk payload {record}")]
+    #[error("cannot decode the large-transaction data file {record}")]
     Decode { record: BulkPayloadId, source: DecodeError },
     /// Tracking the rows changed by transactions that are still committing would exceed the memory limit.
     #[error(
-        "undecided transactions change too many rows: {rows} more, {others} already, and there is memory for {max}"
+        "committing transactions change too many rows: this transaction changes {rows}, others change {others}, and the storage node has memory for {max}"
     )]
     TooManyRows {
         /// Rows changed by the rejected transaction.
@@ -77,7 +77,7 @@ pub enum BulkPayloadError {
         others: u64,
         max: u64,
     },
-    #[error("the bulk payload {record} is missing")]
+    #[error("the large-transaction data file {record} is missing")]
     Missing { record: BulkPayloadId },
 }
 
@@ -535,7 +535,7 @@ impl BulkPayloadStore {
 }
 
 fn log_delete_failure(path: &Path, error: &io::Error) {
-    tracing::warn!(%error, ?path, "failed to delete an unused bulk payload; it remains until the next start");
+    tracing::warn!(%error, ?path, "failed to delete an unused data file of a large transaction; the file remains until the next start");
 }
 
 /// Reads a large transaction's row changes from its data file in batches, because they may not all fit into

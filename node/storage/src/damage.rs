@@ -28,11 +28,11 @@ pub(crate) fn stop_for_damage(shared: &StorageContext, reason: String) {
         }
         *damage = Some(reason.clone());
     }
-    tracing::error!(%reason, "the row store is damaged; this node is stopping and will not vote until the rows are rebuilt");
+    tracing::error!(%reason, "this storage node's data files are damaged; the node is stopping and accepts no writes until it has been rebuilt from the other storage nodes");
     if let Err(error) = write_marker(&shared.config.data_dir, &reason) {
         // A failure to write the marker file is only logged: the node stops anyway, and the next start
         // detects the damage again.
-        tracing::error!(%error, "failed to write the damage marker file");
+        tracing::error!(%error, "failed to write the file that marks this storage node's data as damaged");
     }
     shared.stop.cancel();
 }

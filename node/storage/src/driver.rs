@@ -40,15 +40,15 @@ const RESERVE_DIVISOR: u64 = 8;
 
 #[derive(Debug, thiserror::Error)]
 pub enum DriverError {
-    #[error("the row store failed")]
+    #[error("the storage node cannot read or write its data files")]
     Rows(#[source] RowStoreError),
-    #[error("failed to create a new accept log")]
+    #[error("failed to create a new write-ahead log")]
     Readmission(#[source] LogError),
-    #[error("failed to write the membership file")]
+    #[error("failed to write the storage node's cluster membership file")]
     Membership(#[source] MembershipError),
     /// The disk's contents are no longer usable. After a restart, the node rejoins the volume as a new disk
     /// and copies the data from its peers.
-    #[error("{0}; restart this storage node, and it will copy the volume from its peers")]
+    #[error("{0}; restart this storage node, and it will copy the data from the other storage nodes")]
     RestartRequired(String),
 }
 
@@ -286,13 +286,13 @@ impl StorageDriver {
             self.state_machine.set_space(DiskSpaceState { stage, archived, reserve_available: reserve });
             *self.shared.delivered.lock() = self.state_machine.history_delivered();
             if full != self.disk_full.is_some() {
-                tracing::warn!(full, "disk-full state changed");
+                tracing::warn!(full, "this storage node's disk became full or has free space again");
             }
             self.disk_full = full.then(|| self.shared.disk_full_message());
             if let (false, Some(log)) = (full, &mut self.log)
                 && let Err(error) = log.reserve_spare_segment()
             {
-                tracing::warn!(error = %error_chain(&error), "cannot preallocate a spare accept log segment");
+                tracing::warn!(error = %error_chain(&error), "cannot preallocate a spare write-ahead log file");
             }
         }
         let (applied, durable) = (self.shared.applied.lock().clone(), self.shared.durable.lock().clone());
@@ -395,7 +395,7 @@ impl StorageDriver {
                 if let Some(log) = &mut self.log
                     && let Err(error) = log.drop_before(segment)
                 {
-                    tracing::warn!(error = %error_chain(&error), "failed to remove old accept log segments; retrying later");
+                    tracing::warn!(error = %error_chain(&error), "failed to remove old write-ahead log files; retrying later");
                 }
             }
             StorageAction::SetWriterEpoch(epoch) => {
@@ -412,7 +412,7 @@ impl StorageDriver {
                     // Only log a failed write: the fragment of the large transaction is requested again after
                     // a timeout.
                     Err(error) => {
-                        tracing::error!(error = %error_chain(&error), "failed to write a bulk payload")
+                        tracing::error!(error = %error_chain(&error), "failed to write the data of a large transaction to disk")
                     }
                 };
                 self.shared
@@ -436,7 +436,9 @@ impl StorageDriver {
             }
             StorageAction::FinishCopy(ordered) => {
                 self.shared.apply_queue.push_copy_task(ApplyTask::FinishCopy(ordered));
-                tracing::info!("full copy finished, including in-flight transactions");
+                tracing::info!(
+                    "this storage node has finished copying all data from the other storage nodes, including in-flight transactions"
+                );
             }
             StorageAction::Readmit(membership, generation) => self.readmit(membership, generation)?,
             StorageAction::PersistPurgeStage(stage) if stage <= *self.shared.purge_stage.lock() => {}
@@ -481,25 +483,31 @@ impl StorageDriver {
                 add_to_counter(&self.shared.counters.fetched, *decisions as u64)
             }
             StorageNotice::PeerLacksHistory(peer) => {
-                tracing::warn!(peer = peer.0, "a peer no longer has the transactions this node missed");
+                tracing::warn!(
+                    peer = peer.0,
+                    "another storage node no longer has the transactions that this node missed"
+                );
             }
             StorageNotice::ContradictoryDecision(txn) => {
-                tracing::error!(%txn, "ignoring a message that contradicts a transaction's decided outcome");
+                tracing::error!(%txn, "ignoring a message that contradicts the recorded commit or abort of a transaction");
             }
             StorageNotice::ForeignVolume(peer) => {
-                tracing::error!(peer = peer.0, "a peer belongs to a different volume");
+                tracing::error!(
+                    peer = peer.0,
+                    "another storage node holds the data of a different cluster volume"
+                );
             }
             StorageNotice::CopyStarted(from) => {
-                tracing::info!(peer = from.0, "copying the volume from a peer")
+                tracing::info!(peer = from.0, "copying all data from another storage node")
             }
             StorageNotice::CopyRestarted(why) => {
-                tracing::warn!(%why, "restarting the full copy from another member")
+                tracing::warn!(%why, "restarting the copy of all data, from a different storage node")
             }
             StorageNotice::CopySourceChanged(why) => {
-                tracing::warn!(%why, "continuing the full copy from another member")
+                tracing::warn!(%why, "continuing the copy of all data, from a different storage node")
             }
             StorageNotice::Resolved(txn, outcome) => {
-                tracing::info!(%txn, ?outcome, "resolved an undecided transaction");
+                tracing::info!(%txn, ?outcome, "determined the outcome of a transaction whose commit was interrupted");
             }
         }
     }
@@ -511,12 +519,12 @@ impl StorageDriver {
         let failed = self.state_machine.log_error().is_some();
         let written = self.append_pending().map_err(|error| {
             if !failed {
-                tracing::error!(error = %error_chain(&error), "cannot write to the accept log; this node has stopped voting");
+                tracing::error!(error = %error_chain(&error), "cannot write to the write-ahead log; this storage node refuses writes until its disk works again");
             }
             match error.is_disk_full() {
                 true => self.shared.disk_full_message(),
                 false => format!(
-                    "storage node {}: cannot write to the accept log ({}); check its disk. The node resumes voting automatically once writes succeed",
+                    "storage node {}: cannot write to the write-ahead log ({}); check its disk. The node accepts writes again automatically once the disk works",
                     self.identity.id.0,
                     error_chain(&error)
                 ),
@@ -526,7 +534,7 @@ impl StorageDriver {
             add_to_counter(&self.shared.counters.log_writes, 1);
             add_to_counter(&self.shared.counters.log_bytes, bytes as u64);
             if failed {
-                tracing::info!("the accept log is writable again");
+                tracing::info!("the write-ahead log is writable again");
             }
         }
         self.state_machine.on_log_written(written, &mut self.node, &mut self.actions);
@@ -564,12 +572,15 @@ impl StorageDriver {
         let dir = &self.shared.config.data_dir;
         if let Err(error) = membership::store(dir, &self.identity, membership, generation) {
             // Only log the failure: the state machine requests the write of the membership file again later.
-            return tracing::error!(error = %error_chain(&error), "failed to write the membership file");
+            return tracing::error!(error = %error_chain(&error), "failed to write the storage node's cluster membership file");
         }
         match membership {
             Membership::Lost(_) => {
                 self.log = None;
-                tracing::warn!(generation = generation.number, "this disk will be readmitted as a new disk");
+                tracing::warn!(
+                    generation = generation.number,
+                    "this storage node's data is missing or unusable and will be rebuilt from the other storage nodes"
+                );
             }
             Membership::Member(_) => {
                 self.shared.instances.lock().registry.on_volume_formed();
@@ -577,9 +588,11 @@ impl StorageDriver {
                 // If the reader queue is full and drops this deletion, the next start deletes the base
                 // backup.
                 self.shared.reads.try_submit(move |_| drop(base_backup::remove_bootstrap_backup(&dir)));
-                tracing::info!("the volume has formed");
+                tracing::info!("the cluster's storage is initialized");
             }
-            Membership::Empty | Membership::Forming(_) => tracing::info!("the volume is forming"),
+            Membership::Empty | Membership::Forming(_) => {
+                tracing::info!("the storage nodes are initializing the cluster's storage")
+            }
         }
         *self.shared.membership.lock() = membership;
         self.shared.membership_changed.send_replace(());

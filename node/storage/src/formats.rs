@@ -52,8 +52,7 @@ pub enum FormatError {
     Unreadable { path: PathBuf, reason: String },
     /// A record of the accept log has a valid checksum, but this build cannot parse it.
     #[error(
-        "a record of the accept log in {path:?} is intact, but this build of borealis-node cannot read it \
-         (it reads formats up to {LOG_FORMAT}): run the version that wrote it; nothing on the disk was changed"
+        "a record of the write-ahead log in {path:?} is intact, but this build of borealis-node cannot read it (it reads formats up to {LOG_FORMAT}): run the version that wrote it; nothing on the disk was changed"
     )]
     UnreadableLogRecord { path: PathBuf, source: DecodeError },
     #[error(transparent)]

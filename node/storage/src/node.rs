@@ -54,25 +54,25 @@ pub enum StorageError {
     DataDir(PathBuf, #[source] io::Error),
     #[error("the disk has a format that this build does not support")]
     Format(#[from] FormatError),
-    #[error("failed to read or write the membership file")]
+    #[error("failed to read or write the storage node's cluster membership file")]
     Membership(#[from] MembershipError),
-    #[error("failed to open the accept log")]
+    #[error("failed to open the write-ahead log")]
     Log(#[from] LogError),
-    #[error("the accept log holds an unreadable record")]
+    #[error("the write-ahead log holds an unreadable record")]
     Record(#[from] DecodeError),
-    #[error("failed to open the bulk payloads")]
+    #[error("failed to open the data files of large transactions")]
     BulkPayloads(#[from] BulkPayloadError),
-    #[error("row store error")]
+    #[error("the storage node cannot read or write its data files")]
     Rows(#[from] RowStoreError),
     /// The row store in this directory is damaged, for the given reason. It has been marked, and the node
     /// does not vote until it is rebuilt.
     #[error(
-        "the rows in {0:?} are damaged: {1}; this storage node does not vote until they have been rebuilt from its peers; the accept log is intact"
+        "the rows in {0:?} are damaged: {1}; this storage node accepts no writes until they have been rebuilt from the other storage nodes; the write-ahead log is intact"
     )]
     RowsDamaged(PathBuf, String),
-    #[error("cannot bootstrap from the base backup")]
+    #[error("cannot initialize the storage node from the base backup")]
     Bootstrap(#[from] RestoreBackupError),
-    #[error("the storage thread failed")]
+    #[error("the storage node's main thread failed")]
     Driver(#[from] DriverError),
     #[error("failed to start a thread")]
     Spawn(#[source] io::Error),
@@ -200,7 +200,7 @@ impl NodeThreads {
             let _stop = shared.stop.clone().drop_guard();
             let ended = applier::run(shared, &written, writer).inspect_err(|error| {
                 damage::stop_if_damaged(shared, error);
-                tracing::error!(error = %error_chain(error), "cannot write to the row store; stopping");
+                tracing::error!(error = %error_chain(error), "this storage node cannot write its data files and is stopping");
                 shared.apply_queue.stop();
             });
             written.abandon_reopen();
@@ -259,7 +259,7 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<OpenedNode, St
     let (mut membership, generation) = load_membership(&dir, &identity)?;
     let damage = damage::read_marker(&dir).map_err(unusable)?;
     if let Some(reason) = &damage {
-        tracing::error!(%reason, "the row store is damaged; this disk will be readmitted as a new disk");
+        tracing::error!(%reason, "this storage node's data files are damaged and will be rebuilt from the other storage nodes");
         membership = lost(membership);
     }
     let backup_vector = base_backup::restore_bootstrap_backup(&dir, membership)?;
@@ -285,7 +285,7 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<OpenedNode, St
         && let Some(reason) =
             state_machine::detect_lost_state(identity.id, generation, &acceptor, &applied_before)
     {
-        tracing::error!(%reason, "this storage node will not vote until it is readmitted");
+        tracing::error!(%reason, "this storage node has lost data and accepts no writes until it has been rebuilt from the other storage nodes");
         log = None;
     }
     if log.is_none() {
@@ -307,7 +307,7 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<OpenedNode, St
             .and_then(|()| base_backup::remove_bootstrap_backup(&dir))
             .map_err(unusable)?;
     }
-    tracing::info!(?membership, applied = %writer.applied(), undecided = acceptor.undecided_count(), "storage opened");
+    tracing::info!(?membership, applied = %writer.applied(), undecided = acceptor.undecided_count(), "this storage node has opened its data directory");
     let applied = writer.applied().clone();
     acceptor.on_rows_applied(&applied);
     acceptor.prune_applied_versions(&mut rows);
@@ -365,7 +365,7 @@ fn load_membership(
         Ok(Some(found)) => Ok(found),
         Ok(None) if dir.join("log").exists() => {
             tracing::error!(
-                "the membership file is missing although an accept log exists; this storage node will not vote until it is readmitted"
+                "the cluster membership file is missing although a write-ahead log exists; this storage node accepts no writes until it has been rebuilt from the other storage nodes"
             );
             Ok((Membership::Lost(0), DiskGeneration::default()))
         }
@@ -374,7 +374,7 @@ fn load_membership(
             Ok((Membership::Empty, DiskGeneration::default()))
         }
         Err(error @ MembershipError::Damaged { .. }) => {
-            tracing::error!(error = %error_chain(&error), "the membership file is damaged; this storage node will not vote until it is readmitted");
+            tracing::error!(error = %error_chain(&error), "the cluster membership file is damaged; this storage node accepts no writes until it has been rebuilt from the other storage nodes");
             Ok((Membership::Lost(0), DiskGeneration::default()))
         }
         Err(error) => Err(error.into()),
@@ -395,7 +395,7 @@ fn open_rows(dir: &Path, marked: bool) -> Result<(RowStore, RowWriter), StorageE
         return Err(StorageError::RowsDamaged(path, reason));
     }
     let aside = damage::quarantine_row_store(dir).map_err(failed)?;
-    tracing::error!(%reason, aside = %aside.display(), "the damaged row store cannot be opened and has been quarantined");
+    tracing::error!(%reason, aside = %aside.display(), "the damaged data files cannot be opened and have been moved to a quarantine directory");
     Ok(RowStore::open(&path)?)
 }
 
@@ -442,12 +442,12 @@ fn open_log(
     let mut log = match opened {
         Ok(log) if log.is_empty() && member => {
             tracing::error!(
-                "the accept log is missing; this storage node will not vote until it is readmitted"
+                "the write-ahead log is missing; this storage node accepts no writes until it has been rebuilt from the other storage nodes"
             );
             return Ok(None);
         }
         Err(error @ LogError::Damaged { .. }) => {
-            tracing::error!(error = %error_chain(&error), "the accept log is damaged; this storage node will not vote until it is readmitted");
+            tracing::error!(error = %error_chain(&error), "the write-ahead log is damaged; this storage node accepts no writes until it has been rebuilt from the other storage nodes");
             return Ok(None);
         }
         opened => opened?,
@@ -463,7 +463,7 @@ fn open_log(
         Ok(_) => {}
         // The disk is full. The node serves reads and starts the segment once there is space.
         Err(error) if error.is_disk_full() => {
-            tracing::error!(error = %error_chain(&error), "not enough disk space for the accept log")
+            tracing::error!(error = %error_chain(&error), "not enough disk space for the write-ahead log")
         }
         Err(error) => return Err(error.into()),
     }
@@ -495,7 +495,7 @@ impl LogReplay<'_> {
             // Log segments are dropped only after their transactions are durable in the row store, so this
             // gap means that the row store has lost data.
             let reason = format!(
-                "the row store ends at {}, but the accept log starts at {}: the transactions in between are lost on this node",
+                "the stored rows end at position {}, but the write-ahead log starts at {}: the transactions in between are lost on this node",
                 self.initial_applied, checkpoint.ordered
             );
             damage::write_marker(self.dir, &reason)
@@ -535,7 +535,7 @@ impl LogReplay<'_> {
         );
         match applied.and_then(|()| self.writer.flush_if_due()) {
             Err(error) if error.is_disk_full() || error.is_poisoned() => {
-                tracing::error!(error = %error_chain(&error), "not enough disk space for the row store; deferring the replay");
+                tracing::error!(error = %error_chain(&error), "not enough disk space for the data files; the write-ahead log will be replayed when space is available");
                 self.unapplied.items.extend(items);
                 self.unapplied.disk_full = true;
                 Ok(())

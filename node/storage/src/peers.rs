@@ -37,11 +37,11 @@ pub(crate) async fn maintain_connection(shared: Arc<StorageContext>, peer: Stora
                     Err(error) => error.incompatibility_reason(),
                 };
                 if let Some(reason) = refusal {
-                    tracing::warn!(peer = peer.0, %address, %reason, "a peer refused the connection from this storage node");
+                    tracing::warn!(peer = peer.0, %address, %reason, "another storage node refused the connection from this storage node");
                     REFUSED_RETRY
                 } else {
                     if let Err(error) = end {
-                        tracing::info!(peer = peer.0, error = %error_chain(&error), "lost the connection to a storage peer");
+                        tracing::info!(peer = peer.0, error = %error_chain(&error), "lost the connection to another storage node");
                     }
                     retry
                 }

@@ -31,7 +31,10 @@ impl StorageDriver {
         let progress = self.copy_progress.get_or_insert(CopyProgress { started_at: now, logged_at: now });
         if now.saturating_duration_since(progress.logged_at) >= PROGRESS_LOG_INTERVAL {
             progress.logged_at = now;
-            tracing::info!(state = join.describe(), "readmission");
+            tracing::info!(
+                state = join.describe(),
+                "rebuilding this storage node from the other storage nodes"
+            );
         }
         self.unpublished = true;
     }
@@ -60,7 +63,7 @@ impl StorageDriver {
         membership::store(dir, &self.identity, membership, generation).map_err(DriverError::Membership)?;
         if let Err(error) = damage::clear_marker(dir) {
             // Only log the failure: if the damage marker file remains, the next start copies the rows again.
-            tracing::error!(error = %error_chain(&error), "failed to remove the damage marker of the row store");
+            tracing::error!(error = %error_chain(&error), "failed to remove the file that marks this storage node's data as damaged");
         }
         let bytes = self.state_machine.readmission().map_or(0, Readmission::bytes);
         let milliseconds =
@@ -72,7 +75,12 @@ impl StorageDriver {
         self.shared.membership_changed.send_replace(());
         add_to_counter(&self.shared.counters.readmissions, 1);
         let generation = generation.number;
-        tracing::info!(milliseconds, bytes, generation, "readmitted: this storage node is voting again");
+        tracing::info!(
+            milliseconds,
+            bytes,
+            generation,
+            "this storage node has been rebuilt and accepts writes again"
+        );
         Ok(())
     }
 }

@@ -268,12 +268,12 @@ fn read_block(
             refuse_read(
                 connection,
                 request.id,
-                "the storage node is reopening its row store after a failed write",
+                "the storage node is reopening its data files after a failed write",
             );
         }
         Err(error) => {
-            tracing::error!(error = %error_chain(&error), "failed to read a block");
-            refuse_read(connection, request.id, "the storage node cannot read its row store");
+            tracing::error!(error = %error_chain(&error), "failed to read a block of rows from the data files");
+            refuse_read(connection, request.id, "the storage node cannot read its data files");
             damage::stop_if_damaged(shared, &error);
         }
     }
@@ -318,12 +318,16 @@ pub(crate) fn send_payload_fragment(
 ) {
     let reply = match shared.bulk_payloads.read_fragment(record, from) {
         Ok(Some((total, bytes))) => Reply::Piece { record, total, from, bytes },
-        Ok(None) => {
-            Reply::Unheld { record, reason: "this storage node does not have the bulk payload".to_owned() }
-        }
+        Ok(None) => Reply::Unheld {
+            record,
+            reason: "this storage node does not have the data of the large transaction".to_owned(),
+        },
         Err(error) => {
-            tracing::error!(error = %error_chain(&error), "failed to read a bulk payload");
-            Reply::Unheld { record, reason: "the storage node cannot read the bulk payload".to_owned() }
+            tracing::error!(error = %error_chain(&error), "failed to read the data of a large transaction from disk");
+            Reply::Unheld {
+                record,
+                reason: "the storage node cannot read the data of the large transaction".to_owned(),
+            }
         }
     };
     let _ = connection.sender.send_bulk(&reply);

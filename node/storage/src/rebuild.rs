@@ -26,9 +26,9 @@ pub enum RebuildError {
     BaseBackup(#[from] BaseBackupError),
     #[error("the archived rows have a format that this build does not support")]
     Format(#[from] FormatError),
-    #[error("cannot read or write the row store")]
+    #[error("cannot read or write the data files")]
     Rows(#[from] RowStoreError),
-    #[error("cannot read the bulk payloads of large transactions")]
+    #[error("cannot read the data files of large transactions")]
     BulkPayloads(#[from] BulkPayloadError),
     #[error("cannot prepare the directory {0:?}")]
     Dir(PathBuf, #[source] io::Error),

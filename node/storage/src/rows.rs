@@ -104,22 +104,22 @@ const META_DROPPING: &str = "dropping";
 
 #[derive(Debug, thiserror::Error)]
 pub enum RowStoreError {
-    #[error("failed to {action} the row store in {path:?}")]
+    #[error("failed to {action} the data files in {path:?}")]
     Store { action: &'static str, path: PathBuf, source: Box<fjall::Error> },
     #[error("cannot decode a stored {what}")]
     Decode { what: &'static str, source: DecodeError },
     /// An earlier write failed, and the row store is being reopened.
-    #[error("the row store in {0:?} is closed after a failed write")]
+    #[error("the data files in {0:?} are closed after a failed write")]
     Closed(PathBuf),
     /// The row store lost transactions when it was reopened after a failed write. The lost transactions are
     /// replayed from the accept log (the write-ahead log) at the next start.
-    #[error("the row store reopened at {found} instead of {had} after a failed write")]
+    #[error("the data files reopened at position {found} instead of {had} after a failed write")]
     Regressed { had: Box<VersionVector>, found: Box<VersionVector> },
-    #[error("cannot read the bulk payload of a large transaction")]
+    #[error("cannot read the data file of a large transaction")]
     BulkPayload(#[source] BulkPayloadError),
-    #[error("the snapshot is older than the row versions that the storage node retains")]
+    #[error("the transaction's snapshot is older than the row versions that the storage node retains")]
     SnapshotTooOld,
-    #[error("the row store has a format that this build does not support")]
+    #[error("the data files have a format that this build does not support")]
     Format(#[from] FormatError),
 }
 

@@ -134,7 +134,7 @@ pub(crate) async fn run_scrubber(shared: Arc<StorageContext>) {
             ranges_skipped = after.scrub_ranges_skipped - before.scrub_ranges_skipped,
             ranges_wrong = after.scrub_ranges_wrong - before.scrub_ranges_wrong,
             rows_repaired = after.scrub_rows_repaired - before.scrub_rows_repaired,
-            "scrub pass finished"
+            "the background integrity check has finished a pass"
         );
         tokio::time::sleep(shared.config.scrub.period).await;
     }

@@ -41,7 +41,7 @@ const ARCHIVE_MESSAGE_BYTES: usize = 256 << 10;
 pub(crate) async fn serve(shared: Arc<StorageContext>, accepted: IncomingConnection) {
     let IncomingConnection { remote, sender, mut receiver } = accepted;
     let refuse = |reason: String| {
-        tracing::warn!(?remote, %reason, "connection refused");
+        tracing::warn!(?remote, %reason, "this storage node refused a connection");
         let _ = sender.send(&Reply::Refused { reason });
         sender.close();
     };
@@ -86,7 +86,7 @@ pub(crate) async fn serve(shared: Arc<StorageContext>, accepted: IncomingConnect
         zone: shared.config.zone.clone(),
     };
     let _ = connection.sender.send(&welcome);
-    tracing::info!(peer = ?connection.peer, ?remote, "connected");
+    tracing::info!(peer = ?connection.peer, ?remote, "another node connected to this storage node");
     if matches!(connection.peer, PeerIdentity::Instance { .. }) {
         shared.instances.lock().add_connection(&connection, shared.to_millis(Instant::now()));
         shared.topology_changed.notify_one();
@@ -117,9 +117,11 @@ pub(crate) async fn serve(shared: Arc<StorageContext>, accepted: IncomingConnect
         shared.topology_changed.notify_one();
     }
     match end {
-        Some(Ok(())) | None => tracing::info!(peer = ?connection.peer, "disconnected"),
+        Some(Ok(())) | None => {
+            tracing::info!(peer = ?connection.peer, "another node disconnected from this storage node")
+        }
         Some(Err(error)) => {
-            tracing::info!(peer = ?connection.peer, error = %error_chain(&error), "disconnected")
+            tracing::info!(peer = ?connection.peer, error = %error_chain(&error), "another node disconnected from this storage node")
         }
     }
 }
@@ -219,12 +221,16 @@ fn dispatch_request(
         Request::Unsubscribe => _ = subscription.send_replace(None),
         Request::Read(read) => {
             if !shared.is_member() {
-                refuse_read(connection, read.id, "the storage node is not a member of the volume");
+                refuse_read(
+                    connection,
+                    read.id,
+                    "the storage node has no data to serve, because it is still being initialized or rebuilt",
+                );
             } else if !read.newest && !read.from.is_empty() && !read.from.covers(&shared.low.lock()) {
                 refuse_read(
                     connection,
                     read.id,
-                    "the snapshot is older than the row versions that the storage node retains",
+                    "the transaction's snapshot is older than the row versions that the storage node retains",
                 );
             } else if shared.reads.submit_block_read(connection.clone(), read, Instant::now()) {
                 shared.apply_queue.expedite();
@@ -289,7 +295,10 @@ fn handle_payload_fragment(shared: &StorageContext, connection: &Arc<Connection>
     let (record, connection) = (fragment.record, connection.clone());
     let refusing = match shared.is_member() {
         true => shared.published.lock().refusing.clone(),
-        false => Some("the storage node is not a member of the volume".to_owned()),
+        false => Some(
+            "the storage node has no data to serve, because it is still being initialized or rebuilt"
+                .to_owned(),
+        ),
     };
     if let Some(reason) = refusing {
         let _ = connection.sender.send(&Reply::Unheld { record, reason });
@@ -305,7 +314,7 @@ fn handle_payload_fragment(shared: &StorageContext, connection: &Arc<Connection>
                 Reply::Refused { reason: format!("storage node {id}: {error}") }
             }
             Err(error) => {
-                tracing::error!(error = %error_chain(&error), "failed to write a bulk payload");
+                tracing::error!(error = %error_chain(&error), "failed to write the data of a large transaction to disk");
                 Reply::Unheld { record, reason: format!("storage node {id}: {}", error_chain(&error)) }
             }
         };
@@ -329,7 +338,7 @@ async fn serve_subscriptions(
             _ = newer.changed() => continue,
         };
         if let Err(error) = fed {
-            tracing::warn!(peer = ?connection.peer, reason = %error_chain(&*error), "disconnecting a feed subscriber");
+            tracing::warn!(peer = ?connection.peer, reason = %error_chain(&*error), "cannot stream committed changes to another node; closing its connection");
             return connection.sender.abort();
         }
     }

@@ -354,7 +354,7 @@ impl StorageContext {
             Err(error) => format!("its free space is unknown: {error}"),
         };
         format!(
-            "storage node {}: its disk is full ({free} at {dir}). It still serves reads and decides in-flight transactions, and accepts writes again automatically once there is space; free some space, drop or truncate a table, or enlarge the disk",
+            "storage node {}: its disk is full ({free} at {dir}). The node still serves reads and finishes in-flight commits, and accepts writes again automatically once there is space; free some space, drop or truncate a table, or enlarge the disk",
             self.config.id.0
         )
     }

@@ -99,7 +99,7 @@ pub enum TransportError {
     UnknownProtocol(String),
     #[error("connection lost: {0}")]
     Broken(io::Error),
-    #[error("the peer sent a frame that cannot be decoded")]
+    #[error("the other node sent a network message that cannot be decoded")]
     Decode(#[source] DecodeError),
     /// The peer uses a different wire version and rejected this one.
     #[error("the peer refused the connection: {0}")]

@@ -112,7 +112,7 @@ fn find_dependent_cluster<'a>(
 fn check_no_dependents(clusters: &[AuroraCluster], cluster: &str, snapshot: Option<&str>) -> PlatformResult {
     match find_dependent_cluster(clusters, cluster, snapshot) {
         Some(dependent) => Err(PlatformError::InvalidState(format!(
-            "cluster {} is being restored from it and needs it until its first instance is created",
+            "cluster {} is being restored from this source, which must remain until that cluster's first instance is created",
             dependent.name_any()
         ))),
         None => Ok(()),

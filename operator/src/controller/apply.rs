@@ -507,7 +507,9 @@ async fn prepare_restore_point(
             outcome.requested_backtrack = None;
         }
         // The next reconciliation sends the request to the archive again.
-        Err(error) => warn!(%archive, %error, "failed to request a restore point from the archive"),
+        Err(error) => {
+            warn!(%archive, %error, "failed to ask the backup archive to prepare the data for a restore")
+        }
     }
 }
 

@@ -23,7 +23,7 @@ const LABEL_PARTITION: &str = "borealis.dev/cut";
 
 #[derive(Debug, Subcommand)]
 #[command(
-    after_help = "Kubernetes cannot freeze a process. To do that, run `kill -STOP` on the pod's Kubernetes node."
+    after_help = "Kubernetes cannot freeze a process. To freeze one, run `kill -STOP` on the pod's Kubernetes node."
 )]
 pub(super) enum FaultCommand {
     /// Delete a pod gracefully. A writer fails over to a replica before it exits.
@@ -105,7 +105,7 @@ pub(super) fn inject_fault(
             kubectl.run(&["delete", "pvc", &format!("data-{node}"), "--wait=false"])?;
             delete_pods(kubectl, std::slice::from_ref(node), true)?;
             print_line(
-                "Its volume was deleted too. Run `kubectl aurora status` to see when the node is healthy again.",
+                "The storage node's volume was deleted too. Run `kubectl aurora status` to see when the node is healthy again.",
             );
         }
     }

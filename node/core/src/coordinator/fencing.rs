@@ -70,15 +70,20 @@ impl FenceAttempt {
             FencePhase::Wait { until } => format!("backing off until {until}"),
             FencePhase::Fence { reports, leased } => {
                 format!(
-                    "{} reports received; {} nodes still honor the current writer's lease",
+                    "{} storage nodes have responded; {} of them are waiting for the current writer's lease to expire",
                     reports.len(),
                     leased.len()
                 )
             }
             FencePhase::Resolve { waiting, .. } => format!("resolving {waiting:?}"),
-            FencePhase::Activate { accepted, .. } => format!("epoch closure accepted by {accepted:?}"),
+            FencePhase::Activate { accepted, .. } => {
+                format!("storage nodes {accepted:?} have agreed on the previous writer's last transaction")
+            }
         };
-        format!("writer slot {} epoch {} at {:?}: {phase}", self.writer_slot.0, self.epoch.0, self.ballot)
+        format!(
+            "becoming writer number {} with epoch {} (election round {:?}): {phase}",
+            self.writer_slot.0, self.epoch.0, self.ballot
+        )
     }
     pub(super) fn request(&self, incarnation: Incarnation) -> Option<Request> {
         match &self.phase {

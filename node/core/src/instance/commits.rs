@@ -258,7 +258,11 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             let in_progress = self.coordinator.describe();
             let details =
                 format!("{slow} commits, the oldest waiting for {} s; {in_progress}", longest / 1000);
-            out.push(InstanceAction::Log(LogLevel::Warn, "commits are slow", details));
+            out.push(InstanceAction::Log(
+                LogLevel::Warn,
+                "commits are slow: the storage nodes have not confirmed them yet",
+                details,
+            ));
         }
         for (ticket, requester) in self.commits.expire(now) {
             let reason = self.timeout_reason();
@@ -273,7 +277,11 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
     /// Returns the error message for a commit that timed out.
     fn timeout_reason(&self) -> String {
         let (up, need) = (self.coordinator.nodes_up(), self.config.quorum.write());
-        let cause = if up < need { "no write quorum" } else { "the storage nodes' vote is not decided" };
+        let cause = if up < need {
+            "no write quorum"
+        } else {
+            "the storage nodes did not confirm the commit in time"
+        };
         let last = self.refusals.last.as_ref();
         let unable =
             last.map_or(String::new(), |reason| format!("; last error from a storage node: {reason}"));

@@ -112,7 +112,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             && holder.epoch > stream.epoch
             && holder.incarnation != self.config.incarnation
         {
-            self.lose_writer_slot("another instance was granted a newer epoch", out);
+            self.lose_writer_slot("another instance has taken over as the writer", out);
         }
         if held.is_none()
             && !self.coordinator.is_acquiring()
@@ -156,8 +156,12 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         }
         let epoch = next.max(Epoch(self.writer_state.highest_epoch.0 + 1));
         if std::mem::replace(&mut self.writer_state.logged_epoch, epoch) != epoch {
-            let details = format!("writer slot {}, epoch {}", writer_slot.0, epoch.0);
-            out.push(InstanceAction::Log(LogLevel::Info, "acquiring the writer role", details));
+            let details = format!("writer number {}, epoch {}", writer_slot.0, epoch.0);
+            out.push(InstanceAction::Log(
+                LogLevel::Info,
+                "this instance is trying to become a writer",
+                details,
+            ));
         }
         self.with_coordinator(out, |coordinator| coordinator.acquire_writer_slot(writer_slot, epoch));
         // Send a heartbeat now, so that the nodes learn the new role before the writer slot is opened.
@@ -185,7 +189,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         if self.now.saturating_sub(last_warned) >= SLOW_MS {
             self.writer_state.acquiring_since = Some((since, self.now));
             let details = format!("for {} s; {}", (self.now - since) / 1000, self.describe());
-            out.push(InstanceAction::Log(LogLevel::Warn, "acquiring the writer role is slow", details));
+            out.push(InstanceAction::Log(LogLevel::Warn, "this instance is taking a long time to become a writer; check that the storage nodes are reachable", details));
         }
     }
 
@@ -208,8 +212,12 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             let milliseconds = self.now.saturating_sub(since);
             self.writer_state.takeover = Some(Takeover { from, reason, milliseconds });
         }
-        let details = format!("writer slot {}, epoch {}", stream.writer_slot.0, stream.epoch.0);
-        out.push(InstanceAction::Log(LogLevel::Info, "acquired the writer role", details));
+        let details = format!("writer number {}, epoch {}", stream.writer_slot.0, stream.epoch.0);
+        out.push(InstanceAction::Log(
+            LogLevel::Info,
+            "this instance acquired the writer role and accepts writes",
+            details,
+        ));
         self.publish_writer_lease(out);
         out.push(InstanceAction::WriterSlot(Some(stream)));
     }
@@ -218,7 +226,11 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         if self.writer_state.held_stream().is_none() {
             return;
         }
-        out.push(InstanceAction::Log(LogLevel::Info, "lost the writer role", reason.to_owned()));
+        out.push(InstanceAction::Log(
+            LogLevel::Info,
+            "this instance lost the writer role and no longer accepts writes",
+            reason.to_owned(),
+        ));
         self.writer_state.phase = WriterSlotPhase::NotHeld;
         self.writer_state.acquire_after = self.now + LOST_COOLDOWN_MS;
         self.coordinator.step_down();

@@ -207,7 +207,7 @@ fn lost_source_is_replaced_or_waited_for() {
         !actions.iter().any(|action| matches!(action, JoinAction::Node(StorageAction::SendToPeer(..)))),
         "{actions:?}"
     );
-    assert!(world.join.describe().contains("member that has reported"), "{}", world.join.describe());
+    assert!(world.join.describe().contains("that responded earlier"), "{}", world.join.describe());
     world.status(0, 3);
     assert_eq!(checkpoint_request(&world.tick(REQUEST_RETRY_MS)).0, 0);
 }
@@ -289,7 +289,7 @@ fn copy_resumes_after_its_source_disconnects_or_times_out() {
         ),
         "{actions:?}"
     );
-    assert!(world.join.describe().contains("waiting for a member"), "{}", world.join.describe());
+    assert!(world.join.describe().contains("a storage node to copy from"), "{}", world.join.describe());
     world.status(second, 3);
     assert_eq!(block_request(&world.tick(REQUEST_RETRY_MS)), id + 4);
 }

@@ -51,7 +51,7 @@ impl StorageStateMachine {
         out.extend(reached.into_iter().map(StorageAction::CheckpointReady));
         for requester in self.checkpoints.expire(self.now) {
             let reason = self.vote_refusal_reason().unwrap_or_else(|| {
-                "timed out waiting for a read quorum of storage nodes, or for an undecided transaction that no running instance can recover"
+                "timed out waiting for a read quorum of storage nodes, or for an interrupted commit that no running instance can finish"
                     .to_owned()
             });
             out.push(StorageAction::CheckpointFailed(requester, reason));

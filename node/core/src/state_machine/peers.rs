@@ -162,7 +162,7 @@ impl StorageStateMachine {
         let current = self.acceptor.generations().get(self.disk.id);
         let reason = if current != self.disk.generation {
             format!(
-                "this disk was replaced by generation {} of storage node {}",
+                "this disk is obsolete, because a newer disk (number {}) has replaced it as storage node {}",
                 current.number, self.disk.id.0
             )
         } else if behind {

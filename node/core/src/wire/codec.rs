@@ -18,7 +18,7 @@ use crate::wire::{STORED_VERSION, WIRE_OLDEST, WIRE_VERSION};
 /// An error decoding a message or a stored record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    #[error("the message is truncated")]
+    #[error("a message from another node is truncated")]
     Incomplete,
     /// The tag matches no variant of the type.
     #[error("unknown variant {tag} of {what}")]
@@ -26,8 +26,7 @@ pub enum DecodeError {
     #[error("a number is out of range for {what}")]
     Range { what: &'static str },
     #[error(
-        "the other side speaks wire version {version}, and this build of borealis-node speaks {WIRE_OLDEST} to \
-         {WIRE_VERSION}: upgrade a cluster by one release at a time"
+        "the other node uses network protocol version {version}, and this build of borealis-node supports versions {WIRE_OLDEST} to {WIRE_VERSION}: upgrade a cluster by one release at a time"
     )]
     Version { version: u8 },
 }

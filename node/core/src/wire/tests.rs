@@ -70,7 +70,7 @@ fn unsupported_version_error_names_both_versions_and_the_remedy() {
     assert_eq!(error, DecodeError::Version { version: 9 });
     let said = error.to_string();
     assert!(said.contains("version 9"), "{said}");
-    assert!(said.contains(&format!("speaks {WIRE_OLDEST} to {WIRE_VERSION}")), "{said}");
+    assert!(said.contains(&format!("versions {WIRE_OLDEST} to {WIRE_VERSION}")), "{said}");
     assert!(said.contains("one release at a time"), "{said}");
 }
 

@@ -137,7 +137,9 @@ impl Engine {
         let in_flight = Arc::new(in_flight);
         entries.push(in_flight.clone());
         drop(entries);
-        let died = StoreError::Unavailable { reason: "the fetch of the rows was abandoned".into() };
+        let died = StoreError::Unavailable {
+            reason: "the request to read the rows from storage was cancelled".into(),
+        };
         let mut guard = FetchGuard { engine: self, in_flight: in_flight.clone(), id, result: Err(died) };
         self.fetch_count.fetch_add(1, Ordering::Relaxed);
         let (start, end) = (in_flight.gap.start.clone(), in_flight.gap.end.clone());

@@ -90,7 +90,7 @@ impl SessionHost for ServerHost {
     fn inject_fault(&self, fault: &InjectedFault) -> SqlResult<()> {
         match fault {
             InjectedFault::Crash => {
-                warn!("ALTER SYSTEM CRASH");
+                warn!("crashing this instance on purpose, as requested by ALTER SYSTEM CRASH");
                 std::process::abort();
             }
             InjectedFault::Disks(fault) => {

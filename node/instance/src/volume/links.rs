@@ -43,11 +43,13 @@ enum LinkError {
     UnexpectedReply,
     #[error("this address belongs to storage node {}, not {}: the addresses are in the wrong order", .found.0, .expected.0)]
     WrongNode { found: StorageId, expected: StorageId },
-    #[error("the storage node has lost its disk and must be readmitted before it votes")]
+    #[error(
+        "the storage node has lost its disk and accepts no writes until it has been rebuilt from the other storage nodes"
+    )]
     DiskLost,
-    #[error("the volume has not been formed yet")]
+    #[error("the cluster's storage is not initialized yet")]
     VolumeNotFormed,
-    #[error("ALTER SYSTEM is simulating a failure of its disk")]
+    #[error("ALTER SYSTEM is simulating a failure of the storage node's disk")]
     SimulatedDiskFailure,
     #[error("stopping")]
     Stopping,
@@ -102,7 +104,7 @@ pub(super) async fn maintain_link(
                         node = config.node.0,
                         address = config.address,
                         reason,
-                        "storage node not connected"
+                        "this instance is not connected to a storage node; retrying"
                     );
                     refusal = Some(reason);
                 }

@@ -152,7 +152,7 @@ impl Supervisor {
         let child = match log.and_then(|log| process::spawn(command(&self.setup, archiver), None, log)) {
             Ok(child) => child,
             Err(error) => {
-                error!(process = archiver.name, %error, "failed to start process");
+                error!(process = archiver.name, %error, "failed to start a cluster process");
                 return self.schedule_event(
                     RETRY_DELAY,
                     SupervisorEvent::Archive(ArchiverEvent::StartDue { incarnation }),
@@ -282,7 +282,7 @@ impl Supervisor {
         status_watch.abort();
         (archiver.running, archiver.status) = (None, None);
         let _ = std::fs::remove_file(self.setup.layout.pid_file(&archiver.name));
-        info!(process = archiver.name, how, "process exited");
+        info!(process = archiver.name, how, "a cluster process exited");
         let (incarnation, stopped_by_command, name) =
             (archiver.incarnation, archiver.stopped_by_command, archiver.name.clone());
         for reply_to in std::mem::take(&mut archiver.exit_waiters) {

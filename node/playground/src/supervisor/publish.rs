@@ -88,7 +88,7 @@ impl Supervisor {
     fn announce_ready(&mut self, report: &StatusReport) {
         if !self.announced {
             self.announced = true;
-            info!(seconds = self.started.elapsed().as_secs_f64(), "ready");
+            info!(seconds = self.started.elapsed().as_secs_f64(), "the cluster is ready");
             if self.progress.take().is_some() {
                 crate::up::print_ready_message(report, self.setup.layout.root(), self.started.elapsed());
             }
@@ -104,7 +104,7 @@ impl Supervisor {
         }
         for (name, state) in self.report().unready_processes() {
             let last_log_lines = self.setup.layout.log_tail(&name, CRASH_LOG_LINES).join(" | ");
-            warn!(process = name, ?state, last_log_lines, "process is not ready yet");
+            warn!(process = name, ?state, last_log_lines, "a cluster process is not ready yet");
         }
     }
 

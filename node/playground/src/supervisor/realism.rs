@@ -52,7 +52,7 @@ impl Supervisor {
             let response = match unreachable.is_empty() {
                 true => ControlResponse::Success(text),
                 false => ControlResponse::Rejected(format!(
-                    "could not update {}; the settings apply there after a restart. On the other instances: {text}",
+                    "could not send the settings to {}, where they apply after a restart. Result on the other instances: {text}",
                     unreachable.join(", ")
                 )),
             };

@@ -131,7 +131,7 @@ impl Supervisor {
             if let ControlResponse::Rejected(error) = self.persist_configuration(String::new()) {
                 tracing::warn!(
                     error,
-                    "failed to persist the removal of an instance; it will be back after the next start"
+                    "failed to save the removal of an instance; the instance will reappear when the playground restarts"
                 );
             }
             self.publish_state();

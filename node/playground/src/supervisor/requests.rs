@@ -103,7 +103,7 @@ impl Supervisor {
         };
         match change(network) {
             Ok(text) => {
-                info!(text, "network");
+                info!(text, "the simulated network partitions have changed");
                 ControlResponse::Success(text)
             }
             Err(error) => ControlResponse::Rejected(error.to_string()),

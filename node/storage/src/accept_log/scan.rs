@@ -44,7 +44,7 @@ pub(super) fn scan(dir: &Path, replay: &mut dyn FnMut(Bytes)) -> Result<LogScan,
         }
         let end = replay_segment(&data, generation, &mut found.next_sequence, replay);
         if let Some(at) = find_later_batch(&data, end, generation, found.next_sequence) {
-            tracing::error!(path = %path.display(), end, at, "accept log corruption: a valid batch follows a damaged one");
+            tracing::error!(path = %path.display(), end, at, "the write-ahead log is corrupt: valid records follow damaged ones");
             return Err(LogError::Damaged { path, at: end as u64 });
         }
         let (bytes, end) = (data.len() as u64, end as u64);

@@ -30,7 +30,7 @@ enum ArchiveBackupError {
     NoStorageNodes,
     #[error("failed to fetch a base backup from {address}")]
     Fetch { address: String, source: Box<TransferError> },
-    #[error("the storage nodes now belong to a different volume")]
+    #[error("the storage nodes now hold a different cluster volume than the one that this archive backs up")]
     VolumeChanged,
     #[error(transparent)]
     Io(#[from] io::Error),

@@ -146,7 +146,7 @@ pub(super) async fn serve(
 async fn serve_connection(restore_server: &Arc<RestoreServer>, accepted: IncomingConnection) {
     let IncomingConnection { remote, sender, mut receiver } = accepted;
     let refuse = |reason: String| {
-        tracing::warn!(?remote, reason, "restore request refused");
+        tracing::warn!(?remote, reason, "the backup archive refused a restore request");
         let _ = sender.send(&Reply::Refused { reason });
         sender.close();
     };
@@ -185,12 +185,12 @@ async fn serve_connection(restore_server: &Arc<RestoreServer>, accepted: Incomin
                         ?remote,
                         "moment" = time_ms,
                         whole = matches!(sent, Ok(Ok(()))),
-                        "restore point sent"
+                        "the backup archive sent the data for a restore"
                     );
                 }
                 _ => {
                     return refuse(format!(
-                        "this is the archive of cluster {}; it only serves restore points",
+                        "this is the archive of cluster {}; it only serves data for restores",
                         restore_server.config.cluster
                     ));
                 }

@@ -117,7 +117,7 @@ impl RowWriter {
         self.store.sync()?;
         *self.store.purged.stage.write() = stage;
         if let Err(error) = formats::write_rows_format(&self.store.path, ROWS_FORMAT) {
-            tracing::warn!(%error, "failed to update the row store's format file; retrying at the next start");
+            tracing::warn!(%error, "failed to update the file that records the data format version; retrying at the next start");
         }
         Ok(())
     }

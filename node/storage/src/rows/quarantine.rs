@@ -43,9 +43,9 @@ impl fmt::Display for QuarantinedWrite {
             return write!(f, "transaction {}: some or all of its changes cannot be read", self.txn);
         }
         let reason = if self.unexpected {
-            "the row store failed to write it"
+            "the storage node failed to write it"
         } else {
-            "the row store cannot store it"
+            "the storage node cannot store it"
         };
         write!(f, "transaction {}: a key of {} bytes, ", self.txn, self.key.len())?;
         self.key.iter().take(KEY_PREFIX_BYTES).try_for_each(|byte| write!(f, "{byte:02x}"))?;

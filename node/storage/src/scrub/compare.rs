@@ -67,7 +67,7 @@ pub(super) async fn scrub_rows(shared: &Arc<StorageContext>, throttle: &mut Scru
         }
         if repairs == ATTEMPTS_MAX {
             let reason = format!(
-                "the rows starting at {start:?} still differ from the majority after repeated repairs"
+                "the rows starting at {start:?} still differ from those on most storage nodes after repeated repairs"
             );
             return damage::stop_for_damage(shared, reason);
         }
@@ -152,9 +152,10 @@ impl RowComparison {
                 self.repair_range(start, local, majority, *peer).await
             }
             None => {
-                let finding =
-                    format!("{total} storage nodes have no majority for the rows starting at {start:?}");
-                tracing::error!(%finding, "rows differ between storage nodes and there is no majority");
+                let finding = format!(
+                    "{total} storage nodes disagree about the rows starting at {start:?}, and no version has a majority"
+                );
+                tracing::error!(%finding, "rows differ between the storage nodes and cannot be repaired, because no version has a majority");
                 self.shared.scrub.record_finding(finding, &self.shared.counters.scrub_ranges_undecided);
                 ComparisonOutcome::Compared(bytes, end)
             }
@@ -172,7 +173,7 @@ impl RowComparison {
                 "storage node {} differs from the majority in the rows starting at {start:?}",
                 peer.0
             );
-            tracing::warn!(%finding, "a peer's rows differ from the majority; it will repair them in its own scrub pass");
+            tracing::warn!(%finding, "another storage node's rows differ from those on most storage nodes; that node will repair them in its own integrity check");
             self.shared.scrub.record_finding(finding, &self.shared.counters.scrub_ranges_wrong_elsewhere);
         }
     }
@@ -201,13 +202,13 @@ impl RowComparison {
             "{wrong} rows starting at {start:?} differ from the majority of storage nodes: {}",
             format_keys(&fixes)
         );
-        tracing::error!(%finding, peer = peer.0, "local rows differ from the majority; repairing them from a peer");
+        tracing::error!(%finding, peer = peer.0, "this storage node's rows differ from those on most storage nodes; repairing them from another node");
         self.shared.scrub.record_finding(finding.clone(), &self.shared.counters.scrub_ranges_wrong);
         self.repaired += wrong;
         if self.repaired > REPAIRS_MAX {
             damage::stop_for_damage(
                 &self.shared,
-                format!("too many rows differ from the majority; last finding: {finding}"),
+                format!("too many rows differ from those on most storage nodes; last finding: {finding}"),
             );
             return ComparisonOutcome::Aborted;
         }
@@ -310,7 +311,7 @@ pub(crate) fn handle_digest_request(
         Err(RowStoreError::Closed { .. }) => return,
         Err(error) if error.is_corruption() => return damage::stop_for_damage(shared, error_chain(&error)),
         Err(error) => {
-            return tracing::error!(error = %error_chain(&error), "failed to read rows for a scrub comparison");
+            return tracing::error!(error = %error_chain(&error), "failed to read rows to compare them with another storage node's rows");
         }
     };
     let digest = found.as_deref().map(digest);

@@ -83,12 +83,12 @@ pub(super) async fn scrub_log(shared: &Arc<StorageContext>, throttle: &mut Scrub
                 // A reply of `false` means that the segment is no longer part of the accept log. Its file may
                 // have been reused while it was read, so the mismatch is not damage.
                 if replaced.await == Ok(true) {
-                    tracing::error!(%finding, "found a damaged accept log segment; replacing it with a checkpoint");
+                    tracing::error!(%finding, "found a damaged write-ahead log file; rewriting its contents from memory");
                     shared.scrub.record_finding(finding, &shared.counters.scrub_log_damaged);
                 }
             }
             Err(error) => {
-                tracing::warn!(path = %segment.path.display(), %error, "failed to read an accept log segment");
+                tracing::warn!(path = %segment.path.display(), %error, "the background integrity check failed to read a write-ahead log file");
             }
         }
     }
@@ -119,7 +119,7 @@ pub(super) async fn scrub_sstables(shared: &Arc<StorageContext>, throttle: &mut 
     let Some(sstables) = list_sstables(shared).await else { return };
     for (path, checksum) in sstables {
         let wrong = has_wrong_checksum(&path, checksum, throttle).await.unwrap_or_else(|error| {
-            tracing::warn!(path = %path.display(), %error, "failed to read a row store file");
+            tracing::warn!(path = %path.display(), %error, "the background integrity check failed to read a data file");
             false
         });
         if wrong

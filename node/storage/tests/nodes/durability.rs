@@ -167,7 +167,7 @@ async fn a_volume_does_not_form_without_all_its_nodes() {
         node.wait_for("meeting the other", |status| status.peers_connected == 1).await;
     }
     let reason = TestClient::connect(&nodes[0]).await.refusal(&txn(1, "a", None)).await;
-    assert!(reason.contains("not formed"), "{reason}");
+    assert!(reason.contains("not initialized"), "{reason}");
     let mut third = TestNode::start(dir.path(), 2, &addresses).await;
     third.wait_for("forming", |status| status.is_ready()).await;
     nodes[0].wait_for("forming", |status| status.is_ready()).await;
@@ -235,7 +235,7 @@ async fn foreign_peers_are_refused_and_idle_connections_do_not_block_shutdown() 
     let mut newer = TestClient { sender, receiver, received: Vec::new() };
     newer.send(Request::Unsubscribe);
     let reason = newer.expect("refusal", refused).await;
-    for version in [format!("wire version {}", WIRE_VERSION + 1), format!("to {WIRE_VERSION}:")] {
+    for version in [format!("protocol version {}", WIRE_VERSION + 1), format!("to {WIRE_VERSION}:")] {
         assert!(reason.contains(&version), "{reason}");
     }
 

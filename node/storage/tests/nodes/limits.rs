@@ -59,7 +59,7 @@ async fn proposals_are_refused_while_too_many_are_undecided() {
     nodes[0].wait_for("all of them", |status| status.undecided as u64 == MAX).await;
     let next = txn(MAX + 1, "one more", None);
     let reason = client.refusal(&next).await;
-    assert!(reason.contains("20000 transactions are undecided"), "{reason}");
+    assert!(reason.contains("20000 transactions are still committing"), "{reason}");
     // Known transactions are still answered and decided.
     assert_eq!(client.vote(&all[5]).await, Vote::Accept);
     all[..10].iter().for_each(|txn| client.decide(txn));

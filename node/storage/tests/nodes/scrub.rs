@@ -107,7 +107,7 @@ async fn corrupt_sstable_is_detected_and_rows_are_copied_from_peers() {
     assert!(matches!(error, StorageError::RowsDamaged { .. }), "{error:?}");
     let said = error.to_string();
     // A compaction may hit the corruption before the scrubber does, and reports it with a different message.
-    assert!(said.to_lowercase().contains("checksum") && said.contains("rebuilt from its peers"), "{said}");
+    assert!(said.to_lowercase().contains("checksum") && said.contains("rebuilt from the other"), "{said}");
 
     // The peers are available, so the node is readmitted with a copy of their rows.
     let mut node = TestNode::start_with(dir.path(), 2, &addresses, FAST).await;

@@ -132,7 +132,7 @@ async fn volume_bootstraps_from_remote_archive_and_backtracks() {
     bootstrap_disks(&bootstrap, &copy).await.expect("it has begun so already");
     let refused =
         bootstrap_disks(&archive.bootstrap(second, "second"), &copy).await.expect_err("it holds a volume");
-    assert!(refused.contains("another volume, which would be lost"), "{refused}");
+    assert!(refused.contains("another cluster's data, which would be lost"), "{refused}");
 
     let back = DiskBootstrap { overwrite: true, ..archive.bootstrap(second, "second") };
     bootstrap_disks(&back, &copy).await.expect("forwards");

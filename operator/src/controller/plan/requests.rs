@@ -57,7 +57,7 @@ pub(super) fn steps(observed: &ObservedCluster) -> Vec<PlanStep> {
         && handled_values(&observed.status, ANNOTATION_BACKTRACK_TO).last() != Some(value)
     {
         let text = format!(
-            "ignored the backtrack request {value:?}, because an earlier manifest has already made it. To repeat it, add a new suffix to the value, such as #2"
+            "ignored the backtrack request {value:?}, because an earlier manifest has already made it. To repeat the backtrack, add a new suffix to the value, such as #2"
         );
         let event =
             ClusterEvent { kind: EventType::Warning, reason: EventReason::BacktrackIgnored, message: text };

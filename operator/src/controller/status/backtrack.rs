@@ -28,7 +28,7 @@ fn reason_and_message(observed: &ObservedCluster) -> (ConditionReason, String) {
         |cause: &str| (ConditionReason::ArchiveTrouble, format!("writes are not being archived: {cause}"));
     let Some(archive) = &observed.archive else { return failure("the archive pod does not exist yet") };
     let Some(archive_status) = archive.live_status() else {
-        return failure(archive.pod.failure.as_deref().unwrap_or("the archive is not responding yet"));
+        return failure(archive.pod.failure.as_deref().unwrap_or("the backup archive is not responding yet"));
     };
     if let Some(cause) = &archive_status.trouble {
         return (ConditionReason::ArchiveTrouble, cause.clone());

@@ -24,7 +24,7 @@ pub(super) fn condition(desired: &ValidatedCluster, observed: &ObservedCluster) 
         ),
         None => {
             let pod = observed.archive.as_ref().and_then(|archive| archive.pod.failure.clone());
-            let cause = pod.unwrap_or_else(|| "the archive is not responding yet".to_owned());
+            let cause = pod.unwrap_or_else(|| "the backup archive is not responding yet".to_owned());
             (ConditionReason::StoreTrouble, format!("the backup to object storage is not running: {cause}"))
         }
         Some(ObjectStoreStatus { trouble: Some(cause), .. }) => (ConditionReason::StoreTrouble, cause.clone()),

@@ -99,7 +99,7 @@ fn reason_and_message(
         return failure("the archive pod does not exist yet".to_owned());
     };
     let Some(live_status) = archive.live_status() else {
-        let cause = archive.pod.failure.as_deref().unwrap_or("the archive is not responding yet");
+        let cause = archive.pod.failure.as_deref().unwrap_or("the backup archive is not responding yet");
         return failure(cause.to_owned());
     };
     if live_status.snapshots.is_none() {
