@@ -133,7 +133,7 @@ fn storage_metrics(status: &node_storage::StorageStatus) -> Vec<Metric> {
         ),
         gauge(
             "rows_set_aside",
-            "Committed rows that the storage node could not store and saved in a quarantine file instead",
+            "Committed rows and index entries that the storage node skipped (quarantined) because it cannot store them",
             status.quarantined.len() as u64,
         ),
         gauge(
