@@ -20,8 +20,8 @@ use crate::validate::is_subdomain;
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct BackupSpec {
-    /// Object storage to which the cluster's change log and snapshots are continuously backed up. Restore
-    /// from it with spec.bootstrap.store. The Backup condition reports its state.
+    /// Object storage to which the cluster's change log and snapshots are continuously backed up. To restore
+    /// from this backup, use spec.bootstrap.store. The Backup condition reports the state of the backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store: Option<ObjectStoreSpec>,
     /// Retention period for point-in-time recovery from object storage, in days, from 1d to 365d. Defaults to
@@ -29,11 +29,11 @@ pub struct BackupSpec {
     #[serde(default = "default_retention")]
     pub retention: String,
     /// Schedule for automatic snapshots. Snapshots are stored on the archive pod's volume. The Snapshots
-    /// condition reports their state.
+    /// condition reports the state of the snapshots.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshots: Option<SnapshotsSpec>,
-    /// If set, a Kubernetes VolumeSnapshot of the archive pod's volume is created for each snapshot. It
-    /// survives the loss of that volume and is deleted together with the snapshot.
+    /// If set, a Kubernetes VolumeSnapshot of the archive pod's volume is created for each snapshot. The
+    /// VolumeSnapshot survives the loss of that volume and is deleted together with the snapshot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume_snapshots: Option<VolumeSnapshotsSpec>,
 }
@@ -68,7 +68,8 @@ pub struct ObjectStoreSpec {
 pub struct S3Spec {
     /// Name of the S3 bucket, 3 to 63 characters.
     pub bucket: String,
-    /// Prefix for all object keys in the bucket. The cluster's name is appended to it. Defaults to no prefix.
+    /// Prefix for all object keys in the bucket. The cluster's name is appended to the prefix. Defaults to no
+    /// prefix.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
     /// URL of an S3-compatible service, such as https://minio.example:9000. Defaults to Amazon S3.

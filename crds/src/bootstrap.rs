@@ -18,7 +18,8 @@ use crate::validate::is_subdomain;
 #[serde(rename_all = "camelCase", default)]
 pub struct BootstrapSpec {
     /// Clones another cluster in the same namespace at a point in time. The source cluster must have a
-    /// backtrackWindow or a backup. Its mode and its numbers of instances and storage nodes may differ.
+    /// backtrackWindow or a backup. The clone may have a different mode and different numbers of instances
+    /// and storage nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub point_in_time: Option<PointInTime>,
     /// Restores a snapshot of another cluster in the same namespace. The source cluster's mode and its
@@ -29,9 +30,9 @@ pub struct BootstrapSpec {
     /// elsewhere.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store: Option<ObjectStoreSource>,
-    /// Name of a VolumeSnapshot in the same namespace to restore. It must have been created through
-    /// spec.backup.volumeSnapshots. The source cluster's mode and its numbers of instances and storage nodes
-    /// may differ.
+    /// Name of a VolumeSnapshot in the same namespace to restore. The VolumeSnapshot must have been created
+    /// through spec.backup.volumeSnapshots. The source cluster's mode and its numbers of instances and
+    /// storage nodes may differ.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume_snapshot: Option<String>,
 }
@@ -41,7 +42,7 @@ pub struct BootstrapSpec {
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct PointInTime {
-    /// Name of the AuroraCluster to clone. It must be in the same namespace.
+    /// Name of the AuroraCluster to clone. That cluster must be in the same namespace.
     pub cluster: String,
     /// Point in time to clone, in UTC, such as 2026-12-24T08:30:00Z. Defaults to the creation time of this
     /// resource; the operator then fills in the exact time.
@@ -54,12 +55,12 @@ pub struct PointInTime {
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct SnapshotSource {
-    /// Name of the AuroraCluster that has the snapshot. It must be in the same namespace.
+    /// Name of the AuroraCluster that has the snapshot. That cluster must be in the same namespace.
     pub cluster: String,
     /// Name of the snapshot to restore, as listed in the source cluster's status.snapshots.
     pub name: String,
-    /// Time at which the snapshot was taken, in UTC. Leave it unset: the operator fills it in, so that a
-    /// later snapshot with the same name is not mistaken for this one.
+    /// Time at which the snapshot was taken, in UTC. Leave this field unset: the operator fills it in, so
+    /// that a later snapshot with the same name is not mistaken for this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<String>,
 }

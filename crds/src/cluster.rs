@@ -76,22 +76,22 @@ pub struct AuroraClusterSpec {
     /// and writes, and applications connect to instance endpoints. Cannot be changed after creation.
     pub mode: ClusterMode,
     /// Container image for the cluster's pods. If unset, the operator fills it in: with its own image for a
-    /// new cluster, or with the running image for an existing one. Changing it starts a rolling upgrade in
-    /// which the writer is replaced last.
+    /// new cluster, or with the running image for an existing one. Changing the image starts a rolling
+    /// upgrade in which the writer is replaced last.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
     /// Maintenance window and automatic upgrades. By default the cluster is never upgraded automatically.
     pub maintenance: MaintenanceSpec,
-    /// If true, all pods are stopped and their PersistentVolumeClaims are kept. Set it to false to resume the
-    /// cluster. Defaults to false.
+    /// If true, all pods are stopped and their PersistentVolumeClaims are kept. Set this field to false to
+    /// resume the cluster. Defaults to false.
     pub hibernated: bool,
     /// If true, the API server rejects deletion of this resource. Requires Kubernetes 1.30 or later; the
     /// DeletionProtected condition reports whether the protection is active. Defaults to false.
     pub deletion_protection: bool,
     /// Retention period for backtrack and point-in-time recovery, in hours (up to 72h) or minutes (up to
-    /// 999m), such as 24h or 90m. Setting it adds an archive pod that records all writes; the Backtrack
-    /// condition reports its state. If unset or 0, the retention is 24h when spec.backup is set, and
-    /// backtrack is disabled otherwise.
+    /// 999m), such as 24h or 90m. Setting this field adds an archive pod that records all writes; the
+    /// Backtrack condition reports the archive's state. If unset or 0, the retention is 24h when spec.backup
+    /// is set, and backtrack is disabled otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backtrack_window: Option<String>,
     /// Source of the cluster's initial data: another cluster, a snapshot or a backup. Exactly one field must
@@ -100,7 +100,7 @@ pub struct AuroraClusterSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapSpec>,
     /// Backup configuration: continuous backup to object storage, scheduled snapshots and VolumeSnapshots. At
-    /// least one of them must be set. By default no backups are taken.
+    /// least one of these three fields must be set. By default no backups are taken.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupSpec>,
     /// Number of database instances, from 1 to 16. In SingleMaster mode one of them is the writer; in
@@ -117,7 +117,7 @@ pub struct AuroraClusterSpec {
     /// Reference to the Secret that holds the database administrator's user name and password.
     pub credentials: CredentialsSpec,
     /// MySQL server variables for all instances, such as max_connections; at most 128. Most changes apply
-    /// without a restart; the others cause a rolling restart.
+    /// without a restart; variables that MySQL cannot change at run time cause a rolling restart.
     pub parameters: BTreeMap<String, IntOrString>,
     /// Simulates Amazon Aurora's DNS delay, replica lag, failover time and connection limit, so that you can
     /// test applications against them. Disabled by default.
@@ -195,7 +195,7 @@ pub struct StorageSpec {
     /// Number of storage nodes: 6 (write quorum of 4; tolerates the loss of a zone) or 3 (write quorum of 2).
     /// Defaults to 6. Cannot be changed after creation.
     pub nodes: i32,
-    /// Size of each storage node's PersistentVolumeClaim. Defaults to 10Gi. It can be increased if the
+    /// Size of each storage node's PersistentVolumeClaim. Defaults to 10Gi. The size can be increased if the
     /// StorageClass allows volume expansion, but never decreased.
     pub size: String,
     /// Name of the StorageClass for the cluster's PersistentVolumeClaims. Defaults to the default
@@ -276,10 +276,10 @@ pub struct PodTemplate {
     /// Secrets in the cluster's namespace that are used to pull the container image.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub image_pull_secrets: Vec<LocalReference>,
-    /// Name of the ServiceAccount for the pods. Its token is not mounted.
+    /// Name of the ServiceAccount for the pods. The ServiceAccount's token is not mounted in the pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service_account_name: Option<String>,
-    /// Additional labels for the pods. They cannot override the labels that the operator sets.
+    /// Additional labels for the pods. These labels cannot override the labels that the operator sets.
     pub labels: BTreeMap<String, String>,
     /// Additional annotations for the pods.
     pub annotations: BTreeMap<String, String>,
@@ -302,7 +302,7 @@ pub struct Resources {
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Toleration {
-    /// Taint key that the toleration applies to. If unset, it matches all keys.
+    /// Taint key that the toleration applies to. If unset, the toleration matches all keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// How the taint's value is matched: Exists or Equal. Defaults to Equal.
@@ -311,7 +311,8 @@ pub struct Toleration {
     /// Taint value that the toleration matches when operator is Equal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// Taint effect to match: NoSchedule, PreferNoSchedule or NoExecute. If unset, it matches all effects.
+    /// Taint effect to match: NoSchedule, PreferNoSchedule or NoExecute. If unset, the toleration matches all
+    /// effects.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub effect: Option<String>,
     /// Number of seconds for which a pod stays on a node after a matching NoExecute taint is added. If unset,

@@ -43,7 +43,8 @@ pub struct RealismSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_failover_seconds: Option<i32>,
     /// Aurora instance class, such as db.r6g.large, whose default max_connections is applied to each
-    /// instance. It does not affect CPU or memory. Defaults to db.t4g.medium with the Aurora preset.
+    /// instance. The instance class does not affect CPU or memory. Defaults to db.t4g.medium with the Aurora
+    /// preset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub instance_class: Option<String>,
 }

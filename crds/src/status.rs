@@ -18,7 +18,8 @@ pub struct AuroraClusterStatus {
     /// progress.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub updating: Option<String>,
-    /// The operator's own image, to which the cluster can be upgraded. Absent if the cluster already runs it.
+    /// The operator's own image, to which the cluster can be upgraded. Absent if the cluster already runs
+    /// that image.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade_available: Option<String>,
     /// Number of ready instances out of the desired number, such as 3/3.
@@ -26,7 +27,7 @@ pub struct AuroraClusterStatus {
     /// Name of the current writer instance, or of the last one during a failover. SingleMaster mode only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub writer: Option<String>,
-    /// Epoch of the writer, which increases with every failover. SingleMaster mode only.
+    /// Writer epoch, a counter that increases with every failover. SingleMaster mode only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub epoch: Option<i64>,
     /// Addresses (host:port) that applications connect to.
@@ -49,12 +50,13 @@ pub struct AuroraClusterStatus {
     /// The backtrack that is in progress, requested by the borealis.dev/backtrack-to annotation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requested_backtrack: Option<RequestedBacktrack>,
-    /// A backtrack that completed on a quorum of storage nodes but not on all of them. When a node that
-    /// missed it returns, its old disk is erased. Cleared once every storage node is healthy again.
+    /// A backtrack that completed on a quorum of storage nodes but not on all of them. When a storage node
+    /// that missed the backtrack returns, its old disk is erased. This field is cleared once every storage
+    /// node is healthy again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub incomplete_backtrack: Option<RequestedBacktrack>,
-    /// For each one-shot request annotation, the values from manifests that the operator has already handled.
-    /// Applying one of these values again has no effect.
+    /// For each annotation that requests an operation, such as a failover or a backtrack, the values from
+    /// manifests that the operator has already handled. Applying one of these values again has no effect.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub handled_annotations: BTreeMap<String, Vec<String>>,
     /// Earliest time to which the cluster can be backtracked or cloned, in UTC. Limited by
@@ -71,8 +73,8 @@ pub struct AuroraClusterStatus {
     /// Snapshots that the cluster can be backtracked to or cloned from, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub snapshots: Vec<SnapshotSummary>,
-    /// Value of the borealis.dev/snapshot annotation, once that snapshot has been created. It prevents the
-    /// snapshot from being created again.
+    /// Value of the borealis.dev/snapshot annotation, once that snapshot has been created. This record
+    /// prevents the snapshot from being created again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot_made: Option<String>,
     /// Point in time to which the cluster's initial data was restored from object storage or from a
@@ -94,7 +96,8 @@ pub struct BackupSummary {
     /// Earliest time that can be restored from object storage, in UTC.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub earliest_restorable_time: Option<String>,
-    /// Latest time that can be restored from object storage, in UTC. It may be a few minutes out of date.
+    /// Latest time that can be restored from object storage, in UTC. This value may be a few minutes out of
+    /// date.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latest_restorable_time: Option<String>,
 }
@@ -158,12 +161,12 @@ pub struct InstanceSummary {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StorageSummary {
-    /// Number of healthy (voting) storage nodes out of the desired number, such as 6/6.
+    /// Number of healthy storage nodes out of the desired number, such as 6/6.
     pub ready: String,
     /// Whether enough storage nodes are healthy to commit writes.
     pub quorum: bool,
     /// Largest size requested by the storage nodes' PersistentVolumeClaims. spec.storage.size cannot be set
-    /// below it.
+    /// below this size.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub size: Option<String>,
     /// Observed state of each storage node.
@@ -209,7 +212,8 @@ pub struct FailoverSummary {
 pub struct RequestedFailover {
     /// Name of the instance to promote. If empty, the instance is chosen by promotion tier.
     pub to: String,
-    /// Writer epoch at the time of the request. The failover is complete when the epoch exceeds this value.
+    /// Value of the failover counter (the writer epoch) at the time of the request. The failover is complete
+    /// when the epoch exceeds this value.
     pub from_epoch: i64,
     /// Time at which the request is abandoned if no instance has been promoted, in UTC.
     pub deadline: String,
@@ -227,7 +231,7 @@ pub struct RequestedBacktrack {
     /// shut down), Recording (the archive saves the last writes), Replacing (storage nodes shut down) or
     /// Beginning (storage nodes load the restore point).
     pub stage: BacktrackStage,
-    /// Time at which the current stage started, in UTC.
+    /// Time at which the current stage of the backtrack started, in UTC.
     pub since: String,
 }
 

@@ -112,7 +112,7 @@ pub(crate) struct CommonArgs {
     /// Name of the cluster.
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: String,
-    /// Mode of the cluster. It cannot be changed after the cluster is created.
+    /// Mode of the cluster. The mode cannot be changed after the cluster is created.
     #[arg(long, value_enum)]
     pub(crate) mode: ModeArg,
     /// HTTP address for /livez, /readyz, /metrics and /v1/status. Use port 0 for any free port.
@@ -168,7 +168,7 @@ pub(crate) struct StorageArgs {
     /// Seconds between scrubs, which check the disk for corruption.
     #[arg(long, value_name = "N", default_value_t = 6 * 3600, env = "BOREALIS_SCRUB_PERIOD_SECONDS", help_heading = "Scrubbing options")]
     pub(crate) scrub_period_seconds: u64,
-    /// Maximum read rate of a scrub, in bytes per second.
+    /// Maximum read rate of the background check for disk corruption (scrub), in bytes per second.
     #[arg(long, value_name = "N", default_value_t = 8 << 20, env = "BOREALIS_SCRUB_BYTES_PER_SECOND", help_heading = "Scrubbing options", value_parser = clap::value_parser!(u64).range(1 << 16..))]
     pub(crate) scrub_bytes_per_second: u64,
     /// Accept snapshot requests over HTTP, and write each snapshot to an existing subdirectory of DIR. Used
@@ -187,18 +187,19 @@ pub(crate) struct ArchiveArgs {
     /// Addresses of all storage nodes of the volume.
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', required = true)]
     pub(crate) storage: Vec<String>,
-    /// Directory of the archive.
+    /// Directory in which the archive stores its backups and change log.
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: PathBuf,
     /// Backtrack window: how long every point in time stays restorable, at least, in seconds.
     #[arg(long, value_name = "N")]
     pub(crate) window_seconds: u64,
-    /// Address on which to serve restores to bootstrapping storage nodes. With this option the archive shares
-    /// no disk with the storage nodes and fetches base backups from them over the network.
+    /// Address on which new storage nodes can download the data for a clone or restore. With this option the
+    /// archive shares no disk with the storage nodes and fetches base backups from them over the network.
     #[arg(long, value_name = "ADDR")]
     pub(crate) listen: Option<SocketAddr>,
     /// Directory with the administrator's credentials, in the files username and password. Requests to create
-    /// or delete snapshots require them. Prefer the environment variable, which earlier releases ignore.
+    /// or delete snapshots require these credentials. Prefer the environment variable, which earlier releases
+    /// ignore.
     #[arg(long, value_name = "DIR", env = "BOREALIS_ADMINISTRATOR")]
     pub(crate) administrator: Option<PathBuf>,
     /// Directory of the cluster's snapshots, which are also uploaded to the object store. Default: the
@@ -239,7 +240,7 @@ pub(crate) struct BootstrapArgs {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RebuildArgs {
-    /// Directory of the archive.
+    /// Directory in which the archive stores its backups and change log.
     #[arg(long, value_name = "DIR")]
     pub(crate) archive: PathBuf,
     /// Point in time to restore to, in milliseconds since the Unix epoch.
@@ -254,8 +255,8 @@ pub(crate) struct RebuildArgs {
 pub(crate) struct InstanceArgs {
     #[command(flatten)]
     pub(crate) common: CommonArgs,
-    /// Name of this instance. It must end in a hyphen and the instance's number (shop-0), unless --ordinal is
-    /// given.
+    /// Name of this instance. The name must end in a hyphen and the instance's number (shop-0), unless
+    /// --ordinal is given.
     #[arg(long, value_name = "NAME", required_unless_present = "name_from_hostname")]
     pub(crate) name: Option<String>,
     /// Number of this instance, if its name does not end in one.

@@ -69,7 +69,7 @@ pub(crate) struct RecoverArgs {
     /// Snapshot to restore instead of a point in time.
     #[arg(long, value_name = "NAME", conflicts_with = "target_time")]
     snapshot: Option<String>,
-    /// Volume to restore, if several clusters of the same name have used the object store.
+    /// ID of the cluster volume to restore, if several clusters of the same name have used the object store.
     #[arg(long, value_name = "ID")]
     volume: Option<String>,
     /// Restore from this copy of another cluster's archive instead of an object store. Only the named

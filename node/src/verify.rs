@@ -25,7 +25,7 @@ pub(crate) struct VerifyArgs {
     /// Name of the cluster.
     #[arg(long, value_name = "NAME")]
     cluster: String,
-    /// Directory of the archive.
+    /// Directory in which the archive stores its backups and change log.
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
     /// Directory of the cluster's snapshots. Default: the snapshots directory in the archive.

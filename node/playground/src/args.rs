@@ -80,7 +80,7 @@ pub(crate) enum PlaygroundCommand {
         #[arg(short = 'f', long = "file", value_name = "FILE")]
         file: PathBuf,
     },
-    /// Kill processes (SIGKILL). They stay down until you run `start`.
+    /// Kill processes (SIGKILL). The processes stay down until you run `start`.
     ///
     /// If you select the writer as `writer` or by its zone, the command waits for the new writer and reports
     /// the failover time. `stop` and `pause` do the same.
@@ -88,7 +88,7 @@ pub(crate) enum PlaygroundCommand {
         after_help = "Examples:\n  borealis-node playground kill writer\n  borealis-node playground kill shop-storage-0 shop-storage-1\n  borealis-node playground kill zone-1"
     )]
     Kill(ProcessTargetArgs),
-    /// Shut down processes gracefully (SIGTERM). They stay down until you run `start`.
+    /// Shut down processes gracefully (SIGTERM). The processes stay down until you run `start`.
     #[command(after_help = "Example:\n  borealis-node playground stop writer")]
     Stop(ProcessTargetArgs),
     /// Start processes that were killed or stopped.
@@ -136,14 +136,14 @@ pub(crate) enum PlaygroundCommand {
         /// Instance or storage node to isolate, as named in `status`.
         #[arg(value_name = "NAME")]
         name: String,
-        /// Node to disconnect it from. Default: all of its peers. Instances connect only to storage nodes.
+        /// Node to disconnect NAME from. Default: all of its peers. Instances connect only to storage nodes.
         #[arg(value_name = "PEER")]
         peer: Option<String>,
         /// Close existing connections and refuse new ones, so that both sides notice immediately. By default,
         /// connections stay open and traffic stalls.
         #[arg(long, conflicts_with = "one_way")]
         refuse: bool,
-        /// Block only the traffic that NAME sends. It still receives traffic.
+        /// Block only the traffic that NAME sends. NAME still receives traffic.
         #[arg(long)]
         one_way: bool,
     },
@@ -221,7 +221,7 @@ pub(crate) struct SnapshotsArgs {
     /// Snapshot to show, delete or export. Default: list all snapshots.
     #[arg(value_name = "NAME")]
     pub(crate) name: Option<String>,
-    /// Delete the snapshot. Clusters created from it are not affected.
+    /// Delete the snapshot. Clusters created from the snapshot are not affected.
     #[arg(long, requires = "name", conflicts_with_all = ["export", "format", "output"])]
     pub(crate) delete: bool,
     #[command(flatten)]
@@ -315,7 +315,8 @@ pub(crate) struct CloneArgs {
     /// Clone from this point in time: 2026-12-24T08:30:00Z, or 5m for five minutes ago.
     #[arg(long, value_name = "TIME", conflicts_with = "snapshot")]
     pub(crate) at: Option<TargetTime>,
-    /// Manifest for the clone. Its mode, instances and number of storage nodes may differ from the source's.
+    /// Manifest for the clone. The clone's mode, instances and number of storage nodes may differ from the
+    /// source's.
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
     /// First MySQL port of the clone, as for `up`.
@@ -371,8 +372,8 @@ pub(crate) struct UpArgs {
     /// Size of each instance's row cache, in bytes. Default: 256 MiB.
     #[arg(long, value_name = "BYTES")]
     pub(crate) cache_bytes: Option<u64>,
-    /// Proxy all connections between nodes so that `partition` can simulate network partitions. Reduces
-    /// performance.
+    /// Proxy all connections between nodes so that `partition` can simulate network partitions. The proxy
+    /// reduces performance.
     #[arg(long, alias = "cuttable", help_heading = "Network options")]
     pub(crate) partitionable: bool,
     /// How long to wait for the cluster to be ready, in seconds.

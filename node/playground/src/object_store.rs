@@ -38,13 +38,13 @@ pub(crate) struct RestoreFromStoreArgs {
     /// Restore this snapshot from the object store.
     #[arg(long, value_name = "NAME", requires = "from_store", conflicts_with = "at")]
     pub(crate) snapshot: Option<String>,
-    /// Volume to restore, if several clusters of the same name have used the object store.
+    /// ID of the cluster volume to restore, if several clusters of the same name have used the object store.
     #[arg(long, value_name = "ID", requires = "from_store")]
     pub(crate) volume: Option<String>,
     /// Restore only to test the backup. This cluster never writes to the object store.
     #[arg(long, requires = "from_store")]
     pub(crate) drill: bool,
-    /// Take ownership of the backup prefix immediately. The previous owner stops writing to it.
+    /// Take ownership of the backup prefix immediately. The previous owner stops writing backups there.
     #[arg(long, conflicts_with = "drill")]
     pub(crate) take_over_store: bool,
     /// File that sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for the object store, one per line.

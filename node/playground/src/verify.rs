@@ -23,7 +23,7 @@ pub(crate) struct VerifyArgs {
     /// Manifest that names the object store. Default: the manifest of the cluster in the data directory.
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Volume to verify, if several clusters of the same name have used the object store.
+    /// ID of the cluster volume to verify, if several clusters of the same name have used the object store.
     #[arg(long, value_name = "ID")]
     volume: Option<String>,
     /// File that sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, one per line. Default: read them from the

@@ -108,7 +108,7 @@ pub(super) enum PluginCommand {
         #[arg(long, value_name = "NAME")]
         snapshot: Option<String>,
     },
-    /// Take a named snapshot of a cluster. It is kept until you delete it.
+    /// Take a named snapshot of a cluster. The snapshot is kept until you delete it.
     Snapshot {
         /// Name for the snapshot: up to 63 letters, digits, dots, hyphens and underscores.
         name: String,
