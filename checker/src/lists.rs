@@ -103,8 +103,8 @@ pub struct History {
     /// Whether all instances apply all writes in the same order, as in single-master mode.
     #[serde(rename = "one_order")]
     pub total_order: bool,
-    /// The transactions of all clients. Those of one connection are in execution order; those of different
-    /// connections are in arbitrary order.
+    /// The transactions of all clients. The transactions of one connection are in execution order;
+    /// transactions of different connections are in arbitrary order.
     pub transactions: Vec<Transaction>,
     /// Contents of every list at the end of the run.
     #[serde(rename = "ends")]

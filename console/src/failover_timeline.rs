@@ -15,8 +15,8 @@ const MAX_ENTRIES: usize = 50;
 /// a more specific one, such as a process exit.
 const CAUSE_WINDOW_MS: f64 = 1000.0;
 
-/// Recent failovers and node state changes, newest last. They are sent to the browser in the server-sent
-/// event named `story`.
+/// Recent failovers and node state changes, newest last. This timeline is sent to the browser in the
+/// server-sent event named `story`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct FailoverTimeline {
     pub failovers: VecDeque<Failover>,

@@ -1,5 +1,5 @@
 //! The times and snapshots to which the cluster can be restored. They are polled once a second while a
-//! browser is connected, and sent to it in the server-sent event named `past`.
+//! browser is connected, and sent to the browser in the server-sent event named `past`.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -31,6 +31,7 @@ pub struct SnapshotInfo {
     pub created_at: u64,
 }
 
-/// A callback that fetches the restore points. It returns `None` if they are temporarily unavailable.
+/// A callback that fetches the restore points. The callback returns `None` if the restore points are
+/// temporarily unavailable.
 pub type FetchRestorePoints =
     Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Option<RestorePoints>> + Send>> + Send + Sync>;

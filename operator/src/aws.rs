@@ -1,9 +1,9 @@
 //! `borealis-operator aws`: serves the Amazon RDS API (`node_aws`) for the `AuroraCluster` resources of one
 //! namespace.
 //!
-//! It runs in its own pod with RBAC permissions for that namespace only, so access to the API gives no access
-//! to the operator. It communicates with the operator only through the resources ([`clusters`]) and keeps all
-//! its state in Kubernetes ([`metadata_store`]).
+//! The RDS API server runs in its own pod with RBAC permissions for one namespace only, so access to the API
+//! gives no access to the operator. The server communicates with the operator only through the resources
+//! ([`clusters`]) and keeps all its state in Kubernetes ([`metadata_store`]).
 
 mod clusters;
 mod endpoints;

@@ -2,7 +2,7 @@
 //! do so, because each watches the pods and nodes, and a login is valid on all of them.
 //!
 //! A console is opened on the first request, with the credentials from the cluster's Secret, and is reopened
-//! when they change. It offers only faults from which Kubernetes recovers automatically.
+//! when they change. The console offers only faults from which Kubernetes recovers automatically.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;

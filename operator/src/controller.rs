@@ -201,8 +201,8 @@ pub(crate) fn join_spec_errors(errors: &[SpecError]) -> String {
 }
 
 /// Reports an invalid spec in the status, and updates only the endpoints so that the cluster keeps serving.
-/// It does not return an error, because a retry cannot fix the spec. A previously valid spec may become
-/// invalid after an operator upgrade.
+/// This function does not return an error, because a retry cannot fix the spec. A previously valid spec may
+/// become invalid after an operator upgrade.
 async fn reconcile_invalid_spec(
     context: &Context,
     at: &ClusterRef,

@@ -1,5 +1,5 @@
-//! Checks whether `deletionProtection` is enforced. It relies on a ValidatingAdmissionPolicy that is
-//! installed with the CRD and requires Kubernetes 1.30 or later.
+//! Checks whether `deletionProtection` is enforced. Deletion protection relies on a ValidatingAdmissionPolicy
+//! that is installed with the CRD and requires Kubernetes 1.30 or later.
 
 use std::time::{Duration, Instant};
 

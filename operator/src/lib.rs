@@ -1,7 +1,7 @@
 //! The Kubernetes operator: reconciles `AuroraCluster` resources and points the cluster endpoint at the
 //! writer that the data plane has elected. The data path does not depend on it. See ARCHITECTURE.md.
 //!
-//! It is a library so that the container image can combine it with `borealis-node` in one binary.
+//! The operator is a library so that the container image can combine it with `borealis-node` in one binary.
 
 mod aws;
 mod children;

@@ -176,7 +176,7 @@ async fn watch_node(
                         retry = RETRY_DELAY_MIN;
                         record_status(&target, &observed, &notifier, status);
                     }
-                    // The node may have merely closed the stream. It counts as unreachable only if
+                    // The node may have merely closed the stream. The node counts as unreachable only if
                     // reconnecting fails.
                     Ok(None) => break,
                     Err(error) => {

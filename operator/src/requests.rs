@@ -1,8 +1,9 @@
 //! One-shot requests: the annotations that ask for a failover, a backtrack, a snapshot or its deletion.
 //!
-//! An annotation that a command has set (`kubectl annotate`, the plugin, the console, the RDS API) is removed once it is
-//! handled, so the same command works again. An annotation that comes from a manifest would come back with the next apply.
-//! It stays on the resource, and its value is recorded in `status.handledAnnotations` and ignored from then on.
+//! An annotation that a command has set (`kubectl annotate`, the plugin, the console, the RDS API) is removed
+//! once it is handled, so the same command works again. An annotation that comes from a manifest would come
+//! back with the next apply. Such an annotation therefore stays on the resource, and its value is recorded in
+//! `status.handledAnnotations` and ignored from then on.
 
 use std::collections::BTreeMap;
 

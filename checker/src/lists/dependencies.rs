@@ -1,8 +1,8 @@
 //! Builds the dependency graph of a list-append history and reports its cycles.
 //!
 //! The nodes are snapshots, locking reads, commits and points in time. In single-master mode all instances
-//! apply writes in the same order, so there is one graph. Otherwise each instance has a graph with the
-//! snapshots taken on it, and one more graph has all commits in decision order. The edges are:
+//! apply writes in the same order, so there is one graph. In multi-master mode, each instance has a graph
+//! with the snapshots taken on it, and one more graph has all commits in decision order. The edges are:
 //!
 //! | from | to | reason |
 //! |---|---|---|

@@ -15,7 +15,7 @@
 //! each ID has exactly one outcome. At the end it reads all rows back and prints `acknowledged N lost N
 //! refused N unknown N longest_gap_ms N break_ms N break_ended_unix_ms N`. The last three values are the
 //! longest gap between two acknowledged writes, the longest gap that contains a failed write, and the time of
-//! the write that ended that gap (0 if no write failed). It fails if an acknowledged row is missing.
+//! the write that ended that gap (0 if no write failed). The command fails if an acknowledged row is missing.
 
 use std::collections::HashSet;
 use std::error::Error;

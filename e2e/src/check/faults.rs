@@ -178,7 +178,7 @@ impl FaultSchedule {
             FaultKind::LoseDisk => FaultAction::LoseDisk,
             FaultKind::CutInstance | FaultKind::CutPartly | FaultKind::CutStorage => cut,
             // Zone and quorum faults may pause or partition nodes only if the user has also selected a fault
-            // type that does so. Otherwise they kill the nodes.
+            // type that does so. Without such a fault type, zone and quorum faults kill the nodes.
             FaultKind::Zone | FaultKind::Quorum
                 if !self.kinds.iter().any(|kind| kind.is_partition_or_pause()) =>
             {

@@ -1,7 +1,7 @@
 //! Checks point-in-time recovery on a cluster under load whose storage node, writer and archiver fail and
 //! recover. For each of several random times, a new cluster is restored to that time, and then the original
-//! cluster is backtracked to it under load. Both must contain every transaction acknowledged by then, no
-//! partial transactions, and nothing later.
+//! cluster is backtracked to it under load. Both clusters must contain every transaction acknowledged by
+//! then, no partial transactions, and nothing later.
 
 mod verify;
 

@@ -100,8 +100,8 @@ pub(crate) fn create_tables(endpoints: &ClusterEndpoints) -> Result<(), CheckErr
     Ok(())
 }
 
-/// Reads all workload tables from every instance, and retries until the instances agree. They may differ at
-/// first, because a commit with an unknown outcome can still be applied late.
+/// Reads all workload tables from every instance, and retries until the instances agree. The instances may
+/// differ at first, because a commit with an unknown outcome can still be applied late.
 pub(crate) fn read_final_state(endpoints: &ClusterEndpoints) -> Result<FinalState, CheckError> {
     let failed = |source| CheckError::Database { what: "read the final state", source };
     let deadline = Instant::now() + TIMEOUT;

@@ -133,8 +133,8 @@ pub struct ArchiveStatus {
     pub wants_seed: Option<String>,
     /// The archive's current error message, if any.
     pub trouble: Option<String>,
-    /// The point in time of the backup that the archive downloaded from object storage. It is reported until
-    /// the cluster has been initialized from that backup.
+    /// The point in time of the backup that the archive downloaded from object storage. This time is reported
+    /// until the cluster has been initialized from that backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovered: Option<u64>,
     /// The state of the backup to object storage, if one is configured.

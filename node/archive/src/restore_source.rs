@@ -207,8 +207,8 @@ struct VolumeIndex {
 impl VolumeIndex {
     fn read(dir: PathBuf) -> Result<VolumeIndex, ArchiveError> {
         // Read the `head` file, which names the newest complete change log file, before scanning the
-        // directory. Otherwise it could name a file that was completed after the scan and so appears to be
-        // missing.
+        // directory. If `head` were read later, it could name a file that was completed after the scan and so
+        // appears to be missing.
         let head = ArchiveHead::read(&dir);
         let scan = directory::scan(&dir, &ArchiveIndex::default(), false)?;
         let known = scan.index;

@@ -65,8 +65,9 @@ pub(crate) fn start_backtrack(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     Ok(rendered)
 }
 
-/// Marks pending backtracks as completed or failed once the cluster is no longer backtracking. They all get
-/// the outcome of the most recent backtrack, because that is the only one that the cluster reports.
+/// Marks pending backtracks as completed or failed once the cluster is no longer backtracking. All pending
+/// backtracks get the outcome of the most recent backtrack, because that is the only one that the cluster
+/// reports.
 fn record_outcome(call: &mut ApiCall<'_>, cluster: &DbCluster) {
     if cluster.state == ResourceState::Backtracking {
         return;

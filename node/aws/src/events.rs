@@ -18,8 +18,8 @@ pub(crate) struct RdsEvent {
     pub(crate) name: String,
     pub(crate) category: String,
     pub(crate) message: String,
-    /// The instance lifecycle change that this event reports. It is not persisted, so it is set only on newly
-    /// generated events.
+    /// The instance lifecycle change that this event reports. This field is not persisted, so it is set only
+    /// on newly generated events.
     #[serde(skip)]
     pub(crate) instance_change: Option<InstanceChange>,
 }

@@ -24,7 +24,7 @@ fn group(call: &ApiCall<'_>, name: &str) -> Result<ParameterGroup, ApiError> {
     found.or_else(|| (name == DEFAULT_GROUP).then(default)).ok_or_else(|| parameter_group_not_found(name))
 }
 
-/// Returns the parameter group name in the request. It is not checked against the naming rules for new
+/// Returns the parameter group name in the request. The name is not checked against the naming rules for new
 /// resources, because the names of default groups contain a dot.
 fn requested_group_name(call: &ApiCall<'_>) -> Result<String, ApiError> {
     call.fields.identifier("DBClusterParameterGroupName")

@@ -23,7 +23,7 @@ const EVENTS_MAX: usize = 5_000;
 pub type MetadataSections = Map<String, Value>;
 /// Name of the metadata section that holds user names and passwords, and must be kept confidential.
 pub const SECRETS_SECTION: &str = "secrets";
-/// Name of the metadata section that holds the list of RDS events, newest last. It grows over time.
+/// Name of the metadata section that holds the list of RDS events, newest last. The list grows over time.
 pub const EVENTS_SECTION: &str = "events";
 
 /// Persistent storage for the API's metadata.

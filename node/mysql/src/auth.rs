@@ -48,8 +48,8 @@ pub struct Account {
     /// ([`Backend::verify_token`](crate::Backend)).
     pub uses_token: bool,
     pub requires_tls: bool,
-    /// Whether another instance of this cluster uses the account. It may then connect without TLS, even if
-    /// clients may not.
+    /// Whether another instance of this cluster uses the account. Such an account may connect without TLS,
+    /// even if clients may not.
     pub is_cluster_peer: bool,
     /// If set, logins are refused with this error, but only after the password has been verified.
     pub login_error: Option<MysqlError>,

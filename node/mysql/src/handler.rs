@@ -156,8 +156,9 @@ pub trait Interrupt: Send + Sync {
     fn rearm(&self);
 }
 
-/// A session, which executes the commands of one connection one at a time. It may move to another thread
-/// between commands. Dropping it rolls back any open transaction. Its errors are sent to the client.
+/// A session, which executes the commands of one connection one at a time. The session may move to another
+/// thread between commands. Dropping the session rolls back any open transaction. The session's errors are
+/// sent to the client.
 pub trait Handler: Send {
     /// Handles COM_QUERY: one statement, or several if multi-statements are enabled. Results written before
     /// an error remain valid.

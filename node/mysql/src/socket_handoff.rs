@@ -20,8 +20,8 @@ use rustix::net::{
     SendFlags, recvmsg, sendmsg,
 };
 
-/// The server's end of the Unix socket over which it receives client connections from another process. It is
-/// passed to the server process as its standard input.
+/// The server's end of the Unix socket over which it receives client connections from another process. The
+/// Unix socket is passed to the server process as its standard input.
 #[derive(Debug)]
 pub struct HandoffReceiver(UnixStream);
 

@@ -108,7 +108,8 @@ pub(crate) struct UploadSession<'a> {
 
 impl Uploader {
     /// Uploads until `stop` is cancelled, then uploads the last change log chunk. `recording` gives the
-    /// volume being archived. It is `None` until that is known, and again after archiving has stopped.
+    /// volume being archived. `recording` is `None` until the volume is known, and again after archiving has
+    /// stopped.
     pub async fn run(
         self,
         mut recording: watch::Receiver<Option<u64>>,

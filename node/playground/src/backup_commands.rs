@@ -239,8 +239,8 @@ pub(crate) fn restore(layout: &DataDir, name: &str, force: bool) -> Result<(), P
 }
 
 /// Verifies the whole snapshot, then asks the supervisor to restore it. Verifying first means that a damaged
-/// snapshot causes no downtime. It runs in this process because the supervisor rejects other requests during
-/// a restore.
+/// snapshot causes no downtime. The verification runs in this process because the supervisor rejects other
+/// requests during a restore.
 fn verify_and_restore(
     layout: &DataDir,
     name: &str,

@@ -23,7 +23,7 @@ use crate::status::StatusReport;
 const SOCKET_PATH_MAX: usize = 100;
 /// Maximum size of a control request.
 const REQUEST_BYTES_MAX: u64 = 256 << 10;
-/// Timeout for a snapshot or a restore. Both read all rows once.
+/// Timeout for a snapshot or a restore. Both operations read all rows once.
 pub(crate) const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -93,8 +93,8 @@ impl DataDirError {
     }
 }
 
-/// Formats a command to suggest to the user. It always includes `--data-dir`, so that it cannot act on the
-/// default directory by mistake.
+/// Formats a command to suggest to the user. The command always includes `--data-dir`, so that it cannot act
+/// on the default directory by mistake.
 pub(crate) fn command_hint(data_dir: &Path, words: &str) -> String {
     format!("`borealis-node playground {words} --data-dir {}`", shell_quote(&data_dir.to_string_lossy()))
 }
@@ -110,7 +110,8 @@ pub(crate) struct PlaygroundMetadata {
     /// The DNS suffix of the endpoint names.
     #[serde(default)]
     pub(crate) domain: Option<String>,
-    /// The instances, if any were added or removed at run time. Otherwise the manifest determines them.
+    /// The instances, if any were added or removed at run time. If none were, the manifest determines the
+    /// instances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) roster: Option<Vec<InstanceListEntry>>,
     /// The database administrator's name, if it is not the default.

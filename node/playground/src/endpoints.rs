@@ -8,8 +8,8 @@
 //!
 //! If the playground accepts clients from other hosts, each instance also has its own endpoint.
 //!
-//! A connection that arrives while there is no writer waits a few seconds for one. It is then rejected with a
-//! MySQL error packet.
+//! A connection that arrives while there is no writer waits a few seconds for one. If no writer appears, the
+//! connection is rejected with a MySQL error packet.
 
 use std::collections::HashMap;
 use std::io;

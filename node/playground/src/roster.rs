@@ -24,8 +24,8 @@ pub(crate) struct InstanceListEntry {
 }
 
 impl InstanceListEntry {
-    /// Creates the state for the instance's process, not yet started. It listens on `address`, and clients
-    /// connect to `public`.
+    /// Creates the state for the instance's process, not yet started. The process listens on `address`, and
+    /// clients connect to `public`.
     pub(crate) fn into_process(self, address: SocketAddr, public: SocketAddr, http: u16) -> NodeProcess {
         let node_process = NodeProcess::new(Component::Instance, self.number, self.name, address, http);
         NodeProcess { client_address: public, tier: self.tier, ..node_process }

@@ -429,8 +429,8 @@ async fn patch_cluster(
 /// Records an annotation's handled values in the status. Like [`patch_cluster`], it requires the resource to
 /// have `version`.
 ///
-/// This is a merge patch, so the field does not belong to the server-side apply of the status: neither a
-/// reconciliation of a stale resource nor an older operator can remove it.
+/// This update is a merge patch, so the field does not belong to the server-side apply of the status: neither
+/// a reconciliation of a stale resource nor an older operator can remove it.
 async fn record_handled_values(
     context: &Context,
     at: &ClusterRef,

@@ -96,8 +96,8 @@ pub(super) async fn observe(
     Ok(())
 }
 
-/// Plans updates of the PVCs' annotations. They cannot be set in the StatefulSet's claim template, which is
-/// immutable.
+/// Plans updates of the PVCs' annotations. The annotations cannot be set in the StatefulSet's claim template,
+/// which is immutable.
 pub(crate) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
     let update = |claim: &ObservedClaim| {
         let mut changes = serde_json::Map::new();

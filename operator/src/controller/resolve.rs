@@ -1,5 +1,5 @@
 //! Resolves a validated spec against the observed state: fills in the values that the operator chooses, and
-//! accounts for a bootstrap or backtrack in progress. It does no I/O and modifies neither input.
+//! accounts for a bootstrap or backtrack in progress. This step does no I/O and modifies neither input.
 
 use crds::tls::NodeTlsMode;
 use crds::validate::ValidatedCluster;

@@ -178,8 +178,8 @@ pub(super) fn error_message(error: &kube::Error) -> String {
     }
 }
 
-/// Returns the name of the VolumeSnapshot for a database snapshot. It includes the snapshot's time, so that a
-/// later snapshot with the same name gets a different VolumeSnapshot.
+/// Returns the name of the VolumeSnapshot for a database snapshot. The name includes the snapshot's time, so
+/// that a later snapshot with the same name gets a different VolumeSnapshot.
 pub(crate) fn volume_snapshot_name(desired: &ValidatedCluster, snapshot: &str, target_time: u64) -> String {
     let sanitize = |char: char| if char.is_ascii_alphanumeric() { char.to_ascii_lowercase() } else { '-' };
     format!("{}-{}-{target_time}", desired.name, snapshot.chars().map(sanitize).collect::<String>())

@@ -1,7 +1,7 @@
 //! Observes the sizes of the storage nodes' PVCs and of the StatefulSet's volume claim template.
 //!
-//! They are read only while they may differ from the spec: after the size changes, and once after the
-//! operator starts.
+//! Both sizes are read only while they may differ from the spec: after the size changes, and once after
+//! the operator starts.
 
 use crds::names::Component;
 use crds::quantity::parse_quantity;

@@ -1,5 +1,5 @@
-//! The `replace` command: gives a storage node a new volume after its host or disk was lost. It first checks
-//! that the other nodes have all of its data.
+//! The `replace` command: gives a storage node a new volume after its host or disk was lost. The command
+//! first checks that the other storage nodes have all of the lost node's data.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};

@@ -15,7 +15,7 @@ use super::client::{Kubectl, cluster_name, list_items, print_json, print_line};
 use super::error::PluginError;
 use crate::requests::unused_request_value;
 
-/// How long to wait for a new writer. It exceeds the operator's own failover timeout.
+/// How long to wait for a new writer. This timeout exceeds the operator's own failover timeout.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Reasons of the events that report a failed failover request.
 const FAILOVER_FAILURE_REASONS: [&str; 2] = ["FailoverRefused", "FailoverTimedOut"];

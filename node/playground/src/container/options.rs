@@ -66,7 +66,7 @@ pub(crate) fn parse_option_file(text: &str) -> Vec<RawOption> {
             in_server_section =
                 section.strip_suffix(']').is_some_and(|name| SERVER_SECTIONS.contains(&name.trim()));
         } else if line.starts_with('!') {
-            // `!include` and `!includedir` are not followed. They are reported as unknown options.
+            // `!include` and `!includedir` are not followed. Both directives are reported as unknown options.
             all.extend(line.split_whitespace().next().map(|directive| (directive.to_owned(), None)));
         } else if in_server_section && !line.is_empty() && !line.starts_with(['#', ';']) {
             all.push(parse_option(line.split(" #").next().unwrap_or(line)));

@@ -20,7 +20,8 @@ use crate::ports;
 use crate::roster::{INSTANCES_MAX, InstanceListEntry};
 use crate::status::{Credentials, ProcessState};
 
-/// Last octet of the first custom endpoint's address. It follows the addresses of all possible instances.
+/// Last octet of the first custom endpoint's address. That address follows the addresses of all possible
+/// instances.
 const FIRST_CUSTOM_ENDPOINT_HOST: u8 = 100;
 
 const _: () = assert!(

@@ -451,7 +451,7 @@ struct ProgramBlockTracker {
     /// The construct (a WHILE loop or an event) whose body starts at the next DO keyword. If there is none,
     /// DO starts a DO statement.
     awaiting_do: Option<DoBodyConstruct>,
-    /// Whether the previous word was REPEAT outside any block. It starts a loop unless it is the function
+    /// Whether the previous word was REPEAT outside any block. REPEAT starts a loop unless it is the function
     /// REPEAT().
     after_repeat: bool,
     /// Whether the previous token completed an operand, so that another operand cannot follow.

@@ -133,7 +133,7 @@ pub(crate) fn check_allowed_in_program(
 }
 
 /// Rejects a statement in a stored function or trigger if it returns a result set, commits or uses dynamic
-/// SQL. These are forbidden because functions and triggers run inside another statement.
+/// SQL. Such statements are forbidden because functions and triggers run inside another statement.
 fn check_allowed_in_function_or_trigger(kind: &str, word: &str, statement: &Statement) -> SqlResult<()> {
     let not_allowed = |construct: &str| Err(SqlError::not_allowed_in_function_or_trigger(construct));
     let results = || Err(SqlError::sp_no_retset(kind));

@@ -1,7 +1,7 @@
 //! Redacts passwords from statement text, for logs, the process list and `performance_schema`.
 //!
-//! This works on tokens, not on the syntax tree, because a statement that fails to parse may also contain a
-//! password.
+//! Password redaction works on tokens, not on the syntax tree, because a statement that fails to parse may
+//! also contain a password.
 
 use std::borrow::Cow;
 

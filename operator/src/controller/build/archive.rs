@@ -85,9 +85,9 @@ pub(super) fn claim_spec(desired: &ValidatedCluster, size: &str) -> Value {
     claim
 }
 
-/// Builds the archive's pod template. It uses the storage pods' image and scheduling settings. It uses the
-/// instances' certificate, because the archive subscribes to the storage nodes as an instance does. No write
-/// waits for the archive, so a new operator version may replace the pod immediately.
+/// Builds the archive's pod template. The archive pod uses the storage pods' image and scheduling settings.
+/// The pod uses the instances' certificate, because the archive subscribes to the storage nodes as an
+/// instance does. No write waits for the archive, so a new operator version may replace the pod immediately.
 fn pod_template(
     desired: &ValidatedCluster,
     owner: &OwnerCluster,

@@ -1,6 +1,6 @@
-//! Builds the init container that initializes a storage node's disk from a restore point of an archive. It is
-//! present only until the bootstrap completes; disks that are added later copy the current data from their
-//! peers.
+//! Builds the init container that initializes a storage node's disk from a restore point of an archive. The
+//! init container is present only until the bootstrap completes; disks that are added later copy the current
+//! data from their peers.
 
 use crds::names::ClusterName;
 use crds::tls::NodeTlsMode;

@@ -1,4 +1,5 @@
-//! Builds the EndpointSlices for the Services that have no selector. They determine where new connections go.
+//! Builds the EndpointSlices for the Services that have no selector. The EndpointSlices determine where new
+//! connections go.
 
 use std::net::IpAddr;
 

@@ -346,8 +346,8 @@ pub(crate) fn active_backtrack(observed: &ObservedCluster) -> Option<&RequestedB
     observed.status.requested_backtrack.as_ref().filter(|request| request.stage != BacktrackStage::Preparing)
 }
 
-/// Returns the restore point from which the storage disks must be initialized. It is set from the backtrack's
-/// last stage until all disks have been initialized.
+/// Returns the restore point from which the storage disks must be initialized. The restore point is set from
+/// the backtrack's last stage until all disks have been initialized.
 pub(crate) fn disk_bootstrap(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,

@@ -89,8 +89,8 @@ pub(super) fn managed_slice_names(desired: &ValidatedCluster) -> Vec<String> {
 }
 
 /// Plans the EndpointSlices of all endpoints except the cluster endpoint; in multi-master mode, only those of
-/// custom endpoints. They stay unchanged while no instance is reachable, because the operator itself may be
-/// cut off from the network.
+/// custom endpoints. The EndpointSlices stay unchanged while no instance is reachable, because the operator
+/// itself may be cut off from the network.
 fn plan_endpoint_slices(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,

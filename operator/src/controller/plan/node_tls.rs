@@ -9,8 +9,8 @@ use serde_json::json;
 use super::PlanStep;
 use crate::controller::observe::ObservedCluster;
 
-/// Returns the TLS mode for new pods that is compatible with all running nodes. It uses the modes that the
-/// nodes report, because an old image does not encrypt regardless of its pod's settings.
+/// Returns the TLS mode for new pods that is compatible with all running nodes. The choice uses the modes
+/// that the nodes report, because an old image does not encrypt regardless of its pod's settings.
 pub(crate) fn choose_mode(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,

@@ -135,8 +135,8 @@ pub(crate) fn has_pending_volume_snapshot(desired: &ValidatedCluster, observed: 
         && !pending_volume_snapshots(desired, observed).is_empty()
 }
 
-/// Returns the next VolumeSnapshot to create. They are created one at a time, because each covers the whole
-/// volume.
+/// Returns the next VolumeSnapshot to create. VolumeSnapshots are created one at a time, because each covers
+/// the whole volume.
 fn next_volume_snapshot(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,

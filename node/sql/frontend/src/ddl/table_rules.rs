@@ -19,8 +19,8 @@ const ROW_BYTES_MAX: usize = 65_535;
 const COLUMN_COMMENT_MAX: usize = 1024;
 const TABLE_COMMENT_MAX: usize = 2048;
 
-/// The generated column, default or CHECK constraint that an expression belongs to. It determines which
-/// errors are reported.
+/// The generated column, default or CHECK constraint that an expression belongs to. The owner determines
+/// which errors are reported.
 enum ExpressionOwner<'d> {
     Generated(&'d str),
     Default(&'d str),

@@ -259,8 +259,8 @@ impl TypedExpr {
 
 /// Returns the SQL of two strings such that SQLite compares them in the `required` collation.
 fn apply_collation(left: &TypedExpr, right: &TypedExpr, required: &'static str) -> (Sql, Sql) {
-    // SQLite uses the left operand's collation if it has one. That includes a derived table's column, whose
-    // collation in SQLite may differ from the one that MySQL would use.
+    // SQLite uses the left operand's collation if it has one. This rule also applies to a derived table's
+    // column, whose collation in SQLite may differ from the one that MySQL would use.
     let plain = left.is_literal() || left.is_parameter();
     let right_collation = || right.implied_collation().filter(|_| plain);
     let implied = left.implied_collation().or_else(right_collation).unwrap_or("BINARY");

@@ -130,7 +130,7 @@ pub(crate) fn precision_and_scale(ty: &ColumnType) -> (u8, u8) {
 }
 
 /// Returns the DECIMAL precision and scale of an operand. The precision of an integer literal is its number
-/// of digits. That of a date or time is the number of digits in its numeric format.
+/// of digits. The precision of a date or time is the number of digits in its numeric format.
 pub(crate) fn operand_precision_and_scale(value: &TypedExpr) -> (u8, u8) {
     match (value.literal_value(), &value.ty, value.length) {
         (Some(Value::Int(value)), _, _) => (value.unsigned_abs().to_string().len() as u8, 0),

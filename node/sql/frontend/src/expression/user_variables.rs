@@ -66,8 +66,8 @@ impl VariableAssignments {
 
 impl Binder<'_> {
     /// Counts a read or an assignment of a user variable. Returns dummy arguments for the SQL function that
-    /// accesses the variable. They make SQLite call the function for each joined row, and therefore after
-    /// derived tables such as `(SELECT @n := 0)` have initialized the variable.
+    /// accesses the variable. The dummy arguments make SQLite call the function for each joined row, and
+    /// therefore after derived tables such as `(SELECT @n := 0)` have initialized the variable.
     pub(crate) fn record_variable_use(&mut self, name: &str) -> Sql {
         if !self.assignments.names.iter().any(|assigned| assigned == name) {
             return Sql::default();
@@ -140,7 +140,8 @@ impl Binder<'_> {
     }
 
     /// If a scalar subquery uses a user variable that the statement assigns, returns an always-true condition
-    /// on the outer tables. It makes the subquery correlated, so that SQLite evaluates it for each row.
+    /// on the outer tables. The condition makes the subquery correlated, so that SQLite evaluates it for each
+    /// row.
     pub(crate) fn correlation_condition(&self, select: &Select) -> Option<Sql> {
         let from = self.assignments.outer_scopes_from.filter(|_| !self.assignments.names.is_empty())?;
         let uses = select.exprs().any(|expr| self.assignments.is_used_by(expr));

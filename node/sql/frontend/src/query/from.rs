@@ -558,8 +558,8 @@ pub(crate) fn has_outer_join(body: &QueryBody) -> bool {
     matches!(body, QueryBody::Select(select) if !select.from.as_ref().is_none_or(has_only_inner_joins))
 }
 
-/// Returns whether a subquery in WHERE reads a table of the query's own FROM clause. Such a view is not
-/// updatable.
+/// Returns whether a subquery in WHERE reads a table of the query's own FROM clause. A view with such a
+/// subquery is not updatable.
 pub(crate) fn where_subquery_reads_own_table(body: &QueryBody) -> bool {
     fn collect_table_names<'a>(table: &'a TableRef, all: &mut Vec<&'a str>) {
         match table {

@@ -1,7 +1,7 @@
 //! Factors common terms out of OR: `(a = b AND x) OR (a = b AND y)` becomes `a = b AND (x OR y)`.
 //!
-//! This lets the planner see the join condition. Only equalities between columns are factored out, because
-//! other terms may raise a warning on each evaluation or be non-deterministic.
+//! Factoring out a common equality lets the planner see the join condition. Only equalities between columns
+//! are factored out, because other terms may raise a warning on each evaluation or be non-deterministic.
 //!
 //! An OR over several tables also implies a filter on each table, which is added so that rows are discarded
 //! before the join: `(a.x = 1 AND b.y = 2) OR (a.x = 2 AND b.y = 1)` implies `a.x = 1 OR a.x = 2`.
