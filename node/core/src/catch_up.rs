@@ -20,7 +20,7 @@ use crate::ids::{
     BulkPayloadId, Epoch, Seq, StorageId, StreamId, TxnId, TxnOutcome, VersionVector, WriterSlot,
 };
 use crate::ordering::{ApplyOrder, OVER};
-use crate::txn::SharedTxn;
+use crate::txn::{SharedTxn, changes_bytes, frees_space};
 use crate::wire::{EpochClosure, Membership, Reply, Request, SettledOutcome};
 
 pub(crate) const FETCH_MAX: usize = 1000;
@@ -30,6 +30,9 @@ pub(crate) const RESPONSE_TIMEOUT_MS: Millis = 3_000;
 pub(crate) const PEER_BACKOFF_MS: Millis = 5_000;
 /// How long catch-up must have been impossible before a lagging node discards its state.
 pub(crate) const BEHIND_MIN_MS: Millis = 2_000;
+/// How much a node with a full disk fetches into its emergency reserve. Transactions are applied in order, so
+/// without the last few that it refused, the node could not apply the deletions that free its space.
+pub(crate) const RESERVE_FETCH_BYTES_MAX: usize = 8 << 20;
 
 const _: () =
     assert!(BEHIND_MIN_MS < PEER_BACKOFF_MS, "the peer backoff must outlast the wait before a full copy");
@@ -83,13 +86,15 @@ pub(crate) struct CatchUp {
     /// When peers first failed to supply the missed transactions.
     behind_since: Option<Millis>,
     next_id: u64,
+    /// Bytes fetched since the disk became full, except for transactions that free space.
+    pub(crate) reserve_used: usize,
 }
 
 impl CatchUp {
     /// Creates the state for node `own` in a volume of `nodes` storage nodes.
     pub(crate) fn new(own: StorageId, nodes: usize) -> CatchUp {
         let peers = vec![PeerProgress::default(); nodes];
-        CatchUp { own, peers, in_flight: None, pull: None, behind_since: None, next_id: 1 }
+        CatchUp { own, peers, in_flight: None, pull: None, behind_since: None, next_id: 1, reserve_used: 0 }
     }
     /// Records a peer's membership and progress.
     pub(crate) fn on_peer_status(
@@ -209,6 +214,8 @@ impl CatchUp {
         bodies: Vec<SharedTxn>,
         now: Millis,
     ) -> (Vec<Request>, bool) {
+        let needs_space = bodies.iter().filter(|body| !frees_space(&body.writes));
+        self.reserve_used += needs_space.map(|body| changes_bytes(&body.writes, &[])).sum::<usize>();
         let mut bodies: HashMap<TxnId, SharedTxn> = bodies.into_iter().map(|body| (body.id, body)).collect();
         let mut useful = known_outcomes;
         useful.retain(|(txn, outcome)| *outcome == TxnOutcome::Abort || bodies.contains_key(txn));

@@ -118,7 +118,7 @@ fn drop_and_truncate_work_on_full_disks_and_reclaim_space() {
         (0..rows).for_each(|_| run(&mut connection, &format!("INSERT INTO {table} (v) VALUES {values}")));
     }
     let used = |dir: &PathBuf| number(&["du", "-sm"], &dir.join("rows/keyspaces"));
-    for dir in &dirs {
+    for (dir, name) in dirs.iter().zip(&names[1..]) {
         assert!(
             poll(DEFAULT_TIMEOUT, || (used(dir) >= 20).then_some(())).is_some(),
             "the rows are not flushed"
@@ -127,17 +127,20 @@ fn drop_and_truncate_work_on_full_disks_and_reclaim_space() {
         let mut fallocate = Command::new("fallocate");
         let filled = fallocate.args(["-l", &format!("{ballast}MiB")]).arg(dir.join("ballast")).status();
         assert!(filled.expect("fallocate starts").success());
+        cluster.wait_for("a full disk", |state| {
+            members(state, "storage").any(|one| name_of(one) == *name && one["state"] == "unready")
+        });
+        // The first full node misses this commit, and must fetch it before it can apply the deletions.
+        let inserted = connection.query_drop("INSERT INTO truncated (v) VALUES ('more')");
+        assert_eq!(error_code(&inserted), (*name == names[2]).then_some(1030));
     }
-    let refused = poll(DEFAULT_TIMEOUT, || {
-        error_code(&connection.query_drop("INSERT INTO truncated (v) VALUES ('more')"))
-    });
-    assert_eq!(refused, Some(1030));
 
     run(&mut connection, "DROP TABLE dropped");
     run(&mut connection, "TRUNCATE TABLE truncated");
+    // Up to 12 MiB of transaction records and 4 MiB of deleted rows are too little to start a compaction.
     for dir in &dirs {
         assert!(
-            poll(3 * DEFAULT_TIMEOUT, || (used(dir) < 10).then_some(())).is_some(),
+            poll(3 * DEFAULT_TIMEOUT, || (used(dir) <= 16).then_some(())).is_some(),
             "{} MiB stay",
             used(dir)
         );

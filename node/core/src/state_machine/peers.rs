@@ -70,6 +70,7 @@ impl StorageStateMachine {
                 );
             }
             Reply::Piece { record, total, from, bytes } => {
+                self.catch_up.reserve_used += bytes.len();
                 out.push(StorageAction::StoreFragment { record, total, from, bytes });
             }
             Reply::Unheld { record, .. } => {
@@ -113,7 +114,12 @@ impl StorageStateMachine {
     ) {
         // Do not fetch what cannot be stored. A node with too many undecided transactions still fetches,
         // because it needs their decisions.
-        let takes = self.is_following() || self.is_member() && self.write_error.is_none();
+        if self.write_error.is_none() {
+            self.catch_up.reserve_used = 0;
+        }
+        let has_space = self.write_error.is_none()
+            || self.space.reserve_available && self.catch_up.reserve_used < catch_up::RESERVE_FETCH_BYTES_MAX;
+        let takes = self.is_following() || self.is_member() && has_space;
         if self.log.failed.is_some() || !takes {
             return;
         }

@@ -324,3 +324,32 @@ fn full_disk_accepts_deletes_and_catalog_writes_within_its_reserve() {
     assert!(votes_on(b"row", None, true) && votes_on(b"\0\0\0\0table", Some(Bytes::new()), true));
     assert!(!votes_on(b"row", Some(Bytes::new()), true) && !votes_on(b"row", None, false));
 }
+
+#[test]
+fn full_disk_fetches_missed_transactions_within_a_limit() {
+    const PEER: StorageId = StorageId(0);
+    let mut machine = member_machine(ClusterMode::SingleMaster, StorageLimits::default());
+    for _ in 0..2 {
+        let settled = vec![(WriterSlot(0), Epoch(1), Seq(9))];
+        machine.catch_up.on_peer_status(PEER, Membership::Member(7), settled, VersionVector::new());
+    }
+    // Returns whether the node asks for transaction `seq`. If so, the peer sends a row with this value.
+    let mut fetches = |seq, value: Option<usize>, full: bool, reserve_available| {
+        machine.set_space(DiskSpaceState { reserve_available, ..DiskSpaceState::default() });
+        machine.write_error = full.then(|| "the disk is full".to_owned());
+        let mut out = Vec::new();
+        machine.fetch_missed_txns(&mut EmptyNode, &mut out);
+        let [StorageAction::SendToPeer(PEER, Request::Fetch { id, .. })] = out[..] else { return false };
+        let value = value.map(|bytes| Bytes::from(vec![0; bytes]));
+        let writes = vec![Write { key: Bytes::from(format!("row {seq}")), base: None, value }];
+        let bodies = vec![Arc::new(Txn { id: txn(0, seq), writes, ..Txn::default() })];
+        let known = vec![(txn(0, seq), TxnOutcome::Commit)];
+        machine.handle_peer_reply(PEER, Reply::Fetched { id, known, bodies }, &mut EmptyNode, &mut out);
+        true
+    };
+    let half = Some(catch_up::RESERVE_FETCH_BYTES_MAX / 2);
+    assert!(!fetches(1, half, true, false), "the reserve is used up");
+    assert!(fetches(1, half, true, true) && fetches(2, None, true, true) && fetches(3, half, true, true));
+    assert!(!fetches(4, half, true, true), "the limit is reached");
+    assert!(fetches(4, half, false, true) && fetches(5, half, true, true), "free space resets the limit");
+}
