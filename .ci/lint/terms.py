@@ -3,7 +3,7 @@
 usage: terms.py FILE...
 
 docs/reference/glossary.md has the terms to use. A released spelling, such as a JSON key, may appear in backticks or as a
-string literal without spaces.
+string literal without spaces, and on a line of Rust that ends with the comment `// released spelling`.
 """
 
 import re
@@ -54,7 +54,7 @@ def blank(match: re.Match[str]) -> str:
 
 def rust_words(source: str) -> str:
     """Returns the source with each identifier split into words."""
-    source = re.sub(r"#\[doc\(hidden\)\]\s*pub use [^;]*;", blank, source)
+    source = re.sub(r"#\[doc\(hidden\)\]\s*pub use [^;]*;|(?m:^.*// released spelling$)", blank, source)
 
     def split(code: str) -> str:
         code = re.sub(rf"\b({'|'.join(RELEASED_FIELDS)})\b(?!\(| = )", " ", code)
@@ -84,6 +84,8 @@ def problems(path: str) -> Iterator[str]:
 
 
 def main() -> None:
+    if len(sys.argv) < 2:
+        sys.exit("usage: terms.py FILE...")
     found = [problem for path in sys.argv[1:] if path not in COMPATIBILITY_FILES for problem in problems(path)]
     if found:
         sys.exit("\n".join(found))

@@ -319,7 +319,7 @@ mod tests {
     #[test]
     fn released_names_are_aliases() {
         assert_eq!(meaning("break cut shop-0"), meaning("break partition shop-0"));
-        assert_eq!(meaning(&["break", "mend"].join(" ")), meaning("break heal"));
+        assert_eq!(meaning("break mend"), meaning("break heal")); // released spelling
         for command in ["console", "report"] {
             let with = |option: &str| meaning(&format!("{command} {option} ops"));
             assert_eq!(with("--operator"), with("--operator-namespace"));
