@@ -17,6 +17,7 @@ use node_sql::IsolationLevel;
 use node_sql::row_store::{OpenTransaction, RowLock, TxnOptions};
 
 use super::KILL_POLL;
+use super::snapshots::{OpenSnapshot, SnapshotRegistry};
 
 /// Notification flags. `CHANGED`: a commit changed keys that the transaction has locked, or has read checks
 /// on keys that the transaction has sealed against new references. `FENCED`: the instance lost its writer
@@ -35,6 +36,9 @@ struct InboxState {
     changes: Vec<(Key, Height)>,
     checked: Vec<Key>,
     any_checked: bool,
+    snapshot: Option<OpenSnapshot>,
+    /// Whether the locks belong to a prepared transaction, which reads no more rows and needs no snapshot.
+    detached: bool,
 }
 
 /// The events that affected a transaction while it held locks.
@@ -49,10 +53,12 @@ pub(super) struct TxnNotifications {
     pub(super) checked: Vec<Key>,
     /// Whether a large transaction with unknown read checks has committed. This is reported once.
     pub(super) any_checked: bool,
+    /// A snapshot that includes none of the reported commits. The receiver must release it.
+    pub(super) snapshot: Option<OpenSnapshot>,
 }
 
 /// Delivers lock grants and notifications from other threads to one transaction.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct TxnInbox {
     /// The session's connection id.
     connection: u64,
@@ -62,14 +68,33 @@ pub(super) struct TxnInbox {
     flags: AtomicU8,
     state: Mutex<InboxState>,
     wake: Condvar,
+    snapshots: Arc<SnapshotRegistry>,
+}
+
+impl Drop for TxnInbox {
+    fn drop(&mut self) {
+        self.detach();
+    }
 }
 
 impl TxnInbox {
     fn notify(&self, flag: u8, update: impl FnOnce(&mut InboxState)) {
         let mut state = self.state.lock();
         update(&mut state);
+        // A commit is reported before it becomes visible, so this snapshot does not include the commit.
+        if flag == CHANGED && state.snapshot.is_none() && !state.detached {
+            state.snapshot = Some(self.snapshots.take());
+        }
         self.flags.fetch_or(flag, Ordering::Release);
         self.wake.notify_one();
+    }
+    /// Stops keeping a snapshot for the transaction, which will not read again.
+    pub(super) fn detach(&self) {
+        let mut state = self.state.lock();
+        state.detached = true;
+        if let Some(snapshot) = state.snapshot.take() {
+            self.snapshots.release(snapshot);
+        }
     }
     pub(super) fn has_notifications(&self) -> bool {
         self.flags.load(Ordering::Acquire) != 0
@@ -82,6 +107,7 @@ impl TxnInbox {
             changes: std::mem::take(&mut state.changes),
             checked: std::mem::take(&mut state.checked),
             any_checked: std::mem::take(&mut state.any_checked),
+            snapshot: state.snapshot.take(),
         }
     }
 }
@@ -125,9 +151,14 @@ pub(super) struct LockManager {
     /// Whether any transaction has sealed a key, which makes it conflict with other transactions' read checks
     /// of that key.
     any_sealed: AtomicBool,
+    snapshots: Arc<SnapshotRegistry>,
 }
 
 impl LockManager {
+    pub(super) fn new(snapshots: Arc<SnapshotRegistry>) -> LockManager {
+        LockManager { snapshots, ..LockManager::default() }
+    }
+
     /// Registers a new lock owner and its inbox. The owner must be passed to [`LockManager::release`].
     pub(super) fn register(&self, options: &TxnOptions) -> (LockOwner, Arc<TxnInbox>) {
         let owner = LockOwner(self.next.fetch_add(1, Ordering::Relaxed));
@@ -135,7 +166,10 @@ impl LockManager {
             connection: options.connection,
             isolation: options.requested_isolation,
             begun: Some(Instant::now()),
-            ..TxnInbox::default()
+            flags: AtomicU8::new(0),
+            state: Mutex::default(),
+            wake: Condvar::new(),
+            snapshots: self.snapshots.clone(),
         });
         self.inner.lock().inboxes.insert(owner, inbox.clone());
         (owner, inbox)

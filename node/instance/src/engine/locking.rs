@@ -32,26 +32,48 @@ const MEMORY_STEP_BYTES: usize = 256 << 10;
 /// A callback that requests a lock for an owner, with a timeout.
 type LockRequestFn<'a> = &'a mut dyn FnMut(&EngineTxn, (LockOwner, &TxnInbox), Duration) -> LockWaitResult;
 
+fn describe_overwrite(height: Height) -> String {
+    format!("another instance has committed version {} of a locked row", height.0)
+}
+
 impl EngineTxn {
-    /// Processes the notifications in the transaction's inbox, and aborts the transaction if they show that
-    /// it can no longer commit.
+    /// Processes the notifications in the transaction's inbox. A conflicting commit dooms the transaction.
+    /// The loss of the writer role or of row versions aborts it.
     pub(super) fn process_notifications(&mut self) -> Result<(), StoreError> {
-        let Some((_, inbox)) = &self.owner else { return Ok(()) };
-        let TxnNotifications { flags, changes, checked, any_checked } = inbox.take_notifications();
+        let Some((_, inbox)) = self.owner.as_ref().filter(|(_, inbox)| inbox.has_notifications()) else {
+            return Ok(());
+        };
+        let mut notifications = inbox.take_notifications();
+        let (flags, snapshot) = (notifications.flags, notifications.snapshot.take());
+        if self.doomed.is_none() {
+            self.doom_if_conflicted(notifications);
+        }
+        match snapshot {
+            Some(snapshot) if self.doomed.is_some() && self.snapshot.is_none() => {
+                self.snapshot = Some(snapshot)
+            }
+            Some(snapshot) => self.engine.snapshots.release(snapshot),
+            None => {}
+        }
         if flags & FENCED != 0 {
             return Err(self.abort(StoreError::ReadOnly));
         }
         if flags & RESET != 0 {
             return Err(self.abort_with_conflict("changes to locked rows may have been missed".into()));
         }
+        Ok(())
+    }
+
+    /// Dooms the transaction if one of the reported commits conflicts with it.
+    fn doom_if_conflicted(&mut self, notifications: TxnNotifications) {
+        let TxnNotifications { changes, checked, any_checked, .. } = notifications;
         // Another transaction's read check conflicts with a sealed key only while this transaction still
         // writes that key. If the write was rolled back, other transactions may reference the row.
         let mut sealed =
             self.locked.iter().filter(|(_, held)| any_checked && held.sealed).map(|(key, _)| key);
         if checked.iter().chain(&mut sealed).any(|key| self.write_set.get(key).is_some()) {
-            return Err(self.abort_with_conflict(
-                "another instance may have committed a row that refers to a deleted one".into(),
-            ));
+            return self
+                .doom("another instance may have committed a row that refers to a deleted one".into());
         }
         let mut overtaken = None;
         for (key, height) in changes {
@@ -66,14 +88,9 @@ impl EngineTxn {
                 None => _ = self.notified_heights.insert(key, height),
             }
         }
-        overtaken.map_or(Ok(()), |height| Err(self.abort_as_overwritten(height)))
-    }
-
-    fn abort_as_overwritten(&mut self, height: Height) -> StoreError {
-        self.abort_with_conflict(format!(
-            "another instance has committed version {} of a locked row",
-            height.0
-        ))
+        if let Some(height) = overtaken {
+            self.doom(describe_overwrite(height));
+        }
     }
 
     /// Locks a key and returns its newest committed version, including tombstones. `scanned` is a version
@@ -286,7 +303,7 @@ impl EngineTxn {
                 LockWaitResult::Killed => return Err(StoreError::Killed),
                 LockWaitResult::Timeout => return Err(StoreError::LockTimeout),
                 // Keep waiting unless the notification dooms the transaction.
-                LockWaitResult::Notified => self.process_notifications()?,
+                LockWaitResult::Notified => self.ensure_active()?,
             }
             left = left.saturating_sub(began.elapsed());
         }
@@ -310,7 +327,7 @@ impl EngineTxn {
         }
         let read = base.map_or(Height(0), |base| base.height);
         if let Some(height) = self.notified_heights.remove(key).filter(|height| read < *height) {
-            return Err(self.abort_as_overwritten(height));
+            return Err(self.abort_with_conflict(describe_overwrite(height)));
         }
         let before = self.locked.len();
         if !locked_keys::record_lock(&mut self.locked, key, mode, check, version) {

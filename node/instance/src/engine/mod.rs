@@ -4,11 +4,12 @@
 //! the [`Engine`], and `node-sql` reads and writes through [`EngineStore`]. Only `EngineStore` references the
 //! volume, so the volume thread can own the engine without a reference cycle.
 //!
-//! Lock order: in-flight fetches, the cache, then one of snapshots, row locks, or a transaction's inbox. None
+//! Lock order: in-flight fetches, the cache, row locks, a transaction's inbox, and then snapshots. None
 //! of these is held across a fetch, a row lock wait or a call to the volume. The lock on the table of
 //! prepared transactions may be held across those, and is taken before all the others.
 
 mod conflicts;
+mod doom;
 mod fetches;
 mod lock_manager;
 mod locking;
@@ -22,6 +23,7 @@ mod store;
 mod txn;
 
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -96,7 +98,7 @@ pub struct Engine {
     /// A copy of [`Cache::change_count`] that can be read without locking the cache.
     changes: AtomicU64,
     fetches: InFlightFetches,
-    snapshots: SnapshotRegistry,
+    snapshots: Arc<SnapshotRegistry>,
     lock_manager: LockManager,
     sequences: AutoIncrementCounters,
     /// The number of the writer slot that this instance holds, plus 1. It is 0 if the instance holds none.
@@ -128,13 +130,14 @@ impl Engine {
             ClusterMode::SingleMaster => (1, 1),
             ClusterMode::MultiMaster => (16, u64::from(config.ordinal) + 1),
         };
+        let snapshots = Arc::new(SnapshotRegistry::default());
         Engine {
             config,
             cache: RwLock::new(Cache::new(VersionVector::new())),
             changes: AtomicU64::new(0),
             fetches: InFlightFetches::default(),
-            snapshots: SnapshotRegistry::default(),
-            lock_manager: LockManager::default(),
+            lock_manager: LockManager::new(snapshots.clone()),
+            snapshots,
             sequences: AutoIncrementCounters::new(increment, offset),
             writer_slot: AtomicU32::new(0),
             term: AtomicU64::new(0),

@@ -192,6 +192,7 @@ impl EngineTxn {
     /// Detaches the transaction's locks so that they outlive it.
     fn detach_locks(&mut self, ended: bool) -> PreparedLocks {
         let owner = self.owner.take().unwrap_or_else(|| self.engine.lock_manager.register(&self.options));
+        owner.1.detach();
         PreparedLocks { owner, maybe_ended: ended }
     }
 

@@ -34,7 +34,7 @@ pub(super) struct EngineTxn {
     pub(super) engine: Arc<Engine>,
     pub(super) volume: Arc<dyn Volume>,
     pub(super) options: TxnOptions,
-    snapshot: Option<OpenSnapshot>,
+    pub(super) snapshot: Option<OpenSnapshot>,
     /// A snapshot taken when the statement began searching for rows without locking them. It stays open so
     /// that, if a row moves to another key in the meantime, the tombstone at its old key is not purged.
     peeked: Option<OpenSnapshot>,
@@ -64,6 +64,8 @@ pub(super) struct EngineTxn {
     /// read.
     resets: u64,
     prefetch: u32,
+    /// Describes the conflict that has doomed the transaction, until the conflict is reported to the session.
+    pub(super) doomed: Option<String>,
     /// The error that aborted the transaction, after which it is fully rolled back.
     ended: Option<StoreError>,
 }
@@ -104,20 +106,18 @@ impl EngineTxn {
             memory: 0,
             resets,
             prefetch: SCAN_BYTES,
+            doomed: None,
             ended: None,
         }
     }
 
-    /// Returns an error if the transaction is aborted, or must abort because another instance changed its
-    /// rows. Call this before every operation and after every read, because rows read while replication from
-    /// storage restarts may be inconsistent.
-    pub(super) fn ensure_active(&mut self) -> Result<(), StoreError> {
+    /// Returns an error if the transaction is aborted, but not if it is only doomed. Call this before and
+    /// after every read, because rows read while replication from storage restarts may be inconsistent.
+    pub(super) fn ensure_readable(&mut self) -> Result<(), StoreError> {
         if let Some(reason) = &self.ended {
             return Err(reason.clone());
         }
-        if self.owner.as_ref().is_some_and(|(_, inbox)| inbox.has_notifications()) {
-            self.process_notifications()?;
-        }
+        self.process_notifications()?;
         if self.resets != self.engine.resets.load(Ordering::SeqCst) {
             if self.snapshot.is_some() || self.owner.is_some() {
                 return Err(self.abort_with_conflict(HISTORY_GONE.into()));
@@ -160,10 +160,10 @@ impl EngineTxn {
         ReadContext { volume: &*self.volume, killed: &self.options.killed, resets }
     }
 
-    /// Returns the result of a read, or an error if the transaction was aborted or lost a write conflict
+    /// Returns the result of a read, or an error if the transaction lost the right to read in this mode
     /// during the read.
-    fn fail_if_conflicted<T>(&mut self, read: Result<T, StoreError>) -> Result<T, StoreError> {
-        self.ensure_active()?;
+    fn validate_read<T>(&mut self, read: Result<T, StoreError>, mode: ReadMode) -> Result<T, StoreError> {
+        self.ensure_can_read(mode)?;
         read
     }
 
@@ -187,8 +187,17 @@ impl EngineTxn {
         }
         self.wait_for_acknowledged_commits()?;
         let snapshot = self.engine.snapshots.take();
-        let vector = snapshot.vector.clone();
-        self.snapshot = Some(snapshot);
+        // The new snapshot may include a commit that dooms the transaction. Processing the notification then
+        // gives the transaction an earlier snapshot instead.
+        if let Err(error) = self.process_notifications() {
+            self.engine.snapshots.release(snapshot);
+            return Err(error);
+        }
+        let vector = self.snapshot.as_ref().unwrap_or(&snapshot).vector.clone();
+        match self.snapshot {
+            Some(_) => self.engine.snapshots.release(snapshot),
+            None => self.snapshot = Some(snapshot),
+        }
         // Check the writer lease after taking the snapshot: the snapshot is up to date only if no other
         // instance could have become the writer before it was taken.
         if let Err(error) = self.engine.wait_for_writer_lease(self.read_context()) {
@@ -232,7 +241,7 @@ impl EngineTxn {
 
     pub(super) fn read_newest(&mut self, key: &Key) -> Result<Option<RowVersion>, StoreError> {
         let version = self.engine.read_point(self.read_context(), key, ReadView::Newest);
-        let version = self.fail_if_conflicted(version)?;
+        let version = self.validate_read(version, ReadMode::Latest)?;
         self.after_current_read(key, version.as_ref())?;
         self.ensure_active()?;
         Ok(version)
@@ -241,7 +250,7 @@ impl EngineTxn {
     pub(super) fn read_snapshot(&mut self, key: &Key) -> Result<Option<RowVersion>, StoreError> {
         let snapshot = self.snapshot()?;
         let version = self.engine.read_point(self.read_context(), key, ReadView::Snapshot(&snapshot));
-        let version = self.fail_if_conflicted(version)?;
+        let version = self.validate_read(version, ReadMode::Snapshot)?;
         self.record_catalog_read(key, version.as_ref());
         Ok(version)
     }
@@ -264,7 +273,7 @@ impl EngineTxn {
         let mut prefetch = self.prefetch;
         let found = self.engine.read_range(self.read_context(), request, &mut prefetch);
         self.prefetch = prefetch;
-        let ScanResult { rows, exhausted, changes } = self.fail_if_conflicted(found)?;
+        let ScanResult { rows, exhausted, changes } = self.validate_read(found, mode)?;
         let next = match rows.last() {
             Some((last, _)) if !exhausted => Some(if reverse { last.clone() } else { next_key(last) }),
             _ => None,
@@ -496,16 +505,16 @@ fn merge_uncommitted(
 
 impl StoreTxn for EngineTxn {
     fn begin_statement(&mut self) -> Result<(), StoreError> {
-        self.ensure_active()?;
         self.fresh = false;
         self.end_optimistic_read();
         self.prefetch = SCAN_BYTES;
         if self.options.isolation == Isolation::ReadCommitted
+            && self.doomed.is_none()
             && let Some(snapshot) = self.snapshot.take()
         {
             self.engine.snapshots.release(snapshot);
         }
-        Ok(())
+        self.ensure_readable()
     }
 
     fn allow_stale_reads(&mut self) {
@@ -525,12 +534,12 @@ impl StoreTxn for EngineTxn {
     }
 
     fn take_snapshot(&mut self) -> Result<(), StoreError> {
-        self.ensure_active()?;
+        self.ensure_readable()?;
         self.snapshot().map(|_| ())
     }
 
     fn get(&mut self, key: &Key, mode: ReadMode) -> Result<Option<Bytes>, StoreError> {
-        self.ensure_active()?;
+        self.ensure_can_read(mode)?;
         let lock = match mode {
             ReadMode::Share => LockMode::Shared,
             ReadMode::Update | ReadMode::LockIfUnchanged => LockMode::Exclusive,
@@ -578,7 +587,7 @@ impl StoreTxn for EngineTxn {
         limit: usize,
         mode: ReadMode,
     ) -> Result<Vec<(Key, Bytes)>, StoreError> {
-        self.ensure_active()?;
+        self.ensure_can_read(mode)?;
         match mode {
             ReadMode::Snapshot => {}
             ReadMode::Latest | ReadMode::Optimistic => self.wait_for_acknowledged_commits()?,
@@ -673,7 +682,7 @@ impl StoreTxn for EngineTxn {
     }
 
     fn has_writes(&self) -> bool {
-        !self.write_set.is_empty() || self.ended.is_some()
+        !self.write_set.is_empty() || self.doomed.is_some() || self.ended.is_some()
     }
 
     fn commit(mut self: Box<Self>) -> Result<(), StoreError> {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use node_core::ids::Key;
 use node_core::quorum::ClusterMode;
-use node_sql::row_store::{Freshness, KeyRange, ReadMode, StoreError};
+use node_sql::row_store::{Freshness, Isolation, KeyRange, LockWait, ReadMode, StoreError, StoreTxn};
 
 use crate::fake_volume::{FakeVolume, TestInstance, key, value};
 use crate::locks::wait_for_lock_waiters;
@@ -37,7 +37,7 @@ fn remote_commit_dooms_transactions_that_wrote_or_locked_the_row() {
     a.put(&key(1), "new");
     a.put(&key(3), "new");
     b.link.deliver();
-    assert!(is_conflict(writer.begin_statement()));
+    assert!(is_conflict(writer.delete(key(9))));
     assert!(is_conflict(writer.get(&key(9), ReadMode::Snapshot)), "it stays rolled back");
     assert!(is_conflict(writer.commit()));
     assert!(is_conflict(locker.commit()));
@@ -46,6 +46,81 @@ fn remote_commit_dooms_transactions_that_wrote_or_locked_the_row() {
     let mut txn = b.begin();
     assert_eq!(txn.get(&key(1), ReadMode::Update), Ok(value("new")));
     assert_eq!(txn.get(&key(2), ReadMode::Update), Ok(None));
+}
+
+/// Returns the values of all rows, as a plain SELECT reads them.
+fn select_all(txn: &mut dyn StoreTxn) -> Vec<Bytes> {
+    let all = KeyRange { start: key(0), end: None };
+    let rows = txn.scan(&all, false, 100, ReadMode::Snapshot).expect("a snapshot read succeeds");
+    rows.into_iter().map(|(_, value)| value).collect()
+}
+
+#[test]
+fn doomed_transaction_reads_its_own_writes_and_never_the_conflicting_commit() {
+    for isolation in [Isolation::ReadCommitted, Isolation::RepeatableRead] {
+        for (has_snapshot, between_statements) in [(false, false), (false, true), (true, false), (true, true)]
+        {
+            let (a, b) = pair();
+            (1..=3).for_each(|n| a.put(&key(n), "old"));
+            b.link.deliver();
+            let mut txn = b.begin_with(|options| options.isolation = isolation);
+            if has_snapshot {
+                txn.take_snapshot().expect("the transaction is active");
+            }
+            txn.put(key(1), Bytes::from_static(b"mine")).expect("the lock is free");
+            let savepoint = txn.savepoint();
+            txn.delete(key(2)).expect("the lock is free");
+            let mut winner = a.begin();
+            (1..=4).for_each(|n| winner.put(key(n), Bytes::from_static(b"new")).expect("the lock is free"));
+            winner.commit().expect("it commits first");
+            b.link.deliver();
+            if between_statements {
+                txn.begin_statement().expect("a doomed transaction starts statements");
+            }
+            assert_eq!(select_all(&mut *txn), ["mine", "old"]);
+            a.put(&key(3), "newer");
+            b.link.deliver();
+            txn.rollback_to(savepoint);
+            txn.begin_statement().expect("a doomed transaction starts statements");
+            assert_eq!(select_all(&mut *txn), ["mine", "old", "old"]);
+            assert_eq!(txn.get(&key(4), ReadMode::Snapshot), Ok(None));
+            let locked = b.begin().lock(&key(1), LockWait::NoWait);
+            assert_eq!(locked, Err(StoreError::LockTimeout), "the locks stay until the conflict is reported");
+            assert!(is_conflict(txn.commit()));
+            assert_eq!((b.engine.stats().snapshots, b.engine.stats().locked_keys), (0, 0));
+        }
+    }
+}
+
+#[test]
+fn doomed_transaction_fails_at_every_operation_except_a_snapshot_read() {
+    type Operation = fn(Box<dyn StoreTxn>) -> Result<(), StoreError>;
+    let operations: [Operation; 8] = [
+        |mut txn| txn.put(key(5), Bytes::new()),
+        |mut txn| txn.lock(&key(5), LockWait::NoWait).map(drop),
+        |mut txn| txn.get(&key(5), ReadMode::Share).map(drop),
+        |mut txn| txn.get(&key(5), ReadMode::Latest).map(drop),
+        |mut txn| txn.scan(&KeyRange { start: key(5), end: None }, false, 1, ReadMode::Update).map(drop),
+        |mut txn| txn.add_read_check(&key(5)),
+        |txn| txn.prepare(b"branch"),
+        |txn| txn.commit(),
+    ];
+    let (a, b) = pair();
+    let doomed = || {
+        let mut txn = b.begin();
+        txn.get(&key(1), ReadMode::Update).expect("the lock is free");
+        a.put(&key(1), "new");
+        b.link.deliver();
+        txn
+    };
+    for operation in operations {
+        let mut txn = doomed();
+        assert_eq!(txn.get(&key(5), ReadMode::Snapshot), Ok(None));
+        assert!(txn.has_writes(), "the session must attempt the commit, which reports the conflict");
+        assert!(is_conflict(operation(txn)));
+    }
+    doomed().rollback();
+    assert_eq!(b.engine.stats().snapshots, 0, "an unread notification keeps no snapshot open");
 }
 
 #[test]
@@ -159,7 +234,7 @@ fn lock_waiter_is_not_doomed_by_a_commit_before_the_grant() {
     wait_for_lock_waiters(&b.engine, 1);
     a.put(&key(1), "new");
     b.link.deliver();
-    assert!(is_conflict(holder.begin_statement()));
+    assert!(is_conflict(holder.commit()));
     assert_eq!(waiting.join().expect("no panic"), Ok(value("new")));
 }
 

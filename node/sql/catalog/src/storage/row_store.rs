@@ -316,8 +316,8 @@ pub trait StoreTxn: Send {
     ///
     /// # Errors
     ///
-    /// [`StoreError::Conflict`] if another instance has committed a change to the transaction's rows. The
-    /// transaction is then rolled back.
+    /// The error that has rolled back the transaction. A conflict with another instance is not reported here
+    /// or by a [`ReadMode::Snapshot`] read, but by the next write, other read or commit.
     fn begin_statement(&mut self) -> Result<(), StoreError>;
     /// Lets the current statement read this instance's data without first catching up with other writers.
     /// This is safe if the statement uses its reads only to compute its writes, because the storage nodes
