@@ -2,7 +2,7 @@
 //!
 //! Writing a child row takes a shared lock on its parent row, and changing a parent row takes an exclusive
 //! lock, so on one instance these operations are serialized. Locks do not reach other instances. There, the
-//! child's transaction requires the parent row to be unchanged at commit (a read check), and the parent's
+//! child's transaction requires the parent row to still exist at commit (a read check), and the parent's
 //! transaction marks its write as conflicting with such checks (a seal), so one of the two commits fails.
 
 use std::sync::Arc;
@@ -96,11 +96,7 @@ pub(crate) fn has_parent(
         return Ok(false);
     }
     let row_key = if index.primary { entry } else { row };
-    let exists = txn.get(&row_key, mode)?.is_some();
-    if locks {
-        txn.add_read_check(&row_key)?;
-    }
-    Ok(exists)
+    if locks { txn.lock_parent(&row_key) } else { Ok(txn.get(&row_key, mode)?.is_some()) }
 }
 
 impl DmlExecutor<'_> {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use node_core::ids::{Height, Key};
+use node_core::ids::{Height, Key, KeyVersion};
 use node_core::locks::{AcquireResult, KeySpan, LockMode, LockOwner, LockTable};
 use node_core::txn::{KeyRange, Txn};
 use node_locks::{Condvar, Mutex};
@@ -30,10 +30,20 @@ const LISTED_MAX: usize = 10_000;
 /// Number of locks released before yielding the lock table to other threads.
 const RELEASE_BATCH_LOCKS: usize = 256;
 
+/// Another transaction's committed write of a locked key.
+#[derive(Debug)]
+pub(super) struct KeyChange {
+    pub(super) key: Key,
+    /// The key's new version number.
+    pub(super) height: Height,
+    /// The new version, if the write is known to neither delete nor seal the key.
+    pub(super) update: Option<KeyVersion>,
+}
+
 #[derive(Debug, Default)]
 struct InboxState {
     granted: bool,
-    changes: Vec<(Key, Height)>,
+    changes: Vec<KeyChange>,
     checked: Vec<Key>,
     any_checked: bool,
     snapshot: Option<OpenSnapshot>,
@@ -46,8 +56,8 @@ struct InboxState {
 pub(super) struct TxnNotifications {
     /// The notification flags. `FENCED` and `RESET` are never cleared.
     pub(super) flags: u8,
-    /// Locked keys that another commit overwrote, with their new version numbers. Each is reported once.
-    pub(super) changes: Vec<(Key, Height)>,
+    /// Locked keys that another commit overwrote, in commit order. Each change is reported once.
+    pub(super) changes: Vec<KeyChange>,
     /// Keys that this transaction has sealed against new references, and on which another committed
     /// transaction has a read check. Each is reported once.
     pub(super) checked: Vec<Key>,
@@ -302,17 +312,19 @@ impl LockManager {
         }
     }
 
-    /// Notifies the transactions that hold locks on these keys that a commit has written new versions of
-    /// them.
-    pub(super) fn notify_changed<'a>(&self, changes: impl Iterator<Item = (&'a Key, Height)>) {
+    /// Notifies the transactions that hold locks on the keys that the committed `txn` has written.
+    pub(super) fn notify_changed(&self, txn: &Txn) {
         let inner = self.inner.lock();
         if inner.table.is_empty() {
             return;
         }
-        for (key, height) in changes {
-            for (owner, _) in inner.table.holders(key) {
+        for write in &txn.writes {
+            for (owner, _) in inner.table.holders(&write.key) {
                 if let Some(inbox) = inner.inboxes.get(&owner) {
-                    inbox.notify(CHANGED, |state| state.changes.push((key.clone(), height)));
+                    let sealed = txn.checks.binary_search_by(|check| check.key.cmp(&write.key)).is_ok();
+                    let update = (write.value.is_some() && !sealed).then(|| write.version(txn.id));
+                    let change = KeyChange { key: write.key.clone(), height: write.height(), update };
+                    inbox.notify(CHANGED, |state| state.changes.push(change));
                 }
             }
         }
@@ -324,7 +336,8 @@ impl LockManager {
         let inner = self.inner.lock();
         for (key, owner) in inner.table.holders_within(ranges) {
             if let Some(inbox) = inner.inboxes.get(&owner) {
-                inbox.notify(CHANGED, |state| state.changes.push((key.clone(), Height(u64::MAX))));
+                let change = KeyChange { key: key.clone(), height: Height(u64::MAX), update: None };
+                inbox.notify(CHANGED, |state| state.changes.push(change));
             }
         }
     }

@@ -17,7 +17,7 @@ use node_core::wire::RowVersion;
 use node_sql::row_store::{Isolation, StoreError};
 
 use super::is_catalog_key;
-use super::lock_manager::{FENCED, LockWaitResult, RESET, TxnInbox, TxnNotifications};
+use super::lock_manager::{FENCED, KeyChange, LockWaitResult, RESET, TxnInbox, TxnNotifications};
 use super::reads::next_key;
 use super::txn::{EngineTxn, live_version};
 
@@ -76,7 +76,10 @@ impl EngineTxn {
                 .doom("another instance may have committed a row that refers to a deleted one".into());
         }
         let mut overtaken = None;
-        for (key, height) in changes {
+        for KeyChange { key, height, update } in changes {
+            if let Some(version) = update {
+                self.follow_parent_update(&key, version);
+            }
             match self.locked.get(&key) {
                 Some(held) if held.height() < height => {
                     self.engine.conflicts.record(vec![(key, held.height())], self.options.single_statement);
@@ -221,7 +224,7 @@ impl EngineTxn {
 
     /// Requires the key to still be at the version that the transaction has read when it commits.
     pub(super) fn add_read_check(&mut self, key: &Key) -> Result<(), StoreError> {
-        if self.locked.get(key).is_some_and(|held| held.check) {
+        if self.locked.get(key).is_some_and(|held| held.check) && !self.parents.keys.contains(key) {
             return Ok(());
         }
         let read = match is_catalog_key(key) {
@@ -310,7 +313,7 @@ impl EngineTxn {
     }
 
     /// Records a lock and its base version. Aborts the transaction if the key has changed under the lock.
-    fn record_lock(
+    pub(super) fn record_lock(
         &mut self,
         key: &Key,
         mode: LockMode,
@@ -329,6 +332,7 @@ impl EngineTxn {
         if let Some(height) = self.notified_heights.remove(key).filter(|height| read < *height) {
             return Err(self.abort_with_conflict(describe_overwrite(height)));
         }
+        self.parents.keys.remove(key);
         let before = self.locked.len();
         if !locked_keys::record_lock(&mut self.locked, key, mode, check, version) {
             return Err(
@@ -374,6 +378,7 @@ mod tests {
     use std::sync::atomic::AtomicBool;
 
     use node_core::ids::{Epoch, KeyVersion, Seq, WriterSlot};
+    use node_core::txn::{Txn, Write};
     use node_core::wire::{BlockRequest, RowBlock};
     use node_sql::row_store::TxnOptions;
 
@@ -415,7 +420,8 @@ mod tests {
         let mut txn = EngineTxn::new(engine.clone(), Arc::new(UnusedVolume), options);
         let key = Key::from_static(b"key");
         assert_eq!(txn.acquire(&key, LockMode::Shared, Duration::ZERO), Ok(false));
-        engine.lock_manager.notify_changed([(&key, Height(2))].into_iter());
+        let write = Write { key: key.clone(), base: Some(at(1).ver), value: at(2).value };
+        engine.lock_manager.notify_changed(&Txn { writes: vec![write], ..Txn::default() });
         assert_eq!(txn.ensure_active(), Ok(()));
         txn.record_lock(&key, LockMode::Shared, true, Some(&at(read)))
     }

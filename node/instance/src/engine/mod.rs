@@ -14,6 +14,7 @@ mod fetches;
 mod lock_manager;
 mod locking;
 mod overlay;
+mod parent_locks;
 mod prepared;
 mod reads;
 mod row_estimates;
@@ -231,7 +232,7 @@ impl Engine {
             // reads another row of the same commit.
             for txn in new.iter().filter(|txn| self.is_from_other_writer(txn) || self.take_in_doubt_txn(txn))
             {
-                self.lock_manager.notify_changed(txn.writes.iter().map(|write| (&write.key, write.height())));
+                self.lock_manager.notify_changed(txn);
                 txn.bulk.iter().for_each(|bulk| self.lock_manager.notify_ranges_changed(&bulk.ranges));
                 self.lock_manager.notify_read_checks(txn);
             }

@@ -8,7 +8,7 @@ use node_core::ids::Key;
 use node_sql::row_store::Savepoint;
 
 /// The transaction's latest uncommitted value for each key. `None` is a deletion.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct WriteSet {
     rows: BTreeMap<Key, Option<Bytes>>,
     /// The value that each write replaced, in order. The outer `None` means that the transaction had not

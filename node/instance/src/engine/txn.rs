@@ -1,6 +1,7 @@
 //! A transaction's snapshot, reads, writes and commit.
 
 use std::collections::HashMap;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -23,6 +24,7 @@ use super::conflicts::base_heights;
 use super::fetches::{HISTORY_GONE, ReadContext};
 use super::lock_manager::TxnInbox;
 use super::overlay::{WriteSet, write_bytes};
+use super::parent_locks::ParentLocks;
 use super::reads::{SCAN_BYTES, ScanRequest, ScanResult, next_key};
 use super::snapshots::OpenSnapshot;
 use super::{Engine, is_catalog_key};
@@ -45,6 +47,7 @@ pub(super) struct EngineTxn {
     pub(super) locked: KeyMap<LockedKey>,
     /// New version numbers reported for keys that are locked but not yet recorded in `locked`.
     pub(super) notified_heights: HashMap<Key, Height>,
+    pub(super) parents: ParentLocks,
     pub(super) owner: Option<(LockOwner, Arc<TxnInbox>)>,
     /// The log positions of the transactions that wrote the row versions read so far. They may be ahead of
     /// what this instance has applied.
@@ -97,6 +100,7 @@ impl EngineTxn {
             write_set: WriteSet::default(),
             locked: KeyMap::default(),
             notified_heights: HashMap::new(),
+            parents: ParentLocks::default(),
             owner: None,
             observed: VersionVector::new(),
             catalog_reads: HashMap::new(),
@@ -399,15 +403,20 @@ impl EngineTxn {
     /// versions it has locked are still the newest. Storage nodes rely on this and check only later versions
     /// for conflicts.
     fn compute_dependencies(&mut self) -> Result<VersionVector, StoreError> {
-        let observed = std::mem::take(&mut self.observed);
-        for (writer_slot, StreamPosition { epoch, seq }) in observed.iter() {
-            self.wait_until_applied(TxnId { writer_slot, epoch, seq })?;
+        loop {
+            let observed = std::mem::take(&mut self.observed);
+            for (writer_slot, StreamPosition { epoch, seq }) in observed.iter() {
+                self.wait_until_applied(TxnId { writer_slot, epoch, seq })?;
+            }
+            let deps = (*self.engine.snapshots.latest_vector()).clone();
+            // Check for conflicts after reading `deps`: a transaction is notified of changes to its locked rows
+            // before those changes become visible in `deps`.
+            self.ensure_active()?;
+            // The read check of a parent row may just have moved to a version that `deps` does not include.
+            if deps.covers(&self.observed) {
+                return Ok(deps);
+            }
         }
-        let deps = (*self.engine.snapshots.latest_vector()).clone();
-        // Check for conflicts after reading `deps`: a transaction is notified of changes to its locked rows
-        // before those changes become visible in `deps`.
-        self.ensure_active()?;
-        Ok(deps)
     }
 
     fn build_proposal(&mut self, deps: VersionVector) -> Proposal {
@@ -428,10 +437,17 @@ impl EngineTxn {
         if self.has_for_update_locks {
             self.rewrite_locked_rows()?;
         }
+        while self.propose()?.is_continue() {}
+        Ok(())
+    }
+
+    /// Proposes the transaction once. Returns `Continue` if it was rejected and should be proposed again.
+    fn propose(&mut self) -> Result<ControlFlow<()>, StoreError> {
         let deps = self.compute_dependencies()?;
+        let saved = self.save_for_retry();
         let proposal = self.build_proposal(deps);
         if proposal.writes.is_empty() {
-            return Ok(());
+            return Ok(ControlFlow::Break(()));
         }
         if !self.engine.is_writer() {
             return Err(StoreError::ReadOnly);
@@ -446,8 +462,13 @@ impl EngineTxn {
             ClusterMode::SingleMaster => Vec::new(),
         };
         match self.volume.commit(proposal) {
-            Ok(_) => Ok(()),
+            Ok(_) => Ok(ControlFlow::Break(())),
             Err(CommitError::Conflict(detail)) => {
+                if let Some(saved) = saved
+                    && self.prepare_retry(saved)?
+                {
+                    return Ok(ControlFlow::Continue(()));
+                }
                 self.engine.conflicts.record(bases, self.options.single_statement);
                 Err(self.abort_with_conflict(detail))
             }
@@ -657,6 +678,10 @@ impl StoreTxn for EngineTxn {
     fn add_read_check(&mut self, key: &Key) -> Result<(), StoreError> {
         self.ensure_active()?;
         self.add_read_check(key)
+    }
+
+    fn lock_parent(&mut self, key: &Key) -> Result<bool, StoreError> {
+        self.lock_parent_row(key)
     }
 
     fn seal(&mut self, key: &Key) -> Result<(), StoreError> {

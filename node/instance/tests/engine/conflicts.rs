@@ -15,12 +15,12 @@ use crate::transactions::TestRng;
 
 const CACHE: usize = 8 << 20;
 
-fn pair() -> (TestInstance, TestInstance) {
+pub(crate) fn pair() -> (TestInstance, TestInstance) {
     let shared = FakeVolume::new();
     (shared.instance(ClusterMode::MultiMaster, 0, CACHE), shared.instance(ClusterMode::MultiMaster, 1, CACHE))
 }
 
-fn is_conflict<T>(result: Result<T, StoreError>) -> bool {
+pub(crate) fn is_conflict<T>(result: Result<T, StoreError>) -> bool {
     matches!(result, Err(StoreError::Conflict { .. }))
 }
 

@@ -5,5 +5,6 @@ mod cache;
 mod conflicts;
 mod fake_volume;
 mod locks;
+mod parent_locks;
 mod prepared;
 mod transactions;

@@ -369,9 +369,14 @@ pub trait StoreTxn: Send {
     /// version, if it has not read the key). Takes a shared local lock. Writes use this on their tables'
     /// catalog rows to conflict with concurrent DDL.
     fn add_read_check(&mut self, key: &Key) -> Result<(), StoreError>;
+    /// Takes a shared lock on the parent row of a foreign key, and returns whether the row exists. The commit
+    /// fails if another instance deletes or seals the row, but not if it only updates the row.
+    fn lock_parent(&mut self, key: &Key) -> Result<bool, StoreError> {
+        Ok(self.get(key, ReadMode::Share)?.is_some())
+    }
     /// Protects the deletion or key change of a foreign key's parent row against concurrent child rows. Call
     /// it before searching for referencing rows. The commit then fails if a transaction on another instance,
-    /// not yet visible here, has committed with a [`StoreTxn::add_read_check`] on the parent row. With a
+    /// not yet visible here, has committed with a [`StoreTxn::lock_parent`] on the parent row. With a
     /// single writer, local locks are sufficient.
     fn seal(&mut self, _key: &Key) -> Result<(), StoreError> {
         Ok(())
