@@ -17,11 +17,28 @@ const AUTO_INCREMENT_INDEX: u32 = 0;
 /// The number of keys over which a table's used AUTO_INCREMENT values are recorded. The value modulo this
 /// number selects the key, so that writers in multi-master mode do not conflict.
 const KEY_COUNT: u64 = 16;
+/// The number of keys that record used values: the counter keys, followed by the reservation key.
+const RECORDS_MAX: usize = KEY_COUNT as usize + 1;
+
+fn numbered_key(table: u32, number: u64) -> Key {
+    let mut key = index_prefix(table, AUTO_INCREMENT_INDEX);
+    key.push(number as u8);
+    key.into()
+}
 
 fn counter_key(table: u32, number: u64) -> Key {
-    let mut key = index_prefix(table, AUTO_INCREMENT_INDEX);
-    key.push((number % KEY_COUNT) as u8);
-    key.into()
+    numbered_key(table, number % KEY_COUNT)
+}
+
+/// Returns the key that holds the end of the table's latest range of consecutive values in multi-master mode.
+pub(crate) fn reservation_key(table: u32) -> Key {
+    numbered_key(table, KEY_COUNT)
+}
+
+/// Returns the key through which reservations conflict with the inserts of the writer that has this
+/// `auto_increment_offset`. Its value is an eight-byte zero, because earlier releases read it as a used value.
+pub(crate) fn guard_key(table: u32, offset: u64) -> Key {
+    numbered_key(table, KEY_COUNT + offset)
 }
 
 /// Records that all AUTO_INCREMENT values of a table up to `number` have been used.
@@ -46,7 +63,7 @@ pub(crate) fn record_used(txn: &mut dyn StoreTxn, table: u32, number: u64) -> Re
 /// Deletes the records of a table's used AUTO_INCREMENT values.
 pub(crate) fn clear_recorded(txn: &mut dyn StoreTxn, table: u32) -> Result<(), StoreError> {
     for (key, _) in
-        txn.scan(&index_range(table, AUTO_INCREMENT_INDEX), false, KEY_COUNT as usize, ReadMode::Latest)?
+        txn.scan(&index_range(table, AUTO_INCREMENT_INDEX), false, RECORDS_MAX, ReadMode::Latest)?
     {
         txn.delete(key)?;
     }
@@ -84,9 +101,7 @@ pub(crate) fn largest_used(
 ) -> Result<u64, StoreError> {
     let unreadable = || StoreError::Unavailable { reason: "a stored row is corrupt".to_owned() };
     let mut largest_used = table.auto_increment.map_or(0, |next| next.saturating_sub(1));
-    for (_, recorded) in
-        txn.scan(&index_range(table.id, AUTO_INCREMENT_INDEX), false, KEY_COUNT as usize, mode)?
-    {
+    for (_, recorded) in txn.scan(&index_range(table.id, AUTO_INCREMENT_INDEX), false, RECORDS_MAX, mode)? {
         let recorded = <[u8; 8]>::try_from(&recorded[..]).map_err(|_| unreadable())?;
         largest_used = largest_used.max(u64::from_be_bytes(recorded));
     }

@@ -24,6 +24,8 @@ pub(crate) struct DuplicateKey {
     pub(crate) row_key: Key,
     /// The error for the client.
     pub(crate) error: SqlError,
+    /// Whether the violated index contains the AUTO_INCREMENT column.
+    pub(crate) includes_auto_increment: bool,
 }
 
 /// Writes the rows of one table. The mutex around the session's transaction is locked for each operation
@@ -81,7 +83,9 @@ impl RowWriter<'_> {
     }
 
     fn duplicate(&self, index: &IndexDef, row: &[Value], row_key: Key) -> DuplicateKey {
-        DuplicateKey { row_key, error: duplicate_entry(self.table, index, row) }
+        let includes_auto_increment =
+            index.columns.iter().any(|column| self.table.columns[*column].auto_increment);
+        DuplicateKey { row_key, error: duplicate_entry(self.table, index, row), includes_auto_increment }
     }
 
     fn lock(&self, key: &Key) -> SqlResult<Option<bytes::Bytes>> {

@@ -141,6 +141,13 @@ impl RowStore for MemoryStore {
         *next = next.saturating_add(count);
         Ok(first)
     }
+    fn reserve_consecutive_auto_increment(&self, table: u32, count: u64, used: u64) -> u64 {
+        let mut counters = self.0.counters.lock();
+        let next = counters.entry(table).or_default();
+        let first = used.saturating_add(1).max(*next);
+        *next = first.saturating_add(count);
+        first
+    }
     fn advance_auto_increment(&self, table: u32, value: u64) {
         if let Some(next) = self.0.counters.lock().get_mut(&table) {
             *next = (*next).max(value.saturating_add(1));

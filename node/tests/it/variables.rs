@@ -380,7 +380,7 @@ fn writes_are_forwarded(cluster: &PlaygroundFixture) {
 
 #[test]
 fn parameters_without_effect_are_reported() {
-    let more = "  parameters:\n    lower_case_table_names: 1\n    log_bin: changes\n    auto_increment_increment: 1\n    \
+    let more = "  parameters:\n    lower_case_table_names: 1\n    log_bin: changes\n    auto_increment_increment: 5\n    \
                 performance_schema: 0\n    max_connections: 50\n";
     let cluster = PlaygroundFixture::up(
         &TestManifest { mode: "MultiMaster", extra_spec: more, ..TestManifest::small() },
@@ -400,7 +400,7 @@ fn parameters_without_effect_are_reported() {
 
     let mut session = cluster.connect("it-0");
     assert_eq!(
-        result(&mut session, "SET auto_increment_increment = 1; SHOW WARNINGS").get(..12),
+        result(&mut session, "SET auto_increment_increment = 5; SHOW WARNINGS").get(..12),
         Some("Warning,1235")
     );
     let in_force =

@@ -52,11 +52,16 @@ pub(super) fn base_heights(writes: &[Write]) -> BaseHeights {
     writes.iter().take(KEYS_MAX).map(|write| (write.key.clone(), before(write))).collect()
 }
 
+/// Returns whether the key belongs to index 0 of its table, which records used AUTO_INCREMENT values.
+fn is_auto_increment_key(key: &[u8]) -> bool {
+    key.get(4..6) == Some(&[0, 0])
+}
+
 impl ConflictLog {
-    /// Logs a conflict. Catalog keys are omitted, because those conflicts are retried automatically and
-    /// involve no user-visible row.
+    /// Logs a conflict. Catalog keys and AUTO_INCREMENT records are omitted, because they are not
+    /// user-visible rows.
     pub(super) fn record(&self, mut bases: BaseHeights, single_statement: bool) {
-        bases.retain(|(key, _)| !is_catalog_key(key));
+        bases.retain(|(key, _)| !is_catalog_key(key) && !is_auto_increment_key(key));
         if bases.is_empty() {
             return;
         }

@@ -55,6 +55,15 @@ impl AutoIncrementCounters {
         Ok(first)
     }
 
+    /// Reserves `count` values with a step of 1, all above `used`, and returns the first.
+    pub(super) fn reserve_consecutive(&self, table: u32, count: u64, used: u64) -> u64 {
+        let table = self.counter_for_table(table);
+        let mut sequence = table.lock();
+        let first = sequence.last.max(used).saturating_add(1);
+        (sequence.last, sequence.loaded) = (first.saturating_add(count.saturating_sub(1)), true);
+        first
+    }
+
     /// Returns the largest value allocated or observed, or `None` if the counter is not loaded.
     pub(super) fn last(&self, table: u32) -> Option<u64> {
         let known = self.tables.lock().get(&table).cloned()?;
@@ -144,6 +153,16 @@ mod tests {
             sequences.reset_if_renumbered(7, renumbered);
             assert_eq!(sequences.reserve(7, 1, &mut || Ok(2)), Ok(next));
         }
+    }
+
+    #[test]
+    fn consecutive_and_interleaved_values_share_one_counter() {
+        let sequences = AutoIncrementCounters::new(16, 2);
+        assert_eq!(sequences.reserve(1, 2, &mut || Ok(0)), Ok(2));
+        assert_eq!(sequences.reserve_consecutive(1, 20, 5), 19);
+        assert_eq!(sequences.reserve(1, 1, &mut || Ok(0)), Ok(50));
+        assert_eq!(sequences.reserve_consecutive(1, 1, 100), 101);
+        assert_eq!(sequences.reserve_consecutive(1, 3, u64::MAX), u64::MAX);
     }
 
     #[test]

@@ -78,6 +78,10 @@ impl RowStore for EngineStore {
         self.engine.sequences.reserve(table, count, last_used)
     }
 
+    fn reserve_consecutive_auto_increment(&self, table: u32, count: u64, used: u64) -> u64 {
+        self.engine.sequences.reserve_consecutive(table, count, used)
+    }
+
     fn advance_auto_increment(&self, table: u32, value: u64) {
         self.engine.sequences.advance_to(table, value);
     }

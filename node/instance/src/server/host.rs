@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use node_core::ids::{Incarnation, VersionVector, WriterSlot};
-use node_core::wire::InstanceInfo;
+use node_core::wire::{InstanceInfo, InstanceRole};
 use node_mysql::ConnectionRegistry;
 use node_sql::context::{ProcessInfo, ReplicaHostStatus, SessionHost};
 use node_sql::error::{SqlError, SqlResult};
@@ -52,6 +52,15 @@ impl SessionHost for ServerHost {
     fn all_support_format(&self, form: u8) -> bool {
         let instances = self.volume.status().borrow().instances.clone();
         !instances.is_empty() && instances.iter().all(|info| info.reads.max(format_versions::INITIAL) >= form)
+    }
+    fn any_writer_lacks_format(&self, format_version: u8) -> bool {
+        // An instance sends its format version before it reports its role.
+        self.volume
+            .status()
+            .borrow()
+            .instances
+            .iter()
+            .any(|info| info.role == InstanceRole::Writer && info.reads < format_version)
     }
     fn processes(&self) -> Vec<ProcessInfo> {
         let all = self.registry.get().map(|registry| registry.processes()).unwrap_or_default();

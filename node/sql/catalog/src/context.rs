@@ -81,6 +81,11 @@ pub trait SessionHost: Send + Sync + 'static {
     /// Returns whether every instance in the cluster can read this catalog format version
     /// ([`crate::storage::format_versions`]).
     fn all_support_format(&self, format_version: u8) -> bool;
+    /// Returns whether a writer cannot read this format version. Unlike
+    /// [`Self::all_support_format`], the result does not change while an instance is still connecting.
+    fn any_writer_lacks_format(&self, format_version: u8) -> bool {
+        !self.all_support_format(format_version)
+    }
     /// Returns all client connections.
     fn processes(&self) -> Vec<ProcessInfo>;
     /// Returns the status of every instance in the cluster.

@@ -19,7 +19,7 @@ use super::{
     row_in_time_zone,
 };
 use crate::connection::BindValues;
-use crate::rows::{DuplicateKey, RowWriter};
+use crate::rows::{DuplicateKey, RowWriter, with_txn};
 use crate::spill::row_buffer::RowBuffer;
 
 impl DmlExecutor<'_> {
@@ -267,7 +267,7 @@ impl DmlExecutor<'_> {
             let at_least = state.explicit;
             let mut last_used =
                 || writer.largest_auto_increment(ordinal).map(|largest| largest.max(at_least));
-            (state.next, state.step) = self.reserve_auto_increment(table.id, count, &mut last_used)?;
+            (state.next, state.step) = self.reserve_auto_increment(table, count, &mut last_used)?;
             state.reserved = count;
         }
         // As in MySQL, once the counter reaches the maximum of the column's type, that value is generated
@@ -283,6 +283,7 @@ impl DmlExecutor<'_> {
         state.next = state.next.saturating_add(state.step);
         state.reserved -= 1;
         state.generated = Some(generated);
+        state.is_exhausted = i128::from(generated) >= last;
         self.convert_value(integer_value(generated.into()), column, row, true)
             .map_err(|_| auto_increment_exhausted())
     }
@@ -290,14 +291,20 @@ impl DmlExecutor<'_> {
     /// Reserves `count` AUTO_INCREMENT values. Returns the first one and the step to the next.
     fn reserve_auto_increment(
         &self,
-        table: u32,
+        table: &TableDef,
         count: u64,
         last_used: &mut dyn FnMut() -> Result<u64, StoreError>,
     ) -> SqlResult<(u64, u64)> {
         let session = &self.engine.context.session;
-        // In multi-master mode, the row store sets the AUTO_INCREMENT step, and the session's
-        // `auto_increment_increment` is ignored.
+        // In multi-master mode, the step is either 1 or the row store's step.
         let (store_step, _) = self.store.auto_increment_step();
+        if store_step > 1 {
+            if self.should_reserve_consecutive_ids(count) {
+                return Ok((self.reserve_consecutive_ids(table, count, last_used)?, 1));
+            }
+            self.guard_interleaved_ids(table)?;
+        }
+        let table = table.id;
         let (step, offset) = if store_step == 1 { session.lock().variables.auto_increment() } else { (1, 1) };
         // Reserve `count * step` consecutive numbers, which always contain `count` values that fit the
         // session's AUTO_INCREMENT step and offset.
@@ -351,6 +358,16 @@ impl DmlExecutor<'_> {
                 }
                 return Ok(());
             };
+            // The generated value was free, so another writer has committed it since. The statement must not
+            // update, replace or skip that unrelated row.
+            if duplicate.includes_auto_increment
+                && state.generated.is_some()
+                && !state.is_exhausted
+                && with_txn(&self.engine.slot, |txn| Ok(txn.has_other_writers()))?
+            {
+                let detail = "another transaction has committed a generated AUTO_INCREMENT value".to_owned();
+                return Err(StoreError::Conflict { detail }.into());
+            }
             state.duplicates += 1;
             if insert.kind != InsertKind::Replace {
                 state.reuse_generated_value();
@@ -476,6 +493,8 @@ pub(super) struct InsertState {
     /// The AUTO_INCREMENT value generated for the current row.
     generated: Option<u64>,
     first_generated: Option<u64>,
+    /// Whether the generated value is the maximum of the column's type, which is generated repeatedly.
+    is_exhausted: bool,
     /// The AUTO_INCREMENT column of the last row written, or 0. It is reported to the client if no value was
     /// generated.
     last_value: u64,

@@ -256,7 +256,7 @@ pub trait RowStore: Send + Sync + 'static {
     fn wait_for_other_writers(&self, _killed: &AtomicBool) -> Result<(), StoreError> {
         Ok(())
     }
-    /// Reserves `count` consecutive AUTO_INCREMENT values for a table and returns the first. Values are
+    /// Reserves `count` AUTO_INCREMENT values for a table and returns the first. Values are
     /// `auto_increment_step().0` apart. `last_used` returns the largest value in use; it is called once after
     /// startup in single-master mode, and every time in multi-master mode.
     ///
@@ -269,6 +269,9 @@ pub trait RowStore: Send + Sync + 'static {
         count: u64,
         last_used: &mut dyn FnMut() -> Result<u64, StoreError>,
     ) -> Result<u64, StoreError>;
+    /// Takes `count` values with a step of 1 from this instance's counter, all above `used`, and returns the
+    /// first. In multi-master mode, the caller must keep the other writers from generating these values.
+    fn reserve_consecutive_auto_increment(&self, table: u32, count: u64, used: u64) -> u64;
     /// Ensures that future AUTO_INCREMENT values are above an explicitly inserted `value`.
     fn advance_auto_increment(&self, table: u32, value: u64);
     /// Discards a table's AUTO_INCREMENT counter if [`auto_increment_resets`] has changed.

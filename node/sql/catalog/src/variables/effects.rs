@@ -94,7 +94,10 @@ impl GlobalVariables {
             }
             AssignmentEffect::Applied => match (name, self.multi_master) {
                 ("sql_mode", _) => unsupported_modes(SqlMode::from_stored(&value.text())),
-                ("auto_increment_increment" | "auto_increment_offset", true) => {
+                ("auto_increment_increment", true) if value.text() != "1" => {
+                    Some(reverted("in multi-master mode the step must be 1 or 16"))
+                }
+                ("auto_increment_offset", true) => {
                     Some(reverted("in multi-master mode each instance has its own series of ids"))
                 }
                 ("transaction_isolation", true) if value.text() == "SERIALIZABLE" => Some(

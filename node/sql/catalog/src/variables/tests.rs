@@ -192,8 +192,9 @@ fn multi_master_refuses_auto_increment_and_serializable_changes() {
     assert_eq!(globals.ineffective_parameters().len(), 2);
     let mut session = SessionVariables::new(&globals);
     let mut set = |scope, to| session.set(scope, "auto_increment_increment", to).expect("accepted").is_some();
-    assert!(set(VariableScope::Session, AssignedValue::Value(Value::Int(1))));
     assert!(!set(VariableScope::Session, AssignedValue::Value(Value::Int(16))));
+    assert!(!set(VariableScope::Session, AssignedValue::Value(Value::Int(1))));
+    assert!(set(VariableScope::Session, AssignedValue::Value(Value::Int(5))));
     assert!(!set(VariableScope::Global, AssignedValue::Default));
     for session in [SessionVariables::new(&globals), session] {
         assert_eq!(
