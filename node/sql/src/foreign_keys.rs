@@ -154,7 +154,14 @@ impl DmlExecutor<'_> {
             let parents = column_ordinals(table, &key.parent_columns);
             let before: Vec<Value> = parents.iter().map(|column| old[*column].clone()).collect();
             let after: Option<Vec<Value>> = new.map(|new| parents.iter().map(|c| new[*c].clone()).collect());
-            if before.iter().any(Value::is_null) || after.as_ref() == Some(&before) {
+            if after.as_ref() == Some(&before) {
+                with_txn(&self.engine.slot, |txn| {
+                    txn.note_parent_update();
+                    Ok(())
+                })?;
+                continue;
+            }
+            if before.iter().any(Value::is_null) {
                 continue;
             }
             with_txn(&self.engine.slot, |txn| txn.seal(row_key))?;

@@ -3,7 +3,8 @@
 //! A child row needs its parent to exist, but does not depend on the parent's other columns. The storage
 //! nodes know only read checks of exact versions. When another instance updates a parent row without deleting
 //! or sealing it, the child's transaction therefore moves its read check to the new version. If the storage
-//! nodes reject the commit because of such an update, the transaction is proposed again.
+//! nodes reject the commit because of such an update, the transaction is proposed again. The same holds for an
+//! update that the read checks of undecided children have blocked.
 
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
@@ -18,13 +19,18 @@ use node_sql::row_store::{ReadMode, StoreError, StoreTxn};
 use super::overlay::WriteSet;
 use super::txn::EngineTxn;
 
-/// The rows that a transaction has locked only as parents.
+/// How often a rejected update of a parent row is proposed again if no parent lock explains the rejection.
+const UPDATE_RETRIES_MAX: u32 = 16;
+
+/// The rows that a transaction has locked only as parents, and the state of its commit retries.
 #[derive(Debug, Default)]
 pub(super) struct ParentLocks {
     /// A key leaves this set when the transaction locks the row for any other purpose.
     pub(super) keys: HashSet<Key>,
     /// How often a read check has moved to a newer version.
     updates: u64,
+    /// The remaining retries of a transaction that updates a parent row. It is 0 for other transactions.
+    update_retries: u32,
     /// When the storage nodes first rejected the transaction.
     first_rejection: Option<Instant>,
 }
@@ -68,6 +74,13 @@ impl EngineTxn {
         Ok(true)
     }
 
+    /// Implements [`StoreTxn::note_parent_update`].
+    pub(super) fn allow_update_retries(&mut self) {
+        if self.has_other_writers() {
+            self.parents.update_retries = UPDATE_RETRIES_MAX;
+        }
+    }
+
     /// Moves the read check of a parent row to the version that an update has written. Does nothing if the
     /// transaction depends on the row's columns.
     pub(super) fn follow_parent_update(&mut self, key: &Key, version: KeyVersion) {
@@ -80,19 +93,20 @@ impl EngineTxn {
         }
     }
 
-    /// Copies the state for another proposal, if an update of a parent row could cause a rejection. A large
+    /// Copies the state for another proposal, if the transaction references or updates a parent row. A large
     /// transaction is not copied, because the copy would exceed the memory that was reserved for it.
     pub(super) fn save_for_retry(&self) -> Option<CommitRetryState> {
-        (!self.parents.keys.is_empty() && self.write_set.bytes() < BULK_BYTES_MIN).then(|| CommitRetryState {
+        let has_parents = !self.parents.keys.is_empty() || self.parents.update_retries > 0;
+        (has_parents && self.write_set.bytes() < BULK_BYTES_MIN).then(|| CommitRetryState {
             write_set: self.write_set.clone(),
             locked: self.locked.clone(),
             parent_updates: self.parents.updates,
         })
     }
 
-    /// Restores a rejected transaction, and returns whether to propose it again. That is the case if a parent
-    /// row was updated, until the lock wait timeout expires. Fails if another change has doomed the
-    /// transaction.
+    /// Restores a rejected transaction, and returns whether to propose it again. That is the case if this
+    /// or another transaction has updated a parent row, until the lock wait timeout expires. Fails if a commit
+    /// has doomed the transaction.
     pub(super) fn prepare_retry(&mut self, saved: CommitRetryState) -> Result<bool, StoreError> {
         (self.write_set, self.locked) = (saved.write_set, saved.locked);
         let rejected = *self.parents.first_rejection.get_or_insert_with(Instant::now);
@@ -104,6 +118,11 @@ impl EngineTxn {
         if self.parents.updates == saved.parent_updates && self.volume.barrier(&self.options.killed).is_ok() {
             self.ensure_active()?;
         }
-        Ok(self.parents.updates > saved.parent_updates)
+        if self.parents.updates > saved.parent_updates {
+            return Ok(true);
+        }
+        let retries = self.parents.update_retries;
+        self.parents.update_retries = retries.saturating_sub(1);
+        Ok(retries > 0)
     }
 }

@@ -684,6 +684,10 @@ impl StoreTxn for EngineTxn {
         self.lock_parent_row(key)
     }
 
+    fn note_parent_update(&mut self) {
+        self.allow_update_retries();
+    }
+
     fn seal(&mut self, key: &Key) -> Result<(), StoreError> {
         self.ensure_active()?;
         self.seal_key(key)

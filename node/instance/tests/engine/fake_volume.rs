@@ -62,6 +62,8 @@ pub(crate) struct FakeVolumeClient {
     pub(crate) waiting_reads: AtomicUsize,
     /// Makes the next commit return an unknown outcome.
     pub(crate) next_outcome_unknown: AtomicBool,
+    /// The number of upcoming proposals to reject as if undecided transactions blocked them.
+    pub(crate) blocked_proposals: AtomicUsize,
     late: Mutex<Option<Proposal>>,
 }
 
@@ -165,6 +167,10 @@ impl Volume for FakeVolumeClient {
             return Err(CommitError::Fenced);
         }
         self.proposals.lock().push(proposal.clone());
+        if self.blocked_proposals.load(Ordering::SeqCst) > 0 {
+            self.blocked_proposals.fetch_sub(1, Ordering::SeqCst);
+            return Err(CommitError::Conflict("blocked by a concurrent transaction".to_owned()));
+        }
         let state = self.shared.state.lock();
         assert!(state.vector().covers(&proposal.deps));
         assert!(proposal.writes.is_sorted_by(|a, b| a.key < b.key) && !proposal.writes.is_empty());
@@ -239,6 +245,7 @@ impl FakeVolume {
             gate: (Mutex::new(false), Condvar::new()),
             waiting_reads: AtomicUsize::new(0),
             next_outcome_unknown: AtomicBool::new(false),
+            blocked_proposals: AtomicUsize::new(0),
             late: Mutex::new(None),
         });
         let engine = Arc::new(Engine::new(config));

@@ -1,5 +1,7 @@
 //! Locks on the parent rows of foreign keys, with two writer instances.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use node_sql::row_store::{ReadMode, StoreTxn};
 
@@ -77,4 +79,23 @@ fn parent_that_is_also_read_with_a_lock_must_stay_unchanged() {
         assert!(is_conflict(child.commit()));
         assert_eq!(b.begin().lock_parent(&key(9)), Ok(false));
     }
+}
+
+#[test]
+fn blocked_update_of_a_parent_is_retried_but_never_overwrites_another_update() {
+    let (a, b) = pair();
+    let update = |blocked_proposals: usize| {
+        let mut txn = b.begin();
+        txn.put(key(PARENT), Bytes::from_static(b"mine")).expect("the lock is free");
+        txn.note_parent_update();
+        b.link.blocked_proposals.store(blocked_proposals, Ordering::SeqCst);
+        txn
+    };
+    update(3).commit().expect("the fourth proposal commits");
+    assert!(is_conflict(update(1_000).commit()), "the retries are limited");
+    let overtaken = update(0);
+    a.link.deliver();
+    a.put(&key(PARENT), "theirs");
+    assert!(is_conflict(overtaken.commit()));
+    assert_eq!(b.begin().get(&key(PARENT), ReadMode::Latest), Ok(value("theirs")));
 }

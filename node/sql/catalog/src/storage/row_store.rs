@@ -377,6 +377,9 @@ pub trait StoreTxn: Send {
     fn lock_parent(&mut self, key: &Key) -> Result<bool, StoreError> {
         Ok(self.get(key, ReadMode::Share)?.is_some())
     }
+    /// Declares that the transaction updates a foreign key's parent row and keeps its referenced key. The
+    /// commit is then retried if inserts of child rows on other instances block it.
+    fn note_parent_update(&mut self) {}
     /// Protects the deletion or key change of a foreign key's parent row against concurrent child rows. Call
     /// it before searching for referencing rows. The commit then fails if a transaction on another instance,
     /// not yet visible here, has committed with a [`StoreTxn::lock_parent`] on the parent row. With a
