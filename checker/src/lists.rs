@@ -13,7 +13,8 @@
 //!
 //! Between instances, parallel snapshot isolation applies: each instance applies unrelated writes in its own
 //! order, so snapshots on *different* instances may disagree about that order. Single-master mode has one
-//! total order.
+//! total order. SERIALIZABLE transactions have no snapshot, and must fit into one order of all commits in
+//! both modes.
 
 mod dependencies;
 mod describe;
@@ -66,6 +67,9 @@ pub enum Isolation {
     /// One snapshot per transaction, taken by the first statement. Rows that are written or locked must not
     /// have changed since the snapshot. This is REPEATABLE READ with `innodb_snapshot_isolation = ON`.
     Snapshot,
+    /// No snapshot: every read is a locking read, and a transaction that only reads also has a place in the
+    /// order of commits.
+    Serializable,
 }
 
 /// A transaction as its client saw it.
@@ -326,16 +330,18 @@ impl Transaction {
     }
 
     fn plain_reads(&self) -> impl Iterator<Item = &Operation> {
-        self.operations
-            .iter()
-            .filter(|operation| matches!(operation.action, ListAction::Read { locking: false, .. }))
+        self.operations.iter().filter(|operation| !self.takes_lock(operation))
+    }
+
+    /// Returns whether the operation is an append or a locking read.
+    fn takes_lock(&self, operation: &Operation) -> bool {
+        self.isolation == Isolation::Serializable
+            || !matches!(operation.action, ListAction::Read { locking: false, .. })
     }
 
     /// Returns the transaction's last operation that locks a list: an append or a locking read. The list must
     /// not change between that operation and the commit.
     fn last_locking_operation(&self) -> Option<&Operation> {
-        self.operations.iter().rev().find(|operation| {
-            matches!(operation.action, ListAction::Append { .. } | ListAction::Read { locking: true, .. })
-        })
+        self.operations.iter().rev().find(|operation| self.takes_lock(operation))
     }
 }

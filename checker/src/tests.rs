@@ -453,6 +453,29 @@ fn long_fork_is_allowed_between_instances_only() {
 }
 
 #[test]
+fn serializable_transactions_allow_neither_long_fork_nor_write_skew() {
+    let serializable = |place, began| transaction_on(place, began).isolation(Isolation::Serializable);
+    let ends: &[(u32, &[u32])] = &[(1, &[11]), (2, &[21])];
+    let long_fork = |outcome| {
+        vec![
+            transaction_on(0, 10).append(1, 11).until(LONG),
+            transaction_on(1, 10).append(2, 21).until(LONG),
+            serializable(0, 20).read(1, &[11]).read(2, &[]).until(LONG),
+            serializable(1, 20).read(1, &[]).read(2, &[21]).until(LONG).outcome(outcome),
+        ]
+    };
+    assert_anomaly(AnomalyKind::StaleLockingRead, || long_fork(ClientOutcome::Committed), ends);
+    assert_no_anomaly(|| long_fork(ClientOutcome::Refused), ends);
+    let write_skew = || {
+        vec![
+            serializable(0, 10).read(2, &[]).append(1, 11).until(LONG),
+            serializable(1, 10).read(1, &[]).append(2, 21).until(LONG),
+        ]
+    };
+    assert_anomaly(AnomalyKind::StaleLockingRead, write_skew, ends);
+}
+
+#[test]
 fn causal_order_holds_on_every_instance() {
     let builders = || {
         vec![

@@ -127,8 +127,12 @@ impl<'a> OrderGraph<'a> {
         let last_lock = transaction.last_locking_operation()?;
         // In single-master mode, every transaction holds its locks until it commits. In multi-master mode,
         // locks are checked against other instances only if the transaction writes, so a read-only
-        // transaction needs no commit node.
-        if !self.index.committed[number] || !(transaction.has_writes() || self.index.history.total_order) {
+        // transaction needs no commit node. At SERIALIZABLE it has one, but only in the cluster-wide order,
+        // because no instance applies its commit.
+        let is_validated = transaction.isolation == Isolation::Serializable && self.site.is_none();
+        if !self.index.committed[number]
+            || !(transaction.has_writes() || self.index.history.total_order || is_validated)
+        {
             return None;
         }
         let node = self.add_node(GraphNode::Commit(number));
@@ -160,7 +164,7 @@ impl<'a> OrderGraph<'a> {
         let atomic = transaction.isolation == Isolation::Snapshot;
         let mut taken: Vec<Micros> = transaction.plain_reads().map(|operation| operation.began).collect();
         match transaction.isolation {
-            Isolation::ReadCommitted => taken.dedup(),
+            Isolation::ReadCommitted | Isolation::Serializable => taken.dedup(),
             Isolation::RepeatableRead => taken.truncate(1),
             Isolation::Snapshot => taken = vec![transaction.began],
         }
@@ -199,16 +203,16 @@ impl<'a> OrderGraph<'a> {
     fn add_read_edges(&mut self, number: usize, transaction: &Transaction, snapshots: &[(Micros, u32)]) {
         let (index, commit) = (self.index, self.commits[number]);
         for (operation, length) in transaction.operations.iter().zip(&index.lengths[number]) {
-            let (ListAction::Read { list, elements, locking }, Some(length)) = (&operation.action, *length)
-            else {
+            let (ListAction::Read { list, elements, .. }, Some(length)) = (&operation.action, *length) else {
                 continue;
             };
+            let locking = transaction.takes_lock(operation);
             let last = length.checked_sub(1).and_then(|at| self.commit_at(*list, at));
             let next = self.commit_at(*list, length).filter(|next| Some(*next) != commit);
             self.add_edge(last, commit, Dependency::WriteRead(*list));
             // If the result contains the transaction's own append, that append had already locked the list,
             // and the locking read adds no dependency.
-            let locked = *locking && elements.len() == length;
+            let locked = locking && elements.len() == length;
             if locked && self.site.is_none() {
                 self.add_edge(commit, next, Dependency::ReadWrite(*list));
             }

@@ -46,6 +46,7 @@ fn transaction(history: &History, number: usize, transaction: &Transaction) -> S
     let isolation = match isolation {
         Isolation::ReadCommitted => ", READ COMMITTED",
         Isolation::RepeatableRead => "",
+        Isolation::Serializable => ", SERIALIZABLE",
         Isolation::Snapshot => ", snapshot isolation",
     };
     let stale = if *fresh { "" } else { ", may be stale" };

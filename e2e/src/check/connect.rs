@@ -52,6 +52,8 @@ pub(crate) struct ClientConnection<'a> {
     pub(crate) instance: usize,
     /// The session's current value of `innodb_snapshot_isolation`.
     snapshot_isolation: bool,
+    /// Whether the session's isolation level is SERIALIZABLE.
+    serializable: bool,
     /// The connection has failed and must be replaced.
     broken: bool,
 }
@@ -89,6 +91,16 @@ impl ClientConnection<'_> {
             let value = if atomic { "ON" } else { "OFF" };
             self.run(&format!("SET SESSION innodb_snapshot_isolation = {value}"))?;
             self.snapshot_isolation = atomic;
+        }
+        Ok(())
+    }
+
+    /// Switches the following transactions between SERIALIZABLE and REPEATABLE READ.
+    pub(crate) fn set_serializable(&mut self, serializable: bool) -> Result<(), StatementError> {
+        if self.serializable != serializable {
+            let level = if serializable { "SERIALIZABLE" } else { "REPEATABLE READ" };
+            self.run(&format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}"))?;
+            self.serializable = serializable;
         }
         Ok(())
     }
@@ -150,8 +162,15 @@ impl<'a> Connector<'a> {
     fn connect(&self) -> Option<ClientConnection<'a>> {
         let conn = open(self.cluster_endpoints, &self.endpoints[self.next % self.endpoints.len()]).ok()?;
         let (number, context) = (self.context.next_connection(), self.context);
-        let mut link =
-            ClientConnection { conn, context, number, instance: 0, snapshot_isolation: false, broken: false };
+        let mut link = ClientConnection {
+            conn,
+            context,
+            number,
+            instance: 0,
+            snapshot_isolation: false,
+            serializable: false,
+            broken: false,
+        };
         let name: String = link.query("SELECT @@aurora_server_id").ok()?.pop()?;
         link.instance =
             self.cluster_endpoints.instances.iter().position(|(instance, _)| *instance == name)?;

@@ -143,7 +143,8 @@ fn client(
         false => Connector::new(&endpoints.writers, endpoints, context, first).with_setting(LOCAL_READS),
     };
     let names: Vec<String> = endpoints.instances.iter().map(|(name, _)| name.clone()).collect();
-    let style = |only_reads| lists::ReadOptions { only_reads, fresh: !only_reads };
+    let serializable = !cluster.topology().single_master;
+    let style = |only_reads| lists::ReadOptions { only_reads, fresh: !only_reads, serializable };
     match workload {
         ClientWorkload::Lists => {
             ClientHistory::Lists(lists::run(number, writes(), context, pace, all, style(false)))

@@ -18,6 +18,7 @@
 //! - A transaction that both writes and checks a key *seals* it, for example when it deletes a row that
 //!   others may reference. It is rejected if a transaction that it has not seen has checked any version of
 //!   the key, and no ballot accepts both.
+//! - A read range acts as a read check on every key in it ([`crate::read_ranges`]).
 //! - A fast vote never accepts a transaction that has not seen everything the row store may have purged
 //!   ([`crate::purge`]).
 //! - A fence is a promise for every transaction of the writer slot's older epochs, known or not. An accepted
@@ -37,6 +38,7 @@ pub(crate) mod golden;
 mod state;
 #[cfg(test)]
 mod tests;
+mod unseen_commits;
 
 pub use state::{AcceptorCheckpoint, LogRecord};
 
@@ -57,6 +59,7 @@ use crate::membership::{DiskGeneration, DiskGenerations};
 use crate::ordering::ApplyOrder;
 use crate::purge::is_floor;
 use crate::quorum::{ClusterMode, Quorum};
+use crate::read_ranges::is_bound;
 use crate::storable;
 use crate::txn::{SharedTxn, Txn, Write};
 use crate::wire::{EpochClosure, FeedItem, Promise, Reply, Request, SettledOutcome, Vote, WriterSlotInfo};
@@ -82,6 +85,11 @@ pub trait RowLookup {
     /// that seals keys.
     fn applied_since(&mut self, _known: &VersionVector) -> Option<Vec<SharedTxn>> {
         None
+    }
+    /// Like [`RowLookup::applied_since`], but may read about `bytes_max` of transaction records from disk, and
+    /// may return large transactions without their writes.
+    fn records_since(&mut self, known: &VersionVector, _bytes_max: u64) -> Option<Vec<SharedTxn>> {
+        self.applied_since(known)
     }
     /// Returns the purge horizon. Tombstones visible at this vector may have been removed, so
     /// [`RowLookup::latest_version`] may not find them.
@@ -430,7 +438,10 @@ impl Acceptor {
         if !self.is_multi_master() {
             return Vote::Accept;
         }
-        if self.has_stale_base(txn, false, rows) || self.violates_seal(txn, rows) {
+        if self.has_stale_base(txn, false, rows)
+            || self.violates_seal(txn, rows)
+            || self.has_stale_range(txn, rows)
+        {
             return Vote::Stale;
         }
         // Read the purge horizon after the key lookups, because it may have advanced during them.
@@ -487,25 +498,11 @@ impl Acceptor {
                 || recent.iter().any(overtaken_by);
         }
         let writes = txn.writes.iter().map(|write| &write.key);
-        let checks = txn.checks.iter().map(|check| &check.key).filter(|_| !writes_only);
+        let checks = txn.checks.iter().map(|check| &check.key).filter(|key| !writes_only && !is_bound(key));
         writes.chain(checks).any(|key| {
             let newer = self.newer_versions.get(key).copied();
             newer.into_iter().chain(rows.latest_version(key, &txn.deps)).any(|version| by(key, version))
         })
-    }
-
-    /// Returns whether a committed transaction that `txn` has not seen has checked a key that `txn` seals.
-    /// Also returns true if that cannot be determined; the transaction must then be retried with newer
-    /// `deps`.
-    fn violates_seal(&self, txn: &Txn, rows: &mut dyn RowLookup) -> bool {
-        if !claims::seals_any_key(txn) || injected_bugs::is_injected(InjectedBug::SealIgnored) {
-            return false;
-        }
-        let orphan = |child: &SharedTxn| claims::breaks_seal(child, txn);
-        self.ordering.ahead().any(|(_, outcome, body)| {
-            outcome == TxnOutcome::Commit && body.is_some_and(|child| orphan(&child))
-        }) || self.unapplied.iter().any(orphan)
-            || rows.applied_since(&txn.deps).is_none_or(|recent| recent.iter().any(orphan))
     }
 
     /// Returns whether at least `limit` committed large transactions are waiting behind a missing

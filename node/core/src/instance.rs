@@ -416,7 +416,8 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
                 self.awaiting_readers.retain_readers(|incarnation| election.instance(incarnation).is_some());
             }
             Reply::Index { id, committed, pending, current, lease } => {
-                let named = read_index::reported_vector(committed, &pending, self.coordinator.stream());
+                let own = self.coordinator.stream().filter(|_| !self.commits.has_abandoned);
+                let named = read_index::reported_vector(committed, &pending, own);
                 if !current {
                     self.lose_writer_slot("the storage nodes have accepted a newer writer", out);
                 }

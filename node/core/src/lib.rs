@@ -22,6 +22,7 @@
 //! | [`state_machine`] | the storage state machine: request handling and log writes |
 //! | [`locks`] | local row locks, lock waits and deadlock detection |
 //! | [`locked_keys`] | a transaction's locked keys, writes and read checks |
+//! | [`read_ranges`] | gap locks as part of a proposal |
 //! | [`links`] | storage node liveness and the choice of feed source |
 //! | [`block_reads`] | routing and retrying block reads |
 //! | [`read_index`] | linearizable reads |
@@ -56,6 +57,7 @@ pub mod purge;
 pub mod quorum;
 mod read_index;
 mod read_leases;
+pub mod read_ranges;
 pub mod readmission;
 pub mod state_machine;
 pub mod storable;

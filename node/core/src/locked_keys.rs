@@ -17,7 +17,7 @@ pub struct LockedKey {
     /// The newest committed version when the key was locked.
     pub base: Option<KeyVersion>,
     /// Whether the row existed, and was not deleted, when the key was locked.
-    live: bool,
+    pub live: bool,
     /// Whether the commit requires the key to be unchanged even if the transaction does not write it.
     pub check: bool,
     /// Whether writing this key conflicts with concurrent transactions that have a read check on it, as when

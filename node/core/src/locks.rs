@@ -17,7 +17,7 @@ use smallvec::SmallVec;
 
 use self::ranges::{GapLocks, InsertedKeys};
 use crate::ids::{Key, KeyMap};
-use crate::txn::KeyRange;
+use crate::txn::{KeyRange, Txn};
 
 mod ranges;
 
@@ -180,6 +180,25 @@ impl LockTable {
     /// Returns the number of ranges that the owner has gap-locked.
     pub fn gap_locks(&self, owner: LockOwner) -> usize {
         self.gap_locks.get(&owner).map_or(0, GapLocks::len)
+    }
+
+    /// Returns the owner's gap locks as sorted, disjoint ranges.
+    pub fn gap_ranges(&self, owner: LockOwner) -> impl Iterator<Item = KeySpan<'_>> {
+        self.gap_locks.get(&owner).into_iter().flat_map(GapLocks::iter)
+    }
+
+    /// Returns the owners that hold gap locks, in no particular order.
+    pub fn gap_owners(&self) -> impl Iterator<Item = LockOwner> {
+        self.gap_locks.keys().copied()
+    }
+
+    /// Returns whether `writer` may write a key that the owner has gap-locked. A large transaction is judged
+    /// by the key ranges that summarize its writes.
+    pub fn is_gap_written_by(&self, owner: LockOwner, writer: &Txn) -> bool {
+        self.gap_locks.get(&owner).is_some_and(|gaps| match &writer.bulk {
+            Some(bulk) => bulk.ranges.iter().any(|written| gaps.overlaps(&written.first, &written.last)),
+            None => writer.writes.iter().any(|write| gaps.contains(&write.key)),
+        })
     }
 
     fn wait_for_owners(&mut self, owner: LockOwner, others: Vec<LockOwner>) -> AcquireResult {

@@ -95,7 +95,8 @@ pub struct Txn {
     /// The writes, sorted by key, one per key. Empty for a large transaction whose payload is not loaded.
     pub writes: Vec<Write>,
     /// The keys that must be unchanged, sorted. A key that is also written is *sealed*: this transaction
-    /// cannot commit together with one that has checked the key and is not visible in `deps`.
+    /// cannot commit together with one that has checked the key and is not visible in `deps`. The list
+    /// ends with the bounds of the transaction's read ranges ([`crate::read_ranges`]).
     pub checks: Vec<ReadCheck>,
     /// For a large transaction, the reference to its payload, whether or not `writes` is loaded.
     pub bulk: Option<Arc<BulkPayloadRef>>,

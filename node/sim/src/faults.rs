@@ -60,4 +60,7 @@ pub enum SimBug {
     /// In the instance: while it has a read lease, a schema change does not wait for in-flight commits before
     /// it reads the table's rows.
     BarrierTrustsLease,
+    /// In the instance: while it has a read lease, a SERIALIZABLE transaction without writes commits without
+    /// waiting for in-flight commits.
+    ReaderTrustsLease,
 }

@@ -9,6 +9,9 @@
 //! | a snapshot is the same wherever it is read | [`Oracle::check_read`], [`Oracle::check_block`] |
 //! | a write has seen the version that it follows, purged or not | [`Oracle::check_base_versions`] |
 //! | no lock outlives its transaction | `SimEngine::check_locks` |
+//! | no transaction commits after an unseen write into its read ranges | [`Oracle::check_read_ranges`] |
+
+mod ranges;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -21,6 +24,7 @@ use node_core::ids::{
 };
 use node_core::purge::is_floor;
 use node_core::quorum::ClusterMode;
+use node_core::read_ranges::ReadRanges;
 use node_core::storable;
 use node_core::txn::{SharedTxn, Write};
 use node_core::wire::{FeedItem, Reply, Request, RowBlock, RowVersion, Vote};
@@ -54,6 +58,8 @@ pub struct SimReport {
     /// Number of checkpoints (consistent copies of a storage node's rows) taken for base backups.
     pub checkpoints: u64,
     pub indexes_built: u64,
+    /// Committed transactions that had read ranges.
+    pub ranges_validated: u64,
     /// Tombstones that storage nodes removed.
     pub purged: u64,
     pub messages: u64,
@@ -86,6 +92,8 @@ pub(crate) struct Oracle {
     records: BTreeMap<BulkPayloadId, Vec<u8>>,
     /// Transactions that a storage node rejected because they were based on an outdated version.
     stale: BTreeSet<TxnId>,
+    /// Transactions that were first proposed after a write into their read ranges had been decided.
+    proposed_after_phantom: BTreeSet<TxnId>,
     pub(crate) elements: u32,
     /// The latest acknowledged commit of each writer slot.
     pub(crate) acknowledged: VersionVector,
@@ -114,6 +122,7 @@ impl Oracle {
             nodes: vec![VersionVector::new(); nodes],
             records: BTreeMap::new(),
             stale: BTreeSet::new(),
+            proposed_after_phantom: BTreeSet::new(),
             elements: 0,
             acknowledged: VersionVector::new(),
             last_checkpoint: None,
@@ -145,9 +154,11 @@ impl Oracle {
                     txn.with_payload(Bytes::copy_from_slice(record))
                         .expect("the payload is the one that was sent")
                 });
-                self.bodies
-                    .entry(txn.id)
-                    .or_insert_with(|| with_payload.map_or_else(|| txn.clone(), Arc::new));
+                if !self.bodies.contains_key(&txn.id) {
+                    let body = with_payload.map_or_else(|| txn.clone(), Arc::new);
+                    self.proposed_after_phantom.extend(self.has_phantom(&body).then_some(txn.id));
+                    self.bodies.insert(txn.id, body);
+                }
             }
             Request::Decide { txn, outcome, .. } => self.record_decision(*txn, *outcome),
             Request::Prepare { .. } => self.counts.ballots += 1,
@@ -391,7 +402,9 @@ impl Oracle {
         let bodies = self.stale.iter().filter_map(|txn| self.bodies.get(txn));
         for body in bodies.filter(|body| storable::are_storable(&body.writes)) {
             let seals = |write: &Write| body.checks.iter().any(|check| check.key == write.key);
+            // A node also rejects a seal or a read range if it lacks the records of some unseen commits.
             let overtaken = body.writes.iter().any(seals)
+                || !ReadRanges::of(&body.checks).is_empty()
                 || body.writes.iter().any(|write| replaced(&write.key, write.base, body))
                 || body.checks.iter().any(|check| replaced(&check.key, check.base, body))
                 || !body.deps.covers(&self.purged);
@@ -442,6 +455,7 @@ impl std::ops::AddAssign for SimReport {
         self.ballots += other.ballots;
         self.checkpoints += other.checkpoints;
         self.indexes_built += other.indexes_built;
+        self.ranges_validated += other.ranges_validated;
         self.purged += other.purged;
         self.messages += other.messages;
         self.recovery_ms = self.recovery_ms.max(other.recovery_ms);

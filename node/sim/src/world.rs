@@ -50,6 +50,8 @@ pub struct SimConfig {
     pub invalid_keys: bool,
     /// Clients also write a table whose index is rebuilt meanwhile.
     pub schema_changes: bool,
+    /// In multi-master mode, clients also lock ranges and run SERIALIZABLE transactions.
+    pub range_reads: bool,
     /// Some processes run the previous release. A restart may upgrade or downgrade a process.
     pub mixed_versions: bool,
     /// How long clients work while faults are injected.
@@ -75,6 +77,7 @@ impl SimConfig {
             fragment_bytes: None,
             invalid_keys: false,
             schema_changes: false,
+            range_reads: false,
             mixed_versions: false,
             duration_ms: 0,
             checkpoints: false,
@@ -119,6 +122,7 @@ impl SimConfig {
             invalid_keys,
             mixed_versions,
             schema_changes,
+            range_reads: random.chance(40),
             ..SimConfig::fault_free(nodes, instances, mode)
         }
     }
@@ -201,6 +205,7 @@ impl Simulation {
         }
         workload.invalid_keys = setup.invalid_keys;
         workload.schema_changes = setup.schema_changes;
+        workload.range_reads = setup.range_reads;
         if let Some(checkpoint) = &base_backup {
             (workload.lists, workload.padding_rows) = checkpoint.shape;
         }

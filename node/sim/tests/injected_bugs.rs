@@ -63,7 +63,7 @@ fn find_failing_seed(bug: SimBug) -> Option<(u64, String)> {
 
 /// The bugs that random runs must detect. Heartbeats behind bulk data and the forgotten lease have their own
 /// scenarios.
-const INJECTED_BUGS: [SimBug; 15] = [
+const INJECTED_BUGS: [SimBug; 18] = [
     SimBug::Core(InjectedBug::RepliesBeforeWrite),
     SimBug::Core(InjectedBug::SegmentDroppedEarly),
     SimBug::Core(InjectedBug::VersionForgotten),
@@ -79,6 +79,9 @@ const INJECTED_BUGS: [SimBug; 15] = [
     SimBug::Core(InjectedBug::TombstonePurgedEarly),
     SimBug::PromiseLostWithDisk,
     SimBug::BarrierTrustsLease,
+    SimBug::Core(InjectedBug::RangeIgnoresCommits),
+    SimBug::Core(InjectedBug::RangeIgnoresIntents),
+    SimBug::ReaderTrustsLease,
 ];
 
 #[test]

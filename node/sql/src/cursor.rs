@@ -274,10 +274,13 @@ impl TableScan {
             self.read(&module, span, &mut **txn)?;
         }
         self.rows.truncate(self.remaining_rows);
-        if for_update && txn.has_other_writers() && !self.rows.is_empty() {
+        let rewrites_rows = for_update && txn.has_other_writers() && !self.rows.is_empty();
+        if rewrites_rows || self.mode != ReadMode::Snapshot && txn.validates_gap_locks() {
             // A table rebuild changes the row keys, so also require at commit that the table's definition is
             // unchanged.
             txn.add_read_check(&definition_key(&module.table))?;
+        }
+        if rewrites_rows {
             self.rows.iter().for_each(|(key, _)| txn.intend_write(key));
         }
         let fetched = RowIoCounts { fetched: self.rows.len() as u64, ..RowIoCounts::default() };
@@ -325,6 +328,16 @@ impl TableScan {
         if mode != ReadMode::Snapshot && index.is_some_and(|index| self.path.is_unique_lookup(index)) {
             // An existing unique key already blocks inserts, so no gap lock is needed.
             found = txn.scan(&range, false, batch_rows, ReadMode::Latest)?;
+            if let [(entry, row_key)] = &found[..]
+                && let Some(index) = index.filter(|_| !no_wait && mode != ReadMode::Optimistic)
+            {
+                if let Some(row) = fetch_indexed_row(module, index, txn, entry, row_key, mode)? {
+                    self.rows.push((row_key.clone(), row));
+                    return Ok(());
+                }
+                // The row lost its key before it was locked, so the gap lock is needed after all.
+                found.clear();
+            }
         }
         if found.is_empty() {
             let scanned = txn.scan(&range, self.path.descending, batch_rows, scan_mode);

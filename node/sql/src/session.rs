@@ -16,6 +16,7 @@ mod garbage_collector;
 mod handler_statement;
 mod histograms;
 mod instrumentation;
+mod isolation;
 mod locks;
 mod plan_cache;
 mod privileges;
@@ -648,23 +649,7 @@ impl Session {
             return Err(branch.state_error());
         }
         if self.slot.lock().txn.is_none() {
-            let isolation = self.isolation();
-            let txn_options = self.txn_options_at(isolation);
-            self.catalog_at_begin = self.store.catalog_version();
-            let txn = self.store.begin(txn_options);
-            let isolation = match isolation {
-                // SERIALIZABLE needs no read locks for a single statement, where snapshot isolation is
-                // equivalent. The same holds on a replica, which writes nothing and only sees states that the
-                // writer has been in.
-                IsolationLevel::Serializable
-                    if !self.keeps_transaction_open() || !self.store.is_writable() =>
-                {
-                    IsolationLevel::RepeatableRead
-                }
-                isolation => isolation,
-            };
-            let mut slot = self.slot.lock();
-            (slot.txn, slot.isolation) = (Some(txn), isolation);
+            self.begin_store_transaction();
         }
         let zone = self.context.session.lock().variables.zone();
         let read_only = self.is_read_only();
@@ -725,7 +710,7 @@ impl Session {
         let _changing = changing.map_err(|error| self.abort_statement(error))?;
         let txn = self.slot.lock().txn.take();
         let result = match txn {
-            Some(txn) if writes => txn.commit().map_err(SqlError::from),
+            Some(txn) if writes || txn.validates_reads() => txn.commit().map_err(SqlError::from),
             _ => Ok(()),
         };
         self.reset_transaction();

@@ -92,6 +92,11 @@ impl RowLookup for AcceptorRows {
         // On error, the caller falls back to looking up each key, which reports the error.
         self.store.read_when_open(|store| Ok(store.committed_since(known))).ok().flatten()
     }
+    fn records_since(&mut self, known: &VersionVector, bytes_max: u64) -> Option<Vec<SharedTxn>> {
+        let bytes_max = usize::try_from(bytes_max).unwrap_or(usize::MAX);
+        let records = self.store.read_when_open(|store| store.records_since(known, bytes_max));
+        self.record_error(records)
+    }
     fn purge_horizon(&mut self) -> VersionVector {
         let horizon = self.store.read_when_open(|store| Ok(Some(store.horizon())));
         self.record_error(horizon).unwrap_or_default()

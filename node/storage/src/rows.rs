@@ -278,6 +278,25 @@ impl RowStore {
     pub(crate) fn committed_since(&self, known: &VersionVector) -> Option<Vec<SharedTxn>> {
         self.memtable.committed_since(known)
     }
+    /// Returns the records of the transactions committed after `known`, whether or not they were flushed.
+    /// Returns `None` if some have been dropped, or if the search would read more than about `bytes_max`.
+    pub(crate) fn records_since(
+        &self,
+        known: &VersionVector,
+        bytes_max: usize,
+    ) -> Result<Option<Vec<SharedTxn>>, RowStoreError> {
+        let in_memory = self.committed_since(known);
+        if in_memory.is_some() || self.memtable.is_copying() {
+            return Ok(in_memory);
+        }
+        let applied = self.memtable.applied();
+        let backlog = self.read_backlog(known, bytes_max)?.filter(|(_, reached)| reached.covers(&applied));
+        let record = |item| match item {
+            FeedItem::Commit(txn) => Some(txn),
+            FeedItem::Advance { .. } => None,
+        };
+        Ok(backlog.map(|(items, _)| items.into_iter().filter_map(record).collect()))
+    }
     /// Reads a key range with every version that a snapshot at or after `request.from` may see. Once purging
     /// is active, rows that are deleted in all those snapshots are omitted.
     pub(crate) fn read_block(&self, request: &BlockRequest) -> Result<RowBlock, RowStoreError> {

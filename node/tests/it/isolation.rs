@@ -266,6 +266,4 @@ fn multiple_instances_match_the_isolation_page() {
     };
     let watchers = ['A', 'B', 'C'].map(connect).into();
     ScenarioTarget { connect: &connect, watchers, is_borealis: true }.assert_matches_page(page_sections().1);
-    let refused = connect('A').query_drop("SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE");
-    assert_eq!(error_code(&refused), Some(1235));
 }

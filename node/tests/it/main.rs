@@ -27,6 +27,7 @@ mod readmission;
 mod realism;
 mod released_data;
 mod schema_races;
+mod serializable;
 mod single_master;
 mod snapshots;
 mod storage;

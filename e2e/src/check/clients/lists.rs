@@ -90,6 +90,8 @@ pub(crate) struct ReadOptions {
     pub(crate) only_reads: bool,
     /// The client's reads must be linearizable.
     pub(crate) fresh: bool,
+    /// Some of the client's transactions are SERIALIZABLE.
+    pub(crate) serializable: bool,
 }
 
 /// Appends to lists and reads them until the run ends.
@@ -150,7 +152,8 @@ struct ListClient<'a> {
 
 impl ListClient<'_> {
     fn run_transaction(&mut self, link: &mut ClientConnection<'_>) -> Transaction {
-        let snapshot_isolation = !self.options.only_reads && self.random.percent(40);
+        let serializable = self.options.serializable && self.random.percent(30);
+        let snapshot_isolation = !serializable && !self.options.only_reads && self.random.percent(40);
         let autocommit = self.random.percent(35);
         let mut record = Transaction {
             client: self.client,
@@ -160,10 +163,16 @@ impl ListClient<'_> {
             ended: 0,
             outcome: ClientOutcome::Refused,
             fresh: self.options.fresh,
-            isolation: if snapshot_isolation { Isolation::Snapshot } else { Isolation::RepeatableRead },
+            isolation: match (serializable, snapshot_isolation) {
+                (true, _) => Isolation::Serializable,
+                (false, true) => Isolation::Snapshot,
+                (false, false) => Isolation::RepeatableRead,
+            },
             operations: Vec::new(),
         };
-        if link.set_snapshot_isolation(snapshot_isolation).is_ok() {
+        if link.set_snapshot_isolation(snapshot_isolation).is_ok()
+            && link.set_serializable(serializable).is_ok()
+        {
             record.began = self.context.now();
             record.outcome = match autocommit {
                 true => self.run_autocommit(link, &mut record.operations),

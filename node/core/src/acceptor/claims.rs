@@ -1,4 +1,4 @@
-//! Conflict detection between the writes and read checks of undecided transactions.
+//! Conflict detection between the writes, read checks and read ranges of undecided transactions.
 
 use std::cmp::Ordering;
 
@@ -7,6 +7,7 @@ use smallvec::SmallVec;
 use crate::ids::{Height, Key, KeyMap, KeyVersion, TxnId};
 use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::purge::is_floor;
+use crate::read_ranges::{ReadRanges, is_phantom_for};
 use crate::txn::{ReadCheck, SharedTxn, Txn, Write};
 
 /// A transaction's write or read check of one key.
@@ -49,6 +50,8 @@ pub(super) struct ClaimTable {
     large: Vec<SharedTxn>,
     /// Small transactions that seal (both write and read-check) at least one key.
     sealing: Vec<SharedTxn>,
+    /// Small transactions that have read ranges.
+    range_readers: Vec<SharedTxn>,
 }
 
 impl ClaimTable {
@@ -58,6 +61,9 @@ impl ClaimTable {
         }
         if seals_any_key(txn) {
             upsert_txn(&mut self.sealing, txn);
+        }
+        if !ReadRanges::of(&txn.checks).is_empty() {
+            upsert_txn(&mut self.range_readers, txn);
         }
         for (key, claim) in key_claims(txn) {
             let entry = self.keys.entry(key.clone()).or_default();
@@ -71,6 +77,7 @@ impl ClaimTable {
             return self.large.retain(|other| other.id != txn.id);
         }
         self.sealing.retain(|other| other.id != txn.id);
+        self.range_readers.retain(|other| other.id != txn.id);
         for (key, _) in key_claims(txn) {
             if let Some(entry) = self.keys.get_mut(key) {
                 entry.retain(|(other, _)| other.id != txn.id);
@@ -123,6 +130,26 @@ impl ClaimTable {
                 found.extend(children.map(|(other, _)| other.id));
             }
         }
+        if !is_injected(InjectedBug::RangeIgnoresIntents) {
+            found.extend(self.find_range_conflicts(txn, writes_only));
+        }
+        found
+    }
+    /// Returns the undecided transactions into whose read ranges `txn` writes and, unless `writes_only` is
+    /// set, those that write into the read ranges of `txn`.
+    fn find_range_conflicts(&self, txn: &Txn, writes_only: bool) -> Vec<TxnId> {
+        let readers =
+            self.range_readers.iter().chain(&self.large).filter(|reader| is_phantom_for(txn, reader));
+        let mut found: Vec<TxnId> = readers.map(|reader| reader.id).collect();
+        let ranges = ReadRanges::of(&txn.checks);
+        if !writes_only && !ranges.is_empty() {
+            let within = self.keys.iter().filter(|(key, _)| ranges.contains(key)).flat_map(|(_, held)| held);
+            let small = within.filter(|(_, claim)| claim.writes).map(|(writer, _)| writer);
+            let writers = small.chain(&self.large).filter(|writer| is_phantom_for(writer, txn));
+            found.extend(writers.map(|writer| writer.id));
+        }
+        found.sort_unstable(); // hash map order is not deterministic
+        found.dedup();
         found
     }
 }

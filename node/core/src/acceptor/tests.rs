@@ -84,6 +84,36 @@ fn first_claim_on_a_version_slot_wins_and_the_vote_is_final() {
 }
 
 #[test]
+fn read_range_conflicts_with_unseen_writes_in_it_also_after_a_restart() {
+    let (start, end) = (Bytes::from_static(b"m"), Bytes::from_static(b"p"));
+    let reader = |id, key| {
+        let checks = crate::read_ranges::encode([(&start, Some(&end))].into_iter());
+        Arc::new(Txn { checks, ..(*txn(id, &[(key, None)], &[])).clone() })
+    };
+    let (first, mut before) = (reader(id(0, 1), "m"), TestAcceptor::new());
+    assert_eq!(before.vote(&first), Vote::Accept);
+    let mut node = TestAcceptor::new();
+    before.log.into_iter().for_each(|record| node.acceptor.replay(record, &mut EmptyNode, &mut Vec::new()));
+
+    let (insert, locked) = (txn(id(1, 1), &[("n", None)], &[]), Vote::Locked { by: first.id });
+    assert_eq!(node.vote(&insert), locked, "a write into an accepted range");
+    assert_eq!(node.vote(&reader(id(2, 1), "a")), locked, "a range around an accepted write");
+    assert_eq!(node.vote(&txn(id(1, 2), &[("p", None)], &[])), Vote::Accept, "the end is excluded");
+    let second_round = |txn: &SharedTxn| Request::Accept {
+        txn: txn.id,
+        ballot: ballot(1),
+        value: TxnOutcome::Commit,
+        body: Some(txn.clone()),
+    };
+    assert!(matches!(node.request(second_round(&insert))[..], [Reply::Blocked(..)]));
+
+    node.request(Request::Decide { txn: first.id, outcome: TxnOutcome::Commit, body: None });
+    let late = reader(id(2, 2), "b");
+    assert_eq!(node.vote(&late), Vote::Stale);
+    assert!(matches!(node.request(second_round(&late))[..], [Reply::Accepted { .. }]), "rule K1");
+}
+
+#[test]
 fn a_lagging_node_learns_from_a_proposal_and_accepts_it() {
     let mut node = TestAcceptor::new();
     let first = txn(id(0, 1), &[("x", None)], &[]);

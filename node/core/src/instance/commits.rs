@@ -65,11 +65,21 @@ pub(super) struct PendingCommits<C> {
     pub(super) parked: Vec<(Millis, PendingCommit<C>)>,
     /// Number of rejected proposals that were scheduled for a retry.
     pub(super) reproposals: u64,
+    /// Whether a proposal whose client has timed out may still be undecided. Such a transaction has released
+    /// its locks, so a read index must include it like a transaction of another instance.
+    pub(super) has_abandoned: bool,
 }
 
 impl<C> PendingCommits<C> {
     pub(super) fn new(timeout: Millis) -> PendingCommits<C> {
-        PendingCommits { timeout, next: 0, proposed: BTreeMap::new(), parked: Vec::new(), reproposals: 0 }
+        PendingCommits {
+            timeout,
+            next: 0,
+            proposed: BTreeMap::new(),
+            parked: Vec::new(),
+            reproposals: 0,
+            has_abandoned: false,
+        }
     }
     fn assign_ticket(&mut self, mut waiting: PendingCommit<C>) -> Proposal {
         self.next += 1;
@@ -264,11 +274,13 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
                 details,
             ));
         }
+        self.commits.has_abandoned &= self.coordinator.proposed_count() > 0;
         for (ticket, requester) in self.commits.expire(now) {
             let reason = self.timeout_reason();
             // A commit that was never proposed has definitely failed.
             let unsure = ticket
                 .is_some_and(|ticket| self.with_coordinator(out, |coordinator| coordinator.abandon(ticket)));
+            self.commits.has_abandoned |= unsure && self.mode() == ClusterMode::MultiMaster;
             let error = if unsure { CommitError::Unknown(reason) } else { CommitError::Unavailable(reason) };
             respond_to_commit(requester, Err(error), out);
         }

@@ -25,6 +25,9 @@ pub(super) struct GapLocks(BTreeMap<Key, Option<Key>>);
 impl GapLocks {
     /// Adds a range, merging it with overlapping and adjacent ones.
     pub(super) fn add(&mut self, (start, end): KeySpan<'_>) {
+        if end.is_some_and(|end| end <= start) {
+            return;
+        }
         let (mut start, mut end) = (start.clone(), end.cloned());
         loop {
             let up_to = end.as_deref().map_or(Bound::Unbounded, Bound::Included);
@@ -40,8 +43,15 @@ impl GapLocks {
         self.0.insert(start, end);
     }
     pub(super) fn contains(&self, key: &Key) -> bool {
-        let last = self.0.range::<[u8], _>((Bound::Unbounded, Bound::Included(&key[..]))).next_back();
-        last.is_some_and(|(start, end)| contains((start, end.as_ref()), key))
+        self.overlaps(key, key)
+    }
+    /// Returns whether a range contains any key from `first` up to and including `last`.
+    pub(super) fn overlaps(&self, first: &Key, last: &Key) -> bool {
+        let nearest = self.0.range::<[u8], _>((Bound::Unbounded, Bound::Included(&last[..]))).next_back();
+        nearest.is_some_and(|(_, end)| end.as_ref().is_none_or(|end| first < end))
+    }
+    pub(super) fn iter(&self) -> impl Iterator<Item = KeySpan<'_>> {
+        self.0.iter().map(|(start, end)| (start, end.as_ref()))
     }
     pub(super) fn len(&self) -> usize {
         self.0.len()

@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use node_core::ids::{Height, Key, KeyVersion};
 use node_core::locks::{AcquireResult, KeySpan, LockMode, LockOwner, LockTable};
-use node_core::txn::{KeyRange, Txn};
+use node_core::read_ranges;
+use node_core::txn::{KeyRange, ReadCheck, Txn};
 use node_locks::{Condvar, Mutex};
 use node_sql::IsolationLevel;
 use node_sql::row_store::{OpenTransaction, RowLock, TxnOptions};
@@ -46,6 +47,7 @@ struct InboxState {
     changes: Vec<KeyChange>,
     checked: Vec<Key>,
     any_checked: bool,
+    phantom: bool,
     snapshot: Option<OpenSnapshot>,
     /// Whether the locks belong to a prepared transaction, which reads no more rows and needs no snapshot.
     detached: bool,
@@ -63,6 +65,8 @@ pub(super) struct TxnNotifications {
     pub(super) checked: Vec<Key>,
     /// Whether a large transaction with unknown read checks has committed. This is reported once.
     pub(super) any_checked: bool,
+    /// Whether a commit has written into a range that the transaction has gap-locked. This is reported once.
+    pub(super) phantom: bool,
     /// A snapshot that includes none of the reported commits. The receiver must release it.
     pub(super) snapshot: Option<OpenSnapshot>,
 }
@@ -117,6 +121,7 @@ impl TxnInbox {
             changes: std::mem::take(&mut state.changes),
             checked: std::mem::take(&mut state.checked),
             any_checked: std::mem::take(&mut state.any_checked),
+            phantom: std::mem::take(&mut state.phantom),
             snapshot: state.snapshot.take(),
         }
     }
@@ -340,6 +345,20 @@ impl LockManager {
                 inbox.notify(CHANGED, |state| state.changes.push(change));
             }
         }
+    }
+
+    /// Notifies the transactions into whose gap locks the committed `txn` may have written.
+    pub(super) fn notify_gap_writes(&self, txn: &Txn) {
+        let inner = self.inner.lock();
+        let owners = inner.table.gap_owners().filter(|owner| inner.table.is_gap_written_by(*owner, txn));
+        for inbox in owners.filter_map(|owner| inner.inboxes.get(&owner)) {
+            inbox.notify(CHANGED, |state| state.phantom = true);
+        }
+    }
+
+    /// Returns the owner's gap locks, encoded as the read ranges of a proposal.
+    pub(super) fn read_ranges(&self, owner: LockOwner) -> Vec<ReadCheck> {
+        read_ranges::encode(self.inner.lock().table.gap_ranges(owner))
     }
 
     /// Registers the lock owner to be notified when another transaction commits with a read check on the key.

@@ -66,7 +66,10 @@ impl EngineTxn {
 
     /// Dooms the transaction if one of the reported commits conflicts with it.
     fn doom_if_conflicted(&mut self, notifications: TxnNotifications) {
-        let TxnNotifications { changes, checked, any_checked, .. } = notifications;
+        let TxnNotifications { changes, checked, any_checked, phantom, .. } = notifications;
+        if phantom && self.has_cluster_gap_locks() {
+            return self.doom("another instance has written into a locked range".into());
+        }
         // Another transaction's read check conflicts with a sealed key only while this transaction still
         // writes that key. If the write was rolled back, other transactions may reference the row.
         let mut sealed =
@@ -161,8 +164,8 @@ impl EngineTxn {
     }
 
     /// Replaces the row lock on a key that turned out not to exist. Under REPEATABLE READ it becomes a gap
-    /// lock, which blocks inserts until the transaction ends. Gap locks do not affect other instances, so in
-    /// multi-master mode the key stays locked and the commit verifies that it is unchanged.
+    /// lock, which blocks inserts until the transaction ends. In multi-master mode the key stays locked
+    /// instead, and the commit verifies it with one read check.
     pub(super) fn lock_absent_key(&mut self, key: &Key) -> Result<(), StoreError> {
         if is_catalog_key(key) || self.engine.config.mode == ClusterMode::MultiMaster && self.uses_gap_locks()
         {
@@ -205,7 +208,9 @@ impl EngineTxn {
 
     /// Locks a key for writing. It is read only if it was not already locked exclusively.
     pub(super) fn lock_for_write(&mut self, key: &Key, mode: LockMode) -> Result<(), StoreError> {
-        if self.locked.get(key).is_some_and(|held| held.mode == LockMode::Exclusive) {
+        if self.locked.get(key).is_some_and(|held| held.mode == LockMode::Exclusive)
+            && !self.needs_insert_lock(key, mode)
+        {
             return match self.engine.is_writer() {
                 true => Ok(()),
                 false => Err(StoreError::ReadOnly),
@@ -284,12 +289,20 @@ impl EngineTxn {
 
     /// Acquires the lock and returns whether it had to wait.
     pub(super) fn acquire(&mut self, key: &Key, mode: LockMode, wait: Duration) -> Result<bool, StoreError> {
-        if self.locked.get(key).is_some_and(|held| held.covers(mode)) {
+        if self.locked.get(key).is_some_and(|held| held.covers(mode)) && !self.needs_insert_lock(key, mode) {
             return Ok(false);
         }
         self.wait_for_lock(wait, &mut |txn, owner_and_inbox, left| {
             txn.engine.lock_manager.acquire(owner_and_inbox, key, mode, left, &txn.options.killed)
         })
+    }
+
+    /// Returns whether the transaction is about to insert a key that a locking read found absent. The lock of
+    /// that read has not waited for the gap locks of other transactions.
+    fn needs_insert_lock(&self, key: &Key, mode: LockMode) -> bool {
+        mode == LockMode::Insert
+            && self.locked.get(key).is_some_and(|held| held.check && !held.live)
+            && self.write_set.get(key).is_none()
     }
 
     /// Runs a lock request until it is granted or fails. Returns whether it had to wait.

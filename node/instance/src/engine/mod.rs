@@ -16,6 +16,7 @@ mod locking;
 mod overlay;
 mod parent_locks;
 mod prepared;
+mod read_validation;
 mod reads;
 mod row_estimates;
 mod sequences;
@@ -24,9 +25,9 @@ mod store;
 mod txn;
 
 use std::collections::HashSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use node_core::cache::{ApplyOutcome, Cache, CacheStats};
 use node_core::ids::{Key, VersionVector, WriterSlot};
@@ -70,14 +71,25 @@ pub struct EngineConfig {
     /// How long a read waits for the writer lease to be renewed, or for the instance to apply the commit that
     /// wrote a row read from storage.
     pub lease_wait: Duration,
+    /// For this long after the instance first becomes a writer, a transaction that needs read ranges waits for
+    /// the volume to enable them.
+    pub activation_wait: Duration,
 }
 
 impl EngineConfig {
     /// Creates a configuration with default limits.
     pub fn new(mode: ClusterMode, ordinal: u16, cache_bytes: usize) -> EngineConfig {
-        let lease_wait = Duration::from_secs(5);
+        let (lease_wait, activation_wait) = (Duration::from_secs(5), Duration::from_secs(5));
         let (memory_bytes, transactions_bytes) = (usize::MAX, usize::MAX);
-        EngineConfig { mode, ordinal, cache_bytes, memory_bytes, transactions_bytes, lease_wait }
+        EngineConfig {
+            mode,
+            ordinal,
+            cache_bytes,
+            memory_bytes,
+            transactions_bytes,
+            lease_wait,
+            activation_wait,
+        }
     }
 }
 
@@ -106,6 +118,8 @@ pub struct Engine {
     writer_slot: AtomicU32,
     /// How many times this instance has acquired a writer slot.
     term: AtomicU64,
+    /// When this instance first acquired a writer slot.
+    writer_since: OnceLock<Instant>,
     prepared: PreparedTxns,
     /// Increases whenever the cache is reset and changes may have been skipped.
     resets: AtomicU64,
@@ -142,6 +156,7 @@ impl Engine {
             sequences: AutoIncrementCounters::new(increment, offset),
             writer_slot: AtomicU32::new(0),
             term: AtomicU64::new(0),
+            writer_since: OnceLock::new(),
             prepared: PreparedTxns::default(),
             resets: AtomicU64::new(0),
             catalog_version: AtomicU64::new(1),
@@ -227,6 +242,9 @@ impl Engine {
                 }
             }
             cache.evict(self.cache_budget());
+            // Publish the change count first. A scan that takes its lock too late to be notified then finds a
+            // new count, and reads the rows again.
+            self.changes.store(cache.change_count(), Ordering::Release);
             // Notify lock holders before the new rows become readable. If a commit changed a row that a
             // transaction has locked, that transaction must learn that it has to abort no later than when it
             // reads another row of the same commit.
@@ -235,6 +253,7 @@ impl Engine {
                 self.lock_manager.notify_changed(txn);
                 txn.bulk.iter().for_each(|bulk| self.lock_manager.notify_ranges_changed(&bulk.ranges));
                 self.lock_manager.notify_read_checks(txn);
+                self.lock_manager.notify_gap_writes(txn);
             }
             cache.applied().clone()
         });
@@ -307,6 +326,9 @@ impl Engine {
     /// reloaded afterwards.
     pub fn set_writer_slot(&self, writer_slot: Option<WriterSlot>) {
         self.sequences.clear();
+        if writer_slot.is_some() {
+            self.writer_since.get_or_init(Instant::now);
+        }
         self.term.fetch_add(u64::from(writer_slot.is_some()), Ordering::SeqCst);
         self.writer_slot
             .store(writer_slot.map_or(0, |writer_slot| u32::from(writer_slot.0) + 1), Ordering::SeqCst);

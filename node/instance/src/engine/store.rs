@@ -52,6 +52,10 @@ impl RowStore for EngineStore {
         self.engine.is_writer()
     }
 
+    fn supports_serializable(&self) -> bool {
+        self.engine.config.mode == ClusterMode::SingleMaster || self.engine.are_read_ranges_enabled()
+    }
+
     fn wait_for_other_writers(&self, killed: &AtomicBool) -> Result<(), StoreError> {
         match self.engine.config.mode {
             ClusterMode::SingleMaster => Ok(()),

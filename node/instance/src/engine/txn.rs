@@ -14,7 +14,7 @@ use node_core::locks::{KeySpan, LockMode, LockOwner};
 use node_core::purge;
 use node_core::quorum::ClusterMode;
 use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX, is_key_storable};
-use node_core::txn::Write;
+use node_core::txn::{ReadCheck, Write};
 use node_core::wire::RowVersion;
 use node_sql::row_store::{
     Freshness, Isolation, KeyRange, LockWait, ReadMode, Savepoint, StoreError, StoreTxn, TxnOptions,
@@ -419,20 +419,25 @@ impl EngineTxn {
         }
     }
 
-    fn build_proposal(&mut self, deps: VersionVector) -> Proposal {
+    fn build_proposal(&mut self, deps: VersionVector, read_ranges: Vec<ReadCheck>) -> Proposal {
         let mode = self.engine.config.mode;
+        if self.validates_all_reads() {
+            // At SERIALIZABLE, the duplicate check of an INSERT is a read like any other.
+            self.locked.values_mut().for_each(|locked| locked.check = true);
+        }
         let (mut writes, mut checks) =
             locked_keys::build_write_set(&mut self.locked, self.write_set.take(), mode);
         if self.engine.cache.read().is_purging() {
             purge::base_on_floor(&mut writes, &mut checks, &deps);
         }
+        checks.extend(read_ranges);
         Proposal { ticket: 0, deps, writes, checks, bulk: None }
     }
 
     pub(super) fn try_commit(&mut self) -> Result<(), StoreError> {
         self.ensure_active()?;
         if self.write_set.is_empty() {
-            return Ok(());
+            return self.commit_without_writes();
         }
         if self.has_for_update_locks {
             self.rewrite_locked_rows()?;
@@ -443,11 +448,12 @@ impl EngineTxn {
 
     /// Proposes the transaction once. Returns `Continue` if it was rejected and should be proposed again.
     fn propose(&mut self) -> Result<ControlFlow<()>, StoreError> {
+        let read_ranges = self.read_ranges();
         let deps = self.compute_dependencies()?;
         let saved = self.save_for_retry();
-        let proposal = self.build_proposal(deps);
+        let proposal = self.build_proposal(deps, read_ranges);
         if proposal.writes.is_empty() {
-            return Ok(ControlFlow::Break(()));
+            return self.commit_without_writes().map(ControlFlow::Break);
         }
         if !self.engine.is_writer() {
             return Err(StoreError::ReadOnly);
@@ -552,6 +558,14 @@ impl StoreTxn for EngineTxn {
 
     fn has_other_writers(&self) -> bool {
         self.engine.config.mode == ClusterMode::MultiMaster
+    }
+
+    fn validates_gap_locks(&self) -> bool {
+        self.has_cluster_gap_locks()
+    }
+
+    fn validates_reads(&self) -> bool {
+        self.validates_all_reads()
     }
 
     fn take_snapshot(&mut self) -> Result<(), StoreError> {

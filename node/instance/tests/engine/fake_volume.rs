@@ -230,6 +230,7 @@ impl FakeVolume {
         cache_bytes: usize,
     ) -> TestInstance {
         let mut config = EngineConfig::new(mode, writer_slot, cache_bytes);
+        config.activation_wait = Duration::ZERO;
         config.lease_wait = Duration::from_millis(200);
         config.transactions_bytes = TRANSACTIONS_BYTES;
         config.memory_bytes = 5 * TRANSACTIONS_BYTES / 2;

@@ -7,4 +7,5 @@ mod fake_volume;
 mod locks;
 mod parent_locks;
 mod prepared;
+mod ranges;
 mod transactions;

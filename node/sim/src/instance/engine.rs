@@ -28,11 +28,13 @@ pub(super) struct LockOwnerInbox {
     pub(super) checked: Vec<Key>,
     pub(super) fenced: bool,
     pub(super) reset: bool,
+    /// Whether a commit has written into a range that this transaction has gap-locked.
+    pub(super) phantom: bool,
 }
 
 impl LockOwnerInbox {
     pub(super) fn has_notifications(&self) -> bool {
-        self.fenced || self.reset || !self.changes.is_empty() || !self.checked.is_empty()
+        self.fenced || self.reset || self.phantom || !self.changes.is_empty() || !self.checked.is_empty()
     }
 }
 
@@ -130,6 +132,14 @@ impl SimEngine {
                 let checked = |key: &&Key| new.iter().any(|txn| checks(txn, key));
                 inbox.checked.extend(inbox.sealed.iter().filter(checked).cloned());
                 woken.push(inbox.session);
+            }
+            for (owner, inbox) in &mut self.inboxes {
+                // Unlike the real engine, this does not track which local transactions released their locks
+                // before they committed, so every local commit counts too.
+                if new.iter().any(|txn| self.locks.is_gap_written_by(*owner, txn)) {
+                    inbox.phantom = true;
+                    woken.push(inbox.session);
+                }
             }
             // For another instance's large transaction, only the key ranges that it wrote are known, not the
             // individual keys.

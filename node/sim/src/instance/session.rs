@@ -4,6 +4,7 @@
 //! A statement is restarted from the beginning after every wait. Its progress so far (locks, snapshot and
 //! rows read) is kept in the transaction.
 
+mod ranges;
 mod rows;
 
 use std::collections::BTreeMap;
@@ -110,6 +111,7 @@ pub(super) struct SimTxn {
     partial_scan: Option<(Key, Vec<(Key, RowVersion)>)>,
     waiting_lease: Option<Micros>,
     pub(super) schema: SchemaProgress,
+    ranges: ranges::RangeReads,
 }
 
 pub(crate) struct SimSession {
@@ -200,7 +202,8 @@ impl SimInstance {
     fn begin_transaction(&mut self, session: &mut SimSession, context: &mut SimContext) {
         let script = session.next_script.take().unwrap_or_else(|| {
             session.retries = 0;
-            context.oracle.workload.random_script(self.engine.writer, &mut context.random)
+            let script = context.oracle.workload.random_script(self.engine.writer, &mut context.random);
+            self.add_range_reads(script, context)
         });
         let record = context.oracle.history.transactions.len();
         context.oracle.history.transactions.push(Transaction {
@@ -214,6 +217,7 @@ impl SimInstance {
             // the read snapshot is taken.
             fresh: script.global || self.engine.mode == ClusterMode::SingleMaster,
             isolation: match script {
+                TxnScript { serializable: true, .. } => Isolation::Serializable,
                 TxnScript { committed: true, .. } => Isolation::ReadCommitted,
                 TxnScript { isolated: true, .. } => Isolation::Snapshot,
                 _ => Isolation::RepeatableRead,
@@ -337,6 +341,7 @@ impl SimInstance {
             WorkloadOp::Get(keys) => self.get(txn, &keys, context),
             WorkloadOp::Scan => self.scan(txn, context),
             WorkloadOp::Lock(key, mode) => self.locking_read(txn, key, mode, context),
+            WorkloadOp::LockRange(first, last) => self.lock_range(txn, (first, last), context),
             WorkloadOp::Append(key) => self.append(txn, key, context),
             WorkloadOp::WritePadding(row, size) => {
                 let value = Some(Bytes::from(vec![context.random.below(256) as u8; size + 1]));
@@ -372,7 +377,7 @@ impl SimInstance {
         if cell.fenced {
             return Err(TxnFailure::ReadOnly);
         }
-        if cell.reset {
+        if cell.reset || cell.phantom {
             return Err(TxnFailure::Conflict);
         }
         let (changes, checked) = (std::mem::take(&mut cell.changes), std::mem::take(&mut cell.checked));
@@ -616,9 +621,10 @@ impl SimInstance {
         if txn.script.isolated {
             self.snapshot(txn, context)?;
         }
-        if !txn.held.get(key).is_some_and(|held| held.covers(mode)) {
+        // Any write may be an insert, which waits for gap locks.
+        if !check || !txn.held.get(key).is_some_and(|held| held.covers(mode)) {
             let owner = *txn.owner.get_or_insert_with(|| self.engine.register_lock_owner(txn.session));
-            match self.engine.locks.acquire(owner, key, mode) {
+            match self.engine.locks.acquire(owner, key, if check { mode } else { LockMode::Insert }) {
                 AcquireResult::Granted => {}
                 AcquireResult::Deadlock => return Err(TxnFailure::Deadlock.into()),
                 AcquireResult::Waiting => {
@@ -688,12 +694,14 @@ impl SimInstance {
             purge::base_on_floor(&mut writes, &mut checks, self.engine.applied());
         }
         if writes.is_empty() {
+            self.validate_reads(txn, context)?;
             self.end_transaction(session, Ok(()), context);
             return Err(StatementStopReason::Wait(session.state));
         }
         if !self.engine.writer {
             return Err(TxnFailure::ReadOnly.into());
         }
+        checks.extend(self.read_ranges(txn, context));
         txn.snapshot = None;
         let large =
             context.oracle.workload.bulk_bytes.is_some_and(|(min, _)| changes_bytes(&writes, &checks) > min);

@@ -24,6 +24,8 @@ pub(super) enum WorkloadOp {
     Scan,
     /// A locking read.
     Lock(u64, LockMode),
+    /// A locking read of the padding rows from the first number to the second, with a gap lock.
+    LockRange(u64, u64),
     /// An append to a list.
     Append(u64),
     /// A write of a padding row (a filler row that exercises the cache) with the given size.
@@ -66,6 +68,8 @@ pub(crate) struct Workload {
     pub(crate) invalid_keys: bool,
     /// Whether some transactions write or alter a table with an index.
     pub(crate) schema_changes: bool,
+    /// Whether some multi-master transactions lock ranges or are SERIALIZABLE.
+    pub(crate) range_reads: bool,
 }
 
 /// The statements and settings of a transaction that is yet to run.
@@ -75,6 +79,7 @@ pub(super) struct TxnScript {
     pub(super) isolated: bool,
     pub(super) global: bool,
     pub(super) committed: bool,
+    pub(super) serializable: bool,
     /// The transaction is a single statement, which is retried after a conflict.
     pub(super) autocommit: bool,
 }
@@ -102,6 +107,7 @@ impl Workload {
                 .then(|| (*pick_random(random, &[20, 100, 300]), *pick_random(random, &[60, 200, 500]))),
             invalid_keys: false,
             schema_changes: false,
+            range_reads: false,
         }
     }
     pub(crate) fn keys(&self) -> Vec<Key> {
@@ -150,6 +156,7 @@ impl Workload {
             isolated: random.chance(self.isolated),
             global: random.chance(self.global),
             committed: random.chance(self.committed),
+            serializable: false,
             autocommit,
         }
     }

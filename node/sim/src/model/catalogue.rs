@@ -1,6 +1,8 @@
 //! The model checking cases: each injected bug in a small configuration that exposes it, and the production
 //! rules in many configurations. `docs/rfcs/0002-model.md` lists the results.
 
+mod ranges;
+
 use node_core::quorum::ClusterMode;
 
 use super::barrier::{SEEN_OR_ABORTED, UNACKNOWLEDGED_SEEN, WRITER_ABORTED};
@@ -43,7 +45,7 @@ pub fn all() -> Vec<ModelCase> {
         other_cases(),
     ]
     .concat();
-    [bugs, rules, purge_cases()].concat()
+    [bugs, rules, purge_cases(), ranges::range_cases()].concat()
 }
 
 // ---- transactions ----

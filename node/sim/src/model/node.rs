@@ -88,7 +88,11 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
                     && !at.known_by_quorum
                     && !self.relations[txn].stale_after.contains(*other)
         };
-        TxnSet::of(of.iter().filter(holds))
+        let ignored = match self.rules.has(ModelBug::WriteIgnoresRanges) {
+            true => self.relations[txn].range_readers,
+            false => TxnSet::NONE,
+        };
+        TxnSet::of(of.minus(ignored).iter().filter(holds))
     }
 
     /// Returns whether another transaction has already committed a key version that this transaction writes.
@@ -100,7 +104,11 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
 
     fn has_stale_read_checks(&self, node: &AcceptorState<T>, txn: usize) -> bool {
         let checked = &self.relations[txn].checked;
-        (0..KEYS).any(|key| checked[key] != 0 && node.latest[key] >= checked[key])
+        let in_range =
+            |key: usize| self.setup.txns[txn].range[key] && !self.rules.has(ModelBug::RangeIgnoresCommits);
+        (0..KEYS).any(|key| {
+            checked[key] != 0 && node.latest[key] >= checked[key] || in_range(key) && node.latest[key] > 0
+        })
     }
 
     /// Returns whether the transaction deletes (seals) a row that is referenced by a committed transaction

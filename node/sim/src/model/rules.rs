@@ -157,6 +157,13 @@ pub(crate) enum ModelBug {
     /// R4).
     LeaseEndsAtNodeFirst,
 
+    // ---- read ranges ----
+    /// A node accepts a transaction although a write into its read range has committed (counterexample Q1).
+    RangeIgnoresCommits,
+    /// A node accepts a write into the read range of an undecided transaction that it has accepted
+    /// (counterexample Q2).
+    WriteIgnoresRanges,
+
     // ---- schema changes ----
     /// A schema change relies on its read lease instead of waiting for in-flight commits, although the lease
     /// covers only acknowledged commits (counterexample B1).

@@ -99,6 +99,8 @@ pub(crate) struct TxnSpec {
     /// For each key that the transaction only reads, the version that must still be current at commit (a read
     /// check).
     pub(crate) checks: [Option<BaseVersion>; KEYS],
+    /// The keys in the transaction's read range. The transaction has seen no version of them.
+    pub(crate) range: [bool; KEYS],
     /// The writer slot that proposes the transaction.
     pub(crate) writer_slot: u8,
     /// The writer slot's epoch. Transactions with the same slot and epoch are numbered in the order in which
@@ -129,6 +131,10 @@ impl TxnSpec {
     }
     pub(crate) fn check_on(mut self, key: usize, base: BaseVersion) -> TxnSpec {
         self.checks[key] = Some(base);
+        self
+    }
+    pub(crate) fn range(mut self, keys: &[usize]) -> TxnSpec {
+        self.range = std::array::from_fn(|key| keys.contains(&key));
         self
     }
     /// Makes the transaction delete a row that other transactions may reference. It has seen only the
@@ -267,6 +273,8 @@ pub(crate) struct TxnRelations {
     pub(crate) conflicts_of_writes: TxnSet,
     /// Transactions whose commit makes this one stale.
     pub(crate) stale_after: TxnSet,
+    /// Transactions into whose read range this one writes.
+    pub(crate) range_readers: TxnSet,
     /// Transactions that cannot commit together with this one.
     pub(crate) excludes: TxnSet,
     /// Transactions that reference a row which this one deletes (seals), and that this one has not seen.
@@ -316,6 +324,19 @@ impl TxnRelations {
                     .filter(sealed)
                     .any(|key| candidate.height[key] == 0 && older(candidate.checked[key], key))
             });
+            let is_phantom = |writer: usize, reader: usize| {
+                writer != reader
+                    && (0..KEYS).any(|key| txns[reader].range[key] && all[writer].height[key] != 0)
+            };
+            let range_readers = TxnSet::of((0..all.len()).filter(|other| is_phantom(txn, *other)));
+            let range_writers = TxnSet::of((0..all.len()).filter(|other| is_phantom(*other, txn)));
+            // A range does not conflict with a write that has seen the range's transaction.
+            let has_seen = |other: &usize| txns[*other].after_chosen.contains(txn);
+            let range_readers = range_readers.minus(txns[txn].after_chosen);
+            let range_writers = range_writers.minus(TxnSet::of((0..all.len()).filter(has_seen)));
+            let (checked_by_other, written_by_other) =
+                (checked_by_other.or(range_readers), written_by_other.or(range_writers));
+            all[txn].range_readers = range_readers;
             all[txn].conflicts = both_write.or(checked_by_other).or(written_by_other);
             all[txn].conflicts_of_writes = both_write.or(checked_by_other);
             all[txn].stale_after = both_write.or(written_by_other);

@@ -126,6 +126,7 @@ impl Simulation {
         let ends = list_elements(rows);
         let oracle = &mut self.context.oracle;
         oracle.check_schema_changes();
+        oracle.check_read_ranges();
         oracle.history.final_lists = ends;
         let anomalies = lists::check(&oracle.history);
         if let Some(first) = anomalies.first() {

@@ -65,6 +65,7 @@ impl Session {
             let text = format!("Variable '{name}' cannot be changed while a transaction is open");
             return Err(SqlError::new(1568, text));
         }
+        self.check_isolation_assignment(name, &to)?;
         let before = self.autocommit();
         self.context.session.lock().set_variable(scope, name, to)?;
         if name == "autocommit" && !before && self.autocommit() {
@@ -80,7 +81,7 @@ impl Session {
         isolation: Option<IsolationLevel>,
         read_only: Option<bool>,
     ) -> SqlResult<()> {
-        if isolation == Some(IsolationLevel::Serializable) && self.context.instance.host.multi_master() {
+        if isolation == Some(IsolationLevel::Serializable) && !self.store.supports_serializable() {
             return Err(SqlError::not_serializable());
         }
         let Some(scope) = scope else {

@@ -165,10 +165,10 @@ impl SqlError {
     pub fn ddl_wait_timeout(table: u32) -> Self {
         Self { effect: ErrorEffect::Retry(RetryReason::TableInDdl(table)), ..Self::lock_timeout() }
     }
-    /// Returns the error for SERIALIZABLE in multi-master mode. That level is unsupported there, because
-    /// storage nodes do not check at commit that a scanned key range has gained no rows.
+    /// Returns the error for SERIALIZABLE in a multi-master cluster that still includes an earlier release,
+    /// whose storage nodes do not check at commit that a scanned key range has gained no rows.
     pub fn not_serializable() -> Self {
-        Self::unsupported("SERIALIZABLE in a multi-master cluster")
+        Self::unsupported("SERIALIZABLE in a multi-master cluster until all of its nodes are upgraded")
     }
     /// Error 1318. `routine` holds the routine's type, database and name.
     pub fn wrong_argument_count(routine: [&str; 3], expected: usize, got: usize) -> Self {

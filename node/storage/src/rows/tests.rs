@@ -216,6 +216,25 @@ fn backlog_order_respects_dependencies_and_aborted_transactions() {
 }
 
 #[test]
+fn records_since_a_vector_are_found_before_and_after_a_flush_and_a_restart() {
+    let mut rows = TestRowStore::open();
+    let aborted =
+        FeedItem::Advance { writer_slot: WriterSlot(1), to: StreamPosition { epoch: Epoch(1), seq: Seq(2) } };
+    let write = |writer_slot, seq, name| put(writer_slot, seq, &[], &[(name, 1, Some("x"))]);
+    rows.apply(&[write(0, 1, "a"), write(0, 2, "b"), write(1, 1, "c"), aborted], &[]);
+    let since = |rows: &TestRowStore, bytes_max| {
+        let records = rows.store.records_since(&vector(&[(0, 1)]), bytes_max).expect("read");
+        records.map(|records| records.iter().map(|txn| txn.id).collect::<Vec<_>>())
+    };
+    let expected = Some(vec![id(0, 2), id(1, 1)]);
+    assert_eq!(since(&rows, 1 << 20), expected);
+    rows.writer.persist().expect("persist");
+    assert_eq!(since(&rows, 1 << 20), expected);
+    assert_eq!(since(&rows, 1), None, "an incomplete list is never returned");
+    assert_eq!(since(&rows.reopen(), 1 << 20), expected);
+}
+
+#[test]
 fn dropped_records_are_reported_as_gone_also_after_a_restart() {
     let mut rows = TestRowStore::open();
     rows.writer.retained_limit = 20_000;

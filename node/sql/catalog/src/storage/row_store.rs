@@ -159,8 +159,8 @@ pub enum Freshness {
 #[derive(Clone, Debug, Default)]
 pub struct TxnOptions {
     pub isolation: Isolation,
-    /// The isolation level that the session requested, reported in lock diagnostics. The level actually used
-    /// is `isolation`.
+    /// The isolation level that the session requested. Snapshots and local locks follow `isolation`. In
+    /// multi-master mode, SERIALIZABLE also makes the commit validate every locking read.
     pub requested_isolation: IsolationLevel,
     /// Which commits the transaction's reads must see, both in snapshots and in reads of the latest version.
     pub freshness: Freshness,
@@ -245,6 +245,11 @@ pub trait RowStore: Send + Sync + 'static {
     }
     /// Returns whether this instance may write (the inverse of `@@innodb_read_only`).
     fn is_writable(&self) -> bool;
+    /// Returns whether transactions can be SERIALIZABLE. In multi-master mode they cannot while the cluster
+    /// includes a release that does not validate read ranges. Once true, the result stays true.
+    fn supports_serializable(&self) -> bool {
+        true
+    }
     /// Blocks until this instance has applied every transaction that other writers have committed so far,
     /// including those not yet acknowledged. Schema changes use this as a barrier
     /// (`docs/rfcs/0015-schema-changes.md`). A single writer applies its commits in order and never has to
@@ -335,6 +340,15 @@ pub trait StoreTxn: Send {
     /// Returns whether other instances write concurrently (multi-master mode). They do not see this
     /// instance's locks.
     fn has_other_writers(&self) -> bool {
+        false
+    }
+    /// Returns whether the commit fails if another instance has written into a gap lock of this transaction.
+    fn validates_gap_locks(&self) -> bool {
+        false
+    }
+    /// Returns whether the transaction's reads are valid only if it commits, even if it has no changes. This
+    /// holds for SERIALIZABLE in multi-master mode.
+    fn validates_reads(&self) -> bool {
         false
     }
     /// Takes the snapshot now (START TRANSACTION WITH CONSISTENT SNAPSHOT).

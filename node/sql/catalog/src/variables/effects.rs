@@ -100,10 +100,6 @@ impl GlobalVariables {
                 ("auto_increment_offset", true) => {
                     Some(reverted("in multi-master mode each instance has its own series of ids"))
                 }
-                ("transaction_isolation", true) if value.text() == "SERIALIZABLE" => Some(
-                    reverted("SERIALIZABLE is not available in multi-master mode")
-                        .refused_with(SqlError::not_serializable()),
-                ),
                 (_, true) if SINGLE_MASTER_VARIABLES.contains(&name) => {
                     Some(reverted(SINGLE_MASTER_ONLY).refused_with(unsupported(" in multi-master mode")))
                 }

@@ -186,10 +186,10 @@ fn parameters_report_effective_values() {
 }
 
 #[test]
-fn multi_master_refuses_auto_increment_and_serializable_changes() {
+fn multi_master_ignores_auto_increment_changes_and_accepts_serializable() {
     let parameters = [("auto_increment_offset", "1"), ("transaction_isolation", "SERIALIZABLE")];
     let globals = started_with(true, &parameters);
-    assert_eq!(globals.ineffective_parameters().len(), 2);
+    assert_eq!(globals.ineffective_parameters().len(), 1);
     let mut session = SessionVariables::new(&globals);
     let mut set = |scope, to| session.set(scope, "auto_increment_increment", to).expect("accepted").is_some();
     assert!(!set(VariableScope::Session, AssignedValue::Value(Value::Int(16))));
@@ -197,10 +197,7 @@ fn multi_master_refuses_auto_increment_and_serializable_changes() {
     assert!(set(VariableScope::Session, AssignedValue::Value(Value::Int(5))));
     assert!(!set(VariableScope::Global, AssignedValue::Default));
     for session in [SessionVariables::new(&globals), session] {
-        assert_eq!(
-            (session.auto_increment(), session.isolation()),
-            ((16, 3), IsolationLevel::RepeatableRead)
-        );
+        assert_eq!((session.auto_increment(), session.isolation()), ((16, 3), IsolationLevel::Serializable));
     }
 }
 

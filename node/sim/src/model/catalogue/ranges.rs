@@ -1,0 +1,36 @@
+//! The cases for read ranges (RFC 18).
+
+use super::*;
+
+/// Returns two transactions: one has read a range, and the other inserts a key into that range.
+fn range_and_insert() -> Vec<TxnSpec> {
+    vec![txn().range(&[X, Y]).write(Z), txn().write(Y)]
+}
+
+/// Returns two transactions that have read the same range, and insert different keys into it.
+fn double_booking() -> Vec<TxnSpec> {
+    vec![txn().range(&[X, Y]).write(X), txn().range(&[X, Y]).write(Y)]
+}
+
+/// Like `range_and_insert`, but a third transaction updates the inserted row.
+fn range_insert_update() -> Vec<TxnSpec> {
+    vec![txn().range(&[X, Y]).write(Z), txn().write(Y), txn().write_on(Y, BaseVersion::Of(1))]
+}
+
+pub(super) fn range_cases() -> Vec<ModelCase> {
+    let (pair, bookings) = (|| three_nodes(range_and_insert()), || three_nodes(double_booking()));
+    let split = || six_nodes_with(double_booking()).starting_from(&SPLITS[..1]);
+    let after_reader = vec![txn().range(&[X, Y]).write(Z), txn().write(Y).after_chosen(T1)];
+    let late = &[ORDER, EXCLUSIVITY, RECOVERY];
+    vec![
+        bug_case("Q1 a range ignores committed writes, N=3", pair(), &[RangeIgnoresCommits], late),
+        bug_case("Q2 a write ignores an accepted range, N=3", pair(), &[WriteIgnoresRanges], late),
+        bug_case("Q3 ranges tested in the second round, N=3", pair(), &[SecondRoundTestsChecks], STUCK),
+        standard("N=3 range against insert", pair()).expect_reachable(&[BOTH_COMMIT]),
+        standard("N=3 two ranges, two inserts", bookings()).expect_reachable(USUAL_WITNESSES),
+        standard("N=6 two ranges, two inserts, from 3-3", split()).expect_reachable(RECOVERY_WITNESSES),
+        standard("N=3 an insert that has seen the range's reader", three_nodes(after_reader))
+            .expect_reachable(&[ALL_COMMITTED]),
+        standard("N=3 range, insert, update", three_nodes(range_insert_update())).bounded_by(Depth(12)),
+    ]
+}

@@ -1,0 +1,49 @@
+//! Chooses the isolation level at which a transaction runs.
+
+use node_sql_catalog::plan::IsolationLevel;
+use node_sql_catalog::variables::AssignedValue;
+use node_sql_types::error::{SqlError, SqlResult};
+
+use super::Session;
+
+impl Session {
+    /// Begins a transaction in the row store.
+    pub(super) fn begin_store_transaction(&mut self) {
+        let mut isolation = self.isolation();
+        if isolation == IsolationLevel::Serializable && !self.store.supports_serializable() {
+            // SET refuses this level, so it comes from a cluster parameter. Earlier releases ignore that
+            // parameter, and an error here would stop every statement during an upgrade.
+            self.context.session.lock().add_warnings(&[SqlError::not_serializable()]);
+            isolation = IsolationLevel::RepeatableRead;
+        }
+        let txn_options = self.txn_options_at(isolation);
+        self.catalog_at_begin = self.store.catalog_version();
+        let txn = self.store.begin(txn_options);
+        // With one writer, a single statement needs no read locks, because its snapshot is a state that the
+        // writer has been in. The same holds for any transaction on a replica. With several writers, snapshots
+        // can disagree about the order of commits.
+        if isolation == IsolationLevel::Serializable
+            && !txn.validates_reads()
+            && (!self.keeps_transaction_open() || !self.store.is_writable())
+        {
+            isolation = IsolationLevel::RepeatableRead;
+        }
+        let mut slot = self.slot.lock();
+        (slot.txn, slot.isolation) = (Some(txn), isolation);
+    }
+
+    /// Returns error 1235 if the assignment selects SERIALIZABLE and the cluster does not support that level.
+    pub(super) fn check_isolation_assignment(&self, name: &str, to: &AssignedValue) -> SqlResult<()> {
+        let AssignedValue::Value(value) = to else { return Ok(()) };
+        // A level can also be given as its position in the list of levels.
+        let is_serializable =
+            || ["SERIALIZABLE", "3"].iter().any(|text| value.text().eq_ignore_ascii_case(text));
+        if matches!(name, "transaction_isolation" | "tx_isolation")
+            && is_serializable()
+            && !self.store.supports_serializable()
+        {
+            return Err(SqlError::not_serializable());
+        }
+        Ok(())
+    }
+}
