@@ -31,6 +31,7 @@
 //! the log. Every reply that follows an [`AcceptorAction::Persist`] in the action list waits until that
 //! record is durable.
 
+mod ballots;
 mod claims;
 mod fences;
 #[cfg(test)]
@@ -51,8 +52,8 @@ use state::TxnState;
 pub(crate) use state::WriterSlotState;
 
 use crate::ids::{
-    Ballot, BulkPayloadId, Epoch, Height, Incarnation, Key, KeyMap, KeyVersion, Seq, StorageId, TxnId,
-    TxnOutcome, VersionVector, WriterSlot,
+    BulkPayloadId, Epoch, Height, Incarnation, Key, KeyMap, KeyVersion, Seq, StorageId, TxnId, TxnOutcome,
+    VersionVector, WriterSlot,
 };
 use crate::injected_bugs::{self, InjectedBug};
 use crate::membership::{DiskGeneration, DiskGenerations};
@@ -62,7 +63,7 @@ use crate::quorum::{ClusterMode, Quorum};
 use crate::read_ranges::is_bound;
 use crate::storable;
 use crate::txn::{SharedTxn, Txn, Write};
-use crate::wire::{EpochClosure, FeedItem, Promise, Reply, Request, SettledOutcome, Vote, WriterSlotInfo};
+use crate::wire::{EpochClosure, FeedItem, Reply, Request, SettledOutcome, Vote, WriterSlotInfo};
 
 /// The acceptor's read access to the node's row store and bulk payloads.
 pub trait RowLookup {
@@ -552,132 +553,6 @@ impl Acceptor {
                 self.decide(base.txn, TxnOutcome::Commit, None, out);
             }
         }
-    }
-
-    // ---- classic ballots (sections 5 and 7) ----
-
-    /// Returns the highest ballot promised for the transaction, either directly or by a fence of its epoch.
-    fn promised_ballot(&self, txn: TxnId) -> Ballot {
-        let own = self.txns.get(&txn).map_or(Ballot::FAST, |state| state.promised);
-        let fence =
-            self.writer_slots.get(&txn.writer_slot).filter(|writer_slot| txn.epoch < writer_slot.granted);
-        own.max(fence.map_or(Ballot::FAST, |writer_slot| writer_slot.ballot))
-    }
-
-    /// Returns the transaction's highest accepted value, which may be an ABORT implied by an accepted epoch
-    /// closure.
-    fn accepted_value(&self, txn: TxnId) -> Option<(Ballot, TxnOutcome)> {
-        let own = self.txns.get(&txn).and_then(|state| state.accepted);
-        let writer_slot = self.writer_slots.get(&txn.writer_slot);
-        let closed = writer_slot
-            .into_iter()
-            .flat_map(|writer_slot| &writer_slot.closures)
-            .filter(|closure| closure_aborts(closure, txn));
-        own.into_iter().chain(closed.map(|closure| (closure.ballot, TxnOutcome::Abort))).max()
-    }
-
-    fn handle_accept(
-        &mut self,
-        txn: TxnId,
-        ballot: Ballot,
-        value: TxnOutcome,
-        body: Option<SharedTxn>,
-        rows: &mut dyn RowLookup,
-        out: &mut Vec<AcceptorAction>,
-    ) {
-        let body = self.attach_or_fetch_payload(body, rows);
-        if let Some(settled) = self.known_outcome(txn) {
-            if let (SettledOutcome::Decided(TxnOutcome::Commit), Some(body)) = (settled, body) {
-                self.decide(txn, TxnOutcome::Commit, Some(body), out);
-            }
-            return out.push(AcceptorAction::Reply(Reply::Settled { txn, settled }));
-        }
-        let promised = self.promised_ballot(txn);
-        if ballot < promised {
-            return out.push(AcceptorAction::Reply(Reply::Nack { txn, ballot, promised }));
-        }
-        let body = body.or_else(|| self.txns.get(&txn).and_then(|state| state.body.clone()));
-        if value == TxnOutcome::Commit {
-            // Write intents need the body. Do not reply to a COMMIT without one: the message is malformed, or
-            // its bulk payload has not arrived yet.
-            let Some(body) = &body else { return };
-            if self.is_multi_master() {
-                self.learn_bases(body, rows, out);
-                if self.has_stale_base(body, true, rows) {
-                    return out.push(AcceptorAction::Reply(Reply::StaleSlot(txn, ballot)));
-                }
-                let by = self.txn_bodies(self.write_intents.find_conflicts(body, true));
-                if !by.is_empty() {
-                    return out.push(AcceptorAction::Reply(Reply::Blocked(txn, ballot, by)));
-                }
-            }
-        }
-        self.set_accepted(txn, ballot, value, body.clone());
-        out.push(AcceptorAction::Persist(LogRecord::Accepted(txn, ballot, value, body)));
-        out.push(AcceptorAction::Reply(Reply::Accepted { txn, ballot, value }));
-    }
-
-    fn set_accepted(&mut self, txn: TxnId, ballot: Ballot, value: TxnOutcome, body: Option<SharedTxn>) {
-        self.set_promised(txn, ballot, body);
-        let contended = self.is_multi_master();
-        let state = self.txns.entry(txn).or_default();
-        state.accepted = Some((ballot, value));
-        if let (TxnOutcome::Commit, Some(body), true) = (value, &state.body, contended) {
-            self.write_intents.add(body);
-        }
-    }
-
-    fn handle_prepare(
-        &mut self,
-        txn: TxnId,
-        ballot: Ballot,
-        body: Option<SharedTxn>,
-        out: &mut Vec<AcceptorAction>,
-    ) {
-        if let Some(settled) = self.known_outcome(txn) {
-            return out.push(AcceptorAction::Reply(Reply::Settled { txn, settled }));
-        }
-        let promised = self.promised_ballot(txn);
-        if ballot < promised {
-            return out.push(AcceptorAction::Reply(Reply::Nack { txn, ballot, promised }));
-        }
-        self.set_promised(txn, ballot, body.clone());
-        out.push(AcceptorAction::Persist(LogRecord::Promised(txn, ballot, body)));
-        out.push(AcceptorAction::Reply(Reply::Promised(self.build_promise(txn, ballot))));
-    }
-
-    fn set_promised(&mut self, txn: TxnId, ballot: Ballot, body: Option<SharedTxn>) {
-        let contended = self.is_multi_master();
-        let state = self.txns.entry(txn).or_default();
-        state.promised = state.promised.max(ballot);
-        if state.body.is_none() {
-            state.body = body;
-        }
-        if let (true, Some(body)) = (contended && state.promised.round >= 2, &state.body) {
-            self.reservations.add(body);
-        }
-    }
-
-    fn build_promise(&self, txn: TxnId, ballot: Ballot) -> Promise {
-        let state = self.txns.get(&txn);
-        let body = state.and_then(|state| state.body.clone());
-        let holders = body
-            .as_ref()
-            .map_or(Vec::new(), |body| self.txn_bodies(self.write_intents.find_conflicts(body, true)));
-        let vote = state.and_then(|state| state.vote.as_ref()).map(|vote| *vote == Vote::Accept);
-        Promise { txn, ballot, vote, accepted: self.accepted_value(txn), body, holders }
-    }
-
-    fn txn_bodies(&self, ids: impl IntoIterator<Item = TxnId>) -> Vec<SharedTxn> {
-        let mut bodies: Vec<SharedTxn> = Vec::new();
-        for id in ids {
-            if let Some(body) = self.txns.get(&id).and_then(|state| state.body.clone())
-                && !bodies.iter().any(|have| have.id == id)
-            {
-                bodies.push(body);
-            }
-        }
-        bodies
     }
 
     // ---- decisions ----

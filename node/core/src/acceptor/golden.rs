@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::*;
-use crate::ids::{StreamId, StreamPosition};
+use crate::ids::{Ballot, StreamId, StreamPosition};
 use crate::ordering::StreamState;
 use crate::txn::{BulkPayloadRef, KeyRange, ReadCheck, Write};
 use crate::wire::{Wire, WireReader};

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::fixtures::{EmptyNode, quorum, txn as id};
-use crate::ids::StreamPosition;
+use crate::ids::{Ballot, StreamPosition};
 use crate::readmission::CopyStart;
 use crate::txn::{ReadCheck, Write};
 
