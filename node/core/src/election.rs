@@ -128,12 +128,20 @@ impl Election {
     /// process. The process then cannot renew a writer lease, because every read quorum overlaps that write
     /// quorum. Replacing it needs a write quorum anyway.
     pub(crate) fn is_unreachable(&self, incarnation: Incarnation) -> bool {
+        self.nodes_without_heartbeats(incarnation) >= self.quorum.write()
+    }
+    /// Returns the instance processes that may still reach a write quorum of storage nodes.
+    pub(crate) fn instances_with_quorum(&self) -> Vec<Incarnation> {
+        let all = self.instances().into_iter().map(|info| info.incarnation);
+        all.filter(|incarnation| self.nodes_without_heartbeats(*incarnation) < self.quorum.read()).collect()
+    }
+    fn nodes_without_heartbeats(&self, incarnation: Incarnation) -> usize {
         let hears = |view: &TopologyView| {
             view.instances
                 .iter()
                 .any(|info| info.incarnation == incarnation && info.connected && info.silent_ms < SILENT_MS)
         };
-        self.views.iter().flatten().filter(|view| !hears(view)).count() >= self.quorum.write()
+        self.views.iter().flatten().filter(|view| !hears(view)).count()
     }
     /// Returns how long to leave an undecided transaction to its writer before recovering it. The delay is
     /// zero if the writer has failed or been replaced.

@@ -160,6 +160,8 @@ pub struct VolumeStatus {
     /// In single-master mode, the name and epoch of the newest known writer.
     pub writer: Option<(String, Epoch)>,
     pub instances: Vec<InstanceInfo>,
+    /// The instance processes whose heartbeats may still reach a write quorum of storage nodes.
+    pub instances_with_quorum: Vec<Incarnation>,
     /// Upper bound on this instance's replication lag at the last measurement, in microseconds.
     pub lag_us: Option<u64>,
     /// The failover or switchover by which this instance became the writer.
@@ -288,6 +290,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
                 && self.lag_us.is_some(),
             writer: self.current_writer(),
             instances: self.election.instances().into_iter().cloned().collect(),
+            instances_with_quorum: self.election.instances_with_quorum(),
             lag_us: self.lag_us,
             takeover: self.writer_state.takeover.clone(),
         }

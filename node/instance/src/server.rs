@@ -14,9 +14,10 @@ use bytes::Bytes;
 use node_core::ids::{Incarnation, Key};
 use node_core::quorum::ClusterMode;
 use node_locks::Mutex;
-use node_mysql::{Server, ServerOptions};
+use node_mysql::{ConnectionIdSequence, Server, ServerOptions};
 use node_sql::EventScheduler;
 use node_sql::accounts::Account;
+use node_sql::cluster_locks::{CONNECTION_ID_STEP, ClusterLockAgent};
 use node_sql::context::InstanceState;
 use node_sql::error::{SqlError, SqlResult};
 use node_sql::forward::ForwardingEndpoint;
@@ -25,6 +26,7 @@ use node_sql::types::Value;
 use node_sql::variables::{GlobalVariables, InstanceInfo, needs_restart};
 
 mod backend;
+mod cluster_locks;
 mod forward;
 mod host;
 mod iam_tokens;
@@ -51,6 +53,8 @@ pub enum ServerError {
     Listen { listen: String, source: io::Error },
     #[error("cannot start the event scheduler thread")]
     Events(#[source] io::Error),
+    #[error("cannot start the thread for cluster locks")]
+    ClusterLocks(#[source] io::Error),
     #[error("cannot set up TLS for client connections")]
     Tls(#[from] TlsError),
     #[error("the cluster's parameters are invalid")]
@@ -74,6 +78,8 @@ pub(crate) struct MysqlServer {
     backend: Arc<SqlBackend>,
     database: String,
     events: Mutex<Option<EventScheduler>>,
+    /// Present in multi-master mode.
+    lock_agent: Mutex<Option<ClusterLockAgent>>,
     forwarding: Arc<ForwardingConnections>,
     /// A storage node's address, used to find a local address that other instances can reach.
     storage_address: String,
@@ -118,6 +124,10 @@ pub(crate) fn start(
         net_read_timeout: Duration::from_secs(integer_variable(&variables, "net_read_timeout", 30)),
         net_write_timeout: Duration::from_secs(integer_variable(&variables, "net_write_timeout", 60)),
         tls: Some(tls::server_config(config)?),
+        connection_ids: ConnectionIdSequence {
+            first: u32::from(config.ordinal) + 1,
+            step: CONNECTION_ID_STEP,
+        },
         ..ServerOptions::default()
     };
     let host = Arc::new(ServerHost {
@@ -134,7 +144,9 @@ pub(crate) fn start(
     let administrator = Account::administrator(&config.user, &config.password);
     let instance = Arc::new(InstanceState::new(host.clone(), variables, administrator));
     let backend =
-        Arc::new(SqlBackend::new(store, instance, certificates_required, config.token_keys.clone()));
+        Arc::new(SqlBackend::new(store.clone(), instance, certificates_required, config.token_keys.clone()));
+    let lock_agent = multi_master.then(|| cluster_locks::start(config.ordinal, &host, store, &backend));
+    let lock_agent = Mutex::new(lock_agent.transpose().map_err(ServerError::ClusterLocks)?);
     let server = Server::serve(listener, socket_handoff, protocol, backend.clone()).map_err(listen_error)?;
     // A client that connects before this line only sees an empty process list.
     let _ = host.registry.set(Arc::clone(server.registry()));
@@ -142,7 +154,7 @@ pub(crate) fn start(
     let (database, events) = (config.database.clone(), Mutex::new(Some(events)));
     let (forwarding, storage_address) =
         (host.forwarding.clone(), config.storage.first().cloned().unwrap_or_default());
-    Ok(MysqlServer { server, backend, database, events, forwarding, storage_address })
+    Ok(MysqlServer { server, backend, database, events, lock_agent, forwarding, storage_address })
 }
 
 /// Returns an integer global variable, or `default` if it has no such value.
@@ -245,6 +257,7 @@ impl MysqlServer {
         let begin = Instant::now();
         drop(self.events.lock().take());
         let in_time = self.server.shutdown(grace);
+        drop(self.lock_agent.lock().take());
         tracing::info!(
             in_time,
             milliseconds = begin.elapsed().as_millis() as u64,

@@ -47,7 +47,7 @@ pub use handler::{
     StatementOutcome,
 };
 pub use peer_client::{PeerConnection, PeerError, PeerShutdownHandle};
-pub use registry::{ConnectionRegistry, ProcessInfo};
+pub use registry::{ConnectionIdSequence, ConnectionRegistry, ProcessInfo};
 pub use server::Server;
 pub use shared::ServerOptions;
 pub use socket_handoff::{HandoffReceiver, HandoffSender};

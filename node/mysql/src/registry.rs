@@ -273,8 +273,34 @@ fn is_disconnected(socket: &TcpStream) -> bool {
     ready.is_ok() && polled[0].revents().intersects(PollFlags::RDHUP | PollFlags::HUP | PollFlags::ERR)
 }
 
+/// An arithmetic sequence of connection IDs. Servers with the same `step`, and different values of `first`
+/// between 1 and `step`, never assign the same ID.
+#[derive(Clone, Copy, Debug)]
+pub struct ConnectionIdSequence {
+    /// The first ID, which must not be 0.
+    pub first: u32,
+    /// The difference between consecutive IDs.
+    pub step: u32,
+}
+
+impl Default for ConnectionIdSequence {
+    fn default() -> Self {
+        Self { first: 1, step: 1 }
+    }
+}
+
+impl ConnectionIdSequence {
+    /// Returns the ID that follows `last`, or the first ID if `last` is 0. The sequence restarts before it
+    /// reaches 2^31, because some drivers read the ID as a signed number.
+    fn next_after(self, last: u32) -> u32 {
+        let next = last.saturating_add(self.step);
+        if last == 0 || i32::try_from(next).is_err() { self.first } else { next }
+    }
+}
+
 #[derive(Default)]
 pub struct ConnectionRegistry {
+    ids: ConnectionIdSequence,
     connections: Mutex<Connections>,
     /// Number of connections, readable without the lock because workers read it before every wait for a
     /// client.
@@ -295,6 +321,9 @@ struct Connections {
 }
 
 impl ConnectionRegistry {
+    pub(crate) fn new(ids: ConnectionIdSequence) -> Self {
+        Self { ids, ..Self::default() }
+    }
     pub fn len(&self) -> usize {
         self.count.load(Ordering::Relaxed)
     }
@@ -375,8 +404,8 @@ impl ConnectionRegistry {
             return Err(socket);
         }
         loop {
-            all.last = all.last.wrapping_add(1);
-            if all.last != 0 && !all.entries.contains_key(&all.last) {
+            all.last = self.ids.next_after(all.last);
+            if !all.entries.contains_key(&all.last) {
                 break;
             }
         }
@@ -412,7 +441,16 @@ impl ConnectionRegistry {
 
 #[cfg(test)]
 mod tests {
-    use super::is_read_only;
+    use super::{ConnectionIdSequence, is_read_only};
+
+    #[test]
+    fn connection_ids_keep_their_offset_when_they_restart() {
+        let ids = ConnectionIdSequence { first: 3, step: 16 };
+        assert_eq!(
+            [0, 3, (1 << 31) - 29, (1 << 31) - 13].map(|last| ids.next_after(last)),
+            [3, 19, (1 << 31) - 13, 3]
+        );
+    }
 
     #[test]
     fn only_read_only_statements_are_aborted_on_disconnect() {

@@ -48,9 +48,9 @@ impl Server {
         let address = listener.local_addr()?;
         let shared = Arc::new(ServerContext {
             rsa_key: OnceLock::new(),
+            registry: Arc::new(ConnectionRegistry::new(config.connection_ids)),
             config,
             backend,
-            registry: Arc::default(),
             epoll: epoll::create(CreateFlags::CLOEXEC)?,
             parked: Mutex::default(),
             workers: WorkerPool::default(),

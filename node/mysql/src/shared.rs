@@ -12,7 +12,7 @@ use rustix::io::Errno;
 
 use crate::connection::Connection;
 use crate::handler::Backend;
-use crate::registry::ConnectionRegistry;
+use crate::registry::{ConnectionIdSequence, ConnectionRegistry};
 use crate::rsa::RsaKeyPair;
 use crate::workers::WorkerPool;
 
@@ -33,6 +33,8 @@ pub struct ServerOptions {
     pub net_write_timeout: Duration,
     /// Above this number of connections, idle connections release their thread sooner.
     pub park_above: usize,
+    /// The IDs that the server assigns to connections.
+    pub connection_ids: ConnectionIdSequence,
 }
 
 impl Default for ServerOptions {
@@ -43,6 +45,7 @@ impl Default for ServerOptions {
             net_read_timeout: Duration::from_secs(30),
             net_write_timeout: Duration::from_secs(60),
             park_above: 200,
+            connection_ids: ConnectionIdSequence::default(),
         }
     }
 }

@@ -19,7 +19,7 @@ use node_sql_catalog::plan::{
 };
 use node_sql_catalog::session::table_locks::{LockKey, MetadataLockMode, MetadataLockSet};
 use node_sql_catalog::storage::catalog_rows::table_stamp;
-use node_sql_catalog::storage::row_store::{ReadMode, RowStore};
+use node_sql_catalog::storage::row_store::{ReadMode, RowStore, StoreTxn};
 use node_sql_frontend::{TranslateContext, translate};
 use node_sql_functions::{RegisteredFunctions, uses_only_pure_functions};
 use node_sql_types::collation::{ComparisonRule, compare, comparison_by_sqlite_name};
@@ -161,6 +161,14 @@ impl QueryEngine {
         let mut holds = self.metadata_locks.borrow().new_with_same_owner();
         holds.acquire_all(locks, &self.context)?;
         Ok(holds)
+    }
+    /// Commits a transaction of this session that has writes, subject to the locks that hold across instances.
+    pub(crate) fn commit(&self, mut txn: Box<dyn StoreTxn>) -> SqlResult<()> {
+        if let Some(cluster) = self.context.instance.cluster_locks.get() {
+            let own = self.context.session.lock().cluster_locks.clone();
+            cluster.guard_commit(&mut *txn, &own, &self.metadata_locks.borrow())?;
+        }
+        Ok(txn.commit()?)
     }
     /// Releases the transaction's metadata locks.
     pub(crate) fn release_metadata_locks(&self) {

@@ -219,7 +219,7 @@ impl DdlExecutor<'_> {
             let mut txn = self.store.begin(self.options.clone());
             let begun = txn.begin_statement().map_err(SqlError::from);
             let result = match begun.and_then(|()| body(self, &mut *txn)) {
-                Ok(value) if txn.has_writes() => txn.commit().map(|()| value).map_err(SqlError::from),
+                Ok(value) if txn.has_writes() => self.engine.commit(txn).map(|()| value),
                 other => other,
             };
             match result {

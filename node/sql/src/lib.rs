@@ -34,6 +34,7 @@ mod virtual_table;
 
 pub use node_sql_catalog::accounts::administrator::Administrator;
 pub use node_sql_catalog::plan::IsolationLevel;
+pub use node_sql_catalog::session::cluster_locks;
 pub use node_sql_catalog::storage::live_rows::LiveRowFilter;
 pub use node_sql_catalog::storage::{encoding, format_versions, row_store};
 pub use node_sql_catalog::{accounts, context, convert, faults, variables};

@@ -17,6 +17,7 @@ mod handler_statement;
 mod histograms;
 mod instrumentation;
 mod isolation;
+mod kill;
 mod locks;
 mod plan_cache;
 mod privileges;
@@ -260,6 +261,7 @@ impl SessionManager {
             saved_values: Vec::new(),
             profiles: Profiles::default(),
             locked_tables: None,
+            cluster_locks: Arc::default(),
         };
         let context =
             SessionContext { session: Arc::new(Mutex::new(state)), instance: self.instance.clone() };
@@ -710,7 +712,8 @@ impl Session {
         let _changing = changing.map_err(|error| self.abort_statement(error))?;
         let txn = self.slot.lock().txn.take();
         let result = match txn {
-            Some(txn) if writes || txn.validates_reads() => txn.commit().map_err(SqlError::from),
+            Some(txn) if writes => self.engine.commit(txn),
+            Some(txn) if txn.validates_reads() => txn.commit().map_err(SqlError::from),
             _ => Ok(()),
         };
         self.reset_transaction();
@@ -755,8 +758,7 @@ impl Drop for Session {
         if let Some(thread) = self.thread.take() {
             self.context.instance.performance.statements.unregister_thread(&thread);
         }
-        let connection = self.context.session.lock().connection_id;
-        self.context.instance.named_locks.release_all(connection);
+        self.context.release_all_named_locks();
     }
 }
 

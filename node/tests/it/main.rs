@@ -5,6 +5,7 @@ mod accounts;
 mod archive;
 mod boundary_values;
 mod certificates;
+mod cluster_locks;
 mod consistency;
 mod container;
 mod ddl_crashes;

@@ -12,6 +12,7 @@ use node_core::ids::{Height, Key, WriterSlot};
 use node_core::purge::is_floor;
 use node_core::txn::Write;
 use node_locks::Mutex;
+use node_sql::cluster_locks::is_lock_key;
 
 use super::{Engine, is_catalog_key};
 
@@ -58,10 +59,10 @@ fn is_auto_increment_key(key: &[u8]) -> bool {
 }
 
 impl ConflictLog {
-    /// Logs a conflict. Catalog keys and AUTO_INCREMENT records are omitted, because they are not
+    /// Logs a conflict. Catalog keys, lock rows and AUTO_INCREMENT records are omitted, because they are not
     /// user-visible rows.
     pub(super) fn record(&self, mut bases: BaseHeights, single_statement: bool) {
-        bases.retain(|(key, _)| !is_catalog_key(key) && !is_auto_increment_key(key));
+        bases.retain(|(key, _)| !is_catalog_key(key) && !is_lock_key(key) && !is_auto_increment_key(key));
         if bases.is_empty() {
             return;
         }

@@ -35,6 +35,7 @@ use node_core::quorum::ClusterMode;
 use node_core::txn::Txn;
 use node_core::wire::FeedItem;
 use node_locks::{Mutex, RwLock, large};
+use node_sql::cluster_locks::LockRowWatches;
 
 use self::conflicts::ConflictLog;
 pub use self::conflicts::WriteConflict;
@@ -136,6 +137,8 @@ pub struct Engine {
     fetch_count: AtomicU64,
     conflicts: ConflictLog,
     row_estimates: RangeSampleCache,
+    /// Wakes the sessions that wait for cluster locks.
+    pub(crate) lock_rows: Arc<LockRowWatches>,
 }
 
 impl Engine {
@@ -167,6 +170,7 @@ impl Engine {
             fetch_count: AtomicU64::new(0),
             conflicts: ConflictLog::default(),
             row_estimates: RangeSampleCache::default(),
+            lock_rows: Arc::default(),
         }
     }
 
@@ -257,6 +261,7 @@ impl Engine {
             }
             cache.applied().clone()
         });
+        let _lock_rows = self.lock_rows.begin_publishing(new.iter().map(|txn| -> &Txn { txn }));
         let mut writes = new.iter().flat_map(|txn| &txn.writes);
         let mut ranges = new.iter().filter_map(|txn| txn.bulk.as_ref()).flat_map(|bulk| &bulk.ranges);
         if !writes.any(|write| is_catalog_key(&write.key)) && !ranges.any(|of| is_catalog_key(&of.first)) {
@@ -274,6 +279,7 @@ impl Engine {
     /// available. Open transactions that may have missed a change will be aborted.
     pub fn reset(&self, at: &VersionVector) {
         let _one = self.applying.lock();
+        let _lock_rows = self.lock_rows.begin_reset();
         let missed = !self.snapshots.latest_vector().covers(at);
         if missed {
             // Increment the reset counter before the cache changes, so that a read that finds new rows under

@@ -6,6 +6,7 @@ mod ranges;
 use node_core::quorum::ClusterMode;
 
 use super::barrier::{SEEN_OR_ABORTED, UNACKNOWLEDGED_SEEN, WRITER_ABORTED};
+use super::cluster_locks::{EARLIER_COMMIT_SEEN, LOCK_EXCLUDES, LockRival, RIVAL_FENCED};
 use super::properties::{
     AGREEMENT, ALL_ABORTED, ALL_COMMITTED, ALL_DECIDED, BOTH_COMMIT, EXCLUSIVITY, FAST_COMMIT, NO_ORPHAN,
     NO_REJECT, ONE_OWNER, ORDER, RECOVERED_COMMIT, RECOVERY, SUCCESSOR_COMMITS, TAKEN_OVER,
@@ -45,7 +46,7 @@ pub fn all() -> Vec<ModelCase> {
         other_cases(),
     ]
     .concat();
-    [bugs, rules, purge_cases(), ranges::range_cases()].concat()
+    [bugs, rules, purge_cases(), cluster_lock_cases(), ranges::range_cases()].concat()
 }
 
 // ---- transactions ----
@@ -354,6 +355,27 @@ fn ordering_and_lease_bug_cases() -> Vec<ModelCase> {
         reads("R2 the word of who lacks the transaction", NoLeaseReportWithoutTransaction),
         reads("R3 leases forgotten at a start", LeasesForgottenAtStart),
         reads("R4 a node ends a lease first", LeaseEndsAtNodeFirst),
+    ]
+}
+
+fn cluster_lock_cases() -> Vec<ModelCase> {
+    use LockRival::{Holder, NonParticipant, Participant};
+    let bug = |name, rival, bug| bug_case(name, ModelKind::ClusterLock(rival), &[bug], &[LOCK_EXCLUDES]);
+    let rules = |name, rival| {
+        quick(name, ModelKind::ClusterLock(rival)).expect_reachable(&[EARLIER_COMMIT_SEEN, RIVAL_FENCED])
+    };
+    vec![
+        bug("L1 a lock holder commits without a read check", Holder, LockCommitWithoutCheck),
+        bug("L2 a lock is taken over without a barrier", Holder, LockTakeoverWithoutBarrier),
+        bug("L3 a lock holder is not fenced", Holder, LockTakeoverWithoutFence),
+        bug("L4 an unreachable participant is not fenced", Participant, LockTakeoverWithoutFence),
+        bug("L5 a resumed participant ignores a table lock", Participant, LockCommitIgnoresLockRows),
+        bug("L6 a non-participant commits without a read check", NonParticipant, LockCommitWithoutCheck),
+        bug("L7 a table lock is granted without a barrier", NonParticipant, LockTakeoverWithoutBarrier),
+        bug("L8 a table lock ignores a new participant", NonParticipant, LockIgnoresNewParticipants),
+        rules("a cluster lock, a paused holder", Holder),
+        rules("a table lock, a paused participant", Participant),
+        rules("a table lock, an instance that is joining", NonParticipant),
     ]
 }
 

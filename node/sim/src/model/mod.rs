@@ -11,12 +11,14 @@
 //! - `streams`: ordering, version vectors and acknowledgement.
 //! - `reads`: linearizable reads under a lease.
 //! - `barrier`: schema changes.
+//! - `cluster_locks`: taking a lock from an instance that appears to have failed.
 //! - `purge`: removing tombstones and rewriting purged keys.
 //! - [`catalogue`]: the cases to check.
 //! - [`run`]: runs a case.
 
 mod barrier;
 pub mod catalogue;
+mod cluster_locks;
 mod node;
 mod properties;
 mod purge;

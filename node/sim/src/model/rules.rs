@@ -174,6 +174,19 @@ pub(crate) enum ModelBug {
     /// When a schema change asks the storage nodes for in-flight commits, it waits for one response fewer
     /// than a read quorum (counterexample B3).
     BarrierWithoutQuorum,
+
+    // ---- cluster locks ----
+    /// A commit lacks the read check that lets another instance fence it (counterexamples L1, L6).
+    LockCommitWithoutCheck,
+    /// A session takes a lock without waiting for in-flight commits (counterexamples L2, L7).
+    LockTakeoverWithoutBarrier,
+    /// A session takes a lock without changing the row that the unreachable instance's commits check
+    /// (counterexamples L3, L4).
+    LockTakeoverWithoutFence,
+    /// An instance commits without looking at the lock rows that it has applied (counterexample L5).
+    LockCommitIgnoresLockRows,
+    /// A session does not read the participant rows again after its barrier (counterexample L8).
+    LockIgnoresNewParticipants,
 }
 
 /// The rules for one model run: the production rules, modified by a set of injected bugs.

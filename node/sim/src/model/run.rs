@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
 use super::barrier::SchemaBarrierModel;
+use super::cluster_locks::{ClusterLockModel, LockRival};
 use super::properties::{RECOVERY, TIME_LEFT, find_recovery_failure};
 use super::purge::TombstonePurgeModel;
 use super::reads::ReadLeaseModel;
@@ -25,6 +26,8 @@ pub(crate) enum ModelKind {
     Reads,
     /// The model of a schema change that waits for in-flight commits.
     Barrier,
+    /// The model of a session that acquires a cluster lock while another instance is unreachable.
+    ClusterLock(LockRival),
     Purging,
 }
 
@@ -100,6 +103,9 @@ pub fn run(case: &ModelCase, timeout: Duration) -> ModelReport {
         ModelKind::Streams => check(case, TxnOrderingModel { rules, deadline }, |_, _| None),
         ModelKind::Reads => check(case, ReadLeaseModel { rules, deadline }, |_, _| None),
         ModelKind::Barrier => check(case, SchemaBarrierModel { rules, deadline }, |_, _| None),
+        ModelKind::ClusterLock(rival) => {
+            check(case, ClusterLockModel { rival: *rival, rules, deadline }, |_, _| None)
+        }
         ModelKind::Purging => check(case, TombstonePurgeModel { rules, deadline }, |_, _| None),
         ModelKind::Voting(setup) => match (setup.sizes.nodes, setup.txns.len()) {
             (3, 2) => check_voting_model::<3, 2>(case, setup, deadline),

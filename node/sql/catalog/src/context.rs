@@ -5,8 +5,8 @@
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use node_locks::large::MemoryReservation;
@@ -22,6 +22,7 @@ use crate::performance_schema::PerformanceSchema;
 use crate::plan::{LockedTable, VariableScope};
 use crate::schema::fulltext::RowCountCache;
 use crate::schema::statistics::StatisticsCache;
+use crate::session::cluster_locks::{ClusterLocks, SessionClusterLocks};
 use crate::session::forwarding::{ForwardedSession, Forwarder, ForwardingEndpoint};
 use crate::session::named_locks::NamedLocks;
 use crate::session::profiling::Profiles;
@@ -124,6 +125,8 @@ pub struct InstanceState {
     pub tables_being_filled: Mutex<HashSet<(String, String)>>,
     pub named_locks: NamedLocks,
     pub table_locks: MetadataLockManager,
+    /// The locks that hold across instances. Set at startup, and only in multi-master mode.
+    pub cluster_locks: OnceLock<Arc<ClusterLocks>>,
     pub row_counts: RowCountCache,
     pub statistics: StatisticsCache,
     /// Replica sessions that forward writes to this instance, by local connection ID.
@@ -152,6 +155,7 @@ impl InstanceState {
             tables_being_filled: Mutex::default(),
             named_locks: NamedLocks::default(),
             table_locks: MetadataLockManager::default(),
+            cluster_locks: OnceLock::new(),
             row_counts: RowCountCache::default(),
             statistics: StatisticsCache::default(),
             forwarded_sessions: Mutex::default(),
@@ -317,6 +321,8 @@ pub struct SessionState {
     pub profiles: Profiles,
     /// The tables that the session may use while LOCK TABLES is in effect.
     pub locked_tables: Option<Arc<Vec<LockedTable>>>,
+    /// The locks that the session holds across instances.
+    pub cluster_locks: Arc<SessionClusterLocks>,
 }
 
 impl SessionState {

@@ -1,5 +1,6 @@
 //! State that sessions hold while they run statements: locks, XA transactions, retries and forwarding.
 
+pub mod cluster_locks;
 pub mod forwarding;
 pub mod large_values;
 pub mod named_locks;

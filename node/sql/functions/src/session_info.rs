@@ -1,12 +1,11 @@
 //! SQL functions for session information, user-level locks, random values and SLEEP.
 
 use std::cell::Cell;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::context::{KillSignal, SessionContext};
+use node_sql_catalog::context::SessionContext;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 
@@ -46,28 +45,18 @@ pub(super) const VOLATILE: &[BuiltinFunction] = &[
     // BENCHMARK(count, expression) evaluates the expression only once, before the call.
     function("benchmark(text, text) int?", |args, _| Ok((args.int(0)? >= 0).then_some(0_i64).into())),
     function("get_lock(text, text) int? 1", |args, ctx| {
-        let (connection, kill) = named_lock_owner(ctx)?;
         // A NULL timeout means no waiting.
         let wait = Duration::try_from_secs_f64(args.get(1).double().unwrap_or(0.0)).ok();
-        Ok(ctx.instance.named_locks.acquire(&args.text(0)?, connection, wait, &kill)?.into())
+        Ok(ctx.acquire_named_lock(&args.text(0)?, wait)?.into())
     }),
     function("is_free_lock(text) int? 1", |args, ctx| {
-        named_lock_owner(ctx)?;
-        Ok(ctx.instance.named_locks.holder(&args.text(0)?)?.is_none().into())
+        Ok(ctx.named_lock_holder(&args.text(0)?)?.is_none().into())
     }),
-    function("is_used_lock(text) unsigned?", |args, ctx| {
-        named_lock_owner(ctx)?;
-        Ok(ctx.instance.named_locks.holder(&args.text(0)?)?.into())
-    }),
+    function("is_used_lock(text) unsigned?", |args, ctx| Ok(ctx.named_lock_holder(&args.text(0)?)?.into())),
     function("last_insert_id([text]) unsigned!", last_insert_id),
     function("rand([real]) double!", rand),
-    function("release_all_locks() int?", |_, ctx| {
-        Ok(ctx.instance.named_locks.release_all(named_lock_owner(ctx)?.0).into())
-    }),
-    function("release_lock(text) int? 1", |args, ctx| {
-        let (connection, _) = named_lock_owner(ctx)?;
-        Ok(ctx.instance.named_locks.release(&args.text(0)?, connection)?.into())
-    }),
+    function("release_all_locks() int?", |_, ctx| Ok(ctx.release_all_named_locks().into())),
+    function("release_lock(text) int? 1", |args, ctx| Ok(ctx.release_named_lock(&args.text(0)?)?.into())),
     function("sleep(text) int!", sleep),
     function("uuid() text! 36", |_, _| {
         let mut bytes: [u8; 16] = random_bytes()?;
@@ -122,16 +111,6 @@ fn random_bytes<const N: usize>() -> SqlResult<[u8; N]> {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes).map_err(SqlError::internal)?;
     Ok(bytes)
-}
-
-/// Returns the connection ID and kill signal for a user-level lock operation. These locks are local to one
-/// instance, so they are refused in multi-master mode, where they could not exclude other writers.
-fn named_lock_owner(ctx: &SessionContext) -> SqlResult<(u64, Arc<KillSignal>)> {
-    if ctx.instance.host.multi_master() {
-        return Err(SqlError::unsupported("named locks in multi-master mode"));
-    }
-    let session = ctx.session.lock();
-    Ok((session.connection_id, session.kill.clone()))
 }
 
 /// `next_level(level)`: increments the recursion depth of a common table expression and checks it against the

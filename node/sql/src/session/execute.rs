@@ -163,16 +163,6 @@ impl Session {
         sink.done(&StatementCompletion { affected_rows, ..self.completion() })
     }
 
-    fn kill(&self, id: u64, connection: bool) -> SqlResult<()> {
-        if !self.may_kill(id) {
-            return Err(SqlError::new(1095, format!("You are not owner of thread {id}")));
-        }
-        match self.context.instance.host.kill(id, connection) {
-            true => Ok(()),
-            false => Err(SqlError::new(1094, format!("Unknown thread id: {id}"))),
-        }
-    }
-
     fn set_role(&mut self, choice: &RoleSelection) -> SqlResult<()> {
         let account = self.context.session.lock().account.clone();
         let accounts = self.schema_view().accounts()?;

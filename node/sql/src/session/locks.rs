@@ -1,17 +1,19 @@
 //! Explicit locks: LOCK TABLES, FLUSH TABLES WITH READ LOCK and LOCK INSTANCE FOR BACKUP.
 //!
-//! These locks only apply among the sessions of one instance. Where other instances can still write (on a
-//! replica and in multi-master mode), a session with read locks reads from a single snapshot until it
-//! unlocks.
+//! In multi-master mode, the first two hold across instances ([`node_sql_catalog::session::cluster_locks`]).
+//! Otherwise they apply only among the sessions of one instance. A lock on a replica cannot block the writer,
+//! so a session with read locks there reads from a single snapshot until it unlocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::plan::{
     AlterAction, Ddl, InsertSource, LockStatement, LockedTable, Query, Statement, TableName,
 };
+use node_sql_catalog::session::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
 use node_sql_catalog::session::table_locks::{LockKey, MetadataLockMode, MetadataLockSet};
 use node_sql_frontend::{TranslateContext, translate_program_statement};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -28,6 +30,10 @@ pub(super) struct ExplicitLocks {
     tables: Option<MetadataLockSet>,
     changes: Option<MetadataLockSet>,
     definitions: Option<MetadataLockSet>,
+    /// The counterparts of `tables` on the other instances of a multi-master cluster.
+    cluster_tables: Vec<ClusterTableLock>,
+    /// The counterpart of `changes` on the other instances of a multi-master cluster.
+    cluster_changes: Option<ClusterTableLock>,
     /// Whether all of the session's reads use one snapshot until it unlocks.
     pub(super) snapshot: bool,
 }
@@ -60,11 +66,8 @@ impl Session {
             LockStatement::UnlockTables => {
                 self.unlock_tables()?;
                 self.explicit_locks.changes = None;
+                self.explicit_locks.cluster_changes = None;
                 self.end_snapshot()?;
-            }
-            LockStatement::GlobalRead if multi_master => {
-                let text = "FLUSH TABLES WITH READ LOCK in a multi-master cluster";
-                return Err(SqlError::unsupported(text));
             }
             LockStatement::InstanceForBackup if multi_master => {
                 return Err(SqlError::unsupported("LOCK INSTANCE FOR BACKUP in a multi-master cluster"));
@@ -75,8 +78,7 @@ impl Session {
                 }
                 self.commit()?;
                 if self.explicit_locks.changes.is_none() {
-                    self.explicit_locks.changes =
-                        Some(self.acquire_if_writer(&[(LockKey::GLOBAL_WRITE, MetadataLockMode::ReadOnly)])?);
+                    self.acquire_global_read_lock()?;
                 }
                 self.begin_snapshot(!self.store.is_writable())?;
             }
@@ -90,6 +92,55 @@ impl Session {
             LockStatement::UnlockInstance => self.explicit_locks.definitions = None,
         }
         Ok(())
+    }
+
+    fn acquire_global_read_lock(&mut self) -> SqlResult<()> {
+        let local = match self.context.instance.cluster_locks.get() {
+            Some(cluster) => {
+                cluster.require_support("FLUSH TABLES WITH READ LOCK")?;
+                let mut local = self.engine.acquire_explicit_locks(&[])?;
+                let lock = cluster.acquire_tables(TableLockScope::GlobalRead, &mut local, &self.context)?;
+                self.explicit_locks.cluster_changes = Some(lock);
+                local
+            }
+            None => self.acquire_if_writer(&[(LockKey::GLOBAL_WRITE, MetadataLockMode::ReadOnly)])?,
+        };
+        self.explicit_locks.changes = Some(local);
+        Ok(())
+    }
+
+    /// Acquires the locks of LOCK TABLES on this instance and, in multi-master mode, on all other instances.
+    fn acquire_table_locks(
+        &self,
+        lock_set: &TableLockSet,
+    ) -> SqlResult<(MetadataLockSet, Option<ClusterTableLock>)> {
+        // Under the session's own global read lock, other instances already cannot write. Queueing behind a
+        // WRITE request that waits for the global read lock would deadlock.
+        let is_needed = !lock_set.modes.is_empty() && self.explicit_locks.cluster_changes.is_none();
+        if let Some(cluster) = self.context.instance.cluster_locks.get().filter(|_| is_needed) {
+            if cluster.is_supported() {
+                let targets = lock_set.modes.iter().map(|((database, table), mode)| TableLockTarget {
+                    database: database.clone(),
+                    table: table.clone(),
+                    write: *mode == MetadataLockMode::NoReadWrite,
+                });
+                let mut local = self.engine.acquire_explicit_locks(&[])?;
+                let lock = cluster.acquire_tables(
+                    TableLockScope::Tables(targets.collect()),
+                    &mut local,
+                    &self.context,
+                )?;
+                return Ok((local, Some(lock)));
+            }
+            let text = "LOCK TABLES blocks only sessions on this instance until all instances are upgraded";
+            self.context.session.lock().warn(WarningLevel::Warning, 1235, text);
+        }
+        let locks: Vec<(LockKey, MetadataLockMode)> = lock_set
+            .modes
+            .iter()
+            .map(|((database, table), mode)| (LockKey::table(database, table), *mode))
+            .collect();
+        Ok((self.acquire_if_writer(&locks)?, None))
     }
 
     fn lock_tables(&mut self, tables: &[LockedTable]) -> SqlResult<()> {
@@ -106,12 +157,8 @@ impl Session {
             return Err(SqlError::read_only_server());
         }
         let mut lock_set = self.resolve_lock_set(tables)?;
-        let holds = loop {
-            let place = |((database, table), used): (&(String, String), &MetadataLockMode)| {
-                (LockKey::table(database, table), *used)
-            };
-            let places: Vec<(LockKey, MetadataLockMode)> = lock_set.modes.iter().map(place).collect();
-            let holds = self.acquire_if_writer(&places)?;
+        let (holds, cluster_lock) = loop {
+            let holds = self.acquire_table_locks(&lock_set)?;
             // A definition may have changed while this session waited for the locks.
             let now = self.resolve_lock_set(tables)?;
             if now == lock_set {
@@ -120,9 +167,13 @@ impl Session {
             lock_set = now;
         };
         self.explicit_locks.tables = Some(holds);
+        self.explicit_locks.cluster_tables.extend(cluster_lock);
         self.context.session.lock().locked_tables = Some(Arc::new(lock_set.usable));
         self.plans = PlanCache::default();
-        let others_write = !self.store.is_writable() || self.context.instance.host.multi_master();
+        let is_local_only =
+            self.explicit_locks.cluster_tables.is_empty() && self.explicit_locks.cluster_changes.is_none();
+        let others_write =
+            !self.store.is_writable() || self.context.instance.host.multi_master() && is_local_only;
         let begun = self.begin_snapshot(others_write && !writes);
         if begun.is_err() {
             self.unlock_tables()?;
@@ -144,6 +195,7 @@ impl Session {
         self.end_snapshot()?;
         self.commit()?;
         self.explicit_locks.tables = None;
+        self.explicit_locks.cluster_tables.clear();
         self.context.session.lock().locked_tables = None;
         self.plans = PlanCache::default();
         Ok(())
@@ -257,6 +309,7 @@ impl Session {
         if self.explicit_locks.changes.is_some() {
             return Err(SqlError::conflicting_read_lock());
         }
+        self.lock_new_names_in_cluster(ddl)?;
         let mut all = ddl_targets(ddl);
         if let Ddl::DropDatabase { name, .. } = ddl {
             let name_of =
@@ -283,6 +336,34 @@ impl Session {
             holds.downgrade(MetadataLockMode::Exclusive, MetadataLockMode::Alter);
         }
         Ok(holds)
+    }
+
+    /// Under LOCK TABLES, locks the new names of renamed tables on the other instances.
+    fn lock_new_names_in_cluster(&mut self, ddl: &Ddl) -> SqlResult<()> {
+        let is_locked = !self.explicit_locks.cluster_tables.is_empty();
+        let Some(cluster) = self.context.instance.cluster_locks.get().filter(|_| is_locked) else {
+            return Ok(());
+        };
+        if !matches!(ddl, Ddl::Rename(_) | Ddl::Alter { .. }) {
+            return Ok(());
+        }
+        let mut targets = Vec::new();
+        for TableName { database, table } in ddl_targets(ddl) {
+            let is_covered =
+                self.explicit_locks.cluster_tables.iter().any(|lock| lock.covers(&database, &table));
+            // An existing table is either locked already, temporary, or makes the statement fail.
+            if !is_covered && self.schema_view().table(&database, &table)?.is_none() {
+                targets.push(TableLockTarget { database, table, write: true });
+            }
+        }
+        if !targets.is_empty() {
+            // The DDL statement takes its own metadata locks on this instance.
+            let mut local = self.engine.acquire_explicit_locks(&[])?;
+            let lock =
+                cluster.acquire_tables(TableLockScope::NewNames(targets), &mut local, &self.context)?;
+            self.explicit_locks.cluster_tables.push(lock);
+        }
+        Ok(())
     }
 
     /// Under LOCK TABLES, allows DDL only on tables that are locked for writing.

@@ -19,35 +19,6 @@ impl Session {
         self.schema_view().effective_privileges(&account, &roles)
     }
 
-    /// Returns whether the session may kill a connection. Another user's connection requires
-    /// CONNECTION_ADMIN, and also SYSTEM_USER if that user has it.
-    pub fn may_kill(&self, id: u64) -> bool {
-        let instance = &self.context.instance;
-        let Some(process) = instance.host.processes().into_iter().find(|process| process.id == id) else {
-            return true;
-        };
-        let origin = instance
-            .forwarded_sessions
-            .lock()
-            .get(&id)
-            .map(|origin| (origin.user.clone(), origin.host.clone()));
-        let (user, host) = origin.unwrap_or_else(|| {
-            let host = process.host.rsplit_once(':').map_or(process.host.as_str(), |(host, _)| host);
-            (process.user.clone(), host.to_owned())
-        });
-        if user == self.context.session.lock().user {
-            return true;
-        }
-        let (Ok(rights), Ok(accounts)) = (self.privileges(), self.schema_view().accounts()) else {
-            return false;
-        };
-        let protected = accounts
-            .find_for_login(&user, &host)
-            .is_some_and(|account| accounts.is_system_user(&account.name));
-        rights.global().intersects(Privileges::SUPER.union(Privileges::CONNECTION_ADMIN))
-            && (!protected || rights.global().contains(Privileges::SYSTEM_USER))
-    }
-
     /// Returns the process list without statement texts, for `mysqladmin debug`.
     pub fn debug_process_list(&self) -> SqlResult<Vec<ProcessInfo>> {
         if !self.privileges()?.global().contains(Privileges::SUPER) {

@@ -1,12 +1,17 @@
-//! User-level locks (GET_LOCK and related functions), shared by the sessions of one instance.
+//! User-level locks (GET_LOCK and related functions).
+//!
+//! In single-master mode, the sessions of one instance share the locks. In multi-master mode, the locks hold
+//! across instances ([`super::cluster_locks`]).
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use node_locks::{Condvar, Mutex};
 use node_sql_types::error::{SqlError, SqlResult};
 
-use crate::context::KillSignal;
+use super::cluster_locks::SessionClusterLocks;
+use crate::context::{KillSignal, SessionContext};
 
 /// How often a waiting session checks whether its statement was killed.
 const KILL_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -52,17 +57,57 @@ fn normalize_lock_name(name: &str) -> SqlResult<String> {
     Ok(name.to_lowercase())
 }
 
+pub(super) fn named_lock_deadlock() -> SqlError {
+    let text = "Deadlock found when trying to get user-level lock; try rolling back transaction/releasing locks and restarting lock acquisition.";
+    SqlError::new(3058, text)
+}
+
+impl SessionContext {
+    fn named_lock_owner(&self) -> (u64, Arc<KillSignal>, Arc<SessionClusterLocks>) {
+        let session = self.session.lock();
+        (session.connection_id, session.kill.clone(), session.cluster_locks.clone())
+    }
+    /// Implements GET_LOCK. Returns false on timeout; a `wait` of `None` never times out.
+    pub fn acquire_named_lock(&self, name: &str, wait: Option<Duration>) -> SqlResult<bool> {
+        let (name, (connection, kill, own)) = (normalize_lock_name(name)?, self.named_lock_owner());
+        match self.instance.cluster_locks.get() {
+            Some(cluster) => cluster.acquire_named(&name, (&own, connection), wait, &kill.flag()),
+            None => self.instance.named_locks.acquire(name, connection, wait, &kill),
+        }
+    }
+    /// Implements RELEASE_LOCK. Returns `None` if the lock is free, and false if another session holds it.
+    pub fn release_named_lock(&self, name: &str) -> SqlResult<Option<bool>> {
+        let (name, (connection, kill, own)) = (normalize_lock_name(name)?, self.named_lock_owner());
+        match self.instance.cluster_locks.get() {
+            Some(cluster) => cluster.release_named(&name, &own, &kill.flag()),
+            None => Ok(self.instance.named_locks.release(&name, connection)),
+        }
+    }
+    /// Implements RELEASE_ALL_LOCKS. Returns the number of acquisitions released.
+    pub fn release_all_named_locks(&self) -> u64 {
+        let (connection, _, own) = self.named_lock_owner();
+        own.release_all_named() + self.instance.named_locks.release_all(connection)
+    }
+    /// Implements IS_USED_LOCK. Returns the ID of the connection that holds the lock.
+    pub fn named_lock_holder(&self, name: &str) -> SqlResult<Option<u64>> {
+        let (name, (_, kill, _)) = (normalize_lock_name(name)?, self.named_lock_owner());
+        match self.instance.cluster_locks.get() {
+            Some(cluster) => cluster.named_holder(&name, &kill.flag()),
+            None => Ok(self.instance.named_locks.holder(&name)),
+        }
+    }
+}
+
 impl NamedLocks {
     /// Acquires a lock, recursively if the connection already holds it. Returns false on timeout; a `wait` of
     /// `None` never times out.
-    pub fn acquire(
+    fn acquire(
         &self,
-        name: &str,
+        name: String,
         connection: u64,
         wait: Option<Duration>,
         kill: &KillSignal,
     ) -> SqlResult<bool> {
-        let name = normalize_lock_name(name)?;
         let end = wait.and_then(|wait| Instant::now().checked_add(wait));
         let killed = kill.flag();
         let mut state = self.state.lock();
@@ -81,8 +126,7 @@ impl NamedLocks {
             }
             state.waiters.insert(connection, name.clone());
             if state.would_deadlock(&name, connection) {
-                let text = "Deadlock found when trying to get user-level lock; try rolling back transaction/releasing locks and restarting lock acquisition.";
-                break Err(SqlError::new(3058, text));
+                break Err(named_lock_deadlock());
             }
             let until = end.map_or(now + KILL_POLL_INTERVAL, |end| end.min(now + KILL_POLL_INTERVAL));
             state = self.released.wait_until(state, until).0;
@@ -92,22 +136,21 @@ impl NamedLocks {
     }
     /// Releases one acquisition of a lock. Returns `None` if the lock is free, and false if another
     /// connection holds it.
-    pub fn release(&self, name: &str, connection: u64) -> SqlResult<Option<bool>> {
-        let name = normalize_lock_name(name)?;
+    fn release(&self, name: &str, connection: u64) -> Option<bool> {
         let mut state = self.state.lock();
-        let Some((holder, count)) = state.holders.get_mut(&name) else { return Ok(None) };
+        let (holder, count) = state.holders.get_mut(name)?;
         if *holder != connection {
-            return Ok(Some(false));
+            return Some(false);
         }
         *count -= 1;
         if *count == 0 {
-            state.holders.remove(&name);
+            state.holders.remove(name);
             self.released.notify_all();
         }
-        Ok(Some(true))
+        Some(true)
     }
     /// Releases all of a connection's locks and returns the number of acquisitions released.
-    pub fn release_all(&self, connection: u64) -> u64 {
+    fn release_all(&self, connection: u64) -> u64 {
         let mut state = self.state.lock();
         let mut count = 0;
         state.holders.retain(|_, (holder, times)| {
@@ -122,8 +165,7 @@ impl NamedLocks {
         count
     }
     /// Returns the ID of the connection that holds the lock.
-    pub fn holder(&self, name: &str) -> SqlResult<Option<u64>> {
-        let name = normalize_lock_name(name)?;
-        Ok(self.state.lock().holders.get(&name).map(|(holder, _)| *holder))
+    fn holder(&self, name: &str) -> Option<u64> {
+        self.state.lock().holders.get(name).map(|(holder, _)| *holder)
     }
 }

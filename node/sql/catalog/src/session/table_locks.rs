@@ -10,7 +10,7 @@
 use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use node_locks::{Condvar, Mutex};
@@ -92,6 +92,27 @@ impl MetadataLockMode {
 /// Lock keys with their requested modes.
 type LockRequests = SmallVec<[(LockKey, MetadataLockMode); 2]>;
 
+/// The conditions that end a wait for a metadata lock, and the connection that the wait is reported for.
+#[derive(Clone)]
+pub(super) struct LockWaitLimits {
+    pub(super) deadline: Instant,
+    pub(super) killed: Arc<AtomicBool>,
+    pub(super) connection: u64,
+}
+
+impl LockWaitLimits {
+    /// Returns the limits for a wait that starts now and lasts at most `lock_wait_timeout`.
+    pub(super) fn for_session(context: &SessionContext) -> Self {
+        let session = context.session.lock();
+        let wait = Duration::from_secs(session.variables.get_int("lock_wait_timeout").unsigned_abs());
+        Self {
+            deadline: Instant::now() + wait,
+            killed: session.kill.flag(),
+            connection: session.connection_id,
+        }
+    }
+}
+
 struct Waiter {
     /// The locks that the waiting session has yet to acquire, in order. It is currently blocked on the first.
     requested: LockRequests,
@@ -107,6 +128,8 @@ struct MetadataLockState {
     waiting: HashMap<u64, Waiter>,
     /// Connections waiting for a schema change to finish, possibly one on another instance.
     ddl_waiters: Vec<u64>,
+    /// The lock owners that act for a cluster-wide table lock request which is not granted yet.
+    pending_in_cluster: HashSet<u64>,
 }
 
 impl MetadataLockState {
@@ -167,6 +190,14 @@ impl MetadataLockState {
         if self.find_wait_path(owner, owner, &mut visited, &mut path) { path } else { Vec::new() }
     }
     fn find_wait_path(&self, from: u64, to: u64, visited: &mut HashSet<u64>, path: &mut Vec<u64>) -> bool {
+        if !self.waiting.contains_key(&from) && self.pending_in_cluster.contains(&from) {
+            // The request waits on another instance, possibly for a session that another pending request
+            // blocks there. Assuming that it does finds deadlocks that span instances.
+            let mut others = self.pending_in_cluster.iter().filter(|other| self.waiting.contains_key(other));
+            return others.any(|next| {
+                *next == to || (visited.insert(*next) && self.find_wait_path(*next, to, visited, path))
+            });
+        }
         let Some(waiter) = self.waiting.get(&from).filter(|waiter| !waiter.is_victim) else { return false };
         path.push(from);
         for next in self.blockers(from, waiter.requested[0]) {
@@ -228,7 +259,7 @@ impl MetadataLockManager {
         &self,
         owner: u64,
         all: &[(LockKey, MetadataLockMode)],
-        context: &SessionContext,
+        limits: &dyn Fn() -> LockWaitLimits,
     ) -> SqlResult<()> {
         let mut state = self.state.lock();
         let mut wait_context = None;
@@ -244,12 +275,9 @@ impl MetadataLockManager {
                 return Ok(());
             }
             let now = Instant::now();
-            let (end, killed, connection) = wait_context.get_or_insert_with(|| {
-                let session = context.session.lock();
-                let wait = session.variables.get_int("lock_wait_timeout").unsigned_abs();
-                (now + Duration::from_secs(wait), session.kill.flag(), session.connection_id)
-            });
-            let (end, killed, connection) = (*end, killed.load(Ordering::Relaxed), *connection);
+            let limits = wait_context.get_or_insert_with(limits);
+            let (end, killed, connection) =
+                (limits.deadline, limits.killed.load(Ordering::Relaxed), limits.connection);
             let failed = match (is_victim, killed) {
                 (true, _) => Some(SqlError::deadlock()),
                 (_, true) => Some(SqlError::interrupted()),
@@ -310,6 +338,18 @@ impl Drop for DdlWaitGuard<'_> {
     }
 }
 
+/// Created by [`MetadataLockSet::mark_pending_in_cluster`].
+pub(super) struct PendingInClusterGuard {
+    instance: Arc<InstanceState>,
+    owner: u64,
+}
+
+impl Drop for PendingInClusterGuard {
+    fn drop(&mut self) {
+        self.instance.table_locks.state.lock().pending_in_cluster.remove(&self.owner);
+    }
+}
+
 /// A group of metadata locks that a session holds for one purpose. Dropping it releases them.
 pub struct MetadataLockSet {
     instance: Arc<InstanceState>,
@@ -342,7 +382,9 @@ impl MetadataLockSet {
         context: &SessionContext,
     ) -> SqlResult<()> {
         if !self.holds_lock(key, requested) {
-            self.instance.table_locks.acquire(self.owner, &[(key, requested)], context)?;
+            self.instance
+                .table_locks
+                .acquire(self.owner, &[(key, requested)], &|| LockWaitLimits::for_session(context))?;
             self.held.push((key, requested));
         }
         Ok(())
@@ -353,9 +395,34 @@ impl MetadataLockSet {
         all: &[(LockKey, MetadataLockMode)],
         context: &SessionContext,
     ) -> SqlResult<()> {
-        self.instance.table_locks.acquire(self.owner, all, context)?;
+        self.instance.table_locks.acquire(self.owner, all, &|| LockWaitLimits::for_session(context))?;
         self.held.extend_from_slice(all);
         Ok(())
+    }
+    /// Like [`MetadataLockSet::acquire_all`], with explicit limits for the wait.
+    pub(super) fn acquire_all_within(
+        &mut self,
+        all: &[(LockKey, MetadataLockMode)],
+        limits: &LockWaitLimits,
+    ) -> SqlResult<()> {
+        self.instance.table_locks.acquire(self.owner, all, &|| limits.clone())?;
+        self.held.extend_from_slice(all);
+        Ok(())
+    }
+    /// Returns whether any lock set of this owner holds a lock that is incompatible with one of `locks`.
+    pub(super) fn owner_conflicts_with(&self, locks: &[(LockKey, MetadataLockMode)]) -> bool {
+        let state = self.instance.table_locks.state.lock();
+        locks.iter().any(|(key, mode)| {
+            state
+                .held(*key)
+                .iter()
+                .any(|(holder, held)| *holder == self.owner && !mode.is_compatible_with(*held))
+        })
+    }
+    /// Reports to deadlock detection that this owner also waits on other instances, until the guard is dropped.
+    pub(super) fn mark_pending_in_cluster(&self) -> PendingInClusterGuard {
+        self.instance.table_locks.state.lock().pending_in_cluster.insert(self.owner);
+        PendingInClusterGuard { instance: self.instance.clone(), owner: self.owner }
     }
     /// Releases this set's locks on one key.
     pub fn release_one(&mut self, key: LockKey) {

@@ -1,0 +1,44 @@
+//! Connects the cluster locks of `node-sql` to a multi-master instance's engine and volume.
+
+use std::io;
+use std::sync::Arc;
+
+use node_core::ids::Incarnation;
+use node_sql::cluster_locks::{
+    ClusterLockAgent, ClusterLocks, FailureDetector, InstanceProcess, KillRequest,
+};
+use node_sql::row_store::RowStore;
+
+use super::backend::SqlBackend;
+use super::host::ServerHost;
+
+/// Detects failed instances from the heartbeats that the storage nodes report.
+struct HeartbeatFailureDetector(Arc<ServerHost>);
+
+impl FailureDetector for HeartbeatFailureDetector {
+    fn is_unreachable(&self, incarnation: u64) -> bool {
+        let status = self.0.volume.status();
+        let reachable = &status.borrow().instances_with_quorum;
+        // An instance that has lost its own connections to the storage nodes cannot judge other instances.
+        reachable.contains(&self.0.incarnation) && !reachable.contains(&Incarnation(incarnation))
+    }
+}
+
+/// Enables cluster locks for an instance's sessions, and starts the instance's agent.
+pub(super) fn start(
+    ordinal: u16,
+    host: &Arc<ServerHost>,
+    store: Arc<dyn RowStore>,
+    backend: &SqlBackend,
+) -> io::Result<ClusterLockAgent> {
+    let (instance, sessions) = (&backend.instance, backend.sessions.clone());
+    let process = InstanceProcess { ordinal, incarnation: host.incarnation.0 };
+    let detector = Box::new(HeartbeatFailureDetector(host.clone()));
+    let locks = instance.cluster_locks.get_or_init(|| {
+        Arc::new(ClusterLocks::new(store, host.clone(), detector, host.engine.lock_rows.clone(), process))
+    });
+    let execute_kill = move |request: &KillRequest| sessions.execute_forwarded_kill(request);
+    ClusterLockAgent::start(locks.clone(), instance.clone(), execute_kill, |error| {
+        tracing::warn!(%error, "cannot update the rows of cluster locks; retrying");
+    })
+}
