@@ -365,12 +365,21 @@ impl TableScan {
             }
             None => self.rows = found,
             Some(index) => {
-                for (entry, row_key) in found {
-                    if no_wait && !try_lock_row(txn, &row_key, module.access)? {
-                        continue;
-                    }
-                    if let Some(row) = fetch_indexed_row(module, index, txn, &entry, &row_key, mode)? {
-                        self.rows.push((row_key, row));
+                for (entry, mut row_key) in found {
+                    while !no_wait || try_lock_row(txn, &row_key, module.access)? {
+                        if let Some(row) = fetch_indexed_row(module, index, txn, &entry, &row_key, mode)? {
+                            self.rows.push((row_key, row));
+                            break;
+                        }
+                        if mode == ReadMode::Snapshot || !index.unique {
+                            break;
+                        }
+                        // The transaction that removed the row may have given its unique value to another row.
+                        // That is not an insert into the index, so no gap lock has prevented it.
+                        match txn.get(&entry, ReadMode::Latest)? {
+                            Some(successor) if successor != row_key => row_key = successor,
+                            _ => break,
+                        }
                     }
                 }
             }

@@ -35,6 +35,8 @@ struct MemoryStoreState {
     renumbered: Mutex<HashMap<u32, Option<u64>>>,
     catalog_version: AtomicU64,
     read_only: AtomicBool,
+    /// Whether the store behaves like a cluster that includes a release without SERIALIZABLE.
+    is_upgrading: AtomicBool,
     /// Number of `get` and `scan` calls.
     reads: AtomicU64,
     /// Errors to inject into the next commits, last one first. The flag means that the commit succeeds before
@@ -51,6 +53,9 @@ pub(crate) struct MemoryStore(Arc<MemoryStoreState>);
 impl MemoryStore {
     pub(crate) fn set_writable(&self, writable: bool) {
         self.0.read_only.store(!writable, Ordering::SeqCst);
+    }
+    pub(crate) fn set_upgrading(&self, upgrading: bool) {
+        self.0.is_upgrading.store(upgrading, Ordering::SeqCst);
     }
     /// Makes the next `count` writing commits fail with a conflict.
     pub(crate) fn inject_conflicts(&self, count: usize) {
@@ -120,6 +125,9 @@ impl RowStore for MemoryStore {
             drop(txn)
         }
         Ok(true)
+    }
+    fn supports_serializable(&self) -> bool {
+        !self.0.is_upgrading.load(Ordering::SeqCst)
     }
     fn is_writable(&self) -> bool {
         !self.0.read_only.load(Ordering::SeqCst)

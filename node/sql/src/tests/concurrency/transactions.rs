@@ -191,6 +191,47 @@ fn a_plain_read_locks_in_a_serializable_transaction_and_nowhere_else() {
 }
 
 #[test]
+fn serializable_is_refused_during_an_upgrade_and_writes_continue() {
+    let server = bank();
+    // A cluster parameter sets the global value without a check, like this statement before the upgrade.
+    server.client().run("SET GLOBAL transaction_isolation = 'SERIALIZABLE'");
+    server.store.set_upgrading(true);
+    let mut client = server.client();
+    assert_eq!(client.affected("UPDATE t SET n = 0"), 2);
+    assert!(client.rows("SHOW WARNINGS").contains("1235"));
+    for statement in [
+        "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE",
+        "SET SESSION transaction_isolation = 'serializable'",
+        "SET GLOBAL transaction_isolation = 3",
+    ] {
+        assert_eq!(client.error(statement).0, 1235, "{statement}");
+    }
+}
+
+#[test]
+fn locking_read_follows_a_unique_value_that_changes_while_it_waits() {
+    let server = TestServer::new();
+    let (mut writer, mut reader) = (server.client(), server.client());
+    writer.run("CREATE TABLE u (id INT PRIMARY KEY, code INT UNIQUE); INSERT INTO u VALUES (1, 5)");
+    writer.run("BEGIN; REPLACE INTO u VALUES (2, 5)");
+    reader.run("BEGIN");
+    let search = "SELECT MAX(id) INTO @id FROM u FORCE INDEX (code) WHERE code BETWEEN 4 AND 6 FOR UPDATE";
+    let waiting = start_blocked(&server, reader, search);
+    writer.run("COMMIT");
+    reader = waiting.join().expect("the search continues");
+    assert_eq!(reader.rows("SELECT @id"), "2");
+
+    reader.run("COMMIT; BEGIN");
+    writer.run("BEGIN; DELETE FROM u WHERE id = 2");
+    let waiting = start_blocked(&server, reader, "SELECT * FROM u WHERE code = 5 FOR UPDATE");
+    writer.run("COMMIT");
+    reader = waiting.join().expect("the lookup continues");
+    let blocked_by_gap_lock = start_blocked(&server, writer, "INSERT INTO u VALUES (3, 5)");
+    reader.run("COMMIT");
+    blocked_by_gap_lock.join().expect("the insert continues");
+}
+
+#[test]
 fn commit_conflict_is_retried_only_for_autocommit_statements() {
     let server = bank();
     let mut client = server.client();
