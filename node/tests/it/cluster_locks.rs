@@ -141,6 +141,36 @@ fn check_table_locks([a, b, c]: &mut [Conn; 3], observers: &mut [Conn; 3]) {
     run(a, "UNLOCK TABLES");
 }
 
+/// Two transactions on different instances each block one table lock, and then wait for the other table lock.
+fn check_table_lock_deadlock([a, b, c]: &mut [Conn; 3], observers: &mut [Conn; 3]) {
+    let [observer_a, observer_b, locker] = observers;
+    for (client, table) in [(&mut *a, "booking"), (&mut *b, "renamed")] {
+        run(client, "BEGIN");
+        run(client, &format!("INSERT INTO {table} VALUES ()"));
+    }
+    let commits = [commit_count(observer_a), commit_count(observer_b)];
+    scope(|threads| {
+        for (client, table) in [(c, "booking"), (locker, "renamed")] {
+            threads.spawn(move || {
+                run(client, &format!("LOCK TABLES {table} READ"));
+                run(client, "UNLOCK TABLES");
+            });
+        }
+        // Each instance acknowledges the request that its own transaction does not block.
+        for (observer, before) in [observer_a, observer_b].into_iter().zip(commits) {
+            poll(TIMEOUT, || (commit_count(observer) > before).then_some(())).expect("an acknowledgement");
+        }
+        let inserts = [(a, "renamed"), (b, "booking")].map(|(client, table)| {
+            threads.spawn(move || {
+                let inserted = client.query_drop(format!("INSERT INTO {table} VALUES ()"));
+                run(client, "ROLLBACK");
+                error_code(&inserted)
+            })
+        });
+        assert!(inserts.map(|insert| insert.join().expect("no panic")).contains(&Some(1213)));
+    });
+}
+
 #[test]
 fn locks_exclude_sessions_on_other_writers() {
     let cluster = start_cluster();
@@ -151,6 +181,7 @@ fn locks_exclude_sessions_on_other_writers() {
     check_no_overbooking(&mut clients, "DO GET_LOCK('rooms', 60)", "DO RELEASE_LOCK('rooms')");
     check_no_overbooking(&mut clients, "LOCK TABLES booking WRITE", "UNLOCK TABLES");
     check_table_locks(&mut clients, &mut observers);
+    check_table_lock_deadlock(&mut clients, &mut observers);
 
     // KILL on another instance checks privileges, and closing a connection releases its locks.
     let [a, b, _] = &mut clients;

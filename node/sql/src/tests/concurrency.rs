@@ -1,5 +1,6 @@
 //! Tests of transactions, locks and interruption.
 
+mod cluster_locks;
 mod kill;
 mod locks;
 mod retries;
