@@ -34,7 +34,7 @@ use node_core::ids::{Key, VersionVector, WriterSlot};
 use node_core::quorum::ClusterMode;
 use node_core::txn::Txn;
 use node_core::wire::FeedItem;
-use node_locks::{Mutex, RwLock, large};
+use node_locks::{Condvar, Mutex, RwLock, large};
 use node_sql::cluster_locks::LockRowWatches;
 
 use self::conflicts::ConflictLog;
@@ -121,6 +121,8 @@ pub struct Engine {
     term: AtomicU64,
     /// When this instance first acquired a writer slot.
     writer_since: OnceLock<Instant>,
+    /// Wakes the sessions that wait for the storage nodes to start purging.
+    purging_started: (Mutex<()>, Condvar),
     prepared: PreparedTxns,
     /// Increases whenever the cache is reset and changes may have been skipped.
     resets: AtomicU64,
@@ -160,6 +162,7 @@ impl Engine {
             writer_slot: AtomicU32::new(0),
             term: AtomicU64::new(0),
             writer_since: OnceLock::new(),
+            purging_started: (Mutex::new(()), Condvar::new()),
             prepared: PreparedTxns::default(),
             resets: AtomicU64::new(0),
             catalog_version: AtomicU64::new(1),
@@ -307,6 +310,9 @@ impl Engine {
         if !self.cache.read().is_purging() {
             self.cache.write().begin_purging();
         }
+        let (mutex, started) = &self.purging_started;
+        let _guard = mutex.lock();
+        started.notify_all();
     }
 
     /// Removes some of the cached rows that are deleted in every snapshot. `low` is

@@ -6,7 +6,7 @@
 //! commits that this instance has not applied. A SERIALIZABLE transaction without writes has no proposal, so
 //! it waits for those commits instead.
 
-use std::time::Duration;
+use std::time::Instant;
 
 use node_core::quorum::ClusterMode;
 use node_core::txn::ReadCheck;
@@ -16,9 +16,6 @@ use node_sql::row_store::{Isolation, StoreError};
 use super::Engine;
 use super::txn::EngineTxn;
 
-/// How often a session checks whether a new volume has enabled read ranges.
-const ACTIVATION_POLL: Duration = Duration::from_millis(10);
-
 impl Engine {
     /// Returns whether every storage node validates read ranges. Releases that do not are the releases
     /// without purging, and those can no longer vote once purging has started.
@@ -26,11 +23,12 @@ impl Engine {
     /// A new volume starts purging shortly after its first instance connects, so an instance that has only
     /// just become a writer waits for that.
     pub(super) fn are_read_ranges_enabled(&self) -> bool {
+        let (mutex, started) = &self.purging_started;
+        let mut guard = mutex.lock();
         while !self.cache.read().is_purging() {
-            if self.writer_since.get().is_none_or(|since| since.elapsed() >= self.config.activation_wait) {
-                return false;
-            }
-            std::thread::sleep(ACTIVATION_POLL);
+            let deadline = self.writer_since.get().map(|since| *since + self.config.activation_wait);
+            let Some(deadline) = deadline.filter(|deadline| Instant::now() < *deadline) else { return false };
+            guard = started.wait_until(guard, deadline).0;
         }
         true
     }
