@@ -226,6 +226,10 @@ impl SimArchiver {
                 }
             }
         }
+        // Like `node-storage`, advance past the aborted transactions just before the restore point. The change
+        // log has no item for them if a commit follows them.
+        let end = update_time_index.at.iter().map(|(writer_slot, to)| FeedItem::Advance { writer_slot, to });
+        rows.apply(end.collect(), &update_time_index.at);
         assert!(
             rows.applied() == &update_time_index.at,
             "the restore to {} ended at {}",
