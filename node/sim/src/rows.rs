@@ -45,7 +45,7 @@ pub(crate) struct SimRowStore {
     durable: RowStoreState,
     /// Changes that have been applied since the rows were last made durable.
     txns_since: Vec<(Vec<FeedItem>, VersionVector)>,
-    retained_max: usize,
+    pub(crate) retained_max: usize,
     /// The stage of enabling tombstone purging. A change of stage is durable immediately.
     pub(crate) stage: PurgeStage,
 }

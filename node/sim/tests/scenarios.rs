@@ -67,6 +67,8 @@ fn rolling_upgrade_to_next_wire_version() {
             let from = if seed < SEEDS / 2 { WIRE_OLDEST } else { WIRE_VERSION - 1 };
             let mut world =
                 Simulation::with_wire_version(seed, SimConfig::fault_free(nodes, instances, mode), from);
+            // With a history of a few dozen transactions, consecutive restarts can leave every node with a gap.
+            world.retain_all_history();
             assert!(world.wait_for_commits(5_000), "it begins");
             replace_storage_nodes(&mut world, nodes, WIRE_VERSION);
             let goes_back = seed % 4 >= 2;
