@@ -17,7 +17,7 @@ stage := .ci/stage
 # Cargo then rebuilds most of them.
 tests := cargo test --workspace --quiet
 unit_tests := --lib --bins --test engine --test nodes --test generated --test released_api
-simulation_tests := --test scenarios --test injected_bugs --test checkpoints --test archive
+simulation_tests := --test scenarios --test commit_cost --test injected_bugs --test checkpoints --test archive
 
 ##@ Run
 

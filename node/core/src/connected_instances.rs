@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use crate::coordinator::Millis;
-use crate::ids::{ConnectionId, Epoch, Incarnation, TxnId, VersionVector};
+use crate::ids::{ConnectionId, Epoch, Incarnation, TxnId, VersionVector, WriterSlot};
 use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::lease::WriterLeaseGrantor;
 use crate::purge;
@@ -52,6 +52,8 @@ struct InstanceEntry {
     /// The last reported state. `silent_ms` and `connected` are derived from the other fields on demand.
     info: InstanceInfo,
     low: Option<VersionVector>,
+    /// The newest applied position that was relayed to the writers. Heartbeats do not advance it.
+    relayed: VersionVector,
     connection: Option<ConnectionId>,
     last_heard: Millis,
     /// The wire version of the instance's connection, or 0 if not known yet.
@@ -136,17 +138,24 @@ impl ConnectedInstances {
         }
         Some(readers)
     }
-    /// Records a reader's applied position. Returns false if the report did not come over its current
-    /// connection.
+    /// Records a reader's applied position. Returns the connections to which the position must be relayed:
+    /// those of the writers whose transactions the reader has newly applied.
     pub fn record_applied(
         &mut self,
         incarnation: Incarnation,
         connection: ConnectionId,
         applied: &VersionVector,
-    ) -> bool {
-        let Some(entry) = self.entry(incarnation, connection) else { return false };
+    ) -> Vec<ConnectionId> {
+        let Some(entry) = self.entry(incarnation, connection) else { return Vec::new() };
         entry.info.applied.join(applied);
-        true
+        let before = std::mem::replace(&mut entry.relayed, applied.clone());
+        let has_advanced = |writer_slot| applied.get(writer_slot) > before.get(writer_slot);
+        let writers = self.entries.values().filter(|entry| has_advanced(WriterSlot(entry.info.ordinal)));
+        writers.filter_map(|entry| entry.connection).filter(|other| *other != connection).collect()
+    }
+    /// Returns the instance's current connection.
+    pub(crate) fn connection_of(&self, incarnation: Incarnation) -> Option<ConnectionId> {
+        self.entries.get(&incarnation)?.connection
     }
     /// Returns the instance's entry if `connection` is its current connection.
     fn entry(&mut self, incarnation: Incarnation, connection: ConnectionId) -> Option<&mut InstanceEntry> {
@@ -161,7 +170,14 @@ impl ConnectedInstances {
         });
         let (name, ordinal, tier, incarnation) = (name.clone(), *ordinal, *tier, *incarnation);
         let info = InstanceInfo { name, ordinal, tier, incarnation, ..InstanceInfo::default() };
-        let new = InstanceEntry { info, low: None, connection: None, last_heard: now, version: 0 };
+        let new = InstanceEntry {
+            info,
+            low: None,
+            relayed: VersionVector::new(),
+            connection: None,
+            last_heard: now,
+            version: 0,
+        };
         let entry = self.entries.entry(incarnation).or_insert(new);
         (entry.last_heard, entry.info.tier) = (now, tier);
         // If two connections overlap, the later one wins.
@@ -337,6 +353,22 @@ mod tests {
             instances.on_heartbeat(SHOP, ConnectionId(2), reads(1), 1 + RESPONSIVE_MS).should_broadcast,
             "it has been silent"
         );
+    }
+
+    #[test]
+    fn applied_position_is_relayed_only_to_the_writers_that_it_concerns() {
+        let mut instances = ConnectedInstances::new(0, 0, 100);
+        for ordinal in 0..3 {
+            let (name, number) = (format!("shop-{ordinal}"), u64::from(ordinal));
+            let peer = PeerIdentity::Instance { name, ordinal, tier: 0, incarnation: Incarnation(number) };
+            instances.on_connected(&peer, ConnectionId(number), 0);
+        }
+        let (reader, connection, mut applied) = (Incarnation(2), ConnectionId(2), up_to(0, 4));
+        instances.on_heartbeat(reader, connection, reads(4), 0);
+        assert_eq!(instances.record_applied(reader, connection, &applied), [ConnectionId(0)]);
+        applied.join(&up_to(1, 1));
+        applied.join(&up_to(2, 1));
+        assert_eq!(instances.record_applied(reader, connection, &applied), [ConnectionId(1)]);
     }
 
     #[test]

@@ -40,6 +40,7 @@ use crate::ids::{
 };
 use crate::membership::{DiskGenerations, NODES_MAX};
 use crate::quorum::{ClusterMode, Quorum};
+use crate::round_trip::RoundTripEstimator;
 use crate::txn::{BulkPayload, ReadCheck, SharedTxn, Txn, Write};
 use crate::wire::{EpochClosure, FeedItem, Reply, Request};
 
@@ -52,9 +53,6 @@ pub use upload::FRAGMENT_BYTES;
 /// Milliseconds on a monotonic clock.
 pub type Millis = u64;
 
-/// How long a proposal that a write quorum has accepted waits for the additional accepts that would commit it
-/// in one round trip. After that, it starts a second round.
-const FAST_QUORUM_WAIT_MS: Millis = 10;
 /// How long a proposal that cannot make progress waits before its outcome is decided by Paxos recovery.
 const STUCK_TIMEOUT_MS: Millis = 60;
 /// How long a proposal waits while too many storage nodes are unable to vote. Paxos recovery then aborts it,
@@ -113,6 +111,8 @@ pub(crate) enum CoordinatorAction {
     Send(StorageId, Request),
     /// Send to every connected storage node.
     Broadcast(Request),
+    /// One of this instance's proposals is decided. The caller must send the decision to the storage nodes.
+    Decided(TxnId, TxnOutcome),
     /// Apply the next of this instance's own decided transactions to the cache.
     Apply(FeedItem),
     /// Report the result of the proposal with this ticket.
@@ -152,6 +152,8 @@ struct OpenProposal {
     blockers: Vec<TxnId>,
     phase: ProposalPhase,
     since: Millis,
+    /// When a write quorum had voted.
+    quorum_voted_at: Option<Millis>,
     sent: Millis,
     /// How long after `sent` the request is retransmitted.
     resend: Millis,
@@ -227,6 +229,8 @@ pub(crate) struct Coordinator {
     resolved: HashMap<TxnId, TxnOutcome>,
     resolved_order: VecDeque<(TxnId, TxnOutcome)>,
     highest_round: u32,
+    /// Measures the time from a proposal until a write quorum has voted.
+    pub(crate) vote_round_trip: RoundTripEstimator,
     random: u64,
 }
 
@@ -254,6 +258,7 @@ impl Coordinator {
             resolved: HashMap::new(),
             resolved_order: VecDeque::new(),
             highest_round: 1,
+            vote_round_trip: RoundTripEstimator::default(),
             random: incarnation.0 | 1,
         }
     }
@@ -387,6 +392,7 @@ impl Coordinator {
             blockers: Vec::new(),
             phase: ProposalPhase::Fast,
             since: now,
+            quorum_voted_at: None,
             sent: now,
             resend: RESEND_MS,
         };
@@ -562,6 +568,7 @@ impl Coordinator {
                 ProposalPhase::Fast => {
                     (open.accepts, open.rejects) = (NodeSet::default(), NodeSet::default());
                     (open.since, open.sent, open.resend) = (now, now, RESEND_MS);
+                    open.quorum_voted_at = None;
                 }
                 ProposalPhase::SecondRound { .. } => unsure.push(*txn),
                 ProposalPhase::Recovering | ProposalPhase::Decided(_) => {}

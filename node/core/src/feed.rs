@@ -14,13 +14,19 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
-use crate::ids::VersionVector;
+use crate::coordinator::Millis;
+use crate::ids::{Incarnation, StreamId, VersionVector};
 use crate::txn::Txn;
-use crate::wire::{FeedItem, Reply, WIRE_VERSION, Wire};
+use crate::wire::{FeedItem, Reply, WIRE_VERSION, Wire, WriterSlotInfo};
 
 /// Approximate size of the in-memory buffer of recently decided transactions.
 pub const FEED_BYTES: usize = 4 << 20;
 const ITEM_BYTES: usize = 64;
+/// How long a writer's own commits are held back from its feed. The writer has normally applied them
+/// already, and needs them only if another process decided them.
+const OWN_COMMITS_DELAY_MS: Millis = 100;
+/// Maximum total size of the commits that are held back from their own writer.
+const OWN_COMMITS_BYTES_MAX: usize = 64 << 10;
 
 /// A batch of consecutive decided transactions, sent to subscribers as one message.
 #[derive(Debug)]
@@ -133,6 +139,10 @@ impl FeedBuffer {
 pub enum NextDelivery {
     /// Send this chunk without the items that the subscriber has, then call [`FeedSubscriber::mark_sent`].
     Chunk(Arc<FeedChunk>),
+    /// Send this reply, which combines several chunks. They are already marked as sent.
+    Coalesced(Reply),
+    /// There is nothing to send until this time, or until a new chunk arrives.
+    WaitUntil(Millis),
     /// Tell the subscriber to drop its cache and continue from this version vector.
     Reset(VersionVector),
     /// The transactions after this version vector are no longer buffered, so read them from the row store and
@@ -152,12 +162,14 @@ pub struct FeedSubscriber {
     next: Option<u64>,
     /// Whether the transactions that the subscriber still needs are no longer in the row store.
     history_lost: bool,
+    /// When the subscriber's own commits that are being held back must be sent.
+    own_commits_due: Option<Millis>,
 }
 
 impl FeedSubscriber {
     /// Creates a subscriber that has everything up to `at`.
     pub fn new(at: VersionVector) -> FeedSubscriber {
-        FeedSubscriber { at, next: None, history_lost: false }
+        FeedSubscriber { at, next: None, history_lost: false, own_commits_due: None }
     }
     pub fn at(&self) -> &VersionVector {
         &self.at
@@ -177,15 +189,40 @@ impl FeedSubscriber {
             self.next = None;
             return NextDelivery::FromRowStore(self.at.clone());
         }
-        self.next = Some(feed.first);
+        // Skip the chunks that the subscriber already has, except for the last one, which has the current
+        // low-water mark.
+        let known = feed.chunks.partition_point(|chunk| self.at.covers(&chunk.after));
+        self.next = Some(feed.first + known.saturating_sub(1) as u64);
         self.next(feed)
+    }
+    /// Like [`FeedSubscriber::next`], but holds back the commits of the subscriber's `own` stream until they
+    /// can share a message with other items.
+    pub fn next_for_writer(&mut self, feed: &FeedBuffer, own: Option<StreamId>, now: Millis) -> NextDelivery {
+        let (next, due) = (self.next(feed), self.own_commits_due.take());
+        let (NextDelivery::Chunk(first), Some(number)) = (&next, self.next) else { return next };
+        let is_own = |item: &FeedItem| matches!(item, FeedItem::Commit(txn) if Some(txn.id.stream()) == own);
+        // Even in a small buffer, the chunks must be sent long before they are evicted.
+        let (mut bytes, bytes_max) = (0, OWN_COMMITS_BYTES_MAX.min(feed.bytes_max / 4));
+        let can_wait = (number..).map_while(|number| feed.chunk(number)).all(|chunk| {
+            bytes += chunk.bytes;
+            bytes <= bytes_max && !chunk.items.is_empty() && chunk.items.iter().all(is_own)
+        });
+        if can_wait && due.is_none_or(|due| now < due) {
+            return NextDelivery::WaitUntil(
+                *self.own_commits_due.insert(due.unwrap_or(now + OWN_COMMITS_DELAY_MS)),
+            );
+        }
+        match due {
+            Some(_) => NextDelivery::Coalesced(self.coalesce_chunks(first, feed, 2 * bytes_max)),
+            None => next,
+        }
     }
     pub fn mark_sent(&mut self, chunk: &FeedChunk) {
         self.at.join(&chunk.after);
         self.next = self.next.map(|next| next + 1);
     }
     /// Combines `first` and the following chunks into one reply of up to about `bytes_max` bytes, and marks
-    /// them as sent. This is for subscribers that tolerate latency.
+    /// them as sent.
     pub fn coalesce_chunks(&mut self, first: &FeedChunk, feed: &FeedBuffer, bytes_max: usize) -> Reply {
         let (mut items, mut bytes, mut chunk) = (Vec::new(), 0, first);
         loop {
@@ -208,6 +245,12 @@ impl FeedSubscriber {
     pub fn history_lost(&mut self) {
         self.history_lost = true;
     }
+}
+
+/// Returns the stream that the instance writes, if it holds one of the writer slots.
+pub fn stream_of(instance: Incarnation, writer_slots: &[WriterSlotInfo]) -> Option<StreamId> {
+    let held = writer_slots.iter().find(|info| info.incarnation == instance)?;
+    Some(StreamId { writer_slot: held.writer_slot, epoch: held.epoch })
 }
 
 /// Returns the item's approximate memory usage.
@@ -286,6 +329,39 @@ mod tests {
         }
         assert!(matches!(subscriber.next(&feed), NextDelivery::Wait));
         assert_eq!(*subscriber.at(), up_to(0, 5));
+    }
+
+    #[test]
+    fn own_commits_wait_for_another_item_or_for_the_delay() {
+        let mut feed = FeedBuffer::new(up_to(0, 1), FEED_BYTES);
+        let mut writer = FeedSubscriber::new(up_to(0, 1));
+        let mut next = |feed: &FeedBuffer, now| writer.next_for_writer(feed, Some(txn(0, 1).stream()), now);
+        let item_count = |next| match next {
+            NextDelivery::Coalesced(Reply::Feed { items, .. }) => items.len(),
+            other => panic!("{other:?} is not a coalesced feed message"),
+        };
+        for seq in 2..4 {
+            feed.push(vec![commit(seq, 1)], &up_to(0, 1));
+            assert!(
+                matches!(next(&feed, seq), NextDelivery::WaitUntil(due) if due == 2 + OWN_COMMITS_DELAY_MS)
+            );
+        }
+        assert_eq!(item_count(next(&feed, 2 + OWN_COMMITS_DELAY_MS)), 2);
+        feed.push(vec![commit(4, 1)], &up_to(0, 1));
+        assert!(matches!(next(&feed, 200), NextDelivery::WaitUntil(_)));
+        feed.push(vec![FeedItem::Commit(Arc::new(Txn { id: txn(1, 1), ..Txn::default() }))], &up_to(0, 1));
+        assert_eq!(item_count(next(&feed, 200)), 2);
+        feed.push(vec![commit(5, OWN_COMMITS_BYTES_MAX)], &up_to(0, 1));
+        assert!(matches!(next(&feed, 200), NextDelivery::Chunk(_)), "a large commit is not held back");
+    }
+
+    #[test]
+    fn resubscription_skips_the_chunks_that_the_subscriber_has() {
+        let mut feed = FeedBuffer::new(up_to(0, 1), FEED_BYTES);
+        (2..100).for_each(|seq| feed.push(vec![commit(seq, 1)], &up_to(0, 1)));
+        let mut subscriber = FeedSubscriber::new(up_to(0, 98));
+        assert_eq!(chunk(&mut subscriber, &feed), encode(&[], &VersionVector::new()));
+        assert_eq!(chunk(&mut subscriber, &feed), encode(&[commit(99, 1)], &VersionVector::new()));
     }
 
     #[test]

@@ -36,6 +36,8 @@ pub enum InjectedBug {
     VersionForgotten,
     /// A writer acknowledges a commit that an instance with a read lease may not have applied.
     ReadersForgotten,
+    /// An instance forwards another writer's aborted transaction to the storage nodes as committed.
+    AbortForwardedAsCommit,
     /// A storage node accepts a transaction that seals a key (for example, deletes a referenced row) without
     /// looking for other transactions' read checks of that key.
     SealIgnored,

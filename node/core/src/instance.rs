@@ -8,14 +8,16 @@
 //!
 //! It combines voting and recovery ([`Coordinator`]), writer election ([`Election`]), connections
 //! ([`StorageLinks`]) and reads ([`BlockReadTracker`], [`ReadIndexTracker`]). Its submodules manage the writer slot
-//! (`writer_slot`) and pending commits (`commits`). A driver feeds it every event and performs the resulting
-//! actions in order.
+//! (`writer_slot`), pending commits (`commits`, `recent_commits`) and unsent decisions (`decisions`). A driver
+//! feeds it every event and performs the resulting actions in order.
 //!
 //! Invariants: everything that a response relies on is applied before the response is sent. A writer stops
 //! counting a node's lease before it closes the connection to that node, and keeps enforcing its lease until
 //! its sessions know that the writer slot is lost.
 
 mod commits;
+mod decisions;
+mod recent_commits;
 #[cfg(test)]
 mod tests;
 mod writer_slot;
@@ -25,7 +27,7 @@ use std::time::Duration;
 use crate::block_reads::BlockReadTracker;
 use crate::coordinator::{Coordinator, CoordinatorAction, Millis, Proposal};
 use crate::election::{Election, SINGLE_MASTER_SLOT};
-use crate::ids::{Epoch, Incarnation, StorageId, StreamId, TxnId, VersionVector, WriterSlot};
+use crate::ids::{Epoch, Incarnation, StorageId, StreamId, TxnId, TxnOutcome, VersionVector, WriterSlot};
 use crate::links::{FeedSubscription, StorageLinks};
 use crate::quorum::{ClusterMode, Quorum};
 use crate::read_index::{self, ReadIndexTracker, SLOW_MS};
@@ -33,6 +35,8 @@ use crate::read_leases::CommitAckQueue;
 use crate::wire::{BlockRequest, FeedItem, InstanceInfo, InstanceRole, Reply, Request, RowBlock};
 
 use commits::{NodeRefusals, PendingCommits};
+use decisions::DecisionOutbox;
+use recent_commits::RecentCommits;
 use writer_slot::{PendingStepDown, WriterState};
 
 pub use commits::CommitError;
@@ -87,7 +91,8 @@ pub enum InstanceEvent<A: ReplyHandles> {
     /// An injected fault: ignore the storage nodes' change feed for the next few event batches.
     SuspendFeed,
     /// All queued events have been delivered. The driver sends this every few milliseconds while
-    /// [`InstanceStateMachine::is_busy`], and several times a second otherwise.
+    /// [`InstanceStateMachine::is_busy`], several times a second otherwise, and at
+    /// [`InstanceStateMachine::next_deadline`].
     EndOfBatch {
         /// The oldest snapshot in use.
         low: VersionVector,
@@ -114,6 +119,8 @@ pub enum InstanceAction<A: ReplyHandles> {
     Broadcast(Request),
     /// Close the connection to a storage node, if it is still open, and reconnect.
     Close(StorageId),
+    /// One of this instance's proposals is decided. This action is only for tracing.
+    Decided(TxnId, TxnOutcome),
     /// Apply decided transactions to the cache, in this order.
     Apply(Vec<FeedItem>),
     /// Drop all cached rows and continue from this version vector.
@@ -188,12 +195,14 @@ pub struct InstanceStateMachine<A: ReplyHandles> {
     feed_was_reset: bool,
     reads_until: Millis,
     read_lease_until: Millis,
-    /// Whether transactions were applied since the applied position was last reported to the storage nodes.
+    /// Whether the feed has delivered new commits since the applied position was last reported to the storage nodes.
     applied_unreported: bool,
     writer_state: WriterState,
     step_downs: Vec<PendingStepDown<A::StepDown>>,
     commits: PendingCommits<A::Commit>,
     awaiting_readers: CommitAckQueue<A::Commit>,
+    decisions: DecisionOutbox,
+    recent_commits: RecentCommits,
     refusals: NodeRefusals,
     jitter: u64,
 }
@@ -221,6 +230,8 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             step_downs: Vec::new(),
             commits: PendingCommits::new(config.commit_timeout),
             awaiting_readers: CommitAckQueue::new(incarnation, quorum),
+            decisions: DecisionOutbox::new(quorum),
+            recent_commits: RecentCommits::default(),
             refusals: NodeRefusals::new(quorum),
             jitter: incarnation.0.wrapping_mul(0x9e37_79b9_7f4a_7c15),
             config,
@@ -242,6 +253,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
     pub fn step(&mut self, event: InstanceEvent<A>, time: Duration, out: &mut Vec<InstanceAction<A>>) {
         self.time = time;
         self.now = Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX);
+        let first_action = out.len();
         match event {
             InstanceEvent::NodeUp { node, near } => {
                 self.links.on_connected(node, near, self.now);
@@ -253,6 +265,11 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             InstanceEvent::SuspendFeed => self.suspend_feed(out),
             InstanceEvent::EndOfBatch { low } => self.end_batch(low, out),
         }
+        self.decisions.attach(out, first_action, time);
+    }
+    /// Returns the time at which delayed decisions must be sent, if there are any.
+    pub fn next_deadline(&self) -> Option<Duration> {
+        self.decisions.deadline()
     }
     /// Returns whether operations are in progress, in which case the caller must send `EndOfBatch` events
     /// frequently.
@@ -263,6 +280,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             || !self.commits.parked.is_empty()
             || !self.awaiting_readers.waiting.is_empty()
             || self.read_index.is_waiting_for_feed()
+            || self.links.is_feed_awaited()
             || !self.step_downs.is_empty()
     }
     /// Returns the number of commits that are proposed but not yet acknowledged.
@@ -340,6 +358,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             match step {
                 CoordinatorAction::Send(node, request) => out.push(InstanceAction::Send(node, request)),
                 CoordinatorAction::Broadcast(request) => out.push(InstanceAction::Broadcast(request)),
+                CoordinatorAction::Decided(txn, outcome) => self.announce_decision(txn, outcome, out),
                 CoordinatorAction::Apply(item) => self.apply(vec![item], out),
                 CoordinatorAction::Finish(ticket, finish) => self.finish_commit(ticket, finish, out),
                 CoordinatorAction::UploadProgress(ticket) => self.commits.extend_deadline(ticket, self.now),
@@ -363,6 +382,21 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         }
         self.coordinator.out = steps;
         result
+    }
+
+    fn announce_decision(&mut self, txn: TxnId, outcome: TxnOutcome, out: &mut Vec<InstanceAction<A>>) {
+        out.push(InstanceAction::Decided(txn, outcome));
+        match outcome {
+            TxnOutcome::Commit => self.decisions.queue_commit(txn, self.time, self.round_trip_timeout()),
+            TxnOutcome::Abort => {
+                out.push(InstanceAction::Broadcast(Request::Decide { txn, outcome, body: None }))
+            }
+        }
+    }
+
+    /// Returns a duration that few votes, and few waits for the readers of a commit, exceed.
+    fn round_trip_timeout(&self) -> Millis {
+        self.coordinator.vote_round_trip.timeout().max(self.awaiting_readers.round_trip.timeout())
     }
 
     fn apply(&mut self, items: Vec<FeedItem>, out: &mut Vec<InstanceAction<A>>) {
@@ -417,6 +451,9 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
                 self.election.update_view(node, writer_slots, instances);
                 let election = &self.election;
                 self.awaiting_readers.retain_readers(|incarnation| election.instance(incarnation).is_some());
+                let instances = election.instances().into_iter().map(|info| info.incarnation);
+                self.decisions
+                    .set_other_instances(instances.filter(|other| *other != self.config.incarnation));
             }
             Reply::Index { id, committed, pending, current, lease } => {
                 let own = self.coordinator.stream().filter(|_| !self.commits.has_abandoned);
@@ -431,10 +468,19 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
                 if txn.writer_slot == self.own_writer_slot() {
                     self.awaiting_readers.reports(node, txn, &readers, earlier);
                     self.acknowledge_visible_commits(out);
+                } else {
+                    self.links.on_commit_awaited(
+                        node,
+                        txn,
+                        &self.applied,
+                        self.round_trip_timeout(),
+                        self.now,
+                    );
                 }
             }
             Reply::Applied { incarnation, applied } => {
-                self.awaiting_readers.applied(incarnation, applied);
+                self.decisions.set_feed_source(incarnation, node);
+                self.awaiting_readers.applied(incarnation, &applied);
                 self.acknowledge_visible_commits(out);
             }
             Reply::Purging => out.push(InstanceAction::Purging),
@@ -476,8 +522,13 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         self.with_coordinator(out, |coordinator| {
             items.iter().filter(mine).for_each(|item| coordinator.on_own_feed_item(item));
         });
-        self.applied_unreported = true;
+        let is_new_commit =
+            |item: &FeedItem| matches!(item, FeedItem::Commit(txn) if !self.applied.sees(txn.id));
+        self.applied_unreported |= items.iter().any(is_new_commit);
+        self.decisions.on_feed(&items, own);
+        self.recent_commits.on_feed(&items, own);
         self.apply(items, out);
+        self.links.on_feed_applied(&self.applied);
         out.push(InstanceAction::LowWater(low));
         let applied = self.applied.clone();
         self.with_coordinator(out, |coordinator| coordinator.on_feed_applied(&applied));
@@ -494,6 +545,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         ));
         self.with_coordinator(out, |coordinator| coordinator.on_feed_reset(&at));
         self.applied.join(&at);
+        self.links.on_feed_applied(&self.applied);
         (self.feed_was_reset, self.applied_unreported) = (true, true);
         out.push(InstanceAction::Reset(at));
     }
@@ -643,7 +695,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
 
     /// Acknowledges the commits that are now visible on every instance that holds a read lease.
     fn acknowledge_visible_commits(&mut self, out: &mut Vec<InstanceAction<A>>) {
-        let seen = self.awaiting_readers.take_visible().into_iter();
+        let seen = self.awaiting_readers.take_visible(self.now).into_iter();
         out.extend(
             seen.map(|(txn, requester)| InstanceAction::Respond(SessionResponse::Commit(requester, Ok(txn)))),
         );

@@ -26,6 +26,7 @@
 //! | [`links`] | storage node liveness and the choice of feed source |
 //! | [`block_reads`] | routing and retrying block reads |
 //! | [`read_index`] | linearizable reads |
+//! | [`round_trip`] | timeouts that follow the measured round trip |
 //! | [`cache`] | cached blocks of rows with version chains |
 //! | [`purge`] | removing tombstones, and rewriting purged keys |
 //! | [`storable`] | the row store's limits on keys and values |
@@ -59,6 +60,7 @@ mod read_index;
 mod read_leases;
 pub mod read_ranges;
 pub mod readmission;
+mod round_trip;
 pub mod state_machine;
 pub mod storable;
 pub mod txn;

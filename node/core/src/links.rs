@@ -4,17 +4,17 @@
 //! been answered. A silent connection stays open but is not used until it answers again. Time during which
 //! this instance itself was stalled does not count against a node.
 //!
-//! The feed comes from one node at a time. The source changes when that node fails or readers have waited too
-//! long for it. Subscriptions are numbered, and a node sends the number before the items that follow.
-//! Otherwise items of an older subscription could be mistaken for the new one's, and the items in between
-//! would be skipped.
+//! The feed comes from one node at a time. The source changes when that node fails, when readers have waited
+//! too long for it, or when it is slow to deliver a commit that another writer waits to acknowledge.
+//! Subscriptions are numbered, and a node sends the number before the items that follow. Otherwise items of an
+//! older subscription could be mistaken for the new one's, and the items in between would be skipped.
 //!
 //! The driver owns the send buffers, and drops a node's buffer after [`StorageLinks::on_disconnected`].
 
 use std::collections::VecDeque;
 
 use crate::coordinator::Millis;
-use crate::ids::{Epoch, StorageId};
+use crate::ids::{Epoch, StorageId, TxnId, VersionVector};
 use crate::lease::WriterLease;
 use crate::quorum::{ClusterMode, Quorum};
 use crate::read_index::ReadIndexTracker;
@@ -39,6 +39,20 @@ const SLOW_NODE_PENALTY_MS: Millis = 10_000;
 const FEED_SUSPENSION_MS: Millis = 400;
 /// Number of recent heartbeats whose replies are still accepted.
 const HEARTBEATS_MAX: usize = 64;
+/// Minimum interval between heartbeats that are sent early because a writer is waiting for this instance.
+const EARLY_HEARTBEAT_MS: Millis = 30;
+/// Minimum interval between changes of the feed's source for a waiting writer. If this instance or its
+/// network is the slow part, each change only restarts the transfer.
+const FEED_SWITCH_INTERVAL_MS: Millis = 1_000;
+
+/// Another writer's commit that this instance has not applied, and that the writer waits to acknowledge.
+struct AwaitedCommit {
+    txn: TxnId,
+    /// A storage node other than the feed's source that knows the commit.
+    known_by: StorageId,
+    /// When to subscribe to `known_by` if the commit has still not arrived.
+    switch_at: Millis,
+}
 
 struct StorageLink {
     node: StorageId,
@@ -91,6 +105,9 @@ pub(crate) struct StorageLinks {
     subscription: u64,
     /// The change feed is ignored until this time. 0 means that it is not suspended.
     feed_suspended_until: Millis,
+    awaited: Option<AwaitedCommit>,
+    /// The earliest time at which an awaited commit may change the feed's source again.
+    next_switch_at: Millis,
 }
 
 impl StorageLinks {
@@ -111,6 +128,8 @@ impl StorageLinks {
             feed_cursor,
             subscription: 0,
             feed_suspended_until: 0,
+            awaited: None,
+            next_switch_at: 0,
         }
     }
 
@@ -148,9 +167,11 @@ impl StorageLinks {
         let links = rest.iter().chain(before).flatten();
         links.filter(|link| link.live).map(|link| link.node)
     }
+    fn is_near(&self, node: StorageId) -> bool {
+        self.links[usize::from(node.0)].as_ref().is_some_and(|link| link.near)
+    }
     fn near_or_any(&self, from: usize) -> Option<StorageId> {
-        let near = |node: &StorageId| self.links[usize::from(node.0)].as_ref().is_some_and(|link| link.near);
-        self.live_nodes(from).find(near).or_else(|| self.live_nodes(from).next())
+        self.live_nodes(from).find(|node| self.is_near(*node)).or_else(|| self.live_nodes(from).next())
     }
     /// Returns the storage node to read from after `last`. The first choice is the node that supplies the
     /// change feed, because its rows are about as current as this instance. The second is a node in the same
@@ -267,14 +288,48 @@ impl StorageLinks {
         self.links.iter_mut().flatten().for_each(|link| link.feed_confirmed = false);
         self.feed.filter(|_| first)
     }
-    /// Chooses a storage node to supply the change feed, if there is none or a linearizable read has waited
-    /// too long for the current one. It prefers a node in the same zone, and moves on to the next node if the
-    /// feed is late.
+    /// Handles a node's report that a writer is waiting for this instance to apply `txn`. The feed's source has
+    /// `timeout` to deliver the commit.
+    pub(crate) fn on_commit_awaited(
+        &mut self,
+        node: StorageId,
+        txn: TxnId,
+        applied: &VersionVector,
+        timeout: Millis,
+        now: Millis,
+    ) {
+        if applied.sees(txn) {
+            // The feed's source may have stopped before it relayed the applied position. A heartbeat reports
+            // the position to every node.
+            if now.saturating_sub(self.last_beat) >= EARLY_HEARTBEAT_MS {
+                self.expedite_heartbeat();
+            }
+        } else if self.feed != Some(node) && now >= self.next_switch_at {
+            let is_near = self.is_near(node);
+            let awaited =
+                self.awaited.get_or_insert(AwaitedCommit { txn, known_by: node, switch_at: now + timeout });
+            if is_near {
+                awaited.known_by = node;
+            }
+        }
+    }
+    /// Records that the feed has delivered everything up to `applied`.
+    pub(crate) fn on_feed_applied(&mut self, applied: &VersionVector) {
+        self.awaited.take_if(|awaited| applied.sees(awaited.txn));
+    }
+    /// Returns whether a writer is known to be waiting for this instance's feed.
+    pub(crate) fn is_feed_awaited(&self) -> bool {
+        self.awaited.is_some()
+    }
+    /// Chooses a storage node to supply the change feed, if there is none, or if a linearizable read or
+    /// another writer has waited too long for the current one. It prefers a node in the same zone, and moves
+    /// on to the next node if the feed is late.
     pub(crate) fn select_feed_source<A>(
         &mut self,
         read_index: &mut ReadIndexTracker<A>,
         now: Millis,
     ) -> Option<FeedSubscription> {
+        let awaited = self.awaited.take_if(|awaited| awaited.switch_at <= now);
         if now < self.feed_suspended_until {
             return None;
         }
@@ -282,11 +337,16 @@ impl StorageLinks {
             self.feed = None;
         }
         let feed_overdue = read_index.is_feed_overdue(now);
-        if self.feed.is_some() && !feed_overdue {
-            return None;
-        }
         let next = self.feed_cursor + 1;
-        let to = if feed_overdue { self.live_nodes(next).next() } else { self.near_or_any(next) }?;
+        let to = match awaited.filter(|awaited| self.live_nodes(0).any(|node| node == awaited.known_by)) {
+            Some(awaited) => {
+                self.next_switch_at = now + FEED_SWITCH_INTERVAL_MS;
+                awaited.known_by
+            }
+            None if feed_overdue => self.live_nodes(next).next()?,
+            None if self.feed.is_none() => self.near_or_any(next)?,
+            None => return None,
+        };
         self.feed_cursor = usize::from(to.0);
         read_index.on_feed_switched(now);
         if self.feed == Some(to) {
@@ -303,7 +363,7 @@ impl StorageLinks {
 mod tests {
     use super::*;
     use crate::election::LEASE_MS;
-    use crate::fixtures::{quorum, up_to};
+    use crate::fixtures::{quorum, txn, up_to};
     use crate::read_index::FEED_TIMEOUT_MS;
 
     const NODES: [StorageId; 3] = [StorageId(0), StorageId(1), StorageId(2)];
@@ -455,6 +515,35 @@ mod tests {
         assert_eq!(links.select_feed_source(&mut read_index, 1_000), subscription(0, 2, None));
         links.clear_feed_source(StorageId(1));
         assert_eq!(links.feed, Some(StorageId(0)), "another one was lost");
+    }
+
+    #[test]
+    fn awaited_commit_moves_the_feed_to_a_node_that_knows_it() {
+        let (mut links, mut read_index) = (links(), no_waiting_reader());
+        links.feed = Some(StorageId(0));
+        let report = |links: &mut StorageLinks, seq, now| {
+            for node in [0, 1, 2, 1].map(StorageId) {
+                links.on_commit_awaited(node, txn(1, seq), &up_to(1, seq - 1), 10, now);
+            }
+        };
+        report(&mut links, 1, 1_000);
+        links.on_feed_applied(&up_to(1, 1));
+        assert_eq!(links.select_feed_source(&mut read_index, 1_010), None, "the commit arrived in time");
+        report(&mut links, 2, 1_010);
+        assert_eq!(links.select_feed_source(&mut read_index, 1_019), None);
+        assert_eq!(links.select_feed_source(&mut read_index, 1_020), subscription(2, 1, Some(0)));
+        report(&mut links, 2, 1_019 + FEED_SWITCH_INTERVAL_MS);
+        assert!(!links.is_feed_awaited(), "the source has changed recently");
+    }
+
+    #[test]
+    fn awaited_commit_that_is_already_applied_causes_an_early_heartbeat() {
+        let mut links = links();
+        assert_eq!(links.next_heartbeat(Epoch(0), 1_000), Some(1));
+        for (now, beat) in [(999 + EARLY_HEARTBEAT_MS, None), (1_000 + EARLY_HEARTBEAT_MS, Some(2))] {
+            links.on_commit_awaited(StorageId(1), txn(1, 1), &up_to(1, 1), 10, now);
+            assert_eq!(links.next_heartbeat(Epoch(0), now), beat);
+        }
     }
 
     #[test]

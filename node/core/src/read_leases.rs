@@ -25,15 +25,13 @@ use crate::ids::{Incarnation, StorageId, TxnId, VersionVector};
 use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::lease::quorum_grant_time;
 use crate::quorum::Quorum;
+use crate::round_trip::RoundTripEstimator;
 use crate::wire::Request;
 
 /// How long a reader relies on a lease, measured from when it sent the request.
 pub(crate) const HOLDER_LEASE_MS: Millis = 250;
 /// How long a storage node honors a read lease.
 const GRANTOR_LEASE_MS: Millis = 400;
-/// While a commit waits for readers to apply it, the writer asks the storage nodes for the current read lease
-/// holders at this interval.
-const QUERY_INTERVAL_MS: Millis = 10;
 /// Readers that delay a commit for longer than this no longer get their leases renewed, and must request new
 /// ones.
 const REVOKE_AFTER_MS: Millis = 100;
@@ -214,6 +212,8 @@ pub(crate) struct CommitAckQueue<C> {
     /// The applied position reported by each reader.
     applied: BTreeMap<Incarnation, VersionVector>,
     last_query: Millis,
+    /// Measures the time from a decision until the readers have applied it.
+    pub(crate) round_trip: RoundTripEstimator,
 }
 
 impl<C> CommitAckQueue<C> {
@@ -226,6 +226,7 @@ impl<C> CommitAckQueue<C> {
             waiting: Vec::new(),
             applied: BTreeMap::new(),
             last_query: 0,
+            round_trip: RoundTripEstimator::default(),
         }
     }
     /// Records the read lease holders reported by a storage node that has the transaction. If `earlier` is
@@ -249,15 +250,15 @@ impl<C> CommitAckQueue<C> {
         self.decided = self.decided.max(txn);
         self.waiting.push(UnacknowledgedCommit { txn, reports, client, since: now, until });
     }
-    pub(crate) fn applied(&mut self, incarnation: Incarnation, applied: VersionVector) {
-        self.applied.insert(incarnation, applied);
+    pub(crate) fn applied(&mut self, incarnation: Incarnation, applied: &VersionVector) {
+        self.applied.entry(incarnation).or_default().join(applied);
     }
     /// Drops the applied positions of instances that are no longer known.
     pub(crate) fn retain_readers(&mut self, is_known: impl Fn(Incarnation) -> bool) {
         self.applied.retain(|incarnation, _| is_known(*incarnation));
     }
     /// Removes and returns the commits that can be acknowledged.
-    pub(crate) fn take_visible(&mut self) -> Vec<(TxnId, C)> {
+    pub(crate) fn take_visible(&mut self, now: Millis) -> Vec<(TxnId, C)> {
         let (own, write, applied) = (self.own, self.quorum.write(), &self.applied);
         let visible = self.waiting.extract_if(.., |waiting| {
             let LeaseReports { by, leased } = &waiting.reports;
@@ -269,15 +270,15 @@ impl<C> CommitAckQueue<C> {
                 && others.all(|(incarnation, from)| by.difference(*from).len() >= write || has(incarnation))
                 || is_injected(InjectedBug::ReadersForgotten)
         });
+        let visible = visible.inspect(|waiting| self.round_trip.record(now.saturating_sub(waiting.since)));
         visible.map(|waiting| (waiting.txn, waiting.client)).collect()
     }
-    /// Returns a query for the current lease holders to broadcast, if a commit has waited long enough.
+    /// Returns a query for the current lease holders to broadcast, if a commit has waited much longer than usual.
+    /// A query makes every storage node write its log.
     pub(crate) fn next_query(&mut self, now: Millis) -> Option<Request> {
         let oldest = self.waiting.iter().map(|waiting| waiting.since).min()?;
         let txn = self.waiting.iter().map(|waiting| waiting.txn).max()?;
-        if now.saturating_sub(oldest) < QUERY_INTERVAL_MS
-            || now.saturating_sub(self.last_query) < QUERY_INTERVAL_MS
-        {
+        if now.saturating_sub(oldest.max(self.last_query)) < self.round_trip.timeout() {
             return None;
         }
         self.last_query = now;
@@ -295,6 +296,7 @@ mod tests {
     use super::*;
     use crate::fixtures::{quorum, txn, up_to};
     use crate::quorum::ClusterMode;
+    use crate::round_trip::TIMEOUT_MIN_MS;
 
     const ME: Incarnation = Incarnation(1);
     const READER: Incarnation = Incarnation(2);
@@ -341,12 +343,12 @@ mod tests {
         unread.reports(StorageId(0), txn(1, 2), &[ME, READER], false);
         unread.reports(StorageId(1), txn(1, 2), &[ME], false);
         unread.on_committed(txn(1, 2), "client", 10, 1_000);
-        assert!(unread.take_visible().is_empty(), "one of two nodes has granted a lease");
+        assert!(unread.take_visible(10).is_empty(), "one of two nodes has granted a lease");
         unread.reports(StorageId(2), txn(1, 3), &[], false);
-        assert!(unread.take_visible().is_empty(), "that node need not have this one");
-        assert_eq!(unread.next_query(10 + QUERY_INTERVAL_MS - 1), None);
+        assert!(unread.take_visible(10).is_empty(), "that node need not have this one");
+        assert_eq!(unread.next_query(10 + TIMEOUT_MIN_MS - 1), None);
         assert_eq!(
-            unread.next_query(10 + QUERY_INTERVAL_MS),
+            unread.next_query(10 + TIMEOUT_MIN_MS),
             Some(Request::Readers { txn: txn(1, 2), late: false })
         );
         assert_eq!(
@@ -354,13 +356,13 @@ mod tests {
             Some(Request::Readers { txn: txn(1, 2), late: true })
         );
         unread.reports(StorageId(2), txn(1, 3), &[], true);
-        assert_eq!(unread.take_visible(), [(txn(1, 2), "client")]);
+        assert_eq!(unread.take_visible(10), [(txn(1, 2), "client")]);
         unread.on_committed(txn(1, 3), "next", 20, 1_000);
         unread.reports(StorageId(0), txn(1, 3), &[READER], false);
         unread.reports(StorageId(1), txn(1, 3), &[READER], false);
-        assert!(unread.take_visible().is_empty());
-        unread.applied(READER, up_to(1, 3));
-        assert_eq!(unread.take_visible(), [(txn(1, 3), "next")]);
+        assert!(unread.take_visible(10).is_empty());
+        unread.applied(READER, &up_to(1, 3));
+        assert_eq!(unread.take_visible(10), [(txn(1, 3), "next")]);
         unread.on_committed(txn(1, 4), "last", 30, 1_000);
         assert_eq!(unread.expire(999), Vec::<&str>::new());
         assert_eq!(unread.expire(1_000), ["last"]);

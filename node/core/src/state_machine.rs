@@ -137,6 +137,9 @@ fn query_instances<T>(node: &mut dyn StorageNodeAccess, query: impl Fn(&mut Conn
 pub enum StorageAction {
     /// Send a reply on a connection.
     Reply(ConnectionId, Reply),
+    /// Send a message to an instance that may not have sent a request in this batch. The message reveals no
+    /// vote or promise, so it does not wait for the log.
+    Notify(ConnectionId, Reply),
     /// Announce the storage nodes' current disk generations on each connection, before its next reply.
     Generations(DiskGenerations),
     /// Answer the fetch request with this id: send these outcomes, and the bodies of the committed
@@ -499,7 +502,7 @@ impl StorageStateMachine {
                 let known = catch_up::known_outcomes(self.acceptor.ordering(), txns);
                 return out.push(StorageAction::Fetch(from, *id, known));
             }
-            Request::Readers { txn, late } => return self.reply_with_readers(from, *txn, *late, node),
+            Request::Readers { txn, late } => return self.reply_with_readers(from, *txn, *late, node, out),
             Request::Decide { txn, .. } => self.accepts_decision(*txn),
             Request::Prepare { txn, ballot, .. } if self.is_reserved_for_writer(*txn, *ballot, node) => {
                 return;
@@ -548,12 +551,15 @@ impl StorageStateMachine {
 
     /// Replies with the read lease holders that have not applied the transaction, but only if this node knows
     /// that it committed. The reply waits until the commit is durable in the log.
+    ///
+    /// Those lease holders receive a copy, which tells them that this node can supply the commit.
     fn reply_with_readers(
         &mut self,
         to: ConnectionId,
         txn: TxnId,
         late: bool,
         node: &mut dyn StorageNodeAccess,
+        out: &mut Vec<StorageAction>,
     ) {
         if !self.is_member() || !self.acceptor.ordering().committed().sees(txn) {
             return;
@@ -561,7 +567,13 @@ impl StorageStateMachine {
         let now = self.now;
         if let Some(readers) = query_instances(node, |registry| registry.readers_lacking(txn, late, now)) {
             self.log.awaited |= !self.log.is_empty();
-            self.queue_reply(to, Reply::Readers { txn, readers, earlier: true });
+            let connections: Vec<ConnectionId> = query_instances(node, |registry| {
+                readers.iter().filter_map(|reader| registry.connection_of(*reader)).collect()
+            });
+            let reply = Reply::Readers { txn, readers, earlier: true };
+            let others = connections.into_iter().filter(|connection| *connection != to);
+            out.extend(others.map(|reader| StorageAction::Notify(reader, reply.clone())));
+            self.queue_reply(to, reply);
         }
     }
 

@@ -277,7 +277,7 @@ impl Simulation {
         }
         let node = &mut self.nodes[source.node];
         for _ in 0..MESSAGES_PER_BATCH {
-            match node.next_feed_reply(&mut source.subscriber) {
+            match node.next_feed_reply(&mut source.subscriber, None, 0) {
                 Some(Reply::Feed { items, .. }) => {
                     if !archiver.records.copy_payloads(&items, &node.records) {
                         return; // This node lacks the data of a large transaction. Either another node has it, or the archive will have a gap.

@@ -8,11 +8,13 @@ use node_core::wire::{WIRE_OLDEST, WIRE_VERSION, Wire, WireReader};
 
 use crate::net::{Envelope, MS, MessageBody, Micros, ProcessId, SimNetwork};
 use crate::oracle::Oracle;
+use crate::traffic::TrafficCounter;
 
 pub(crate) struct SimContext {
     pub(crate) now: Micros,
     pub(crate) random: Random,
     pub(crate) net: SimNetwork,
+    pub(crate) traffic: TrafficCounter,
     pub(crate) oracle: Oracle,
     pub(crate) injected_bug: SimBug,
     pub(crate) trace: bool,
@@ -63,6 +65,7 @@ impl SimContext {
             let text = format!("{:?} -> {:?} {:?}", envelope.from, envelope.to, envelope.body);
             self.log(|| format!("  {text}"));
         }
+        self.traffic.count_message(&envelope, self.now);
         self.net.send(envelope, self.now, &mut self.random);
     }
     /// Prints a trace line if tracing is enabled.

@@ -277,7 +277,10 @@ impl SimInstance {
             "the state machine and the engine disagree about the applied position"
         );
         let pause = if self.machine.is_busy() { BUSY_TICK_INTERVAL } else { IDLE_TICK_INTERVAL };
-        self.tick_at(context.now + pause, context);
+        let time = self.clock.time(context.now);
+        let until_deadline =
+            self.machine.next_deadline().map(|at| at.saturating_sub(time).as_micros() as Micros + 1);
+        self.tick_at(context.now + until_deadline.map_or(pause, |until| until.min(pause)), context);
     }
 
     // ---- connections ----
@@ -440,6 +443,7 @@ impl SimInstance {
                     self.send(node, request.clone(), context);
                 }
             }
+            InstanceAction::Decided(txn, outcome) => context.oracle.record_decision(txn, outcome),
             InstanceAction::Close(node) => self.close(usize::from(node.0), context),
             InstanceAction::Apply(items) => self.apply(&items, context),
             InstanceAction::Reset(at) => {

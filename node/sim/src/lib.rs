@@ -24,12 +24,14 @@ mod oracle;
 mod random;
 mod rows;
 mod storage;
+mod traffic;
 mod world;
 
 pub use checkpoints::VolumeCheckpoint;
 pub use faults::{FaultRates, SimBug};
 pub use net::ProcessId;
 pub use oracle::SimReport;
-pub use world::{SimConfig, Simulation};
+pub use traffic::TrafficCounts;
+pub use world::{SimConfig, Simulation, UpdateClient};
 
 use random::Random;

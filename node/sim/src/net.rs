@@ -58,7 +58,7 @@ impl MessageBody {
 }
 
 /// Returns whether the message can be large.
-fn is_bulk(body: &MessageBody) -> bool {
+pub(crate) fn is_bulk(body: &MessageBody) -> bool {
     match body {
         MessageBody::Request(request) => matches!(request, Request::Piece { .. }),
         MessageBody::Reply(reply) => {

@@ -162,7 +162,7 @@ pub(crate) struct SimStorageNode {
     /// The base backup from which the disk is initialized at each start, until the storage nodes have formed
     /// the volume.
     pub(crate) base_backup: Option<SimBaseBackup>,
-    feed_bytes: usize,
+    pub(crate) feed_bytes: usize,
 }
 
 impl SimStorageNode {
@@ -550,6 +550,8 @@ impl SimStorageNode {
             self.reject_read(read.from, read.request.id, "the rows have not been applied yet", context);
         }
         self.broadcast_topology(context);
+        // Send the commits that were held back from their own writers and are now due.
+        self.send_feed_to_subscribers(context);
         self.purge(context);
         if status {
             self.request_peer_status(context);

@@ -7,6 +7,7 @@
 mod checks;
 mod fault_injection;
 mod scripted;
+mod updates;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -25,6 +26,9 @@ use crate::instance::{SimInstance, Workload};
 use crate::net::{IncarnationId, MS, Micros, ProcessId, SimConnection, SimEvent, SimNetwork};
 use crate::oracle::{Oracle, SimReport};
 use crate::storage::SimStorageNode;
+use crate::traffic::TrafficCounter;
+
+pub use updates::UpdateClient;
 
 /// Time limit for every writer to commit after all faults have ended.
 const PROGRESS_TIMEOUT: Micros = 10_000 * MS;
@@ -213,6 +217,7 @@ impl Simulation {
             now: 1_000 * MS,
             random,
             net: SimNetwork::new(setup.faults),
+            traffic: TrafficCounter::default(),
             oracle: Oracle::new(setup.nodes, setup.mode, workload),
             injected_bug: setup.injected_bug,
             trace: setup.trace,

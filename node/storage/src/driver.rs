@@ -380,6 +380,11 @@ impl StorageDriver {
                 }
                 self.outgoing.add(to, &reply);
             }
+            StorageAction::Notify(to, message) => {
+                let connection = self.shared.instances.lock().connection(to);
+                // The message is only a hint, so an instance that has disconnected does not need it.
+                let _ = connection.map(|connection| connection.sender.send(&message));
+            }
             StorageAction::Generations(generations) => self.outgoing.generations = generations,
             StorageAction::Fetch(to, id, known) => {
                 if let Some(ReplyBuffer { to, .. }) = self.outgoing.find(to) {

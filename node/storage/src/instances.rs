@@ -44,18 +44,14 @@ impl InstanceConnections {
         by: &Connection,
         applied: &VersionVector,
     ) -> Vec<Arc<Connection>> {
-        match by.peer {
-            PeerIdentity::Instance { incarnation: run, .. }
-                if self.registry.record_applied(run, by.id, applied) =>
-            {
-                self.instance_connections().into_iter().filter(|other| other.id != by.id).collect()
-            }
-            PeerIdentity::Instance { .. } | PeerIdentity::Storage { .. } | PeerIdentity::Archive { .. } => {
-                Vec::new()
-            }
-        }
+        let PeerIdentity::Instance { incarnation, .. } = by.peer else { return Vec::new() };
+        let writers = self.registry.record_applied(incarnation, by.id, applied);
+        writers.into_iter().filter_map(|id| self.connection(id)).collect()
+    }
+    pub(crate) fn connection(&self, id: ConnectionId) -> Option<Arc<Connection>> {
+        self.connections.get(&id).cloned()
     }
     pub(crate) fn instance_connections(&self) -> Vec<Arc<Connection>> {
-        self.registry.connections().filter_map(|id| self.connections.get(&id).cloned()).collect()
+        self.registry.connections().filter_map(|id| self.connection(id)).collect()
     }
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use node_core::connected_instances::{HeartbeatInfo, HeartbeatOutcome};
-use node_core::feed::{FeedSubscriber, NextDelivery};
+use node_core::feed::{self, FeedSubscriber, NextDelivery};
 use node_core::ids::{ConnectionId, VersionVector};
 use node_core::purge::{MIN_WIRE_VERSION, PurgeStage};
 use node_core::wire::{EncodeOnce, PeerIdentity, Reply, Request};
@@ -172,6 +172,13 @@ async fn receive_requests(
     loop {
         let mut rest = Vec::with_capacity(requests.len());
         for request in requests {
+            // A read may need a decision from the same frame. Queue the decision first, so that the read
+            // expedites its log write.
+            if matches!(request, Request::Read(_)) && !rest.is_empty() {
+                let requests = std::mem::take(&mut rest);
+                shared.inbox.push(StorageInput::Requests { connection: connection.clone(), requests });
+                shared.inbox.wait_for_space().await;
+            }
             rest.extend(dispatch_request(shared, connection, request, subscription));
         }
         if !rest.is_empty() {
@@ -365,7 +372,14 @@ async fn stream_feed(
         if is_archive {
             shared.archive.lock().sent = subscriber.at().clone();
         }
-        let next = subscriber.next(&changed.borrow_and_update());
+        let own = match connection.peer {
+            PeerIdentity::Instance { incarnation, .. } => {
+                feed::stream_of(incarnation, &shared.writer_slots.lock())
+            }
+            PeerIdentity::Storage { .. } | PeerIdentity::Archive { .. } => None,
+        };
+        let now = shared.to_millis(Instant::now());
+        let next = subscriber.next_for_writer(&changed.borrow_and_update(), own, now);
         match next {
             NextDelivery::Chunk(chunk) if is_archive => {
                 connection.sender.wait_for_bulk_capacity().await?;
@@ -377,6 +391,16 @@ async fn stream_feed(
                 let version = connection.version;
                 connection.sender.send_encoded_bulk(version, chunk.encoded(subscriber.at(), version))?;
                 subscriber.mark_sent(&chunk);
+            }
+            NextDelivery::Coalesced(reply) => {
+                connection.sender.wait_for_bulk_capacity().await?;
+                connection.sender.send_bulk(&reply)?;
+            }
+            NextDelivery::WaitUntil(due) => {
+                let due = shared.to_instant(due).into();
+                if let Ok(Err(_)) = tokio::time::timeout_at(due, changed.changed()).await {
+                    return Ok(());
+                }
             }
             NextDelivery::Reset(at) => connection.sender.send_bulk(&Reply::FeedReset { at })?,
             NextDelivery::FromRowStore(from) => match read_stored_feed(shared, from).await? {

@@ -4,6 +4,7 @@ use super::*;
 use crate::fixtures::{quorum, up_to};
 use crate::ids::{BulkPayloadId, WriterSlot};
 use crate::membership::DiskGeneration;
+use crate::round_trip::TIMEOUT_MIN_MS;
 use crate::wire::{FencedTxn, Promise, SettledOutcome, Vote};
 
 const FIRST: TxnId = TxnId { writer_slot: WriterSlot(0), epoch: Epoch(1), seq: Seq(1) };
@@ -112,8 +113,17 @@ fn fast_votes_decide_in_one_round_trip_or_in_two() {
 fn write_quorum_starts_second_round_when_the_last_vote_is_late() {
     let mut coordinator = with_one_proposal(ClusterMode::MultiMaster, 6);
     coordinator.accepts(0..4, FIRST, 1);
-    coordinator.tick_at(FAST_QUORUM_WAIT_MS + 1);
+    coordinator.tick_at(TIMEOUT_MIN_MS + 1);
     assert_eq!(coordinator.second_rounds(), [TxnOutcome::Commit]);
+}
+
+#[test]
+fn slow_votes_extend_the_wait_for_a_fast_quorum() {
+    let mut coordinator = with_one_proposal(ClusterMode::MultiMaster, 6);
+    coordinator.accepts(0..4, FIRST, 30);
+    coordinator.tick_at(60);
+    coordinator.accepts([4], FIRST, 60);
+    assert_eq!((coordinator.second_rounds(), coordinator.finished()), (vec![], vec![(7, true)]));
 }
 
 #[test]

@@ -1,13 +1,12 @@
 //! Decides the coordinator's own proposals from the storage nodes' votes (RFC 1, section 3).
 
 use super::{
-    Coordinator, CoordinatorAction, FAST_QUORUM_WAIT_MS, Millis, NodeSet, OpenProposal, ProposalPhase,
-    ProposalResult, RESEND_MS, SPLIT_VOTE_TIMEOUT_MS, STUCK_TIMEOUT_MS, UNABLE_TIMEOUT_MS,
-    second_round_request,
+    Coordinator, CoordinatorAction, Millis, NodeSet, OpenProposal, ProposalPhase, ProposalResult, RESEND_MS,
+    SPLIT_VOTE_TIMEOUT_MS, STUCK_TIMEOUT_MS, UNABLE_TIMEOUT_MS, second_round_request,
 };
 use crate::ids::{Ballot, Epoch, StorageId, TxnId, TxnOutcome};
 use crate::txn::SharedTxn;
-use crate::wire::{FeedItem, Request, SettledOutcome, Vote};
+use crate::wire::{FeedItem, SettledOutcome, Vote};
 
 impl Coordinator {
     pub(super) fn on_vote(&mut self, node: StorageId, txn: TxnId, vote: Vote) {
@@ -25,6 +24,10 @@ impl Coordinator {
                     open.blockers.push(blockers);
                 }
             }
+        }
+        if open.quorum_voted_at.is_none() && open.accepts.union(open.rejects).len() >= self.quorum.write() {
+            open.quorum_voted_at = Some(self.now);
+            self.vote_round_trip.record(self.now.saturating_sub(open.since));
         }
         self.tally_votes(txn);
     }
@@ -46,6 +49,10 @@ impl Coordinator {
         let coming = self.up.difference(open.accepts.union(open.rejects)).len();
         let waited = self.now.saturating_sub(open.since);
         let able = self.up.difference(open.unable).len();
+        // A second round costs a round trip and a log write on every node, so first allow the missing votes
+        // about as much time.
+        let are_votes_overdue =
+            open.quorum_voted_at.is_some_and(|at| self.now >= at + self.vote_round_trip.timeout());
         if accepts >= f {
             self.decide_own_txn(txn, TxnOutcome::Commit);
         } else if self.quorum.fast_abort().is_some_and(|enough| rejects >= enough) {
@@ -54,7 +61,7 @@ impl Coordinator {
             // Wait for the second round.
         } else if rejects > n - f && accepts + unseen < q {
             self.start_second_round(txn, TxnOutcome::Abort);
-        } else if accepts >= q && (accepts + unseen < f || coming == 0 || waited >= FAST_QUORUM_WAIT_MS) {
+        } else if accepts >= q && (accepts + unseen < f || coming == 0 || are_votes_overdue) {
             self.start_second_round(txn, TxnOutcome::Commit);
         } else if self.up.len() >= q
             && (waited >= STUCK_TIMEOUT_MS && coming == 0
@@ -172,7 +179,7 @@ impl Coordinator {
         }
         open.phase = ProposalPhase::Decided(outcome);
         self.uploads.on_decided(txn, outcome);
-        self.out.push(CoordinatorAction::Broadcast(Request::Decide { txn, outcome, body: None }));
+        self.out.push(CoordinatorAction::Decided(txn, outcome));
         if outcome == TxnOutcome::Abort
             && let Some(ticket) = open.ticket.take()
         {

@@ -1,8 +1,9 @@
 //! Pending commits: their timeouts, their retries, and the errors returned when they cannot be decided.
 //!
-//! A proposal that was rejected only because of conflicts with undecided transactions is retried as a new
-//! transaction. By then either one of them has committed, so the proposal is stale and fails with a conflict,
-//! or the version slots are free. Two transactions that block each other therefore do not both fail.
+//! A proposal that was rejected only because of conflicts with undecided transactions waits for their
+//! outcomes. If one of them commits, the proposal is stale and fails with a conflict, without another vote.
+//! Otherwise it is retried as a new transaction. Two transactions that block each other therefore do not both
+//! fail.
 
 use std::collections::BTreeMap;
 
@@ -28,6 +29,8 @@ const FAIL_FAST_AFTER_MS: Millis = 500;
 /// While too many nodes refuse proposals, one commit per interval is sent as a probe and the others fail
 /// immediately.
 const UNABLE_PROBE_MS: Millis = 1_000;
+/// The reason given for a conflict with a committed transaction.
+const STALE_REASON: &str = "a row was changed by another transaction";
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommitError {
@@ -50,6 +53,8 @@ pub(super) struct PendingCommit<C> {
     requester: C,
     deadline: Millis,
     attempts: u32,
+    /// The undecided transactions that blocked the last attempt, while the commit waits for their outcomes.
+    blockers: Vec<TxnId>,
     /// When the commit was submitted. `slow_at` is when to log it as slow.
     since: Millis,
     slow_at: Millis,
@@ -63,7 +68,7 @@ pub(super) struct PendingCommits<C> {
     pub(super) proposed: BTreeMap<u64, PendingCommit<C>>,
     /// Commits waiting for a write quorum or a retry backoff, each with the time of its next attempt.
     pub(super) parked: Vec<(Millis, PendingCommit<C>)>,
-    /// Number of rejected proposals that were scheduled for a retry.
+    /// Number of rejected proposals that were proposed again.
     pub(super) reproposals: u64,
     /// Whether a proposal whose client has timed out may still be undecided. Such a transaction has released
     /// its locks, so a read index must include it like a transaction of another instance.
@@ -83,6 +88,7 @@ impl<C> PendingCommits<C> {
     }
     fn assign_ticket(&mut self, mut waiting: PendingCommit<C>) -> Proposal {
         self.next += 1;
+        self.reproposals += u64::from(waiting.attempts > 0);
         waiting.attempts += 1;
         let proposal = Proposal { ticket: self.next, ..waiting.proposal.clone() };
         self.proposed.insert(self.next, waiting);
@@ -166,12 +172,30 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             return respond_to_commit(requester, Err(CommitError::Unavailable(reason)), out);
         }
         let (since, slow_at, deadline) = (self.now, self.now + SLOW_MS, self.now + self.commits.timeout);
-        self.propose(PendingCommit { proposal, requester, deadline, attempts: 0, since, slow_at }, out);
+        self.propose(
+            PendingCommit {
+                proposal,
+                requester,
+                deadline,
+                attempts: 0,
+                blockers: Vec::new(),
+                since,
+                slow_at,
+            },
+            out,
+        );
     }
 
     fn propose(&mut self, waiting: PendingCommit<A::Commit>, out: &mut Vec<InstanceAction<A>>) {
         if self.writer_slot().is_none() || self.is_draining() {
             return respond_to_commit(waiting.requester, Err(CommitError::Fenced), out);
+        }
+        if self.recent_commits.is_stale(&waiting.proposal) {
+            return respond_to_commit(
+                waiting.requester,
+                Err(CommitError::Conflict(STALE_REASON.to_owned())),
+                out,
+            );
         }
         if self.coordinator.nodes_up() < self.config.quorum.write() {
             return self.commits.parked.push((self.now + NO_QUORUM_RETRY_MS, waiting));
@@ -217,7 +241,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         finish: ProposalResult,
         out: &mut Vec<InstanceAction<A>>,
     ) {
-        let Some(waiting) = self.commits.proposed.remove(&ticket) else { return };
+        let Some(mut waiting) = self.commits.proposed.remove(&ticket) else { return };
         let (stale, blockers) = match finish {
             ProposalResult::Committed(txn) if self.mode() == ClusterMode::MultiMaster => {
                 self.awaiting_readers.on_committed(txn, waiting.requester, self.now, waiting.deadline);
@@ -237,15 +261,17 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         }
         if stale || waiting.attempts >= ATTEMPTS_MAX || self.now >= waiting.deadline {
             let detail = match blockers.first() {
-                _ if stale => "a row was changed by another transaction".to_owned(),
+                _ if stale => STALE_REASON.to_owned(),
                 Some(blockers) => format!("blocked by the concurrent transaction {blockers}"),
                 None => "too few storage nodes accepted the transaction".to_owned(),
             };
             respond_to_commit(waiting.requester, Err(CommitError::Conflict(detail)), out);
         } else {
-            let pause = 1 + self.jitter() % (2 << waiting.attempts.min(5));
-            self.commits.reproposals += 1;
-            self.commits.parked.push((self.now + pause, waiting));
+            // Limit the wait, because the feed may be too far behind to report the blockers' outcomes.
+            let wait = if blockers.is_empty() { 0 } else { 2 * self.round_trip_timeout() };
+            let retry_at = self.now + wait + self.retry_backoff(waiting.attempts);
+            waiting.blockers.clone_from(&blockers);
+            self.commits.parked.push((retry_at, waiting));
         }
         let own = self.coordinator.stream();
         for txn in blockers.into_iter().filter(|txn| Some(txn.stream()) != own) {
@@ -253,8 +279,28 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         }
     }
 
+    /// Returns a random delay, so that transactions that blocked each other do not collide again.
+    fn retry_backoff(&mut self, attempts: u32) -> Millis {
+        1 + self.jitter() % (2 << attempts.min(5))
+    }
+
+    /// Ends the wait of the parked commits whose blockers are all decided.
+    fn reschedule_unblocked_commits(&mut self) {
+        let mut parked = std::mem::take(&mut self.commits.parked);
+        for (retry_at, waiting) in &mut parked {
+            if !waiting.blockers.is_empty() && waiting.blockers.iter().all(|txn| self.applied.sees(*txn)) {
+                waiting.blockers.clear();
+                // A stale proposal backs off too. Otherwise all losers would repeat their statements at the
+                // same time, and collide again.
+                *retry_at = self.now + self.retry_backoff(waiting.attempts);
+            }
+        }
+        self.commits.parked = parked;
+    }
+
     pub(super) fn poll_commits(&mut self, out: &mut Vec<InstanceAction<A>>) {
         let now = self.now;
+        self.reschedule_unblocked_commits();
         let due: Vec<_> = self.commits.parked.extract_if(.., |(at, _)| *at <= now).collect();
         for (_, waiting) in due {
             self.propose(waiting, out);

@@ -7,14 +7,14 @@ use crate::election::{FIRST_WAIT_MS, LEASE_MS};
 use crate::fixtures::{Fuzzer, instance, quorum};
 use crate::ids::{Seq, StreamPosition};
 use crate::links::HEARTBEAT_MS;
-use crate::txn::Write;
+use crate::txn::{Txn, Write};
 use crate::wire::{Vote, WriterSlotInfo};
 
 const ALL: [StorageId; 3] = [StorageId(0), StorageId(1), StorageId(2)];
 const TIMEOUT_MS: Millis = 20_000;
 
 /// Identifies sessions by number.
-struct TestSessions;
+pub(super) struct TestSessions;
 
 impl ReplyHandles for TestSessions {
     type Commit = u32;
@@ -260,14 +260,35 @@ fn commit_blocked_by_undecided_transactions_is_retried() {
     let mut volume = InstanceHarness::writer(ClusterMode::MultiMaster);
     volume.votes = locked;
     volume.commit(1);
-    assert_eq!((volume.outcome(1), volume.machine.reproposal_count()), (None, 1));
+    assert_eq!((volume.outcome(1), volume.machine.reproposal_count()), (None, 0));
     volume.votes = accept;
     volume.advance_time(100);
     assert!(matches!(volume.outcome(1), Some(Ok(_))));
+    assert_eq!(volume.machine.reproposal_count(), 1);
     volume.votes = locked;
     volume.commit(2);
     volume.advance_time(5_000);
     assert!(matches!(volume.outcome(2), Some(Err(CommitError::Conflict(_)))), "but not for ever");
+}
+
+#[test]
+fn blocked_commit_is_retried_only_if_the_blocker_leaves_its_rows_unchanged() {
+    for (written, is_retried) in [(b"k", false), (b"x", true)] {
+        let mut volume = InstanceHarness::writer(ClusterMode::MultiMaster);
+        volume.votes = locked;
+        volume.commit(1);
+        volume.votes = accept;
+        volume.advance_time(15);
+        assert_eq!(volume.outcome(1), None, "the blocker is undecided");
+        let id = TxnId { writer_slot: WriterSlot(9), epoch: Epoch(1), seq: Seq(1) };
+        let writes = vec![Write { key: Bytes::from_static(written), base: None, value: None }];
+        let items = vec![FeedItem::Commit(Txn { id, writes, ..Txn::default() }.into())];
+        let source = volume.machine.links.feed.expect("the instance has subscribed");
+        volume.deliver(InstanceEvent::NodeReply(source, Reply::Feed { items, low: VersionVector::new() }));
+        volume.advance_time(50);
+        assert_eq!(volume.outcome(1).map(Result::is_ok), Some(is_retried));
+        assert_eq!(volume.machine.reproposal_count(), u64::from(is_retried));
+    }
 }
 
 #[test]

@@ -41,10 +41,6 @@ const BUSY_INTERVAL: Duration = Duration::from_millis(5);
 const IDLE_INTERVAL: Duration = Duration::from_millis(250);
 /// How often the event loop runs while commits are queued for group commit.
 const GROUP_COMMIT_INTERVAL: Duration = Duration::from_millis(1);
-/// How long a single-master writer buffers commit decisions so that they can be sent together with other
-/// requests. Only replicas wait for the decisions, and a decision sent alone costs the storage nodes as much
-/// as a commit.
-const DECISIONS_DELAY: Duration = Duration::from_millis(2);
 
 /// A storage node connection and its send buffer.
 struct StorageConnection {
@@ -74,10 +70,6 @@ struct VolumeDriver {
     replica_faults: ReplicaFaults,
     delayed: DelayQueue,
     tracer: WriteTracer,
-    /// When the oldest unsent commit decision was buffered. `urgent` is set if other requests are buffered
-    /// too.
-    decisions_since: Option<Instant>,
-    urgent: bool,
     quorum_log: QuorumLossLogger,
 }
 
@@ -126,8 +118,6 @@ pub fn start(
         replica_faults: ReplicaFaults::default(),
         delayed: DelayQueue::default(),
         tracer: WriteTracer::default(),
-        decisions_since: None,
-        urgent: false,
         quorum_log: QuorumLossLogger::new(quorum),
         name: config.name.clone(),
         tier: config.tier,
@@ -179,13 +169,15 @@ impl VolumeDriver {
         let mut commits = VecDeque::new();
         let mut group_commit = GroupCommit::new(self.shared.started);
         loop {
-            let interval = match self.decisions_since {
+            let interval = match self.machine.is_busy() {
                 _ if !commits.is_empty() => GROUP_COMMIT_INTERVAL,
-                Some(_) => DECISIONS_DELAY,
-                None if self.machine.is_busy() => BUSY_INTERVAL,
-                None => IDLE_INTERVAL,
+                true => BUSY_INTERVAL,
+                false => IDLE_INTERVAL,
             };
-            let interval = self.time_to_next_delayed().map_or(interval, |delayed| interval.min(delayed));
+            let decisions_due =
+                self.machine.next_deadline().map(|at| at.saturating_sub(self.shared.started.elapsed()));
+            let interval =
+                decisions_due.into_iter().chain(self.time_to_next_delayed()).fold(interval, Duration::min);
             if link_events.is_empty() && queued_requests.is_empty() {
                 tokio::select! {
                     biased;
@@ -343,32 +335,21 @@ impl VolumeDriver {
                     // Ignore a send error: the connection's own task reports that it has closed.
                     Request::Piece { .. } => drop(connection.sender.send_bulk(&request)),
                     request => {
-                        self.urgent = true;
                         request.put(&mut WireWriter::with_version(&mut connection.out, connection.version));
                     }
                 }
             }
             InstanceAction::Broadcast(request) => {
-                match &request {
-                    Request::Propose(txn) => {
-                        self.tracer.on_proposed(&self.shared.traces, txn);
-                        self.urgent = true;
-                    }
-                    Request::Decide { txn, outcome, .. } => {
-                        self.tracer.on_decided(&self.shared.traces, *txn, *outcome == TxnOutcome::Commit);
-                        match self.mode {
-                            ClusterMode::SingleMaster => {
-                                self.decisions_since.get_or_insert_with(Instant::now);
-                            }
-                            ClusterMode::MultiMaster => self.urgent = true,
-                        }
-                    }
-                    _ => self.urgent = true,
+                if let Request::Propose(txn) = &request {
+                    self.tracer.on_proposed(&self.shared.traces, txn);
                 }
                 let mut request = EncodeOnce::new(&request);
                 for connection in self.connections.iter_mut().flatten() {
                     connection.out.extend_from_slice(&request.encode_for_version(connection.version));
                 }
+            }
+            InstanceAction::Decided(txn, outcome) => {
+                self.tracer.on_decided(&self.shared.traces, txn, outcome == TxnOutcome::Commit);
             }
             InstanceAction::Close(node) => {
                 if let Some(connection) = self.connections[usize::from(node.0)].take() {
@@ -470,10 +451,6 @@ impl VolumeDriver {
     }
 
     fn send_queued(&mut self) {
-        if !self.urgent && self.decisions_since.is_some_and(|since| since.elapsed() < DECISIONS_DELAY) {
-            return;
-        }
-        (self.urgent, self.decisions_since) = (false, None);
         for one in self.connections.iter_mut().flatten().filter(|one| !one.out.is_empty()) {
             let bytes = one.out.split();
             // Ignore a send error: the connection's own task reports that it has closed. Unsent requests are

@@ -6,6 +6,7 @@
 
 mod ranges;
 mod rows;
+mod scripted;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

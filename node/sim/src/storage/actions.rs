@@ -26,7 +26,9 @@ impl SimStorageNode {
         let address = self.address();
         let Some(live) = &mut self.live else { return };
         match action {
-            StorageAction::Reply(to, reply) => self.send_reply(to, reply, context),
+            StorageAction::Reply(to, reply) | StorageAction::Notify(to, reply) => {
+                self.send_reply(to, reply, context)
+            }
             StorageAction::Generations(generations) => live.disk_generations = generations,
             StorageAction::Fetch(to, id, known) => {
                 let commits = known.iter().filter(|(_, outcome)| *outcome == TxnOutcome::Commit);
@@ -113,6 +115,7 @@ impl SimStorageNode {
         match self.disk.write(records, begins, context.now, &mut context.random) {
             Some(duration) => {
                 live.writing = true;
+                context.traffic.counts.flushes += 1;
                 context.net.schedule(
                     context.now + duration,
                     SimEvent::Node(address, SimStorageNode::on_log_written),

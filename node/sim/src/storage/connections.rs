@@ -2,8 +2,9 @@
 //! and topology of `node-storage`.
 
 use node_core::connected_instances::HeartbeatInfo;
-use node_core::feed::{FeedSubscriber, NextDelivery};
-use node_core::ids::{ConnectionId, Incarnation, VersionVector};
+use node_core::coordinator::Millis;
+use node_core::feed::{self, FeedSubscriber, NextDelivery};
+use node_core::ids::{ConnectionId, Incarnation, StreamId, VersionVector};
 use node_core::purge::{MIN_WIRE_VERSION, PurgeStage};
 use node_core::wire::{BlockRequest, Reply, Request};
 
@@ -82,12 +83,7 @@ impl SimStorageNode {
                 }
             }
             Request::Applied(applied) => {
-                if !live.instances.record_applied(run, from, &applied) {
-                    return;
-                }
-                let others: Vec<ConnectionId> =
-                    live.instances.connections().filter(|other| *other != from).collect();
-                for other in others {
+                for other in live.instances.record_applied(run, from, &applied) {
                     self.send_reply(
                         other,
                         Reply::Applied { incarnation: run, applied: applied.clone() },
@@ -216,8 +212,10 @@ impl SimStorageNode {
     }
 
     fn send_feed_to_subscriber(&mut self, to: ConnectionId, context: &mut SimContext) {
+        let instance = Incarnation(incarnation_of(decode_connection_id(to).1));
+        let own = self.acceptor().and_then(|acceptor| feed::stream_of(instance, &acceptor.writer_slots()));
         while let Some(mut subscriber) = self.live.as_mut().and_then(|live| live.subscribers.remove(&to)) {
-            let reply = self.next_feed_reply(&mut subscriber);
+            let reply = self.next_feed_reply(&mut subscriber, own, context.now / MS);
             self.live.as_mut().expect("the node is running").subscribers.insert(to, subscriber);
             let Some(reply) = reply else { return };
             self.send_reply(to, reply, context);
@@ -225,10 +223,16 @@ impl SimStorageNode {
     }
 
     /// Returns the next message of decided transactions for a subscriber, if there is one.
-    pub(crate) fn next_feed_reply(&self, subscriber: &mut FeedSubscriber) -> Option<Reply> {
+    pub(crate) fn next_feed_reply(
+        &self,
+        subscriber: &mut FeedSubscriber,
+        own: Option<StreamId>,
+        now: Millis,
+    ) -> Option<Reply> {
         let live = self.live.as_ref()?;
         loop {
-            return Some(match subscriber.next(&live.feed) {
+            return Some(match subscriber.next_for_writer(&live.feed, own, now) {
+                NextDelivery::Coalesced(reply) => reply,
                 NextDelivery::Chunk(chunk) => {
                     let reply = chunk.reply(subscriber.at());
                     subscriber.mark_sent(&chunk);
@@ -246,7 +250,7 @@ impl SimStorageNode {
                         continue;
                     }
                 },
-                NextDelivery::Wait => return None,
+                NextDelivery::Wait | NextDelivery::WaitUntil(_) => return None,
             });
         }
     }

@@ -1,0 +1,18 @@
+//! Lets a test start a specific statement in a session.
+
+use crate::context::SimContext;
+use crate::instance::SimInstance;
+use crate::instance::workload::{TxnScript, WorkloadOp};
+
+impl SimInstance {
+    /// Starts an autocommit update of one row in the first session, which must be idle.
+    pub(crate) fn start_update(&mut self, row: u64, context: &mut SimContext) {
+        self.with_session(0, |instance, session| {
+            let ops = vec![WorkloadOp::Append(row)];
+            session.next_script =
+                Some(TxnScript { ops, global: true, autocommit: true, ..TxnScript::default() });
+            instance.begin_transaction(session, context);
+            instance.run_session(session, context);
+        });
+    }
+}

@@ -1,0 +1,89 @@
+//! Runs a fixed sequence of single-row updates instead of the random workload, and measures their cost.
+
+use node_core::feed::FEED_BYTES;
+use node_core::quorum::ClusterMode;
+
+use super::{PROGRESS_TIMEOUT, SimConfig, Simulation};
+use crate::net::{MS, Micros};
+use crate::traffic::TrafficCounts;
+
+/// Number of rows that an [`UpdateClient`] can choose from.
+const ROWS: u64 = 8;
+
+/// A client that updates one row through one instance. An instance serves at most one such client at a time.
+#[derive(Clone, Copy, Debug)]
+pub struct UpdateClient {
+    pub instance: usize,
+    pub row: u64,
+}
+
+impl Simulation {
+    /// Starts a multi-master cluster without random clients or faults. Returns when every instance has cached
+    /// the rows and committed an update.
+    pub fn for_updates(seed: u64, nodes: usize, instances: usize) -> Simulation {
+        let setup = SimConfig::fault_free(nodes, instances, ClusterMode::MultiMaster);
+        let mut simulation = Simulation::new(seed, setup);
+        let oracle = &mut simulation.context.oracle;
+        oracle.clients_stopped = true;
+        let workload = &mut oracle.workload;
+        (workload.lists, workload.cache_bytes, workload.bulk_bytes) = (ROWS, 1 << 20, None);
+        oracle.keys = workload.keys();
+        // Restart every process, because the sizes of caches and buffers are read at startup.
+        for node in 0..nodes {
+            simulation.nodes[node].feed_bytes = FEED_BYTES;
+            simulation.crash_node(node, false);
+            simulation.start_node(node);
+        }
+        (0..instances).for_each(|instance| simulation.kill_instance(instance, 0));
+        simulation.run_for(2_000);
+        for (instance, row) in (0..instances).flat_map(|instance| (0..ROWS).map(move |row| (instance, row))) {
+            simulation.run_updates(&[UpdateClient { instance, row }], 1);
+        }
+        simulation.run_for(1_000);
+        simulation
+    }
+
+    /// Lets the clients run `count` updates in total, each client one after another without a pause. Returns
+    /// the latency of each update in microseconds.
+    pub fn run_updates(&mut self, clients: &[UpdateClient], count: usize) -> Vec<Micros> {
+        let is_idle = |simulation: &Simulation, client: &UpdateClient| {
+            simulation.instances[client.instance].as_ref().is_some_and(|one| one.sessions[0].is_idle())
+        };
+        let first = self.context.oracle.history.transactions.len();
+        for _ in 0..count {
+            self.wait_for_clients(|simulation| clients.iter().any(|client| is_idle(simulation, client)));
+            let client = clients.iter().find(|client| is_idle(self, client)).expect("a client is idle");
+            let instance = self.instances[client.instance].as_mut().expect("the instance is running");
+            instance.start_update(client.row, &mut self.context);
+        }
+        self.wait_for_clients(|simulation| clients.iter().all(|client| is_idle(simulation, client)));
+        self.context.oracle.history.transactions[first..].iter().map(|txn| txn.ended - txn.began).collect()
+    }
+
+    fn wait_for_clients(&mut self, condition: impl Fn(&Simulation) -> bool) {
+        let end = self.context.now + PROGRESS_TIMEOUT;
+        assert!(condition(self) || self.run_until_polling(0, end, condition), "an update did not finish");
+    }
+
+    /// Stops scheduling a storage node for this many milliseconds. Its connections stay open.
+    pub fn pause_node(&mut self, index: usize, milliseconds: u64) {
+        let process = self.nodes[index].address().process;
+        self.suspended.entry(process).or_default().until = self.context.now + milliseconds * MS;
+    }
+
+    /// Returns the frames, flushes and proposals so far.
+    pub fn traffic(&self) -> TrafficCounts {
+        self.context.traffic.counts
+    }
+
+    /// Returns the simulated time in microseconds.
+    pub fn now(&self) -> Micros {
+        self.context.now
+    }
+
+    /// Waits until every process has applied every commit, and checks the final state.
+    pub fn finish_updates(mut self) {
+        self.wait_for_quiescence();
+        self.check_final_state();
+    }
+}
