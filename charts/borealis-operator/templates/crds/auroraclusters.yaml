@@ -1,10 +1,10 @@
-{{- if and .Values.crds.create (include "operator.definition.ours" (list . "62f02daae6b37ecd")) }}
+{{- if and .Values.crds.create (include "operator.definition.ours" (list . "c1a85c316ad6d414")) }}
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    borealis.dev/fingerprint: "62f02daae6b37ecd"
+    borealis.dev/fingerprint: "c1a85c316ad6d414"
   name: auroraclusters.borealis.dev
 spec:
   group: borealis.dev
@@ -68,9 +68,9 @@ spec:
               backtrackWindow:
                 description: |-
                   Retention period for backtrack and point-in-time recovery, in hours (up to 72h) or minutes (up to
-                  999m), such as 24h or 90m. Setting it adds an archive pod that records all writes; the Backtrack
-                  condition reports its state. If unset or 0, the retention is 24h when spec.backup is set, and
-                  backtrack is disabled otherwise.
+                  999m), such as 24h or 90m. Setting this field adds an archive pod that records all writes; the
+                  Backtrack condition reports the archive's state. If unset or 0, the retention is 24h when spec.backup
+                  is set, and backtrack is disabled otherwise.
                 maxLength: 4
                 nullable: true
                 type: string
@@ -80,7 +80,7 @@ spec:
               backup:
                 description: |-
                   Backup configuration: continuous backup to object storage, scheduled snapshots and VolumeSnapshots. At
-                  least one of them must be set. By default no backups are taken.
+                  least one of these three fields must be set. By default no backups are taken.
                 nullable: true
                 properties:
                   retention:
@@ -96,7 +96,7 @@ spec:
                   snapshots:
                     description: |-
                       Schedule for automatic snapshots. Snapshots are stored on the archive pod's volume. The Snapshots
-                      condition reports their state.
+                      condition reports the state of the snapshots.
                     nullable: true
                     properties:
                       keep:
@@ -123,8 +123,8 @@ spec:
                     type: object
                   store:
                     description: |-
-                      Object storage to which the cluster's change log and snapshots are continuously backed up. Restore
-                      from it with spec.bootstrap.store. The Backup condition reports its state.
+                      Object storage to which the cluster's change log and snapshots are continuously backed up. To restore
+                      from this backup, use spec.bootstrap.store. The Backup condition reports the state of the backup.
                     nullable: true
                     properties:
                       s3:
@@ -146,7 +146,9 @@ spec:
                             - message: s3.endpoint must start with https:// or http://
                               rule: self.matches('^https?://.')
                           prefix:
-                            description: Prefix for all object keys in the bucket. The cluster's name is appended to it. Defaults to no prefix.
+                            description: |-
+                              Prefix for all object keys in the bucket. The cluster's name is appended to the prefix. Defaults to no
+                              prefix.
                             maxLength: 512
                             nullable: true
                             type: string
@@ -172,8 +174,8 @@ spec:
                     type: object
                   volumeSnapshots:
                     description: |-
-                      If set, a Kubernetes VolumeSnapshot of the archive pod's volume is created for each snapshot. It
-                      survives the loss of that volume and is deleted together with the snapshot.
+                      If set, a Kubernetes VolumeSnapshot of the archive pod's volume is created for each snapshot. The
+                      VolumeSnapshot survives the loss of that volume and is deleted together with the snapshot.
                     nullable: true
                     properties:
                       className:
@@ -199,12 +201,13 @@ spec:
                   pointInTime:
                     description: |-
                       Clones another cluster in the same namespace at a point in time. The source cluster must have a
-                      backtrackWindow or a backup. Its mode and its numbers of instances and storage nodes may differ.
+                      backtrackWindow or a backup. The clone may have a different mode and different numbers of instances
+                      and storage nodes.
                     nullable: true
                     properties:
                       cluster:
                         default: ''
-                        description: Name of the AuroraCluster to clone. It must be in the same namespace.
+                        description: Name of the AuroraCluster to clone. That cluster must be in the same namespace.
                         maxLength: 40
                         type: string
                       time:
@@ -230,7 +233,7 @@ spec:
                     nullable: true
                     properties:
                       cluster:
-                        description: Name of the AuroraCluster that has the snapshot. It must be in the same namespace.
+                        description: Name of the AuroraCluster that has the snapshot. That cluster must be in the same namespace.
                         maxLength: 40
                         type: string
                       name:
@@ -242,8 +245,8 @@ spec:
                           rule: self.matches('^[A-Za-z0-9][-A-Za-z0-9._]{0,62}$')
                       time:
                         description: |-
-                          Time at which the snapshot was taken, in UTC. Leave it unset: the operator fills it in, so that a
-                          later snapshot with the same name is not mistaken for this one.
+                          Time at which the snapshot was taken, in UTC. Leave this field unset: the operator fills it in, so
+                          that a later snapshot with the same name is not mistaken for this one.
                         maxLength: 30
                         nullable: true
                         type: string
@@ -293,7 +296,9 @@ spec:
                             - message: s3.endpoint must start with https:// or http://
                               rule: self.matches('^https?://.')
                           prefix:
-                            description: Prefix for all object keys in the bucket. The cluster's name is appended to it. Defaults to no prefix.
+                            description: |-
+                              Prefix for all object keys in the bucket. The cluster's name is appended to the prefix. Defaults to no
+                              prefix.
                             maxLength: 512
                             nullable: true
                             type: string
@@ -352,9 +357,9 @@ spec:
                       rule: '!has(self.time) || !has(self.snapshot)'
                   volumeSnapshot:
                     description: |-
-                      Name of a VolumeSnapshot in the same namespace to restore. It must have been created through
-                      spec.backup.volumeSnapshots. The source cluster's mode and its numbers of instances and storage nodes
-                      may differ.
+                      Name of a VolumeSnapshot in the same namespace to restore. The VolumeSnapshot must have been created
+                      through spec.backup.volumeSnapshots. The source cluster's mode and its numbers of instances and
+                      storage nodes may differ.
                     maxLength: 253
                     nullable: true
                     type: string
@@ -446,14 +451,14 @@ spec:
               hibernated:
                 default: false
                 description: |-
-                  If true, all pods are stopped and their PersistentVolumeClaims are kept. Set it to false to resume the
-                  cluster. Defaults to false.
+                  If true, all pods are stopped and their PersistentVolumeClaims are kept. Set this field to false to
+                  resume the cluster. Defaults to false.
                 type: boolean
               image:
                 description: |-
                   Container image for the cluster's pods. If unset, the operator fills it in: with its own image for a
-                  new cluster, or with the running image for an existing one. Changing it starts a rolling upgrade in
-                  which the writer is replaced last.
+                  new cluster, or with the running image for an existing one. Changing the image starts a rolling
+                  upgrade in which the writer is replaced last.
                 maxLength: 512
                 nullable: true
                 type: string
@@ -1087,7 +1092,7 @@ spec:
                     additionalProperties:
                       type: string
                     default: {}
-                    description: Additional labels for the pods. They cannot override the labels that the operator sets.
+                    description: Additional labels for the pods. These labels cannot override the labels that the operator sets.
                     type: object
                   nodeSelector:
                     additionalProperties:
@@ -1124,7 +1129,7 @@ spec:
                         type: object
                     type: object
                   serviceAccountName:
-                    description: Name of the ServiceAccount for the pods. Its token is not mounted.
+                    description: Name of the ServiceAccount for the pods. The ServiceAccount's token is not mounted in the pods.
                     nullable: true
                     type: string
                   tolerations:
@@ -1134,11 +1139,13 @@ spec:
                       description: A toleration allows the pods to be scheduled on Kubernetes nodes with a matching taint.
                       properties:
                         effect:
-                          description: 'Taint effect to match: NoSchedule, PreferNoSchedule or NoExecute. If unset, it matches all effects.'
+                          description: |-
+                            Taint effect to match: NoSchedule, PreferNoSchedule or NoExecute. If unset, the toleration matches all
+                            effects.
                           nullable: true
                           type: string
                         key:
-                          description: Taint key that the toleration applies to. If unset, it matches all keys.
+                          description: Taint key that the toleration applies to. If unset, the toleration matches all keys.
                           nullable: true
                           type: string
                         operator:
@@ -1302,7 +1309,7 @@ spec:
                 default: {}
                 description: |-
                   MySQL server variables for all instances, such as max_connections; at most 128. Most changes apply
-                  without a restart; the others cause a rolling restart.
+                  without a restart; variables that MySQL cannot change at run time cause a rolling restart.
                 maxProperties: 128
                 type: object
                 x-kubernetes-validations:
@@ -1330,7 +1337,8 @@ spec:
                   instanceClass:
                     description: |-
                       Aurora instance class, such as db.r6g.large, whose default max_connections is applied to each
-                      instance. It does not affect CPU or memory. Defaults to db.t4g.medium with the Aurora preset.
+                      instance. The instance class does not affect CPU or memory. Defaults to db.t4g.medium with the Aurora
+                      preset.
                     maxLength: 64
                     nullable: true
                     type: string
@@ -1443,7 +1451,7 @@ spec:
                   size:
                     default: 10Gi
                     description: |-
-                      Size of each storage node's PersistentVolumeClaim. Defaults to 10Gi. It can be increased if the
+                      Size of each storage node's PersistentVolumeClaim. Defaults to 10Gi. The size can be increased if the
                       StorageClass allows volume expansion, but never decreased.
                     maxLength: 64
                     type: string
@@ -2088,7 +2096,7 @@ spec:
                     additionalProperties:
                       type: string
                     default: {}
-                    description: Additional labels for the pods. They cannot override the labels that the operator sets.
+                    description: Additional labels for the pods. These labels cannot override the labels that the operator sets.
                     type: object
                   nodeSelector:
                     additionalProperties:
@@ -2125,7 +2133,7 @@ spec:
                         type: object
                     type: object
                   serviceAccountName:
-                    description: Name of the ServiceAccount for the pods. Its token is not mounted.
+                    description: Name of the ServiceAccount for the pods. The ServiceAccount's token is not mounted in the pods.
                     nullable: true
                     type: string
                   tolerations:
@@ -2135,11 +2143,13 @@ spec:
                       description: A toleration allows the pods to be scheduled on Kubernetes nodes with a matching taint.
                       properties:
                         effect:
-                          description: 'Taint effect to match: NoSchedule, PreferNoSchedule or NoExecute. If unset, it matches all effects.'
+                          description: |-
+                            Taint effect to match: NoSchedule, PreferNoSchedule or NoExecute. If unset, the toleration matches all
+                            effects.
                           nullable: true
                           type: string
                         key:
-                          description: Taint key that the toleration applies to. If unset, it matches all keys.
+                          description: Taint key that the toleration applies to. If unset, the toleration matches all keys.
                           nullable: true
                           type: string
                         operator:
@@ -2302,7 +2312,9 @@ spec:
                     nullable: true
                     type: string
                   latestRestorableTime:
-                    description: Latest time that can be restored from object storage, in UTC. It may be a few minutes out of date.
+                    description: |-
+                      Latest time that can be restored from object storage, in UTC. This value may be a few minutes out of
+                      date.
                     nullable: true
                     type: string
                 type: object
@@ -2385,7 +2397,7 @@ spec:
                     type: string
                 type: object
               epoch:
-                description: Epoch of the writer, which increases with every failover. SingleMaster mode only.
+                description: Writer epoch, a counter that increases with every failover. SingleMaster mode only.
                 format: int64
                 nullable: true
                 type: integer
@@ -2395,13 +2407,14 @@ spec:
                     type: string
                   type: array
                 description: |-
-                  For each one-shot request annotation, the values from manifests that the operator has already handled.
-                  Applying one of these values again has no effect.
+                  For each annotation that requests an operation, such as a failover or a backtrack, the values from
+                  manifests that the operator has already handled. Applying one of these values again has no effect.
                 type: object
               incompleteBacktrack:
                 description: |-
-                  A backtrack that completed on a quorum of storage nodes but not on all of them. When a node that
-                  missed it returns, its old disk is erased. Cleared once every storage node is healthy again.
+                  A backtrack that completed on a quorum of storage nodes but not on all of them. When a storage node
+                  that missed the backtrack returns, its old disk is erased. This field is cleared once every storage
+                  node is healthy again.
                 nullable: true
                 properties:
                   moment:
@@ -2411,7 +2424,7 @@ spec:
                     type: integer
                   since:
                     default: ''
-                    description: Time at which the current stage started, in UTC.
+                    description: Time at which the current stage of the backtrack started, in UTC.
                     type: string
                   stage:
                     default: Preparing
@@ -2541,7 +2554,7 @@ spec:
                     type: integer
                   since:
                     default: ''
-                    description: Time at which the current stage started, in UTC.
+                    description: Time at which the current stage of the backtrack started, in UTC.
                     type: string
                   stage:
                     default: Preparing
@@ -2573,7 +2586,9 @@ spec:
                     type: string
                   fromEpoch:
                     default: 0
-                    description: Writer epoch at the time of the request. The failover is complete when the epoch exceeds this value.
+                    description: |-
+                      Value of the failover counter (the writer epoch) at the time of the request. The failover is complete
+                      when the epoch exceeds this value.
                     format: int64
                     type: integer
                   to:
@@ -2587,8 +2602,8 @@ spec:
                 type: string
               snapshotMade:
                 description: |-
-                  Value of the borealis.dev/snapshot annotation, once that snapshot has been created. It prevents the
-                  snapshot from being created again.
+                  Value of the borealis.dev/snapshot annotation, once that snapshot has been created. This record
+                  prevents the snapshot from being created again.
                 nullable: true
                 type: string
               snapshots:
@@ -2651,12 +2666,12 @@ spec:
                     type: boolean
                   ready:
                     default: ''
-                    description: Number of healthy (voting) storage nodes out of the desired number, such as 6/6.
+                    description: Number of healthy storage nodes out of the desired number, such as 6/6.
                     type: string
                   size:
                     description: |-
                       Largest size requested by the storage nodes' PersistentVolumeClaims. spec.storage.size cannot be set
-                      below it.
+                      below this size.
                     maxLength: 64
                     nullable: true
                     type: string
@@ -2668,7 +2683,9 @@ spec:
                 nullable: true
                 type: string
               upgradeAvailable:
-                description: The operator's own image, to which the cluster can be upgraded. Absent if the cluster already runs it.
+                description: |-
+                  The operator's own image, to which the cluster can be upgraded. Absent if the cluster already runs
+                  that image.
                 nullable: true
                 type: string
               writer:
