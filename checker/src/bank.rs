@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::unique_inserts::{self, LedgerEntry};
+use crate::unique_inserts::{self, InsertAttempt};
 use crate::{Anomaly, AnomalyKind, Micros};
 
 /// A transfer between two accounts. Each transfer also inserts a row that records it.
@@ -13,7 +13,7 @@ use crate::{Anomaly, AnomalyKind, Micros};
 pub struct Transfer {
     /// The row that records this transfer in the transfers table, and the outcome of the transfer's
     /// transaction.
-    pub entry: LedgerEntry,
+    pub entry: InsertAttempt,
 }
 
 /// One client's read of all account balances.
@@ -64,7 +64,7 @@ pub fn check_bank_history(
             anomalies.push(Anomaly { kind: AnomalyKind::WrongTotal, description });
         }
     }
-    let entries: Vec<LedgerEntry> = transfers.iter().map(|transfer| transfer.entry.clone()).collect();
+    let entries: Vec<InsertAttempt> = transfers.iter().map(|transfer| transfer.entry.clone()).collect();
     let rows: Vec<u64> = end.transfers.iter().map(|(id, ..)| *id).collect();
     anomalies.extend(unique_inserts::check_inserted_rows(&entries, &rows));
     let mut expected_balances: HashMap<usize, i64> =

@@ -55,23 +55,28 @@ impl DependencyGraph {
         }
         (0..)
             .zip(&cyclic_components)
-            .map(|(number, component)| self.short_cycle(component, number, &component_ids))
+            .map(|(number, component)| self.find_short_cycle(component, number, &component_ids))
             .collect()
     }
 
     /// Returns a short cycle in a strongly connected component: the shortest one through any of a limited
     /// number of its nodes.
-    fn short_cycle(&self, component: &[u32], number: u32, component_ids: &[u32]) -> Vec<(u32, Dependency)> {
+    fn find_short_cycle(
+        &self,
+        component: &[u32],
+        number: u32,
+        component_ids: &[u32],
+    ) -> Vec<(u32, Dependency)> {
         const START_NODES_MAX: usize = 64;
         let found = component
             .iter()
             .take(START_NODES_MAX)
-            .filter_map(|start| self.cycle_through(*start, number, component_ids));
+            .filter_map(|start| self.shortest_cycle_through(*start, number, component_ids));
         found.min_by_key(Vec::len).expect("every node of a component is on a cycle")
     }
 
     /// Returns the shortest cycle through `start`, as pairs of a node and its outgoing dependency.
-    fn cycle_through(
+    fn shortest_cycle_through(
         &self,
         start: u32,
         number: u32,

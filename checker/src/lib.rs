@@ -10,7 +10,7 @@
 
 pub mod bank;
 mod graph;
-pub mod lists;
+pub mod list_append;
 #[cfg(test)]
 mod tests;
 pub mod unique_inserts;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::bank::{self, BalanceRead, FinalBalances, Transfer};
-use super::lists::{self, History, Isolation, ListAction, Operation, Transaction};
-use super::unique_inserts::{self, LedgerEntry};
+use super::list_append::{self, History, Isolation, ListAction, Operation, Transaction};
+use super::unique_inserts::{self, InsertAttempt};
 use super::{AnomalyKind, ClientOutcome, Micros};
 
 /// Builds a transaction; every operation takes one tick.
@@ -86,7 +86,8 @@ fn history(one_order: bool, builders: Vec<TransactionBuilder>, ends: &[(u32, &[u
 }
 
 fn kinds(history: &History) -> Vec<AnomalyKind> {
-    let mut kinds: Vec<AnomalyKind> = lists::check(history).into_iter().map(|anomaly| anomaly.kind).collect();
+    let mut kinds: Vec<AnomalyKind> =
+        list_append::check(history).into_iter().map(|anomaly| anomaly.kind).collect();
     kinds.sort_unstable();
     kinds.dedup();
     kinds
@@ -500,7 +501,7 @@ fn snapshots_of_rejected_transactions_are_checked() {
 
 #[test]
 fn anomaly_description_names_the_transactions() {
-    let found = lists::check(&history(
+    let found = list_append::check(&history(
         false,
         vec![transaction_on(0, 10).append(1, 11), transaction_on(1, 50).read(1, &[])],
         &[(1, &[11])],
@@ -511,8 +512,8 @@ fn anomaly_description_names_the_transactions() {
     }
 }
 
-fn entry(id: u64, outcome: ClientOutcome) -> LedgerEntry {
-    LedgerEntry { id, client: 0, ended: 1, outcome }
+fn entry(id: u64, outcome: ClientOutcome) -> InsertAttempt {
+    InsertAttempt { id, client: 0, ended: 1, outcome }
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::{Anomaly, AnomalyKind, ClientOutcome, Micros};
 
 /// One attempt to insert a row.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct LedgerEntry {
+pub struct InsertAttempt {
     /// Unique ID of the row.
     pub id: u64,
     /// ID of the client that inserted the row.
@@ -22,14 +22,14 @@ pub struct LedgerEntry {
 }
 
 /// Compares the attempted inserts with the rows that exist at the end of the run.
-pub fn check_inserted_rows(entries: &[LedgerEntry], rows: &[u64]) -> Vec<Anomaly> {
+pub fn check_inserted_rows(entries: &[InsertAttempt], rows: &[u64]) -> Vec<Anomaly> {
     let mut count: HashMap<u64, usize> = HashMap::new();
     for row in rows {
         *count.entry(*row).or_default() += 1;
     }
     let mut anomalies = Vec::new();
     for entry in entries {
-        let LedgerEntry { id, client, ended, outcome } = entry;
+        let InsertAttempt { id, client, ended, outcome } = entry;
         let times = count.remove(id).unwrap_or(0);
         let kind = match (outcome, times) {
             (ClientOutcome::Committed, 0) => AnomalyKind::LostWrite,

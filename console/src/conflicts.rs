@@ -8,7 +8,7 @@ use node_api::client::NodeClient;
 use node_api::{Conflict, NodeStatus};
 use serde::Serialize;
 
-use crate::view::{ClusterView, NodeState};
+use crate::cluster_view::{ClusterView, NodeState};
 
 /// Maximum number of conflicts that the console shows.
 const MAX_CONFLICTS: usize = 50;

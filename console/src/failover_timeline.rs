@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use node_api::{InstanceStatus, NodeStatus, TakeoverReason};
 use serde::Serialize;
 
-use crate::view::{ClusterView, NodeState};
+use crate::cluster_view::{ClusterView, NodeState};
 
 /// Maximum number of failovers, and of state changes, that are retained.
 const MAX_ENTRIES: usize = 50;
@@ -224,7 +224,7 @@ mod tests {
     use node_api::Takeover;
 
     use super::*;
-    use crate::view::{EndpointView, NodeView};
+    use crate::cluster_view::{EndpointView, NodeView};
 
     fn cluster(writer: Option<&str>, states: [NodeState; 2]) -> ClusterView {
         let takeover = Takeover { from: None, reason: TakeoverReason::Disconnected, milliseconds: 15.0 };

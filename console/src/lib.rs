@@ -9,13 +9,13 @@
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
 mod action;
+pub mod cluster_view;
 mod conflicts;
 pub mod failover_timeline;
 mod metrics;
 pub mod restore_points;
 mod server;
 mod sessions;
-pub mod view;
 mod write_trace;
 
 use std::future::Future;
@@ -29,13 +29,13 @@ use tokio::time::{self, Instant};
 
 pub use action::{ActionError, ActionFuture};
 use axum::Router;
+use cluster_view::{ClusterView, ConsoleAction, NodeState};
 use conflicts::RecentConflicts;
 use failover_timeline::{FailoverTimeline, FailoverTracker};
 use metrics::MetricsSample;
 use node_api::basic_authorization;
 use restore_points::RestorePoints;
 pub use sessions::ConsoleLogin;
-use view::{ClusterView, ConsoleAction, NodeState};
 
 /// Interval at which metrics and restore points are polled while a browser is connected.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -104,7 +104,7 @@ pub fn build_router(console: ConsoleConfig) -> (Router, impl Future<Output = ()>
     (
         server::router(
             console,
-            server::EventSources { timeline: failover_timeline, metrics, conflicts, restore_points },
+            server::SseChannels { timeline: failover_timeline, metrics, conflicts, restore_points },
         ),
         background,
     )

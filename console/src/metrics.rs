@@ -9,7 +9,7 @@ use futures::future::join_all;
 use node_api::client::NodeClient;
 use serde::Serialize;
 
-use crate::view::{ClusterView, NodeState};
+use crate::cluster_view::{ClusterView, NodeState};
 
 /// Timeout for scraping one node.
 const SCRAPE_TIMEOUT: Duration = Duration::from_millis(400);

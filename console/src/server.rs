@@ -23,12 +23,12 @@ use tokio_stream::wrappers::WatchStream;
 
 use crate::ConsoleConfig;
 use crate::action::ActionError;
+use crate::cluster_view::ConsoleAction;
 use crate::conflicts::RecentConflicts;
 use crate::failover_timeline::FailoverTimeline;
 use crate::metrics::MetricsSample;
 use crate::restore_points::RestorePoints;
 use crate::sessions::{SqlRequest, SqlSessions};
-use crate::view::ConsoleAction;
 use crate::write_trace;
 
 /// The static files: URL path, content type and contents.
@@ -58,7 +58,7 @@ const CSP_HEADER_VALUE: &str =
 
 /// The channels whose updates are sent to the browser as server-sent events, apart from the channel with the
 /// cluster state.
-pub(crate) struct EventSources {
+pub(crate) struct SseChannels {
     pub(crate) timeline: watch::Receiver<FailoverTimeline>,
     pub(crate) metrics: watch::Receiver<MetricsSample>,
     pub(crate) conflicts: watch::Receiver<RecentConflicts>,
@@ -67,11 +67,11 @@ pub(crate) struct EventSources {
 
 struct ConsoleState {
     console: ConsoleConfig,
-    sources: EventSources,
+    sources: SseChannels,
     sessions: SqlSessions,
 }
 
-pub(crate) fn router(console: ConsoleConfig, sources: EventSources) -> Router {
+pub(crate) fn router(console: ConsoleConfig, sources: SseChannels) -> Router {
     let state = Arc::new(ConsoleState { console, sources, sessions: SqlSessions::default() });
     let mut app = Router::new()
         .route("/v1/cluster", get(cluster))
@@ -103,13 +103,13 @@ async fn add_security_headers(mut response: Response) -> Response {
 }
 
 #[derive(Deserialize)]
-struct KeyQuery {
+struct AccessKeyQuery {
     key: Option<String>,
 }
 
 async fn require_admin(
     State(state): State<Arc<ConsoleState>>,
-    Query(submitted): Query<KeyQuery>,
+    Query(submitted): Query<AccessKeyQuery>,
     uri: Uri,
     request: Request,
     next: Next,

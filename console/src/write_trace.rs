@@ -9,7 +9,7 @@ use node_api::{NodeStatus, Role, WriteTrace};
 use serde::Serialize;
 use tokio::time::{self, Instant};
 
-use crate::view::{ClusterView, NodeState, NodeView};
+use crate::cluster_view::{ClusterView, NodeState, NodeView};
 
 /// How long to wait for a write to reach another instance.
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(2);

@@ -8,16 +8,16 @@ use futures::future::OptionFuture;
 use node_api::{NodeStatus, SnapshotStatus};
 use node_archive::RestorePoint;
 use node_object_store::UploadStatus;
-use node_storage::{ArchiveConfig, ArchiveStatus, DiskBootstrap, SnapshotInfo, StandaloneArchive};
+use node_storage::{ArchiveConfig, ArchiveStatus, DiskBootstrap, SnapshotInfo, StandaloneArchiveListeners};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 
-use crate::args::{ArchiveArgs, BootstrapArgs, RebuildArgs};
+use crate::args::{ArchiveArgs, BootstrapArgs, RebuildSnapshotArgs};
 use crate::http::ArchiveApi;
-use crate::role::{self, RoleApi, RoleError, stop_on_signals};
+use crate::role::{self, NodeRoleError, RoleHttpApi, stop_on_signals};
 
 /// Runs the archive process until it receives a signal.
-pub(crate) async fn run(args: ArchiveArgs) -> Result<(), RoleError> {
+pub(crate) async fn run(args: ArchiveArgs) -> Result<(), NodeRoleError> {
     let common = args.common;
     let certificates = role::load_peer_certificates(&common.cluster, &common.peers)?;
     let (request_sender, request_receiver) = mpsc::channel(1);
@@ -26,7 +26,7 @@ pub(crate) async fn run(args: ArchiveArgs) -> Result<(), RoleError> {
         Some(address) => {
             let listener = TcpListener::bind(address).await.map_err(listen_error)?;
             let archive_api = ArchiveApi { requests: request_sender, credentials: args.administrator };
-            (Some(StandaloneArchive { listener, requests: request_receiver }), Some(archive_api))
+            (Some(StandaloneArchiveListeners { listener, requests: request_receiver }), Some(archive_api))
         }
     };
     let manages_snapshots = archive_api.as_ref().is_some_and(|archive_api| archive_api.credentials.is_some());
@@ -63,18 +63,18 @@ pub(crate) async fn run(args: ArchiveArgs) -> Result<(), RoleError> {
         status,
         to_node_status,
         Arc::new(Vec::new),
-        (certificates, RoleApi::Archive(archive_api)),
+        (certificates, RoleHttpApi::Archive(archive_api)),
         work,
     )
     .await
 }
 
-fn listen_error(source: std::io::Error) -> RoleError {
-    RoleError::System { action: "listen for restore requests (--listen)", source }
+fn listen_error(source: std::io::Error) -> NodeRoleError {
+    NodeRoleError::System { action: "listen for restore requests (--listen)", source }
 }
 
 /// Bootstraps a storage node's disk from a point in time in an archive.
-pub(crate) async fn bootstrap(args: BootstrapArgs) -> Result<(), RoleError> {
+pub(crate) async fn bootstrap(args: BootstrapArgs) -> Result<(), NodeRoleError> {
     let disk_bootstrap = DiskBootstrap {
         certificates: role::load_peer_certificates(&args.cluster, &args.peers)?,
         archive: args.archive,
@@ -84,7 +84,7 @@ pub(crate) async fn bootstrap(args: BootstrapArgs) -> Result<(), RoleError> {
         overwrite: args.replace,
         volume_formed: args.volume_formed,
     };
-    disk_bootstrap.apply(&args.data_dir).await.map_err(|error| RoleError::Role(Box::new(error)))
+    disk_bootstrap.apply(&args.data_dir).await.map_err(|error| NodeRoleError::Role(Box::new(error)))
 }
 
 fn to_api_status(
@@ -116,7 +116,7 @@ fn to_snapshot_status(snapshot: &SnapshotInfo) -> SnapshotStatus {
 }
 
 /// Rebuilds a snapshot of a point in time from an archive.
-pub(crate) fn rebuild(args: &RebuildArgs) -> Result<(), RoleError> {
+pub(crate) fn rebuild(args: &RebuildSnapshotArgs) -> Result<(), NodeRoleError> {
     let built = node_storage::rebuild(&args.archive, RestorePoint(args.target_time), &args.into);
-    built.map(drop).map_err(|error| RoleError::Role(Box::new(error)))
+    built.map(drop).map_err(|error| NodeRoleError::Role(Box::new(error)))
 }

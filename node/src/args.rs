@@ -54,7 +54,7 @@ pub(crate) enum NodeCommand {
     },
     /// Rebuild a snapshot of a point in time from an archive. Used by the playground.
     #[command(hide = true)]
-    Rebuild(RebuildArgs),
+    Rebuild(RebuildSnapshotArgs),
     /// Bootstrap an empty disk from a point in time in an archive. Used by the operator.
     #[command(hide = true, alias = "begin")]
     Bootstrap(BootstrapArgs),
@@ -88,7 +88,7 @@ pub(crate) enum LogFormat {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum ModeArg {
+pub(crate) enum ClusterModeArg {
     /// One instance is the writer and the others are read replicas.
     SingleMaster,
     /// Every instance reads and writes.
@@ -114,7 +114,7 @@ pub(crate) struct CommonArgs {
     pub(crate) cluster: String,
     /// Mode of the cluster. The mode cannot be changed after the cluster is created.
     #[arg(long, value_enum)]
-    pub(crate) mode: ModeArg,
+    pub(crate) mode: ClusterModeArg,
     /// HTTP address for /livez, /readyz, /metrics and /v1/status. Use port 0 for any free port.
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080")]
     pub(crate) http: SocketAddr,
@@ -239,7 +239,7 @@ pub(crate) struct BootstrapArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct RebuildArgs {
+pub(crate) struct RebuildSnapshotArgs {
     /// Directory in which the archive stores its backups and change log.
     #[arg(long, value_name = "DIR")]
     pub(crate) archive: PathBuf,
@@ -327,25 +327,25 @@ pub(crate) struct InstanceArgs {
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-enum AssignmentError {
+enum KeyValueArgError {
     #[error("must be {0}")]
     Syntax(&'static str),
     #[error("a promotion tier must be between 0 and 15")]
     TierOutOfRange,
 }
 
-fn parse_parameter(text: &str) -> Result<(String, String), AssignmentError> {
+fn parse_parameter(text: &str) -> Result<(String, String), KeyValueArgError> {
     match text.split_once('=') {
         Some((name, value)) if !name.trim().is_empty() => Ok((name.trim().to_owned(), value.to_owned())),
-        Some(_) | None => Err(AssignmentError::Syntax("NAME=VALUE")),
+        Some(_) | None => Err(KeyValueArgError::Syntax("NAME=VALUE")),
     }
 }
 
-fn parse_tier(text: &str) -> Result<(String, u8), AssignmentError> {
-    let (name, tier) = text.split_once('=').ok_or(AssignmentError::Syntax("NAME=N"))?;
+fn parse_tier(text: &str) -> Result<(String, u8), KeyValueArgError> {
+    let (name, tier) = text.split_once('=').ok_or(KeyValueArgError::Syntax("NAME=N"))?;
     match tier.parse() {
         Ok(tier @ 0..=15) => Ok((name.trim().to_owned(), tier)),
-        Ok(_) | Err(_) => Err(AssignmentError::TierOutOfRange),
+        Ok(_) | Err(_) => Err(KeyValueArgError::TierOutOfRange),
     }
 }
 

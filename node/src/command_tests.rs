@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use clap::Parser;
 use node_api::command::{
-    AdminUser, ArchiveCommand, BackupOptions, BackupOwnership, BootstrapCommand, BucketOptions, CommandLine,
-    InstanceCommand, InstanceIdentity, NODE_BINARY, NodeOptions, NodeTlsOptions, RebuildCommand,
-    RecoverCommand, RecoverSource, StorageCommand,
+    AdminUser, ArchiveCommand, BackupOptions, BackupSource, BackupTakeoverPolicy, BootstrapStorageCommand,
+    BucketOptions, CommandLine, InstanceCommand, InstanceIdentity, NODE_BINARY, NodeOptions, NodeTlsOptions,
+    RebuildFromArchiveCommand, RecoverFromBackupCommand, StorageCommand,
 };
 use node_api::{ClusterMode, NodeTlsMode};
 
@@ -82,7 +82,8 @@ fn storage_and_instance_command_lines_parse() {
 
 #[test]
 fn archive_command_lines_parse() {
-    let ownerships = [BackupOwnership::WhenFree, BackupOwnership::TakeOver, BackupOwnership::Drill];
+    let ownerships =
+        [BackupTakeoverPolicy::WhenFree, BackupTakeoverPolicy::TakeOver, BackupTakeoverPolicy::Drill];
     for ownership in ownerships.map(Some).into_iter().chain([None]) {
         let (full, retention) = (ownership.is_some(), Duration::from_hours(24));
         let archive = ArchiveCommand {
@@ -101,7 +102,7 @@ fn archive_command_lines_parse() {
 #[test]
 fn restore_command_lines_parse() {
     for full in [false, true] {
-        let bootstrap = BootstrapCommand {
+        let bootstrap = BootstrapStorageCommand {
             cluster: "shop".into(),
             archive: "shop-archive:7500".into(),
             target_time: 7,
@@ -114,18 +115,24 @@ fn restore_command_lines_parse() {
         assert_eq!((args.name, args.replace), (bootstrap.name, full));
     }
     let in_bucket =
-        |target_time| RecoverSource::Bucket { bucket: bucket(), target_time, volume: Some("ab".into()) };
+        |target_time| BackupSource::Bucket { bucket: bucket(), target_time, volume: Some("ab".into()) };
     for (source, snapshot) in [
         (in_bucket(Some(7)), None),
         (in_bucket(None), Some("monday".into())),
-        (RecoverSource::ArchiveCopy("/archive".into()), Some("monday".into())),
+        (BackupSource::ArchiveCopy("/archive".into()), Some("monday".into())),
     ] {
         let restore_id = Some("u-1".into());
-        let recover =
-            RecoverCommand { cluster: "shop".into(), into: "/into".into(), restore_id, source, snapshot };
+        let recover = RecoverFromBackupCommand {
+            cluster: "shop".into(),
+            into: "/into".into(),
+            restore_id,
+            source,
+            snapshot,
+        };
         assert!(matches!(parse(recover.build()), NodeCommand::Recover(_)));
     }
-    let rebuild = RebuildCommand { archive_dir: "/archive".into(), target_time: 7, into: "/into".into() };
+    let rebuild =
+        RebuildFromArchiveCommand { archive_dir: "/archive".into(), target_time: 7, into: "/into".into() };
     let NodeCommand::Rebuild(args) = parse(rebuild.build()) else { panic!("expected a rebuild") };
     assert_eq!((args.archive, args.into), (rebuild.archive_dir, rebuild.into));
 }

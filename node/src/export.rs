@@ -3,12 +3,12 @@
 
 use std::path::Path;
 
-use node_instance::LiveRowFilter;
+use node_instance::DroppedDataFilter;
 use node_playground::ExportError;
 
 /// Copies only the live rows of the base backup in `from` to a new base backup in the empty directory `into`.
 pub(crate) fn export_live_rows(from: &Path, into: &Path) -> Result<(), ExportError> {
-    let mut live = LiveRowFilter::default();
+    let mut live = DroppedDataFilter::default();
     node_storage::export(from, into, &mut |key, value| {
         live.filter(key, value).map_err(|error| error.to_string())
     })

@@ -47,12 +47,12 @@ const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(1);
 pub(crate) type StepDownFn = Arc<dyn Fn(StepDownRequest) -> bool + Send + Sync>;
 
 /// A callback that waits for the instance's next write and returns a trace of how it was committed.
-pub(crate) type NextWriteFn =
+pub(crate) type TraceNextWriteFn =
     Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Option<WriteTrace>> + Send>> + Send + Sync>;
 
 /// A callback that returns when the write at a given log position arrived at this instance, in milliseconds
 /// since the Unix epoch.
-pub(crate) type ArrivalTimeFn = Arc<dyn Fn(&WriterSlotPosition) -> Option<f64> + Send + Sync>;
+pub(crate) type WriteArrivalTimeFn = Arc<dyn Fn(&WriterSlotPosition) -> Option<f64> + Send + Sync>;
 
 /// A callback that lists the recent transaction conflicts whose sequence number is greater than its argument.
 pub(crate) type ListConflictsFn = Arc<dyn Fn(u64) -> Vec<Conflict> + Send + Sync>;
@@ -93,9 +93,9 @@ pub(crate) struct InstanceApi {
     /// The `Authorization` header that privileged requests currently require.
     pub(crate) authorization: watch::Receiver<String>,
     /// Traces how the instance's next write is committed or aborted.
-    pub(crate) next_write: NextWriteFn,
+    pub(crate) next_write: TraceNextWriteFn,
     /// Looks up when a write arrived, in milliseconds since the Unix epoch.
-    pub(crate) arrival: ArrivalTimeFn,
+    pub(crate) arrival: WriteArrivalTimeFn,
     pub(crate) conflicts: ListConflictsFn,
     pub(crate) settings: Arc<SettingsManager>,
 }

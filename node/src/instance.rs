@@ -19,12 +19,12 @@ use node_instance::volume::WriteTrace;
 
 use crate::args::{InstanceArgs, ordinal};
 use crate::credentials::CredentialFiles;
-use crate::http::{self, NextWriteFn, SetParameterFn, SettingsManager, StepDownFn};
+use crate::http::{self, SetParameterFn, SettingsManager, StepDownFn, TraceNextWriteFn};
 use crate::metrics::{Metric, counter, gauge};
-use crate::role::{self, RoleApi, RoleError, hostname, read_text, stop_on_signals, volume_mode};
+use crate::role::{self, NodeRoleError, RoleHttpApi, hostname, read_text, stop_on_signals, to_cluster_mode};
 
 /// Runs an instance until it receives a signal.
-pub(crate) async fn run(args: InstanceArgs) -> Result<(), RoleError> {
+pub(crate) async fn run(args: InstanceArgs) -> Result<(), NodeRoleError> {
     let common = args.common.clone();
     let linger = Duration::from_secs(args.linger_seconds);
     let files = CredentialFiles::from_args(&args);
@@ -45,7 +45,8 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), RoleError> {
         InstanceSettings { parameters: config.parameters.iter().cloned().collect(), tier: config.tier };
     let initial_credentials = (config.user.clone(), config.password.clone());
     let stop = stop_on_signals()?;
-    let instance = node_instance::role::start(config).map_err(|error| RoleError::Role(Box::new(error)))?;
+    let instance =
+        node_instance::role::start(config).map_err(|error| NodeRoleError::Role(Box::new(error)))?;
     let (report, metrics_source, request_step_down) =
         (instance.report(), instance.handle(), instance.switchover_handler());
     let step_down: StepDownFn =
@@ -53,7 +54,7 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), RoleError> {
     let convert_report = move |report: &InstanceReport| to_node_status(&identity, mode, report);
     let (volume, other, volume_of_tier) =
         (metrics_source.volume.clone(), metrics_source.volume.clone(), metrics_source.volume.clone());
-    let next_write: NextWriteFn = Arc::new(move || {
+    let next_write: TraceNextWriteFn = Arc::new(move || {
         let next = volume.trace_next_write();
         Box::pin(async { next.await.ok().map(to_write_trace) })
     });
@@ -84,17 +85,24 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), RoleError> {
         tokio::time::sleep(linger).await;
         Ok::<_, InstanceError>(())
     };
-    role::serve(common, report, convert_report, collect_metrics, (certificates, RoleApi::Instance(api)), work)
-        .await
+    role::serve(
+        common,
+        report,
+        convert_report,
+        collect_metrics,
+        (certificates, RoleHttpApi::Instance(api)),
+        work,
+    )
+    .await
 }
 
-fn build_config(args: InstanceArgs) -> Result<InstanceConfig, RoleError> {
+fn build_config(args: InstanceArgs) -> Result<InstanceConfig, NodeRoleError> {
     let name = match args.name {
         Some(name) => name,
         None => hostname()?,
     };
     let ordinal = args.ordinal.or_else(|| ordinal(&name)).ok_or_else(|| {
-        RoleError::Argument(format!("the instance name {name} must end in a hyphen and a number, such as shop-0, unless --ordinal is given"))
+        NodeRoleError::Argument(format!("the instance name {name} must end in a hyphen and a number, such as shop-0, unless --ordinal is given"))
     })?;
     let user = match &args.user_file {
         Some(file) => read_text(file)?,
@@ -106,7 +114,7 @@ fn build_config(args: InstanceArgs) -> Result<InstanceConfig, RoleError> {
     };
     let handoff_receiver = args.socket_handoff.then(HandoffReceiver::from_stdin).transpose();
     let handoff_receiver = handoff_receiver.map_err(|error| {
-        RoleError::Argument(format!("--socket-handoff needs a Unix socket as standard input: {error}"))
+        NodeRoleError::Argument(format!("--socket-handoff needs a Unix socket as standard input: {error}"))
     })?;
     Ok(InstanceConfig {
         certificates: role::load_peer_certificates(&args.common.cluster, &args.common.peers)?,
@@ -118,7 +126,7 @@ fn build_config(args: InstanceArgs) -> Result<InstanceConfig, RoleError> {
             .find(|(instance_name, _)| *instance_name == name)
             .map_or(args.tier, |(_, tier)| *tier),
         name,
-        mode: volume_mode(args.common.mode),
+        mode: to_cluster_mode(args.common.mode),
         storage: args.storage,
         zone: args.common.zone.filter(|zone| !zone.is_empty()),
         listen: args.listen.to_string(),

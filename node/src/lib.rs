@@ -29,7 +29,7 @@ use mimalloc::MiMalloc;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::args::{Arguments, NodeCommand};
-use crate::role::RoleError;
+use crate::role::NodeRoleError;
 
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
@@ -56,10 +56,10 @@ pub fn main() -> ExitCode {
         NodeCommand::Verify(args) => role::run(verify::run(*args)),
         NodeCommand::Playground(args) => {
             node_playground::run(&args, role::check_parameter, export::export_live_rows)
-                .map_err(RoleError::Playground)
+                .map_err(NodeRoleError::Playground)
         }
         NodeCommand::Container(args) => {
-            node_playground::run_container(&args, role::check_parameter).map_err(RoleError::Playground)
+            node_playground::run_container(&args, role::check_parameter).map_err(NodeRoleError::Playground)
         }
     };
     match result {
@@ -72,7 +72,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn print_completion_script(shell: Shell) -> Result<(), RoleError> {
+fn print_completion_script(shell: Shell) -> Result<(), NodeRoleError> {
     // The generator panics on a write error, so it writes to memory.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Arguments::command(), "borealis-node", &mut script);
@@ -81,7 +81,7 @@ fn print_completion_script(shell: Shell) -> Result<(), RoleError> {
     let script = String::from_utf8_lossy(&script).replace("borealis__subcmd__node", "borealis__node");
     match std::io::stdout().write_all(script.as_bytes()) {
         Err(source) if source.kind() != std::io::ErrorKind::BrokenPipe => {
-            Err(RoleError::System { action: "print the completion script", source })
+            Err(NodeRoleError::System { action: "print the completion script", source })
         }
         Ok(()) | Err(_) => Ok(()),
     }

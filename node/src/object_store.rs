@@ -15,7 +15,7 @@ use node_storage::{UploaderChannels, base_backup_time};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::role::RoleError;
+use crate::role::NodeRoleError;
 
 const DEFAULT_RETENTION: Duration = Duration::from_secs(7 * 86_400);
 
@@ -142,7 +142,7 @@ impl ObjectStoreArgs {
 
 /// Runs the `recover` command: rebuilds a snapshot from the object store, or takes one from a copy of another
 /// cluster's archive, and prints the snapshot's point in time.
-pub(crate) async fn recover(args: RecoverArgs) -> Result<(), RoleError> {
+pub(crate) async fn recover(args: RecoverArgs) -> Result<(), NodeRoleError> {
     let marker_file = args.into.with_added_extension("name");
     if let Some(name) = &args.restore_id {
         let same = std::fs::read_to_string(&marker_file).is_ok_and(|recorded_name| recorded_name == *name);
@@ -155,7 +155,7 @@ pub(crate) async fn recover(args: RecoverArgs) -> Result<(), RoleError> {
         }
         let _ = std::fs::remove_dir_all(&args.into);
         let created = std::fs::create_dir_all(&args.into);
-        created.map_err(|source| RoleError::System {
+        created.map_err(|source| NodeRoleError::System {
             action: "create a directory for the downloaded backup",
             source,
         })?;
@@ -169,7 +169,7 @@ pub(crate) async fn recover(args: RecoverArgs) -> Result<(), RoleError> {
     let restore_point = restore_point?;
     if let Some(name) = &args.restore_id {
         let written = std::fs::write(&marker_file, name);
-        written.map_err(|source| RoleError::System { action: "record the completed restore", source })?;
+        written.map_err(|source| NodeRoleError::System { action: "record the completed restore", source })?;
     }
     println!("{}", restore_point.0);
     Ok(())
@@ -181,22 +181,23 @@ fn adopt_copied_snapshot(
     copied: &Path,
     args: &RecoverArgs,
     (marker_file, name, done): (&Path, &str, bool),
-) -> Result<(), RoleError> {
+) -> Result<(), NodeRoleError> {
     if done {
         return Ok(());
     }
     let left = node_storage::extract_snapshot(copied, args.snapshot.as_deref(), &args.into);
-    let restore_point = left.map_err(|error| RoleError::Role(Box::new(error)))?;
+    let restore_point = left.map_err(|error| NodeRoleError::Role(Box::new(error)))?;
     let written = std::fs::write(marker_file, name);
-    written.map_err(|source| RoleError::System { action: "record which snapshot was restored", source })?;
+    written
+        .map_err(|source| NodeRoleError::System { action: "record which snapshot was restored", source })?;
     println!("{}", restore_point.0);
     Ok(())
 }
 
-async fn rebuild(args: &RecoverArgs, archive: &Path) -> Result<RestorePoint, RoleError> {
-    let failed = |error| RoleError::Role(Box::new(error));
+async fn rebuild(args: &RecoverArgs, archive: &Path) -> Result<RestorePoint, NodeRoleError> {
+    let failed = |error| NodeRoleError::Role(Box::new(error));
     let bucket = args.store.bucket(&args.cluster).map_err(failed)?;
-    let bucket = bucket.ok_or_else(|| RoleError::Argument("--store-bucket is required".to_owned()))?;
+    let bucket = bucket.ok_or_else(|| NodeRoleError::Argument("--store-bucket is required".to_owned()))?;
     let (volume, target_time) = (args.volume.as_deref(), args.target_time.map(RestorePoint));
     if let Some(name) = &args.snapshot {
         return fetch_snapshot(&bucket, &args.cluster, volume, name, &args.into).await.map_err(failed);
@@ -209,5 +210,5 @@ async fn rebuild(args: &RecoverArgs, archive: &Path) -> Result<RestorePoint, Rol
         );
     }
     let mark = node_storage::rebuild(archive, fetched.restore_point, &args.into);
-    Ok(mark.map_err(|error| RoleError::Role(Box::new(error)))?.requested_at)
+    Ok(mark.map_err(|error| NodeRoleError::Role(Box::new(error)))?.requested_at)
 }

@@ -18,12 +18,12 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use crate::args::{CommonArgs, ModeArg, PeerArgs, PeerTls};
+use crate::args::{ClusterModeArg, CommonArgs, PeerArgs, PeerTls};
 use crate::http::{self, ArchiveApi, BaseBackupApi, HttpState, InstanceApi, MetricsFn};
 
 /// A role failed to start or exited with an error.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum RoleError {
+pub(crate) enum NodeRoleError {
     /// An invalid argument that only the role can detect.
     #[error("{0}")]
     Argument(String),
@@ -40,21 +40,21 @@ pub(crate) enum RoleError {
     Playground(node_playground::PlaygroundError),
 }
 
-impl RoleError {
+impl NodeRoleError {
     /// Returns 2 for invalid user input and 1 for any other failure.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
-            RoleError::Argument(_) | RoleError::File { .. } => 2,
-            RoleError::Http { .. } | RoleError::System { .. } | RoleError::Role(_) => 1,
-            RoleError::Playground(error) => error.exit_code(),
+            NodeRoleError::Argument(_) | NodeRoleError::File { .. } => 2,
+            NodeRoleError::Http { .. } | NodeRoleError::System { .. } | NodeRoleError::Role(_) => 1,
+            NodeRoleError::Playground(error) => error.exit_code(),
         }
     }
 }
 
-pub(crate) fn volume_mode(mode: ModeArg) -> ClusterMode {
+pub(crate) fn to_cluster_mode(mode: ClusterModeArg) -> ClusterMode {
     match mode {
-        ModeArg::SingleMaster => ClusterMode::SingleMaster,
-        ModeArg::MultiMaster => ClusterMode::MultiMaster,
+        ClusterModeArg::SingleMaster => ClusterMode::SingleMaster,
+        ClusterModeArg::MultiMaster => ClusterMode::MultiMaster,
     }
 }
 
@@ -62,7 +62,7 @@ pub(crate) fn volume_mode(mode: ModeArg) -> ClusterMode {
 pub(crate) fn load_peer_certificates(
     cluster: &str,
     peers: &PeerArgs,
-) -> Result<Option<Arc<Certificates>>, RoleError> {
+) -> Result<Option<Arc<Certificates>>, NodeRoleError> {
     let Some(dir) = peers.peer_certificates.as_ref().filter(|_| peers.peer_tls != PeerTls::Disabled) else {
         return Ok(None);
     };
@@ -70,7 +70,7 @@ pub(crate) fn load_peer_certificates(
     let read = CertificateNames::new(name(Component::Storage), name(Component::Instance))
         .and_then(|names| Certificates::read(dir, names, peers.peer_tls == PeerTls::Required));
     read.map(Some)
-        .map_err(|error| RoleError::Argument(format!("--peer-certificates: {}", error_chain(&error))))
+        .map_err(|error| NodeRoleError::Argument(format!("--peer-certificates: {}", error_chain(&error))))
 }
 
 /// Returns the mutual TLS mode to report in the node's status.
@@ -87,17 +87,17 @@ pub(crate) fn check_parameter(name: &str, value: &str) -> Result<(), ParameterEr
 }
 
 /// Runs the main future of an instance, storage node or archive to completion on this thread.
-pub(crate) fn run(role: impl Future<Output = Result<(), RoleError>>) -> Result<(), RoleError> {
+pub(crate) fn run(role: impl Future<Output = Result<(), NodeRoleError>>) -> Result<(), NodeRoleError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|source| RoleError::System { action: "start a runtime", source })?.block_on(role)
+    runtime.map_err(|source| NodeRoleError::System { action: "start a runtime", source })?.block_on(role)
 }
 
 /// Returns a token that is cancelled by the first SIGTERM or SIGINT.
-pub(crate) fn stop_on_signals() -> Result<CancellationToken, RoleError> {
+pub(crate) fn stop_on_signals() -> Result<CancellationToken, NodeRoleError> {
     let stop = CancellationToken::new();
     for (kind, name) in [(SignalKind::terminate(), "SIGTERM"), (SignalKind::interrupt(), "SIGINT")] {
         let mut stream =
-            signal(kind).map_err(|source| RoleError::System { action: "listen for signals", source })?;
+            signal(kind).map_err(|source| NodeRoleError::System { action: "listen for signals", source })?;
         let stop = stop.clone();
         tokio::spawn(async move {
             if stream.recv().await.is_some() {
@@ -110,7 +110,7 @@ pub(crate) fn stop_on_signals() -> Result<CancellationToken, RoleError> {
 }
 
 /// The role-specific part of the HTTP API.
-pub(crate) enum RoleApi {
+pub(crate) enum RoleHttpApi {
     Instance(InstanceApi),
     /// Base backup requests, if a snapshot directory is configured.
     Storage(Option<BaseBackupApi>),
@@ -125,14 +125,14 @@ pub(crate) async fn serve<Report: Send + Sync + 'static, Error: std::error::Erro
     mut reports: watch::Receiver<Report>,
     to_node_status: impl Fn(&Report) -> NodeStatus + Send + 'static,
     role_metrics: MetricsFn,
-    (certificates, api): (Option<Arc<Certificates>>, RoleApi),
+    (certificates, api): (Option<Arc<Certificates>>, RoleHttpApi),
     work: impl Future<Output = Result<(), Error>>,
-) -> Result<(), RoleError> {
+) -> Result<(), NodeRoleError> {
     let (status_sender, status) = watch::channel(to_node_status(&reports.borrow()));
     let (instance, base_backups, archive) = match api {
-        RoleApi::Instance(instance) => (Some(instance), None, None),
-        RoleApi::Storage(base_backups) => (None, base_backups.map(Arc::new), None),
-        RoleApi::Archive(archive) => (None, None, archive),
+        RoleHttpApi::Instance(instance) => (Some(instance), None, None),
+        RoleHttpApi::Storage(base_backups) => (None, base_backups.map(Arc::new), None),
+        RoleHttpApi::Archive(archive) => (None, None, archive),
     };
     // HTTP has its own cancellation token, so that the status stays available while the role shuts down.
     let http_shutdown = CancellationToken::new();
@@ -145,7 +145,7 @@ pub(crate) async fn serve<Report: Send + Sync + 'static, Error: std::error::Erro
                 http_shutdown.clone(),
             )
         })
-        .map_err(|source| RoleError::Http { address: common.http, source })?;
+        .map_err(|source| NodeRoleError::Http { address: common.http, source })?;
     info!(address = %http, "HTTP server listening");
     let status_publisher = tokio::spawn(async move {
         loop {
@@ -167,19 +167,19 @@ pub(crate) async fn serve<Report: Send + Sync + 'static, Error: std::error::Erro
     http_shutdown.cancel();
     // A panic in the HTTP thread has already been printed.
     let _ = thread.join();
-    result.map_err(|error| RoleError::Role(Box::new(error)))
+    result.map_err(|error| NodeRoleError::Role(Box::new(error)))
 }
 
 /// Returns the host name.
-pub(crate) fn hostname() -> Result<String, RoleError> {
+pub(crate) fn hostname() -> Result<String, NodeRoleError> {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname")
-        .map_err(|source| RoleError::System { action: "read the host name", source })?;
+        .map_err(|source| NodeRoleError::System { action: "read the host name", source })?;
     Ok(name.trim().to_owned())
 }
 
 /// Reads a small text file, without the newline at its end.
-pub(crate) fn read_text(path: &Path) -> Result<String, RoleError> {
+pub(crate) fn read_text(path: &Path) -> Result<String, NodeRoleError> {
     let text = std::fs::read_to_string(path)
-        .map_err(|source| RoleError::File { path: path.to_path_buf(), source })?;
+        .map_err(|source| NodeRoleError::File { path: path.to_path_buf(), source })?;
     Ok(text.trim_end_matches(['\n', '\r']).to_owned())
 }

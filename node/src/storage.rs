@@ -13,17 +13,17 @@ use tokio::sync::{mpsc, watch};
 use crate::args::{StorageArgs, ordinal};
 use crate::http::BaseBackupApi;
 use crate::metrics::{Metric, counter, gauge};
-use crate::role::{self, RoleApi, RoleError, hostname, stop_on_signals, volume_mode};
+use crate::role::{self, NodeRoleError, RoleHttpApi, hostname, stop_on_signals, to_cluster_mode};
 
 /// Runs a storage node until it receives a signal. One thread handles the network; the accept log, the row
 /// store and reads have their own threads.
-pub(crate) async fn run(args: StorageArgs) -> Result<(), RoleError> {
+pub(crate) async fn run(args: StorageArgs) -> Result<(), NodeRoleError> {
     let id = storage_node_id(&args)?;
     if args.peers.len() != usize::from(args.nodes) {
         let (given, nodes) = (args.peers.len(), args.nodes);
         let text =
             format!("--peers lists {given} storage nodes, but --nodes is {nodes}: list every storage node");
-        return Err(RoleError::Argument(text));
+        return Err(NodeRoleError::Argument(text));
     }
     let common = args.common;
     let certificates = role::load_peer_certificates(&common.cluster, &common.peers)?;
@@ -33,7 +33,7 @@ pub(crate) async fn run(args: StorageArgs) -> Result<(), RoleError> {
         listen: args.listen,
         zone: zone.clone().unwrap_or_default(),
         cluster: common.cluster.clone(),
-        mode: volume_mode(common.mode),
+        mode: to_cluster_mode(common.mode),
         peers: args.peers,
         data_dir: args.data_dir,
         scrub: ScrubConfig {
@@ -61,20 +61,20 @@ pub(crate) async fn run(args: StorageArgs) -> Result<(), RoleError> {
         status,
         convert_report,
         collect_metrics,
-        (certificates, RoleApi::Storage(base_backups)),
+        (certificates, RoleHttpApi::Storage(base_backups)),
         work,
     )
     .await
 }
 
-fn storage_node_id(args: &StorageArgs) -> Result<u8, RoleError> {
+fn storage_node_id(args: &StorageArgs) -> Result<u8, NodeRoleError> {
     if let Some(id) = args.id {
         return Ok(id);
     }
     let host = hostname()?;
     let parsed = ordinal(&host).and_then(|parsed| u8::try_from(parsed).ok());
     parsed.ok_or_else(|| {
-        RoleError::Argument(format!("the host name {host} does not end in a number; use --id"))
+        NodeRoleError::Argument(format!("the host name {host} does not end in a number; use --id"))
     })
 }
 

@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use crds::backup::BackupLocation;
-use node_archive::{Archive, FileFault, RestorePoint};
+use node_archive::{Archive, RestorePoint, UnusableFile};
 use node_base_backup::BaseBackup;
 use node_object_store::{audit, fetch};
 use node_storage::{error_chain, read_rows, rebuild};
 
 use crate::object_store::ObjectStoreArgs;
-use crate::role::RoleError;
+use crate::role::NodeRoleError;
 
 /// Directory for temporary files. It is inside the snapshot directory, where hard links to the archive work
 /// and names that start with a dot are ignored.
@@ -48,7 +48,7 @@ pub(crate) struct VerifyArgs {
 #[derive(Debug, thiserror::Error)]
 enum CheckError {
     #[error("{0}")]
-    CorruptFile(FileFault),
+    CorruptFile(UnusableFile),
     #[error("no point in time can be restored yet")]
     NoRestorePoint,
     /// The backup cannot be read or restored.
@@ -82,7 +82,7 @@ impl VerifyReport {
     }
 
     /// Prints one line per fault, or the `intact` message if there are none.
-    fn add_faults(&mut self, subject: &str, faults: Result<Vec<FileFault>, CheckError>, intact: String) {
+    fn add_faults(&mut self, subject: &str, faults: Result<Vec<UnusableFile>, CheckError>, intact: String) {
         match faults {
             Ok(faults) if faults.is_empty() => self.add(subject, Ok(intact)),
             Ok(faults) => {
@@ -93,7 +93,7 @@ impl VerifyReport {
     }
 }
 
-pub(crate) async fn run(args: VerifyArgs) -> Result<(), RoleError> {
+pub(crate) async fn run(args: VerifyArgs) -> Result<(), NodeRoleError> {
     let snapshots = args.snapshots.clone().unwrap_or_else(|| args.dir.join("snapshots"));
     let work = snapshots.join(WORK_DIR);
     let _lock = lock_work_dir(&work)?;
@@ -120,20 +120,20 @@ pub(crate) async fn run(args: VerifyArgs) -> Result<(), RoleError> {
     // alone, because a running archive may be about to use it.
     let _ = args.snapshots.as_ref().map(fs::remove_dir);
     match report {
-        VerifyReport { checks: 0, .. } => Err(RoleError::Role(
+        VerifyReport { checks: 0, .. } => Err(NodeRoleError::Role(
             "no matching backup to verify: create a snapshot, or set spec.backtrackWindow or spec.backup"
                 .into(),
         )),
         VerifyReport { failures: 0, .. } => Ok(()),
         VerifyReport { checks, failures } => {
-            Err(RoleError::Role(format!("{failures} of {checks} checks failed").into()))
+            Err(NodeRoleError::Role(format!("{failures} of {checks} checks failed").into()))
         }
     }
 }
 
 /// Locks the directory for temporary files, and removes what an interrupted run left there.
-fn lock_work_dir(work: &Path) -> Result<File, RoleError> {
-    let failed = |source| RoleError::System { action: "create a directory for temporary files", source };
+fn lock_work_dir(work: &Path) -> Result<File, NodeRoleError> {
+    let failed = |source| NodeRoleError::System { action: "create a directory for temporary files", source };
     let lock = DirBuilder::new()
         .recursive(true)
         .mode(0o700)
@@ -141,7 +141,7 @@ fn lock_work_dir(work: &Path) -> Result<File, RoleError> {
         .and_then(|()| File::open(work))
         .map_err(failed)?;
     lock.try_lock()
-        .map_err(|_| RoleError::Role("another `verify` is running: wait for it to finish".into()))?;
+        .map_err(|_| NodeRoleError::Role("another `verify` is running: wait for it to finish".into()))?;
     for entry in fs::read_dir(work).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
         if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }.map_err(failed)?;
@@ -149,8 +149,8 @@ fn lock_work_dir(work: &Path) -> Result<File, RoleError> {
     Ok(lock)
 }
 
-fn snapshot_names(dir: &Path) -> Result<Vec<PathBuf>, RoleError> {
-    let entries = fs::read_dir(dir).map_err(|source| RoleError::File { path: dir.to_owned(), source })?;
+fn snapshot_names(dir: &Path) -> Result<Vec<PathBuf>, NodeRoleError> {
+    let entries = fs::read_dir(dir).map_err(|source| NodeRoleError::File { path: dir.to_owned(), source })?;
     let names = entries.flatten().map(|entry| PathBuf::from(entry.file_name()));
     let mut names: Vec<PathBuf> = names.filter(|name| !name.to_string_lossy().starts_with('.')).collect();
     names.sort();

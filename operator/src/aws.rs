@@ -5,13 +5,13 @@
 //! gives no access to the operator. The server communicates with the operator only through the resources
 //! ([`clusters`]) and keeps all its state in Kubernetes ([`metadata_store`]).
 
+mod cluster_descriptions;
 mod clusters;
 mod endpoints;
 mod instance_map;
 mod metadata_store;
 mod parameters;
 mod snapshots;
-mod view;
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -31,7 +31,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use crate::children::{WATCH_TIMEOUT_SECONDS, pod_selector};
+use crate::child_cache::{WATCH_TIMEOUT_SECONDS, pod_selector};
 use crate::controller::join_spec_errors;
 use clusters::KubernetesPlatform;
 use metadata_store::KubernetesMetadataStore;

@@ -14,7 +14,7 @@ use axum::extract::{Path, Request, State};
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::any;
-use console::view::{ClusterView, ConsoleAction};
+use console::cluster_view::{ClusterView, ConsoleAction};
 use console::{ActionError, ActionFuture, ConsoleConfig, ConsoleLogin};
 use crds::cluster::AuroraCluster;
 use crds::names::ANNOTATION_FAILOVER_TO;
@@ -31,12 +31,12 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 use tracing::warn;
 
-use crate::children::ClusterRef;
+use crate::child_cache::ClusterRef;
 use crate::context::Context;
 use crate::controller::build::{credentials_secret_name, read_secret_value};
-use crate::requests::unused_request_value;
+use crate::requests::unique_request_annotation_value;
 
-mod view;
+mod cluster_view;
 
 /// How long the credentials from a cluster's Secret are cached.
 const SECRET_CACHE_TTL: Duration = Duration::from_secs(10);
@@ -177,7 +177,7 @@ fn open_console(
     login: ConsoleLogin,
     read_only: bool,
 ) -> (Router, AbortHandle) {
-    let mut viewer = view::ClusterViewer::new(at.clone(), cluster.spec.mode, read_only);
+    let mut viewer = cluster_view::ClusterViewBuilder::new(at.clone(), cluster.spec.mode, read_only);
     let mut changes = context.notifier.subscribe();
     let (view_tx, cluster) = watch::channel(Arc::new(viewer.current_view(&context)));
     let handler = {
@@ -240,7 +240,8 @@ async fn run_action(
         ConsoleAction::FailOver { to } => {
             let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
             let resource = clusters.get(&at.name).await.map_err(ActionError::failed)?;
-            let value = unused_request_value(&resource, ANNOTATION_FAILOVER_TO, &to.unwrap_or_default());
+            let value =
+                unique_request_annotation_value(&resource, ANNOTATION_FAILOVER_TO, &to.unwrap_or_default());
             let annotations = json!({ ANNOTATION_FAILOVER_TO: value });
             let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
             match clusters.patch_metadata(&at.name, &PatchParams::default(), &patch).await {

@@ -10,7 +10,7 @@ use kube::runtime::events::Reporter;
 use kube::{Api, Client, Resource};
 use parking_lot::Mutex;
 
-use crate::children::{ChangeNotifier, ChildCache, ChildRef, ClusterRef, ObjectVersion, PodCache};
+use crate::child_cache::{ChildCache, ChildRef, ClusterChangeNotifier, ClusterRef, ObjectVersion, PodCache};
 use crate::controller::volume_snapshots::ObservedVolumeSnapshots;
 use crate::controller::volumes::CachedVolumeSizes;
 use crate::deletion_protection::ProtectionPolicyChecker;
@@ -38,7 +38,7 @@ pub(crate) struct Context {
     pub(crate) reporter: Reporter,
     pub(crate) metrics: Arc<OperatorMetrics>,
     pub(crate) settings: OperatorSettings,
-    pub(crate) notifier: ChangeNotifier,
+    pub(crate) notifier: ClusterChangeNotifier,
     pub(crate) nodes: Arc<NodeStatusWatcher>,
     pub(crate) children: Arc<ChildCache>,
     pub(crate) pods: Arc<PodCache>,
@@ -92,7 +92,7 @@ pub(crate) struct CachedSecret {
 
 impl Context {
     pub(crate) fn new(client: Client, settings: OperatorSettings, metrics: Arc<OperatorMetrics>) -> Context {
-        let notifier = ChangeNotifier::default();
+        let notifier = ClusterChangeNotifier::default();
         let reporter = Reporter {
             controller: crds::names::OPERATOR.to_owned(),
             instance: Some(settings.identity.clone()),

@@ -13,7 +13,6 @@
 
 mod apply;
 pub(crate) mod build;
-pub(crate) mod claims;
 mod node_tls;
 pub(crate) mod observe;
 pub(crate) mod ownership;
@@ -21,6 +20,7 @@ pub(crate) mod plan;
 mod resolve;
 mod source_cluster;
 pub(crate) mod status;
+pub(crate) mod volume_claims;
 pub(crate) mod volume_snapshots;
 pub(crate) mod volumes;
 
@@ -41,7 +41,7 @@ use kube::{Api, Resource, ResourceExt};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, instrument};
 
-use crate::children::{ClusterRef, GuardedCluster, WATCH_TIMEOUT_SECONDS};
+use crate::child_cache::{ClusterRef, DeserializeGuardedCluster, WATCH_TIMEOUT_SECONDS};
 use crate::context::Context;
 use apply::ReconcileOutcome;
 use observe::ObservedCluster;
@@ -101,7 +101,7 @@ pub(crate) fn format_error_chain(error: &(dyn std::error::Error + 'static)) -> S
 pub(crate) async fn run(context: Arc<Context>, stop: CancellationToken) {
     let changes =
         context.notifier.subscribe().map(|cluster| ObjectRef::new(&cluster.name).within(&cluster.namespace));
-    let clusters: Api<GuardedCluster> = context.api();
+    let clusters: Api<DeserializeGuardedCluster> = context.api();
     Controller::new(clusters, watcher::Config::default().timeout(WATCH_TIMEOUT_SECONDS))
         .reconcile_on(changes)
         .graceful_shutdown_on(stop.cancelled_owned())
@@ -117,7 +117,10 @@ pub(crate) async fn run(context: Arc<Context>, stop: CancellationToken) {
 }
 
 #[instrument(skip_all, fields(cluster = cluster.name_any(), namespace = cluster.namespace()))]
-async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Result<Action, ReconcileError> {
+async fn reconcile(
+    cluster: Arc<DeserializeGuardedCluster>,
+    context: Arc<Context>,
+) -> Result<Action, ReconcileError> {
     let _timer = context.metrics.time_reconcile();
     let at = cluster_ref(&cluster).ok_or(ReconcileError::Incomplete)?;
     let cluster = match &cluster.0 {
@@ -137,7 +140,7 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
     };
     let desired = resolve::resolve(&spec, &observed, &context.settings.image);
     let plan = plan::choose_plan(&desired, &observed, &context.settings);
-    let outcome = apply_to_owned(&context, &at, &desired.spec, &observed, plan).await?;
+    let outcome = apply_plan_to_owned_objects(&context, &at, &desired.spec, &observed, plan).await?;
     let status = status::next_status(&desired.spec, &observed, &outcome, &context.settings.image);
     status::write_status(&context, &at, cluster, &observed, &outcome, &status)
         .await
@@ -150,14 +153,14 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
 
 /// Applies a reconciliation plan, skipping the steps that would modify objects that this cluster does not
 /// own.
-async fn apply_to_owned(
+async fn apply_plan_to_owned_objects(
     context: &Context,
     at: &ClusterRef,
     spec: &ValidatedCluster,
     observed: &ObservedCluster,
     mut plan: ReconcilePlan,
 ) -> Result<ReconcileOutcome, ReconcileError> {
-    let conflicts = ownership::restrict_to_owned(context, at, spec, observed, &mut plan).await?;
+    let conflicts = ownership::restrict_plan_to_owned_objects(context, at, spec, observed, &mut plan).await?;
     Ok(ReconcileOutcome { conflicts, ..apply::apply(context, at, plan, spec, observed).await? })
 }
 
@@ -224,7 +227,7 @@ async fn reconcile_invalid_spec(
     };
     if let Some(observed) = observe::observe_running_state(context, at, cluster, &desired).await? {
         let plan = plan::plan_endpoints_only(&desired, &observed);
-        let outcome = apply_to_owned(context, at, &desired, &observed, plan).await?;
+        let outcome = apply_plan_to_owned_objects(context, at, &desired, &observed, plan).await?;
         context.save_state(at, &observed.owner.uid, outcome.applied, observed.cache, true);
     }
     Ok(Action::requeue(RESYNC_INTERVAL))
@@ -237,7 +240,11 @@ fn minimal_valid_spec(name: &str, spec: &AuroraClusterSpec) -> Option<ValidatedC
     validate_spec(name, &essential).ok()
 }
 
-fn error_policy(cluster: Arc<GuardedCluster>, failure: &ReconcileError, context: Arc<Context>) -> Action {
+fn error_policy(
+    cluster: Arc<DeserializeGuardedCluster>,
+    failure: &ReconcileError,
+    context: Arc<Context>,
+) -> Action {
     context.metrics.count_failure(failure.label());
     error!(
         cluster = cluster.name_any(),
@@ -253,7 +260,7 @@ fn error_policy(cluster: Arc<GuardedCluster>, failure: &ReconcileError, context:
     }
 }
 
-fn cluster_ref(cluster: &GuardedCluster) -> Option<ClusterRef> {
+fn cluster_ref(cluster: &DeserializeGuardedCluster) -> Option<ClusterRef> {
     let metadata = cluster.meta();
     Some(ClusterRef { namespace: metadata.namespace.clone()?, name: metadata.name.clone()? })
 }

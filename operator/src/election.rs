@@ -92,12 +92,14 @@ impl LeaderElection {
                 _ = ticks.tick() => {}
             }
             match tokio::time::timeout(RENEW_INTERVAL, self.try_acquire_or_renew()).await {
-                Ok(Ok(LeaseAttempt::Acquired)) => return Ok(true),
-                Ok(Ok(LeaseAttempt::HeldByOther(holder))) if logged_holder.as_ref() != Some(&holder) => {
+                Ok(Ok(LeaseAttemptResult::Acquired)) => return Ok(true),
+                Ok(Ok(LeaseAttemptResult::HeldByOther(holder)))
+                    if logged_holder.as_ref() != Some(&holder) =>
+                {
                     info!(holder, "another operator replica is the leader; standing by");
                     logged_holder = Some(holder);
                 }
-                Ok(Ok(LeaseAttempt::HeldByOther(_) | LeaseAttempt::Conflict)) => {}
+                Ok(Ok(LeaseAttemptResult::HeldByOther(_) | LeaseAttemptResult::Conflict)) => {}
                 Ok(Err(error)) => warn!(%error, "failed to check the leader lease"),
                 Err(_) => warn!("timed out checking the leader lease"),
             }
@@ -123,16 +125,16 @@ impl LeaderElection {
             let started = Instant::now();
             let attempt = tokio::time::timeout(RENEW_INTERVAL, self.try_acquire_or_renew()).await;
             match attempt {
-                Ok(Ok(LeaseAttempt::Acquired)) => renewed = started,
-                Ok(Ok(LeaseAttempt::HeldByOther(holder))) => {
+                Ok(Ok(LeaseAttemptResult::Acquired)) => renewed = started,
+                Ok(Ok(LeaseAttemptResult::HeldByOther(holder))) => {
                     return Err(ElectionError::Lost { identity: self.identity.clone(), holder });
                 }
-                Ok(Ok(LeaseAttempt::Conflict)) | Err(_) if renewed.elapsed() < LEASE_DURATION => {}
+                Ok(Ok(LeaseAttemptResult::Conflict)) | Err(_) if renewed.elapsed() < LEASE_DURATION => {}
                 Ok(Err(error)) if renewed.elapsed() < LEASE_DURATION => {
                     warn!(%error, "failed to renew the leader lease")
                 }
                 Ok(Err(error)) => return Err(ElectionError::Expired(Box::new(error))),
-                Ok(Ok(LeaseAttempt::Conflict)) | Err(_) => {
+                Ok(Ok(LeaseAttemptResult::Conflict)) | Err(_) => {
                     let holder = "an unknown replica".to_owned();
                     return Err(ElectionError::Lost { identity: self.identity.clone(), holder });
                 }
@@ -157,13 +159,13 @@ impl LeaderElection {
         }
     }
 
-    async fn try_acquire_or_renew(&mut self) -> Result<LeaseAttempt, kube::Error> {
+    async fn try_acquire_or_renew(&mut self) -> Result<LeaseAttemptResult, kube::Error> {
         let Some(lease) = self.leases.get_opt(&self.name).await? else {
             let lease = Lease {
                 metadata: ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() },
                 spec: Some(self.renewed_spec(&LeaseSpec::default(), LeaseAction::Acquire)),
             };
-            return to_attempt(self.leases.create(&PostParams::default(), &lease).await);
+            return to_lease_attempt_result(self.leases.create(&PostParams::default(), &lease).await);
         };
         let version = lease.metadata.resource_version.clone().unwrap_or_default();
         let unchanged = match &self.observed {
@@ -176,13 +178,13 @@ impl LeaderElection {
         let holder = holder_of(&lease);
         let action = choose_action(&holder, &self.identity, unchanged);
         match action {
-            LeaseAction::StandBy => Ok(LeaseAttempt::HeldByOther(holder)),
+            LeaseAction::StandBy => Ok(LeaseAttemptResult::HeldByOther(holder)),
             LeaseAction::Renew | LeaseAction::Acquire => {
                 let spec = self.renewed_spec(lease.spec.as_ref().unwrap_or(&LeaseSpec::default()), action);
                 // The metadata carries the `resourceVersion` that was read, so a concurrent update causes a
                 // conflict.
                 let lease = Lease { metadata: lease.metadata, spec: Some(spec) };
-                to_attempt(self.leases.replace(&self.name, &PostParams::default(), &lease).await)
+                to_lease_attempt_result(self.leases.replace(&self.name, &PostParams::default(), &lease).await)
             }
         }
     }
@@ -201,17 +203,17 @@ impl LeaderElection {
     }
 }
 
-enum LeaseAttempt {
+enum LeaseAttemptResult {
     Acquired,
     HeldByOther(String),
     /// The lease changed between the read and the write.
     Conflict,
 }
 
-fn to_attempt(result: Result<Lease, kube::Error>) -> Result<LeaseAttempt, kube::Error> {
+fn to_lease_attempt_result(result: Result<Lease, kube::Error>) -> Result<LeaseAttemptResult, kube::Error> {
     match result {
-        Ok(_) => Ok(LeaseAttempt::Acquired),
-        Err(kube::Error::Api(status)) if status.code == 409 => Ok(LeaseAttempt::Conflict),
+        Ok(_) => Ok(LeaseAttemptResult::Acquired),
+        Err(kube::Error::Api(status)) if status.code == 409 => Ok(LeaseAttemptResult::Conflict),
         Err(error) => Err(error),
     }
 }

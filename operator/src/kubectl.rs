@@ -5,12 +5,12 @@
 
 mod args;
 mod client;
+mod diagnostics_report;
 mod error;
 mod faults;
 mod port_forward;
 mod realism;
-mod replace;
-mod report;
+mod replace_volume;
 mod restore;
 mod snapshots;
 mod status;
@@ -56,7 +56,7 @@ pub(crate) fn run() -> ExitCode {
         }
         PluginCommand::Verify(args) => verify::verify(&kubectl, cluster, &args),
         PluginCommand::Upgrade { image } => upgrade::upgrade(&kubectl, cluster, image.as_deref()),
-        PluginCommand::Replace { node } => replace::replace_storage_node(&kubectl, cluster, &node),
+        PluginCommand::Replace { node } => replace_volume::replace_storage_node(&kubectl, cluster, &node),
         PluginCommand::Connect { instance, arguments } => {
             port_forward::connect(&kubectl, cluster, instance.as_deref(), &arguments)
         }
@@ -66,7 +66,7 @@ pub(crate) fn run() -> ExitCode {
             port_forward::open_console(&kubectl, cluster, port, &operator)
         }
         PluginCommand::Report { output, operator } => {
-            report::write_report(&kubectl, cluster, output.as_deref(), &operator)
+            diagnostics_report::write_report(&kubectl, cluster, output.as_deref(), &operator)
         }
     };
     match result {

@@ -4,17 +4,17 @@
 //! The operator is a library so that the container image can combine it with `borealis-node` in one binary.
 
 mod aws;
-mod children;
+mod child_cache;
 mod consoles;
 mod context;
 mod controller;
 mod deletion_protection;
 mod election;
+mod endpoint_publisher;
 mod http_server;
 mod kubectl;
 mod metrics;
 mod node_status;
-mod publisher;
 mod requests;
 mod watches;
 mod zones;
@@ -31,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 use tracing_subscriber::EnvFilter;
 
-use crate::children::WATCH_TIMEOUT_SECONDS;
+use crate::child_cache::WATCH_TIMEOUT_SECONDS;
 use crate::context::{Context, OperatorSettings};
 use crate::election::LeaderElection;
 use crate::watches::ResourceWatches;
@@ -180,7 +180,7 @@ async fn run(arguments: RunArguments) -> Result<(), OperatorError> {
     let context = Arc::new(Context::new(client.clone(), settings, metrics.clone()));
     // Start the task that updates cluster endpoints before the watches, so that it misses no change
     // notification.
-    let publisher = tokio::spawn(publisher::run(context.clone(), stop.clone()));
+    let publisher = tokio::spawn(endpoint_publisher::run(context.clone(), stop.clone()));
     let mut watches = ResourceWatches::start(context.clone());
     let consoles = match console {
         Some(address) => {

@@ -13,7 +13,7 @@ use tokio::task::AbortHandle;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, info};
 
-use crate::children::{ChangeNotifier, ClusterRef};
+use crate::child_cache::{ClusterChangeNotifier, ClusterRef};
 use crate::metrics::OperatorMetrics;
 
 /// Initial delay between attempts to reach a node.
@@ -84,7 +84,7 @@ fn storage_incarnation(status: Option<&NodeStatus>) -> Option<&str> {
 
 /// A pod whose node status is watched.
 #[derive(Clone, Debug)]
-pub(crate) struct WatchTarget {
+pub(crate) struct NodeWatchTarget {
     pub(crate) uid: String,
     pub(crate) name: String,
     pub(crate) address: IpAddr,
@@ -96,7 +96,7 @@ pub(crate) struct NodeStatusWatcher {
     watched: Mutex<HashMap<String, ActiveWatch>>,
     observed: Arc<Mutex<HashMap<String, ObservedNode>>>,
     tasks: TaskTracker,
-    notifier: ChangeNotifier,
+    notifier: ClusterChangeNotifier,
     metrics: Arc<OperatorMetrics>,
 }
 
@@ -106,7 +106,7 @@ struct ActiveWatch {
 }
 
 impl NodeStatusWatcher {
-    pub(crate) fn new(notifier: ChangeNotifier, metrics: Arc<OperatorMetrics>) -> NodeStatusWatcher {
+    pub(crate) fn new(notifier: ClusterChangeNotifier, metrics: Arc<OperatorMetrics>) -> NodeStatusWatcher {
         NodeStatusWatcher {
             watched: Mutex::default(),
             observed: Arc::default(),
@@ -122,7 +122,7 @@ impl NodeStatusWatcher {
     }
 
     /// Starts watching a node, unless it is already watched at the same address.
-    pub(crate) fn watch(&self, target: WatchTarget) {
+    pub(crate) fn watch(&self, target: NodeWatchTarget) {
         let mut watched = self.watched.lock();
         if watched.get(&target.uid).is_some_and(|old| old.address == target.address) {
             return;
@@ -159,9 +159,9 @@ impl NodeStatusWatcher {
 
 /// Keeps one node's observed status up to date, reconnecting as needed, until the task is aborted.
 async fn watch_node(
-    target: WatchTarget,
+    target: NodeWatchTarget,
     observed: Arc<Mutex<HashMap<String, ObservedNode>>>,
-    notifier: ChangeNotifier,
+    notifier: ClusterChangeNotifier,
 ) {
     let mut retry = RETRY_DELAY_MIN;
     loop {
@@ -193,9 +193,9 @@ async fn watch_node(
 }
 
 fn record_status(
-    target: &WatchTarget,
+    target: &NodeWatchTarget,
     observed: &Mutex<HashMap<String, ObservedNode>>,
-    notifier: &ChangeNotifier,
+    notifier: &ClusterChangeNotifier,
     status: NodeStatus,
 ) {
     let mut observed = observed.lock();
@@ -216,9 +216,9 @@ fn record_status(
 }
 
 fn mark_unreachable(
-    target: &WatchTarget,
+    target: &NodeWatchTarget,
     observed: &Mutex<HashMap<String, ObservedNode>>,
-    notifier: &ChangeNotifier,
+    notifier: &ClusterChangeNotifier,
 ) {
     let mut observed = observed.lock();
     let old = observed.entry(target.uid.clone()).or_default();
@@ -280,7 +280,7 @@ mod tests {
         let report = |id: u8, storage_incarnation: &str, seq: Option<u64>| {
             let name = format!("shop-storage-{id}");
             let address = IpAddr::from([10, 0, 0, id]);
-            let target = WatchTarget { uid: name.clone(), name, address, cluster: cluster.clone() };
+            let target = NodeWatchTarget { uid: name.clone(), name, address, cluster: cluster.clone() };
             let ordered = seq.map(|seq| vec![WriterSlotPosition { seat: 0, epoch: 1, seq }]);
             let status = StorageStatus {
                 id,
@@ -288,7 +288,7 @@ mod tests {
                 ordered,
                 ..StorageStatus::default()
             };
-            record_status(&target, &observed, &ChangeNotifier::default(), NodeStatus::Storage(status));
+            record_status(&target, &observed, &ClusterChangeNotifier::default(), NodeStatus::Storage(status));
             observed.lock()[&target.uid].has_caught_up()
         };
         assert!(report(0, "a", Some(10)), "there are no peers");

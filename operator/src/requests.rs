@@ -39,25 +39,25 @@ const COMMAND_MANAGERS: [&str; 3] = ["kubectl-annotate", "kubectl-patch", "kubec
 /// The one-shot request annotations, such as a failover request, that a resource's manifest contains, with
 /// their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ManifestAnnotations {
+pub(crate) struct ManifestRequestAnnotations {
     /// The annotations that are currently on the resource.
     pub(crate) present: BTreeMap<&'static str, String>,
     /// The annotations that the last client-side apply contained and that have been removed since.
     pub(crate) removed: BTreeMap<&'static str, String>,
 }
 
-impl ManifestAnnotations {
-    pub(crate) fn from_cluster(cluster: &AuroraCluster) -> ManifestAnnotations {
-        let mut all = ManifestAnnotations::default();
+impl ManifestRequestAnnotations {
+    pub(crate) fn from_cluster(cluster: &AuroraCluster) -> ManifestRequestAnnotations {
+        let mut all = ManifestRequestAnnotations::default();
         for annotation in ONE_SHOT_ANNOTATIONS {
             match cluster.annotations().get(annotation) {
                 Some(value) if is_from_manifest(cluster, annotation, value) => {
-                    all.present.insert(annotation, recorded_form(value));
+                    all.present.insert(annotation, value_as_stored_in_status(value));
                 }
                 Some(_) => {}
                 None => {
-                    let value = last_applied(cluster, annotation);
-                    all.removed.extend(value.map(|value| (annotation, recorded_form(&value))));
+                    let value = last_applied_annotation(cluster, annotation);
+                    all.removed.extend(value.map(|value| (annotation, value_as_stored_in_status(&value))));
                 }
             }
         }
@@ -68,15 +68,21 @@ impl ManifestAnnotations {
 /// Returns the target of the annotation's request, unless there is none or it has been handled.
 pub(crate) fn pending_request<'a>(cluster: &'a AuroraCluster, annotation: &str) -> Option<&'a str> {
     let value = cluster.annotations().get(annotation)?;
-    let done = is_recorded(cluster, annotation, value) && is_from_manifest(cluster, annotation, value);
+    let done =
+        is_recorded_as_handled(cluster, annotation, value) && is_from_manifest(cluster, annotation, value);
     (!done).then(|| value.split_once(SUFFIX).map_or(value.as_str(), |(target, _)| target))
 }
 
 /// Returns the annotation value that a command must set to request `target`. If a manifest has already used
 /// the plain value, the operator would ignore it, so a suffix such as `#2` is added.
-pub(crate) fn unused_request_value(cluster: &AuroraCluster, annotation: &str, target: &str) -> String {
+pub(crate) fn unique_request_annotation_value(
+    cluster: &AuroraCluster,
+    annotation: &str,
+    target: &str,
+) -> String {
     let is_used = |value: &String| {
-        is_recorded(cluster, annotation, value) || last_applied(cluster, annotation).as_ref() == Some(value)
+        is_recorded_as_handled(cluster, annotation, value)
+            || last_applied_annotation(cluster, annotation).as_ref() == Some(value)
     };
     let suffixed = (2..1_000).map(|number| format!("{target}{SUFFIX}{number}"));
     let mut values = std::iter::once(target.to_owned()).chain(suffixed);
@@ -88,18 +94,18 @@ pub(crate) fn handled_values<'a>(status: &'a AuroraClusterStatus, annotation: &s
     status.handled_annotations.get(annotation).map_or(&[], Vec::as_slice)
 }
 
-fn recorded_form(value: &str) -> String {
+fn value_as_stored_in_status(value: &str) -> String {
     value.chars().take(RECORDED_CHARS_MAX).collect()
 }
 
-fn is_recorded(cluster: &AuroraCluster, annotation: &str, value: &str) -> bool {
+fn is_recorded_as_handled(cluster: &AuroraCluster, annotation: &str, value: &str) -> bool {
     cluster
         .status
         .as_ref()
-        .is_some_and(|status| handled_values(status, annotation).contains(&recorded_form(value)))
+        .is_some_and(|status| handled_values(status, annotation).contains(&value_as_stored_in_status(value)))
 }
 
-fn last_applied(cluster: &AuroraCluster, annotation: &str) -> Option<String> {
+fn last_applied_annotation(cluster: &AuroraCluster, annotation: &str) -> Option<String> {
     let manifest: Value = serde_json::from_str(cluster.annotations().get(LAST_APPLIED)?).ok()?;
     manifest["metadata"]["annotations"][annotation].as_str().map(str::to_owned)
 }
@@ -130,8 +136,8 @@ fn is_from_manifest(cluster: &AuroraCluster, annotation: &str, value: &str) -> b
         return false;
     }
     // Clearing `managedFields` must not turn a handled request into a new one.
-    last_applied(cluster, annotation).as_deref() == Some(value)
-        || (owners.is_empty() && is_recorded(cluster, annotation, value))
+    last_applied_annotation(cluster, annotation).as_deref() == Some(value)
+        || (owners.is_empty() && is_recorded_as_handled(cluster, annotation, value))
 }
 
 #[cfg(test)]
@@ -172,7 +178,7 @@ pub(crate) mod tests {
         }
     }
 
-    fn after_backtracks(values: &[&str]) -> AuroraCluster {
+    fn cluster_after_backtracks(values: &[&str]) -> AuroraCluster {
         let mut cluster = AuroraCluster::new("shop", Default::default());
         let values = values.iter().map(|value| (*value).to_owned()).collect();
         let handled_annotations = [(ANNOTATION_BACKTRACK_TO.to_owned(), values)].into();
@@ -185,7 +191,7 @@ pub(crate) mod tests {
         let commands = [ANNOTATE, ("kubectl-patch", "Update", None), ("OpenAPI-Generator", "Update", None)];
         for (writers, expected) in [(&MANIFESTS[..], None), (&commands[..], Some("monday"))] {
             for writer in writers {
-                let mut cluster = after_backtracks(&["monday"]);
+                let mut cluster = cluster_after_backtracks(&["monday"]);
                 set_annotation(&mut cluster, *writer, ANNOTATION_BACKTRACK_TO, "monday");
                 assert_eq!(pending_request(&cluster, ANNOTATION_BACKTRACK_TO), expected, "{writer:?}");
                 cluster.managed_fields_mut().clear();
@@ -196,9 +202,9 @@ pub(crate) mod tests {
 
     #[test]
     fn a_command_gets_a_suffix_only_for_a_value_that_a_manifest_has_used() {
-        let mut cluster = after_backtracks(&["monday", "monday#2"]);
-        assert_eq!(unused_request_value(&cluster, ANNOTATION_BACKTRACK_TO, "tuesday"), "tuesday");
-        let value = unused_request_value(&cluster, ANNOTATION_BACKTRACK_TO, "monday");
+        let mut cluster = cluster_after_backtracks(&["monday", "monday#2"]);
+        assert_eq!(unique_request_annotation_value(&cluster, ANNOTATION_BACKTRACK_TO, "tuesday"), "tuesday");
+        let value = unique_request_annotation_value(&cluster, ANNOTATION_BACKTRACK_TO, "monday");
         assert_eq!(value, "monday#3");
         set_annotation(&mut cluster, ANNOTATE, ANNOTATION_BACKTRACK_TO, &value);
         assert_eq!(pending_request(&cluster, ANNOTATION_BACKTRACK_TO), Some("monday"));

@@ -13,12 +13,12 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::children::{
-    CacheWatcher, ChildKind, ObservedChild, ObservedPod, observe_child, observe_pod, owned_selector,
-    pod_selector, slice_selector,
+use crate::child_cache::{
+    CacheWatcher, ChildKind, ObservedChild, ObservedPod, endpoint_slice_selector, observe_child, observe_pod,
+    owned_objects_selector, pod_selector,
 };
 use crate::context::Context;
-use crate::node_status::WatchTarget;
+use crate::node_status::NodeWatchTarget;
 
 /// The running watches of an operator replica.
 pub(crate) struct ResourceWatches {
@@ -70,7 +70,11 @@ impl ResourceWatches {
         let watcher: CacheWatcher<PartialObjectMeta<K>, ObservedChild> = CacheWatcher {
             api: self.context.api(),
             kind,
-            selector: if kind == ChildKind::EndpointSlice { slice_selector() } else { owned_selector() },
+            selector: if kind == ChildKind::EndpointSlice {
+                endpoint_slice_selector()
+            } else {
+                owned_objects_selector()
+            },
             cache: self.context.children.clone(),
             notifier: self.context.notifier.clone(),
             listed,
@@ -100,7 +104,7 @@ impl ResourceWatches {
                         new.filter(|pod| pod.alive).and_then(|p| Some((p, p.address?)))
                     {
                         let (uid, name) = (pod.uid.clone(), pod.name.clone());
-                        nodes.watch(WatchTarget { uid, name, address, cluster: cluster.clone() });
+                        nodes.watch(NodeWatchTarget { uid, name, address, cluster: cluster.clone() });
                     }
                 })
                 .await;

@@ -30,7 +30,7 @@ pub(crate) enum CheckTarget {
     /// Check point-in-time recovery: restore and backtrack a busy cluster to random times, and verify the
     /// data.
     #[command(alias = "moments")]
-    Restore(RecoveryArgs),
+    Restore(PointInTimeRecoveryArgs),
     /// Check a list-append history that an earlier run has saved.
     History {
         /// Path of the history file.
@@ -128,7 +128,7 @@ pub(crate) struct ClusterArgs {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct RecoveryArgs {
+pub(crate) struct PointInTimeRecoveryArgs {
     /// Name of an AuroraCluster that is Ready and has a backtrackWindow. Everything written to it during the
     /// check is undone. By default, a playground is started.
     #[arg(long)]

@@ -1,6 +1,6 @@
 //! The workload clients. Each is a thread that runs one type of transaction in a loop until the run ends.
 
 pub(crate) mod bank;
-pub(crate) mod lists;
+pub(crate) mod list_append;
 pub(crate) mod schema;
 pub(crate) mod unique_inserts;

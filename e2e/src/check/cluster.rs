@@ -111,7 +111,7 @@ pub(crate) trait RestorableCluster: TestCluster + Sized {
     fn backtrack(&self, time: &str) -> Result<(), ClusterError>;
 
     /// Keeps the process that archives the cluster's changes unavailable while `action` runs.
-    fn with_archive_down(&self, action: impl FnOnce()) -> Result<(), ClusterError>;
+    fn with_archiver_stopped(&self, action: impl FnOnce()) -> Result<(), ClusterError>;
 }
 
 /// Runs a command to completion and returns its standard output. A non-zero exit status is an error.

@@ -21,14 +21,14 @@ pub(crate) struct RunContext {
     ended: Condvar,
     connections: AtomicU64,
     counts: [AtomicU64; 3],
-    stalls: Vec<StallTracker>,
+    stalls: Vec<CommitStallTracker>,
     errors_by_code: Mutex<BTreeMap<u16, (u64, Vec<String>)>>,
     violations: Mutex<Vec<String>>,
 }
 
 /// The time of a client's last commit, and its longest time without a commit.
 #[derive(Debug, Default)]
-struct StallTracker {
+struct CommitStallTracker {
     last: AtomicU64,
     longest: AtomicU64,
 }
@@ -43,7 +43,7 @@ impl RunContext {
             ended: Condvar::new(),
             connections: AtomicU64::new(0),
             counts: Default::default(),
-            stalls: (0..clients).map(|_| StallTracker::default()).collect(),
+            stalls: (0..clients).map(|_| CommitStallTracker::default()).collect(),
             errors_by_code: Mutex::default(),
             violations: Mutex::default(),
         }
@@ -90,7 +90,7 @@ impl RunContext {
     /// Returns each client's longest time without a commit, including the time since its last commit.
     pub(crate) fn stalls(&self) -> Vec<Duration> {
         let now = self.now().min(self.finished.load(Ordering::Relaxed));
-        let longest = |stall: &StallTracker| {
+        let longest = |stall: &CommitStallTracker| {
             let lasting = now.saturating_sub(stall.last.load(Ordering::Relaxed));
             Duration::from_micros(lasting.max(stall.longest.load(Ordering::Relaxed)))
         };

@@ -155,7 +155,7 @@ impl FaultSchedule {
         let fits =
             |kind: &&FaultKind| kind.is_combinable() && kind.targets_instances() != first.targets_instances();
         let others: Vec<FaultKind> = self.kinds.iter().filter(fits).copied().collect();
-        if first.is_combinable() && !others.is_empty() && self.random.percent(30) {
+        if first.is_combinable() && !others.is_empty() && self.random.percent_chance(30) {
             kinds.push(*self.random.pick(&others));
         }
         let longest = if first.is_combinable() { 7_000 } else { 3_000 };
@@ -222,7 +222,7 @@ impl FaultSchedule {
     }
 
     fn choose_instance(&mut self) -> FaultTargets {
-        if self.members.single_master && self.random.percent(60) {
+        if self.members.single_master && self.random.percent_chance(60) {
             return FaultTargets::Writer;
         }
         FaultTargets::Named(vec![self.random.pick(&self.members.instances).clone()])

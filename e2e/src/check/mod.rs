@@ -22,12 +22,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::ValueEnum;
-use consistency_checker::lists::{self, History};
+use consistency_checker::list_append::{self, History};
 
 pub use args::CheckArgs;
 pub use cluster::ClusterError;
 
-use args::{CheckTarget, ClusterMode, KubernetesArgs, PlaygroundArgs, RecoveryArgs, RunArgs};
+use args::{CheckTarget, ClusterMode, KubernetesArgs, PlaygroundArgs, PointInTimeRecoveryArgs, RunArgs};
 use cluster::kubernetes::KubernetesCluster;
 use cluster::playground::{PlaygroundCluster, PlaygroundOptions};
 use cluster::sibling_binary;
@@ -175,7 +175,7 @@ fn kubernetes(args: &KubernetesArgs) -> Result<bool, CheckError> {
     run::run(&cluster, &kinds, &args.run)
 }
 
-fn point_in_time(args: &RecoveryArgs) -> Result<bool, CheckError> {
+fn point_in_time(args: &PointInTimeRecoveryArgs) -> Result<bool, CheckError> {
     let seed = args.seed.unwrap_or_else(run::random_seed);
     if let Some(name) = &args.cluster {
         let cluster = KubernetesCluster::new(&args.at.namespace, name, args.at.through);
@@ -207,7 +207,7 @@ fn history(file: &Path) -> Result<bool, CheckError> {
     let bytes = std::fs::read(file).map_err(|source| CheckError::File { path: path(), source })?;
     let history: History = serde_json::from_slice(&bytes)
         .map_err(|source| CheckError::InvalidHistory { path: path(), source })?;
-    let anomalies = lists::check(&history);
+    let anomalies = list_append::check(&history);
     anomalies.iter().for_each(|anomaly| print_line(&anomaly.to_string()));
     print_line(&format!("{} transactions, {} anomalies", history.transactions.len(), anomalies.len()));
     Ok(anomalies.is_empty())

@@ -13,7 +13,7 @@ use consistency_checker::bank::{FinalBalances, Transfer};
 use consistency_checker::{Anomaly, Micros};
 use crds::target_time::format_unix_ms;
 
-use self::verify::{BacktrackWorkload, SECOND, TIME_INDEX_LAG_MAX};
+use self::verify::{SECOND, TIME_INDEX_LAG_MAX, TransfersAroundBacktrack};
 use super::clients::bank;
 use super::cluster::{ClusterEndpoints, ClusterError, RestorableCluster};
 use super::connect::Connector;
@@ -36,7 +36,7 @@ const COMMITS_AROUND_BACKTRACK: u64 = 100;
 const COMMITS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A target time, and the data of the cluster that was restored to it.
-struct RestoredState {
+struct RestoredBalances {
     target_time: Micros,
     time: String,
     state: FinalBalances,
@@ -51,7 +51,7 @@ pub(super) fn run(cluster: &impl RestorableCluster, seed: u64, count: u32) -> Re
         restore_at_random_times(cluster, context, count)
     });
     let (mut clean, mut oldest) = (true, 0);
-    for (RestoredState { target_time, time, state }, number) in restored?.into_iter().zip(1..) {
+    for (RestoredBalances { target_time, time, state }, number) in restored?.into_iter().zip(1..) {
         let then = verify::outcomes_at(&transfers, target_time, &state);
         let missing = verify::oldest_missing_age(&transfers, target_time, &state);
         oldest = oldest.max(missing);
@@ -68,7 +68,7 @@ pub(super) fn run(cluster: &impl RestorableCluster, seed: u64, count: u32) -> Re
             backtrack_under_load(cluster, context, &time)
         });
         let interrupted =
-            BacktrackWorkload { during: during.map_err(CheckError::Cluster)?, transfers: later };
+            TransfersAroundBacktrack { during: during.map_err(CheckError::Cluster)?, transfers: later };
         let anomalies = verify::check_backtracked(
             &then,
             &state,
@@ -121,7 +121,7 @@ fn restore_at_random_times(
     cluster: &impl RestorableCluster,
     context: &RunContext,
     count: u32,
-) -> Result<Vec<RestoredState>, CheckError> {
+) -> Result<Vec<RestoredBalances>, CheckError> {
     let begun = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as Micros
         - context.now();
     let time = |target_time| format_unix_ms((begun + target_time) / 1_000);
@@ -141,7 +141,7 @@ fn restore_at_random_times(
         let state = tables::read_final_state(&copy.endpoints().map_err(CheckError::Cluster)?)?.bank();
         copy.remove().map_err(CheckError::Cluster)?;
         print_line(&format!("{:>5} s  {} of {count} clusters restored", context.now() / SECOND, number + 1));
-        Ok(RestoredState { target_time, time, state })
+        Ok(RestoredBalances { target_time, time, state })
     };
     (0..count).zip(target_times).map(restore_at_random_times).collect()
 }
@@ -171,7 +171,7 @@ fn inject_faults<C: RestorableCluster>(
     context.wait(FAULT_INTERVAL);
     let from = context.now().saturating_sub(TIME_INDEX_LAG_MAX);
     print_line(&format!("{:>5} s  stopping the archiver", context.now() / SECOND));
-    cluster.with_archive_down(|| {
+    cluster.with_archiver_stopped(|| {
         context.wait(ARCHIVE_OUTAGE);
     })?;
     let outage = from..context.now() + OUTAGE_MARGIN;

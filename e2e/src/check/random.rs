@@ -30,7 +30,7 @@ impl Random {
     }
 
     /// Returns true with a probability of `chance` percent.
-    pub(crate) fn percent(&mut self, chance: u64) -> bool {
+    pub(crate) fn percent_chance(&mut self, chance: u64) -> bool {
         self.below(100) < chance
     }
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use consistency_checker::lists::{self, History, Transaction};
-use consistency_checker::unique_inserts::{self, LedgerEntry};
+use consistency_checker::list_append::{self, History, Transaction};
+use consistency_checker::unique_inserts::{self, InsertAttempt};
 use consistency_checker::{Anomaly, AnomalyKind, bank};
 
 use super::clients::bank::{BankHistory, INITIAL_BALANCE};
 use super::context::RunContext;
 use super::faults::FaultKind;
-use super::tables::FinalState;
+use super::tables::FinalTableContents;
 use super::{CheckError, print_line};
 
 /// Maximum number of anomalies that are printed in full.
@@ -20,7 +20,7 @@ const PRINTED_ANOMALIES_MAX: usize = 10;
 pub(crate) enum ClientHistory {
     Lists(Vec<Transaction>),
     Bank(BankHistory),
-    Ledger(Vec<LedgerEntry>),
+    Ledger(Vec<InsertAttempt>),
 }
 
 /// Checks the histories of all clients. Also returns the list-append history, so that it can be saved.
@@ -28,7 +28,7 @@ pub(crate) fn check_histories(
     work: Vec<ClientHistory>,
     places: Vec<String>,
     single_master: bool,
-    end: &FinalState,
+    end: &FinalTableContents,
 ) -> (History, Vec<Anomaly>) {
     let mut history = History {
         instances: places,
@@ -47,7 +47,7 @@ pub(crate) fn check_histories(
             ClientHistory::Ledger(more) => entries.extend(more),
         }
     }
-    let mut anomalies = lists::check(&history);
+    let mut anomalies = list_append::check(&history);
     anomalies.extend(bank::check_bank_history(INITIAL_BALANCE, &transfers, &totals, &end.bank()));
     anomalies.extend(unique_inserts::check_inserted_rows(&entries, &end.ledger));
     (history, anomalies)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::args::RunArgs;
-use super::clients::{bank, lists, schema, unique_inserts};
+use super::clients::{bank, list_append, schema, unique_inserts};
 use super::cluster::{ClusterEndpoints, ClusterError, TestCluster};
 use super::connect::Connector;
 use super::context::RunContext;
@@ -48,14 +48,17 @@ pub(super) fn run(
     tables::create_tables(&endpoints)?;
 
     let mut plan = (!kinds.is_empty()).then(|| FaultSchedule::new(seed, kinds, cluster.topology().clone()));
-    let (all_lists, fault_counts) = (lists::ListPool::new(), std::sync::Mutex::new(FaultCounts::new()));
+    let (all_lists, fault_counts) =
+        (list_append::ActiveListPool::new(), std::sync::Mutex::new(FaultCounts::new()));
     let (work, faults) = std::thread::scope(|scope| {
         let (context, all_lists, fault_counts) = (&context, &all_lists, &fault_counts);
         let (endpoints, pace) = (&endpoints, Duration::from_millis(args.pace_ms));
         let clients: Vec<_> = (0..)
             .zip(&jobs)
             .map(|(number, workload)| {
-                scope.spawn(move || client(number, *workload, cluster, endpoints, context, pace, all_lists))
+                scope.spawn(move || {
+                    run_client(number, *workload, cluster, endpoints, context, pace, all_lists)
+                })
             })
             .collect();
         let number = jobs.len();
@@ -127,14 +130,14 @@ fn client_workloads(clients: u32) -> Vec<ClientWorkload> {
         .collect()
 }
 
-fn client(
+fn run_client(
     number: u32,
     workload: ClientWorkload,
     cluster: &dyn TestCluster,
     endpoints: &ClusterEndpoints,
     context: &RunContext,
     pace: Duration,
-    all: &lists::ListPool,
+    all: &list_append::ActiveListPool,
 ) -> ClientHistory {
     let first = usize::try_from(number).expect("few clients");
     let writes = || Connector::new(&endpoints.writers, endpoints, context, first);
@@ -144,13 +147,13 @@ fn client(
     };
     let names: Vec<String> = endpoints.instances.iter().map(|(name, _)| name.clone()).collect();
     let serializable = !cluster.topology().single_master;
-    let style = |only_reads| lists::ReadOptions { only_reads, fresh: !only_reads, serializable };
+    let style = |only_reads| list_append::ListClientOptions { only_reads, fresh: !only_reads, serializable };
     match workload {
         ClientWorkload::Lists => {
-            ClientHistory::Lists(lists::run(number, writes(), context, pace, all, style(false)))
+            ClientHistory::Lists(list_append::run(number, writes(), context, pace, all, style(false)))
         }
         ClientWorkload::ListReads => {
-            ClientHistory::Lists(lists::run(number, reads(), context, pace, all, style(true)))
+            ClientHistory::Lists(list_append::run(number, reads(), context, pace, all, style(true)))
         }
         ClientWorkload::Bank => {
             ClientHistory::Bank(bank::run(number, writes(), context, pace, &names, false))

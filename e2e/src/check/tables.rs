@@ -9,7 +9,7 @@ use mysql::prelude::Queryable;
 
 use super::CheckError;
 use super::clients::bank::{ACCOUNTS, INITIAL_BALANCE};
-use super::clients::lists::{ListPool, parse_elements};
+use super::clients::list_append::{ActiveListPool, parse_elements};
 use super::clients::schema;
 use super::cluster::{ClusterEndpoints, Endpoint};
 use super::connect;
@@ -23,14 +23,14 @@ const TABLES: [&str; 5] =
 
 /// Contents of the workload tables at the end of a run.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct FinalState {
+pub(crate) struct FinalTableContents {
     pub(crate) lists: BTreeMap<u32, Vec<u32>>,
     pub(crate) balances: Vec<i64>,
     pub(crate) transfers: Vec<(u64, usize, usize, i64)>,
     pub(crate) ledger: Vec<u64>,
 }
 
-impl FinalState {
+impl FinalTableContents {
     pub(crate) fn bank(&self) -> bank::FinalBalances {
         bank::FinalBalances { balances: self.balances.clone(), transfers: self.transfers.clone() }
     }
@@ -72,7 +72,7 @@ fn describe_difference<T: PartialEq + std::fmt::Debug>(
 pub(crate) fn create_tables(endpoints: &ClusterEndpoints) -> Result<(), CheckError> {
     let mut statements: Vec<String> =
         TABLES.iter().map(|name| format!("DROP TABLE IF EXISTS {name}")).collect();
-    statements.extend(ListPool::setup_statements());
+    statements.extend(ActiveListPool::setup_statements());
     let accounts: Vec<String> =
         (0..ACCOUNTS).map(|account| format!("({account}, {INITIAL_BALANCE})")).collect();
     statements.extend([
@@ -102,7 +102,7 @@ pub(crate) fn create_tables(endpoints: &ClusterEndpoints) -> Result<(), CheckErr
 
 /// Reads all workload tables from every instance, and retries until the instances agree. The instances may
 /// differ at first, because a commit with an unknown outcome can still be applied late.
-pub(crate) fn read_final_state(endpoints: &ClusterEndpoints) -> Result<FinalState, CheckError> {
+pub(crate) fn read_final_state(endpoints: &ClusterEndpoints) -> Result<FinalTableContents, CheckError> {
     let failed = |source| CheckError::Database { what: "read the final state", source };
     let deadline = Instant::now() + TIMEOUT;
     loop {
@@ -126,11 +126,14 @@ pub(crate) fn read_final_state(endpoints: &ClusterEndpoints) -> Result<FinalStat
 
 /// Returns the errors that CHECK TABLE reports.
 pub(crate) fn check_tables(endpoints: &ClusterEndpoints) -> Result<Vec<String>, CheckError> {
-    retry_until_timeout(|| schema::check_all(&mut connect::open(endpoints, &endpoints.writers[0])?))
+    retry_until_timeout(|| schema::check_all_tables(&mut connect::open(endpoints, &endpoints.writers[0])?))
         .map_err(|source| CheckError::Database { what: "check the tables at the end", source })
 }
 
-fn read_from_endpoint(endpoints: &ClusterEndpoints, endpoint: &Endpoint) -> mysql::Result<FinalState> {
+fn read_from_endpoint(
+    endpoints: &ClusterEndpoints,
+    endpoint: &Endpoint,
+) -> mysql::Result<FinalTableContents> {
     let mut conn = connect::open(endpoints, endpoint)?;
     // This setting makes a replica wait until it has applied all committed transactions before it reads. It
     // has no effect on a writer.
@@ -143,7 +146,7 @@ fn read_from_endpoint(endpoints: &ClusterEndpoints, endpoint: &Endpoint) -> mysq
     }
     let balances = conn.query("SELECT balance FROM check_accounts ORDER BY id")?;
     let transfers = conn.query("SELECT id, source, target, amount FROM check_transfers ORDER BY id")?;
-    Ok(FinalState {
+    Ok(FinalTableContents {
         lists,
         balances,
         transfers,

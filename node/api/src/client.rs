@@ -18,7 +18,7 @@ use hyper::{Method, Request, StatusCode};
 use serde::Serialize;
 
 use connection::NodeResponse;
-pub use connection::TlsTrust;
+pub use connection::TlsVerifyConfig;
 pub use error::ClientError;
 pub use watch::StatusStream;
 
@@ -33,7 +33,7 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// The state of an operation that an archive runs in the background.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Progress {
+pub enum OperationProgress {
     /// The operation has succeeded.
     Complete,
     /// The operation is still running. Repeat the request to poll it.
@@ -48,7 +48,7 @@ pub enum Progress {
 pub struct NodeClient {
     address: SocketAddr,
     timeout: Duration,
-    trust: Option<TlsTrust>,
+    trust: Option<TlsVerifyConfig>,
 }
 
 impl NodeClient {
@@ -69,7 +69,7 @@ impl NodeClient {
     }
 
     /// Sends requests over verified TLS if `trust` is given.
-    pub fn with_tls(self, trust: Option<TlsTrust>) -> NodeClient {
+    pub fn with_tls(self, trust: Option<TlsVerifyConfig>) -> NodeClient {
         NodeClient { trust, ..self }
     }
 
@@ -109,7 +109,7 @@ impl NodeClient {
 
     /// Asks an archive to prepare the data of a past point in time for a restore. The target time is in
     /// milliseconds since the Unix epoch.
-    pub async fn prepare_restore_point(&self, target_time: u64) -> Result<Progress, ClientError> {
+    pub async fn prepare_restore_point(&self, target_time: u64) -> Result<OperationProgress, ClientError> {
         self.post("/v1/moment", &RestorePointRequest { moment: target_time }, None).await.map(progress)
     }
 
@@ -118,7 +118,7 @@ impl NodeClient {
         &self,
         request: &SnapshotRequest,
         authorization: &str,
-    ) -> Result<Progress, ClientError> {
+    ) -> Result<OperationProgress, ClientError> {
         self.post("/v1/snapshot", request, Some(authorization)).await.map(progress)
     }
 
@@ -181,8 +181,12 @@ impl NodeClient {
     }
 }
 
-fn progress(response: NodeResponse) -> Progress {
-    if response.status() == StatusCode::ACCEPTED { Progress::Pending } else { Progress::Complete }
+fn progress(response: NodeResponse) -> OperationProgress {
+    if response.status() == StatusCode::ACCEPTED {
+        OperationProgress::Pending
+    } else {
+        OperationProgress::Complete
+    }
 }
 
 #[cfg(test)]

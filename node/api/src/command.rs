@@ -261,7 +261,7 @@ impl InstanceCommand {
 
 /// When an archive may write backups to an object store prefix that another cluster may still be using.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BackupOwnership {
+pub enum BackupTakeoverPolicy {
     /// The archive writes once no other cluster owns the prefix.
     WhenFree,
     /// The archive takes ownership immediately.
@@ -278,7 +278,7 @@ pub struct BackupOptions {
     /// How long backups are kept.
     pub retention: Duration,
     /// When the archive may write to a bucket prefix that another cluster may still be using.
-    pub ownership: BackupOwnership,
+    pub ownership: BackupTakeoverPolicy,
 }
 
 impl BackupOptions {
@@ -286,8 +286,8 @@ impl BackupOptions {
         self.bucket
             .build()
             .option("--store-retention-seconds", seconds(self.retention))
-            .flag("--store-take-over", self.ownership == BackupOwnership::TakeOver)
-            .flag("--store-drill", self.ownership == BackupOwnership::Drill)
+            .flag("--store-take-over", self.ownership == BackupTakeoverPolicy::TakeOver)
+            .flag("--store-drill", self.ownership == BackupTakeoverPolicy::Drill)
     }
 }
 
@@ -328,7 +328,7 @@ impl ArchiveCommand {
 /// The `borealis-node` command that initializes a storage node's disk with the data of a past point in time,
 /// downloaded from an archive.
 #[derive(Clone, Debug)]
-pub struct BootstrapCommand {
+pub struct BootstrapStorageCommand {
     /// The name of the cluster that owns the archive.
     pub cluster: String,
     /// The archive's `host:port`.
@@ -346,7 +346,7 @@ pub struct BootstrapCommand {
     pub tls: Option<NodeTlsOptions>,
 }
 
-impl BootstrapCommand {
+impl BootstrapStorageCommand {
     /// Returns the command line that initializes the storage node's disk.
     pub fn build(&self) -> CommandLine {
         CommandLine::new("begin")
@@ -360,9 +360,9 @@ impl BootstrapCommand {
     }
 }
 
-/// The location of the backup that a [`RecoverCommand`] reads.
+/// The location of the backup that a [`RecoverFromBackupCommand`] reads.
 #[derive(Clone, Debug)]
-pub enum RecoverSource {
+pub enum BackupSource {
     /// A backup in object storage.
     Bucket {
         /// The bucket to read from.
@@ -378,7 +378,7 @@ pub enum RecoverSource {
 
 /// Creates a base backup from a backup in object storage, or from a copy of an archive.
 #[derive(Clone, Debug)]
-pub struct RecoverCommand {
+pub struct RecoverFromBackupCommand {
     /// The name of the cluster that was backed up.
     pub cluster: String,
     /// The directory to create the base backup in.
@@ -387,12 +387,12 @@ pub struct RecoverCommand {
     /// does nothing.
     pub restore_id: Option<String>,
     /// The location of the backup.
-    pub source: RecoverSource,
+    pub source: BackupSource,
     /// The snapshot to restore, instead of a point in time.
     pub snapshot: Option<String>,
 }
 
-impl RecoverCommand {
+impl RecoverFromBackupCommand {
     /// Returns the command line that restores the backup.
     pub fn build(&self) -> CommandLine {
         let line = CommandLine::new("recover")
@@ -400,12 +400,12 @@ impl RecoverCommand {
             .option("--into", &self.into)
             .options("--once", &self.restore_id);
         match &self.source {
-            RecoverSource::Bucket { bucket, target_time, volume } => line
+            BackupSource::Bucket { bucket, target_time, volume } => line
                 .append(bucket.build())
                 .options("--moment", target_time.map(|time| time.to_string()))
                 .options("--snapshot", &self.snapshot)
                 .options("--volume", volume),
-            RecoverSource::ArchiveCopy(dir) => {
+            BackupSource::ArchiveCopy(dir) => {
                 line.option("--copied", dir).options("--snapshot", &self.snapshot)
             }
         }
@@ -415,7 +415,7 @@ impl RecoverCommand {
 /// The `borealis-node` command that reconstructs the data of a past point in time from a local archive
 /// directory and saves it as a base backup.
 #[derive(Clone, Debug)]
-pub struct RebuildCommand {
+pub struct RebuildFromArchiveCommand {
     /// The directory with the archive's data.
     pub archive_dir: PathBuf,
     /// The target time, in milliseconds since the Unix epoch.
@@ -424,7 +424,7 @@ pub struct RebuildCommand {
     pub into: PathBuf,
 }
 
-impl RebuildCommand {
+impl RebuildFromArchiveCommand {
     /// Returns the command line that creates the base backup from the archive.
     pub fn build(&self) -> CommandLine {
         CommandLine::new("rebuild")

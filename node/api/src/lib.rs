@@ -35,14 +35,14 @@
 
 #[cfg(feature = "client")]
 pub mod client;
+mod cluster_and_tls_modes;
 pub mod command;
-mod modes;
 mod raw_request;
 mod requests;
 mod status;
-mod writes;
+mod write_diagnostics;
 
-pub use modes::{ClusterMode, NodeTlsMode};
+pub use cluster_and_tls_modes::{ClusterMode, NodeTlsMode};
 pub use requests::{
     BaseBackupRequest, InstanceSettings, RestorePointRequest, SnapshotRequest, StepDownRequest,
     basic_authorization,
@@ -52,7 +52,7 @@ pub use status::{
     SettingsStatus, SnapshotStatus, StorageStatus, Takeover, TakeoverReason, WriterSlotPosition,
     WriterSlotStatus,
 };
-pub use writes::{Conflict, WriteTrace, WriteVote};
+pub use write_diagnostics::{Conflict, WriteTrace, WriteVote};
 
 /// Port of the HTTP API inside a pod.
 pub const HTTP_PORT: u16 = 8080;

@@ -10,7 +10,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use node_core::ids::{BulkPayloadId, Incarnation, VersionVector};
-use node_core::wire::{DecodeError, FeedItem, Wire, WireReader, WireWriter};
+use node_core::wire::{ChangeFeedItem, DecodeError, Wire, WireReader, WireWriter};
 
 use crate::RestorePoint;
 
@@ -51,10 +51,10 @@ pub struct TimeIndexEntry {
 impl TimeIndexEntry {
     /// Returns the change log items that must be applied to restore this entry's point in time, and drops the
     /// later ones.
-    pub fn filter_items(&self, mut items: Vec<FeedItem>) -> Vec<FeedItem> {
+    pub fn filter_items(&self, mut items: Vec<ChangeFeedItem>) -> Vec<ChangeFeedItem> {
         items.retain_mut(|item| match item {
-            FeedItem::Commit(txn) => self.at.sees(txn.id),
-            FeedItem::Advance { writer_slot, to } => {
+            ChangeFeedItem::Commit(txn) => self.at.sees(txn.id),
+            ChangeFeedItem::Advance { writer_slot, to } => {
                 *to = self.at.get(*writer_slot).min(*to);
                 true
             }
@@ -66,7 +66,7 @@ impl TimeIndexEntry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChunkEntry {
     /// Committed transactions and writer position updates, in an order in which they can be applied.
-    Items(Vec<FeedItem>),
+    Items(Vec<ChangeFeedItem>),
     TimeIndexEntry(TimeIndexEntry),
 }
 
@@ -128,7 +128,7 @@ impl ChunkSummary {
                 for item in items {
                     let (writer_slot, to) = item.end_position();
                     self.to.advance(writer_slot, to);
-                    if let FeedItem::Commit(txn) = item {
+                    if let ChangeFeedItem::Commit(txn) = item {
                         self.bulk_payloads.extend(txn.bulk.as_ref().map(|bulk| bulk.record));
                     }
                 }
@@ -211,7 +211,7 @@ impl ChunkEncoder {
 
 /// Why reading a change log file (chunk) stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ChunkEnd {
+pub enum ChunkReadStopReason {
     /// The summary at the end of the file was reached, and it agrees with the file's entries.
     Complete,
     /// The file ends before its summary: it is still being written, or it was truncated.
@@ -226,7 +226,7 @@ pub struct ChunkContents {
     pub entries: Vec<ChunkEntry>,
     /// The encoder state after the last valid frame, for appending to an incomplete chunk.
     pub chunk: ChunkEncoder,
-    pub end: ChunkEnd,
+    pub end: ChunkReadStopReason,
 }
 
 impl ChunkContents {
@@ -253,9 +253,9 @@ impl ChunkContents {
                     let agrees = ChunkSummary::decode(&mut payload)? == chunk.summary;
                     let tail = (length as u32).to_le_bytes();
                     let end = match agrees && tail.starts_with(&bytes) {
-                        true if bytes.len() == TRAILER_BYTES => ChunkEnd::Complete,
-                        true => ChunkEnd::Open,
-                        false => ChunkEnd::Damaged,
+                        true if bytes.len() == TRAILER_BYTES => ChunkReadStopReason::Complete,
+                        true => ChunkReadStopReason::Open,
+                        false => ChunkReadStopReason::Damaged,
                     };
                     return Ok(ChunkContents { entries, chunk, end });
                 }
@@ -271,7 +271,7 @@ impl ChunkContents {
         Ok(ChunkContents {
             entries,
             chunk,
-            end: if is_frame_complete { ChunkEnd::Damaged } else { ChunkEnd::Open },
+            end: if is_frame_complete { ChunkReadStopReason::Damaged } else { ChunkReadStopReason::Open },
         })
     }
 }

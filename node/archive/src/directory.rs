@@ -11,8 +11,8 @@ use node_core::ids::BulkPayloadId;
 
 use crate::integrity::read_chunk;
 use crate::{
-    ArchiveError, ArchiveIndex, BaseBackupInfo, ChunkContents, ChunkSummary, FileFault, RestorePoint,
-    backup_vector,
+    ArchiveError, ArchiveIndex, BaseBackupInfo, ChunkContents, ChunkSummary, RestorePoint, UnusableFile,
+    backup_version_vector,
 };
 
 /// Name of the directory that holds a new base backup until the archive has recorded a restore point that
@@ -150,15 +150,15 @@ pub(crate) fn load_index(dir: &Path) -> Result<ArchiveIndex, ArchiveError> {
 /// The result of scanning a volume's archive directory. The scan reads only the manifests of base backups and
 /// the summaries of change log files.
 #[derive(Default)]
-pub(crate) struct VolumeScan {
+pub(crate) struct VolumeArchiveScan {
     pub(crate) index: ArchiveIndex,
     /// The numbers of the change log files (chunks) that do not end with a valid summary.
     pub(crate) unfinished: Vec<u64>,
-    pub(crate) bad_backups: BTreeMap<RestorePoint, FileFault>,
+    pub(crate) bad_backups: BTreeMap<RestorePoint, UnusableFile>,
 }
 
-pub(crate) fn scan(dir: &Path, cached: &ArchiveIndex, open: bool) -> Result<VolumeScan, ArchiveError> {
-    let mut scan = VolumeScan::default();
+pub(crate) fn scan(dir: &Path, cached: &ArchiveIndex, open: bool) -> Result<VolumeArchiveScan, ArchiveError> {
+    let mut scan = VolumeArchiveScan::default();
     for name in entry_names(&dir.join("seeds"))? {
         let Ok(since) = name.parse().map(RestorePoint) else { continue };
         if let Some(backup) = cached.backups.iter().find(|backup| backup.since == since) {
@@ -167,10 +167,13 @@ pub(crate) fn scan(dir: &Path, cached: &ArchiveIndex, open: bool) -> Result<Volu
         }
         let path = base_backup_path(dir, since);
         match BaseBackup::open(&path) {
-            Ok(backup) => {
-                scan.index.backups.push(BaseBackupInfo { since, at: backup_vector(backup.manifest()) })
+            Ok(backup) => scan
+                .index
+                .backups
+                .push(BaseBackupInfo { since, at: backup_version_vector(backup.manifest()) }),
+            Err(error) => {
+                drop(scan.bad_backups.insert(since, UnusableFile::from_backup_error(&path, &error)))
             }
-            Err(error) => drop(scan.bad_backups.insert(since, FileFault::from_backup_error(&path, &error))),
         }
     }
     for name in entry_names(&dir.join("chunks"))? {

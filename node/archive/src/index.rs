@@ -69,13 +69,13 @@ impl ArchiveIndex {
         index > 0 && self.chunks[index - 1].1.to.covers(&self.chunks[index].1.from)
     }
     /// Returns the index of the first change log file in the gapless sequence of files that contains `chunk`.
-    pub(crate) fn contiguous_start(&self, chunk: usize) -> usize {
+    pub(crate) fn first_chunk_of_contiguous_run(&self, chunk: usize) -> usize {
         (0..=chunk).rev().find(|index| !self.continues_previous(*index)).unwrap_or(0)
     }
     /// Returns the first change log file to replay on top of `backup` in order to reach the file at index
     /// `last`.
     pub(crate) fn first_chunk_to_replay(&self, backup: &BaseBackupInfo, last: usize) -> Option<usize> {
-        let candidates = self.contiguous_start(last)..=last;
+        let candidates = self.first_chunk_of_contiguous_run(last)..=last;
         candidates.rev().find(|index| backup.at.covers(&self.chunks[*index].1.from))
     }
     /// Returns whether the change log has no gaps between the position of this base backup and the newest

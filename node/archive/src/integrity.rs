@@ -25,12 +25,12 @@ pub enum FileProblem {
 
 /// A file that a restore cannot use.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FileFault {
+pub struct UnusableFile {
     pub file: PathBuf,
     pub problem: FileProblem,
 }
 
-impl fmt::Display for FileFault {
+impl fmt::Display for UnusableFile {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let problem = match self.problem {
             FileProblem::Missing => "is missing",
@@ -41,24 +41,24 @@ impl fmt::Display for FileFault {
     }
 }
 
-impl FileFault {
+impl UnusableFile {
     /// Describes the problem of a file that failed an integrity check: damaged if the file exists, otherwise
     /// missing.
-    pub fn for_file(file: &Path) -> FileFault {
+    pub fn for_file(file: &Path) -> UnusableFile {
         let problem = if file.exists() { FileProblem::Damaged } else { FileProblem::Missing };
-        FileFault { file: file.to_owned(), problem }
+        UnusableFile { file: file.to_owned(), problem }
     }
 
     /// Converts an error from reading the base backup in `dir` into a report that names the unusable file.
-    pub fn from_backup_error(dir: &Path, error: &BaseBackupError) -> FileFault {
+    pub fn from_backup_error(dir: &Path, error: &BaseBackupError) -> UnusableFile {
         match error {
             BaseBackupError::Damaged { path, .. } | BaseBackupError::File { path, .. } => {
-                FileFault::for_file(path)
+                UnusableFile::for_file(path)
             }
             BaseBackupError::NewerFormat { path, .. } => {
-                FileFault { file: path.clone(), problem: FileProblem::NewerFormat }
+                UnusableFile { file: path.clone(), problem: FileProblem::NewerFormat }
             }
-            _ => FileFault::for_file(&dir.join(MANIFEST_FILE)),
+            _ => UnusableFile::for_file(&dir.join(MANIFEST_FILE)),
         }
     }
 }

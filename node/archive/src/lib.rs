@@ -30,12 +30,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub use chunk::{
-    CHUNK_FORMAT, ChunkContents, ChunkEncoder, ChunkEnd, ChunkEntry, ChunkError, ChunkSummary, TimeIndexEntry,
+    CHUNK_FORMAT, ChunkContents, ChunkEncoder, ChunkEntry, ChunkError, ChunkReadStopReason, ChunkSummary,
+    TimeIndexEntry,
 };
 pub use directory::{Archive, is_volume_id};
 pub use index::{ArchiveIndex, BaseBackupInfo, PrunePlan, RestorePlan};
 pub use integrity::{
-    ArchiveHead, FileFault, FileProblem, append_checksum, is_bulk_payload_intact, read_chunk, strip_checksum,
+    ArchiveHead, FileProblem, UnusableFile, append_checksum, is_bulk_payload_intact, read_chunk,
+    strip_checksum,
 };
 pub use recorder::ChangeLogRecorder;
 pub use restore_source::RestoreSource;
@@ -90,9 +92,9 @@ pub enum ArchiveError {
     /// The target time was archived, but a file required to restore it is missing or unusable. `before` is an
     /// earlier restore point whose files have been verified.
     #[error("cannot restore {target_time}: {fault}. {}", describe_fallback(*before))]
-    Blocked { target_time: RestorePoint, fault: FileFault, before: Option<RestorePoint> },
+    Blocked { target_time: RestorePoint, fault: UnusableFile, before: Option<RestorePoint> },
     #[error("{0}")]
-    File(FileFault),
+    File(UnusableFile),
 }
 
 impl ArchiveError {
@@ -117,7 +119,7 @@ impl ArchiveError {
 }
 
 /// Returns the version vector of a base backup.
-pub fn backup_vector(manifest: &BackupManifest) -> VersionVector {
+pub fn backup_version_vector(manifest: &BackupManifest) -> VersionVector {
     let mut at = VersionVector::new();
     for (writer_slot, epoch, seq) in &manifest.at {
         at.advance(WriterSlot(*writer_slot), StreamPosition { epoch: Epoch(*epoch), seq: Seq(*seq) });

@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 
 use node_core::ids::VersionVector;
-use node_core::wire::FeedItem;
+use node_core::wire::ChangeFeedItem;
 
 use crate::TimeIndexEntry;
 
@@ -35,7 +35,7 @@ impl ChangeLogRecorder {
     }
     /// Returns those of the received change log items that have not been archived yet, and advances the
     /// archive's position past them.
-    pub fn accept_items(&mut self, mut items: Vec<FeedItem>) -> Vec<FeedItem> {
+    pub fn accept_items(&mut self, mut items: Vec<ChangeFeedItem>) -> Vec<ChangeFeedItem> {
         items.retain(|item| {
             let (writer_slot, to) = item.end_position();
             self.position.advance(writer_slot, to)

@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 
 use node_base_backup::BaseBackup;
 use node_core::ids::VersionVector;
-use node_core::wire::FeedItem;
+use node_core::wire::ChangeFeedItem;
 
 use crate::directory::{self, base_backup_path, bulk_payload_path, chunk_path};
 use crate::integrity::{ArchiveHead, is_bulk_payload_intact, read_chunk};
 use crate::{
-    Archive, ArchiveError, ArchiveIndex, ChunkEncoder, ChunkEnd, ChunkEntry, ChunkSummary, FileFault,
-    RestorePlan, RestorePoint, TimeIndexEntry,
+    Archive, ArchiveError, ArchiveIndex, ChunkEncoder, ChunkEntry, ChunkReadStopReason, ChunkSummary,
+    RestorePlan, RestorePoint, TimeIndexEntry, UnusableFile,
 };
 
 /// The archive files needed to restore a volume to a point in time.
@@ -45,7 +45,7 @@ impl RestoreSource {
             Some(content) if end.is_some_and(|end| content.chunk.summary().to.covers(end)) => {
                 Ok(content.entries)
             }
-            _ => Err(ArchiveError::File(FileFault::for_file(chunk))),
+            _ => Err(ArchiveError::File(UnusableFile::for_file(chunk))),
         }
     }
 }
@@ -58,9 +58,9 @@ enum VerifyLevel {
     AllFiles,
 }
 
-enum SearchOutcome {
+enum RestorePointSearchResult {
     Restorable { volume: usize, mark: TimeIndexEntry, plan: RestorePlan },
-    Blocked(FileFault),
+    Blocked(UnusableFile),
     NotCovered,
 }
 
@@ -77,7 +77,7 @@ impl Archive {
     }
 
     /// Reads every file of the archive and returns those that are missing or damaged.
-    pub fn verify(&self) -> Result<Vec<FileFault>, ArchiveError> {
+    pub fn verify(&self) -> Result<Vec<UnusableFile>, ArchiveError> {
         let _lock = self.lock_shared()?;
         let mut faults = Vec::new();
         for mut volume in self.load_volume_indexes()? {
@@ -86,8 +86,8 @@ impl Archive {
         Ok(faults)
     }
 
-    fn load_volume_indexes(&self) -> Result<Vec<VolumeIndex>, ArchiveError> {
-        self.volume_dirs()?.into_iter().map(VolumeIndex::read).collect()
+    fn load_volume_indexes(&self) -> Result<Vec<VolumeArchiveIndex>, ArchiveError> {
+        self.volume_dirs()?.into_iter().map(VolumeArchiveIndex::read).collect()
     }
 
     fn search(&self, target_time: RestorePoint, depth: VerifyLevel) -> Result<RestoreSource, ArchiveError> {
@@ -97,8 +97,8 @@ impl Archive {
         let lock = self.lock_shared()?;
         let mut volumes = self.load_volume_indexes()?;
         match locate_restore_point(&mut volumes, target_time, depth)? {
-            SearchOutcome::Restorable { volume, mark, plan } => {
-                let VolumeIndex { dir, index: known, .. } = &volumes[volume];
+            RestorePointSearchResult::Restorable { volume, mark, plan } => {
+                let VolumeArchiveIndex { dir, index: known, .. } = &volumes[volume];
                 let seed = BaseBackup::open(&base_backup_path(dir, known.backups[plan.backup].since))?;
                 let needed = &known.chunks[plan.chunks];
                 let chunks = needed.iter().map(|(number, _)| chunk_path(dir, *number)).collect();
@@ -114,15 +114,15 @@ impl Archive {
                     _lock: lock,
                 })
             }
-            SearchOutcome::Blocked(fault) => {
-                volumes.iter().for_each(VolumeIndex::request_backup_if_needed);
+            RestorePointSearchResult::Blocked(fault) => {
+                volumes.iter().for_each(VolumeArchiveIndex::request_backup_if_needed);
                 Err(ArchiveError::Blocked {
                     target_time,
                     fault,
                     before: last_intact_point_before(&mut volumes, target_time)?,
                 })
             }
-            SearchOutcome::NotCovered => {
+            RestorePointSearchResult::NotCovered => {
                 let spans: Vec<_> =
                     volumes.iter().flat_map(|volume| volume.index.restorable_ranges()).collect();
                 let before = spans.iter().map(|(_, end)| *end).filter(|end| *end < target_time).max();
@@ -134,20 +134,20 @@ impl Archive {
 }
 
 fn locate_restore_point(
-    volumes: &mut [VolumeIndex],
+    volumes: &mut [VolumeArchiveIndex],
     target_time: RestorePoint,
     depth: VerifyLevel,
-) -> Result<SearchOutcome, ArchiveError> {
+) -> Result<RestorePointSearchResult, ArchiveError> {
     loop {
         let active = volumes
             .iter()
             .enumerate()
-            .filter_map(|(index, one)| Some((one.known_active_time(target_time)?, index)));
-        let Some((_, index)) = active.max() else { return Ok(SearchOutcome::NotCovered) };
+            .filter_map(|(index, one)| Some((one.latest_known_use_time(target_time)?, index)));
+        let Some((_, index)) = active.max() else { return Ok(RestorePointSearchResult::NotCovered) };
         let volume = &mut volumes[index];
         let Some(target) = volume.chunk_at(target_time) else {
             let fault = volume.bad_chunks.values().next().cloned();
-            return Ok(fault.map_or(SearchOutcome::NotCovered, SearchOutcome::Blocked));
+            return Ok(fault.map_or(RestorePointSearchResult::NotCovered, RestorePointSearchResult::Blocked));
         };
         let Some(entries) = volume.read_entries(target)? else { continue };
         let summary = &volume.index.chunks[target].1;
@@ -158,34 +158,34 @@ fn locate_restore_point(
             }
             ChunkEntry::TimeIndexEntry(_) | ChunkEntry::Items(_) => None,
         });
-        let Some(mark) = mark else { return Ok(SearchOutcome::NotCovered) };
+        let Some(mark) = mark else { return Ok(RestorePointSearchResult::NotCovered) };
         if limit < target_time
-            && let Some(fault) = volume.fault_after_chunk(target)
+            && let Some(fault) = volume.unusable_file_after_chunk(target)
         {
-            return Ok(SearchOutcome::Blocked(fault));
+            return Ok(RestorePointSearchResult::Blocked(fault));
         }
         if mark.requested_at.is_long_before(target_time) {
-            return Ok(SearchOutcome::NotCovered);
+            return Ok(RestorePointSearchResult::NotCovered);
         }
         let Some(plan) = volume.index.plan_restore(mark.requested_at, target) else {
             return Ok(volume
-                .cause_of_gap(target, mark.requested_at)
-                .map_or(SearchOutcome::NotCovered, SearchOutcome::Blocked));
+                .unusable_file_causing_gap(target, mark.requested_at)
+                .map_or(RestorePointSearchResult::NotCovered, RestorePointSearchResult::Blocked));
         };
         if depth == VerifyLevel::TargetChunk || volume.verify_plan(&plan, &mark)? {
-            return Ok(SearchOutcome::Restorable { volume: index, mark, plan });
+            return Ok(RestorePointSearchResult::Restorable { volume: index, mark, plan });
         }
     }
 }
 
 /// Returns the latest restore point before `limit` whose files are all intact.
 fn last_intact_point_before(
-    volumes: &mut [VolumeIndex],
+    volumes: &mut [VolumeArchiveIndex],
     mut limit: RestorePoint,
 ) -> Result<Option<RestorePoint>, ArchiveError> {
     while let Some(candidate) = volumes.iter().filter_map(|volume| volume.restorable_time_before(limit)).max()
     {
-        if let SearchOutcome::Restorable { mark, .. } =
+        if let RestorePointSearchResult::Restorable { mark, .. } =
             locate_restore_point(volumes, candidate, VerifyLevel::AllFiles)?
         {
             return Ok(Some(mark.requested_at));
@@ -196,16 +196,16 @@ fn last_intact_point_before(
 }
 
 /// The usable files of a volume's archive, and the problem found in each unusable file.
-struct VolumeIndex {
+struct VolumeArchiveIndex {
     dir: PathBuf,
     index: ArchiveIndex,
-    bad_chunks: BTreeMap<u64, FileFault>,
-    bad_backups: BTreeMap<RestorePoint, FileFault>,
+    bad_chunks: BTreeMap<u64, UnusableFile>,
+    bad_backups: BTreeMap<RestorePoint, UnusableFile>,
     verified_backups: BTreeSet<RestorePoint>,
 }
 
-impl VolumeIndex {
-    fn read(dir: PathBuf) -> Result<VolumeIndex, ArchiveError> {
+impl VolumeArchiveIndex {
+    fn read(dir: PathBuf) -> Result<VolumeArchiveIndex, ArchiveError> {
         // Read the `head` file, which names the newest complete change log file, before scanning the
         // directory. If `head` were read later, it could name a file that was completed after the scan and so
         // appears to be missing.
@@ -233,9 +233,11 @@ impl VolumeIndex {
         {
             bad.push(number - 1);
         }
-        let bad_chunks =
-            bad.into_iter().map(|number| (number, FileFault::for_file(&chunk_path(&dir, number)))).collect();
-        Ok(VolumeIndex {
+        let bad_chunks = bad
+            .into_iter()
+            .map(|number| (number, UnusableFile::for_file(&chunk_path(&dir, number))))
+            .collect();
+        Ok(VolumeArchiveIndex {
             dir,
             index: known,
             bad_chunks,
@@ -254,7 +256,7 @@ impl VolumeIndex {
 
     /// Returns a time, at or before `target_time`, at which the cluster is known to have been using this
     /// volume.
-    fn known_active_time(&self, target_time: RestorePoint) -> Option<RestorePoint> {
+    fn latest_known_use_time(&self, target_time: RestorePoint) -> Option<RestorePoint> {
         match self.chunk_at(target_time) {
             Some(index) => self.index.chunks[index].1.first.as_ref().map(|mark| mark.requested_at),
             None => self.index.backups.first().map(|seed| seed.since).filter(|since| *since <= target_time),
@@ -263,7 +265,7 @@ impl VolumeIndex {
 
     /// Returns the damaged or missing file, if any, that may have held the restore points between this change
     /// log file's last one and the next known one.
-    fn fault_after_chunk(&self, chunk: usize) -> Option<FileFault> {
+    fn unusable_file_after_chunk(&self, chunk: usize) -> Option<UnusableFile> {
         let next = self.index.chunks[chunk + 1..].iter().find(|(_, chunk)| chunk.first.is_some());
         let numbers = self.index.chunks[chunk].0..next.map_or(u64::MAX, |(number, _)| *number);
         self.bad_chunks.range(numbers).next().map(|(_, fault)| fault.clone())
@@ -271,8 +273,8 @@ impl VolumeIndex {
 
     /// Returns the damaged or missing file that prevents restoring a time in this change log file from any
     /// base backup. Returns `None` if the gap exists because that part of the change log was never archived.
-    fn cause_of_gap(&self, chunk: usize, target_time: RestorePoint) -> Option<FileFault> {
-        let begin = self.index.contiguous_start(chunk);
+    fn unusable_file_causing_gap(&self, chunk: usize, target_time: RestorePoint) -> Option<UnusableFile> {
+        let begin = self.index.first_chunk_of_contiguous_run(chunk);
         let previous = begin.checked_sub(1).map_or(0, |index| self.index.chunks[index].0);
         let bad_chunk = self.bad_chunks.range(previous..self.index.chunks[begin].0).next();
         let bad_seed = self.bad_backups.range(..=target_time).next_back();
@@ -294,14 +296,14 @@ impl VolumeIndex {
         let (number, expected) = &mut self.index.chunks[index];
         let (number, path) = (*number, chunk_path(&self.dir, *number));
         let Some(content) = read_chunk(&path)? else {
-            self.bad_chunks.insert(number, FileFault::for_file(&path));
+            self.bad_chunks.insert(number, UnusableFile::for_file(&path));
             self.index.chunks.remove(index);
             return Ok(None);
         };
         let actual = content.chunk.summary();
         let shorter = actual.bytes < expected.bytes || actual.from != expected.from;
-        if shorter || content.end == ChunkEnd::Damaged {
-            self.bad_chunks.entry(number).or_insert_with(|| FileFault::for_file(&path));
+        if shorter || content.end == ChunkReadStopReason::Damaged {
+            self.bad_chunks.entry(number).or_insert_with(|| UnusableFile::for_file(&path));
         }
         if shorter {
             *expected = actual.clone();
@@ -315,7 +317,7 @@ impl VolumeIndex {
         if self.verified_backups.insert(since) {
             let dir = base_backup_path(&self.dir, since);
             if let Err(error) = BaseBackup::open(&dir).and_then(|seed| seed.verify()) {
-                self.bad_backups.insert(since, FileFault::from_backup_error(&dir, &error));
+                self.bad_backups.insert(since, UnusableFile::from_backup_error(&dir, &error));
                 self.index.backups.remove(index);
                 return false;
             }
@@ -328,10 +330,11 @@ impl VolumeIndex {
         if !self.verify_base_backup(plan.backup) {
             return Ok(false);
         }
-        let backup_vector = self.index.backups[plan.backup].at.clone();
+        let backup_version_vector = self.index.backups[plan.backup].at.clone();
         for index in plan.chunks.clone() {
             let Some(entries) = self.read_entries(index)? else { return Ok(false) };
-            let Some((position, fault)) = self.first_bad_bulk_payload(&entries, &backup_vector, &mark.at)?
+            let Some((position, fault)) =
+                self.first_bad_bulk_payload(&entries, &backup_version_vector, &mark.at)?
             else {
                 continue;
             };
@@ -357,18 +360,18 @@ impl VolumeIndex {
         entries: &[ChunkEntry],
         from: &VersionVector,
         to: &VersionVector,
-    ) -> Result<Option<(usize, FileFault)>, ArchiveError> {
+    ) -> Result<Option<(usize, UnusableFile)>, ArchiveError> {
         for (position, entry) in entries.iter().enumerate() {
             let ChunkEntry::Items(items) = entry else { continue };
             for item in items {
-                if let FeedItem::Commit(txn) = item
+                if let ChangeFeedItem::Commit(txn) = item
                     && let Some(bulk) = &txn.bulk
                     && !from.sees(txn.id)
                     && to.sees(txn.id)
                 {
                     let path = bulk_payload_path(&self.dir, bulk.record);
                     if !is_bulk_payload_intact(&path)? {
-                        return Ok(Some((position, FileFault::for_file(&path))));
+                        return Ok(Some((position, UnusableFile::for_file(&path))));
                     }
                 }
             }
@@ -376,7 +379,7 @@ impl VolumeIndex {
         Ok(None)
     }
 
-    fn verify_all(&mut self) -> Result<Vec<FileFault>, ArchiveError> {
+    fn verify_all(&mut self) -> Result<Vec<UnusableFile>, ArchiveError> {
         let mut bad_records = Vec::new();
         // Iterate backwards, because verifying a damaged base backup removes it from the index.
         for index in (0..self.index.backups.len()).rev() {
@@ -386,7 +389,7 @@ impl VolumeIndex {
             for record in &self.index.chunks[index].1.bulk_payloads {
                 let path = bulk_payload_path(&self.dir, *record);
                 if !is_bulk_payload_intact(&path)? {
-                    bad_records.push(FileFault::for_file(&path));
+                    bad_records.push(UnusableFile::for_file(&path));
                 }
             }
             self.read_entries(index)?;

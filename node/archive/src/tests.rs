@@ -5,7 +5,7 @@ use bytes::Bytes;
 use node_base_backup::{BackupManifest, BaseBackupBuilder};
 use node_core::ids::{Epoch, Seq, StreamPosition, TxnId, VersionVector, WriterSlot};
 use node_core::txn::{Txn, Write};
-use node_core::wire::FeedItem;
+use node_core::wire::ChangeFeedItem;
 
 use crate::*;
 
@@ -17,11 +17,17 @@ fn vector_at(seq: u64) -> VersionVector {
     at
 }
 
-fn commit(seq: u64) -> FeedItem {
+fn commit(seq: u64) -> ChangeFeedItem {
     let id = TxnId { writer_slot: WriterSlot(0), epoch: Epoch(1), seq: Seq(seq) };
     let writes =
         vec![Write { key: Bytes::from_static(b"k"), base: None, value: Some(Bytes::from_static(b"v")) }];
-    FeedItem::Commit(Arc::new(Txn { id, deps: VersionVector::new(), writes, checks: vec![], bulk: None }))
+    ChangeFeedItem::Commit(Arc::new(Txn {
+        id,
+        deps: VersionVector::new(),
+        writes,
+        checks: vec![],
+        bulk: None,
+    }))
 }
 
 fn mark(time_ms: u64, seq: u64) -> TimeIndexEntry {
@@ -62,9 +68,12 @@ fn truncated_chunk_yields_all_complete_frames() {
         let mut damaged = whole.clone();
         damaged[flipped] ^= 4;
         let end = ChunkContents::read(damaged.into()).map(|content| content.end);
-        assert_ne!(end, Ok(ChunkEnd::Complete), "byte {flipped}");
+        assert_ne!(end, Ok(ChunkReadStopReason::Complete), "byte {flipped}");
     }
-    assert_eq!(ChunkContents::read(whole.into()).map(|content| content.end), Ok(ChunkEnd::Complete));
+    assert_eq!(
+        ChunkContents::read(whole.into()).map(|content| content.end),
+        Ok(ChunkReadStopReason::Complete)
+    );
 }
 
 /// Creates an empty base backup in a volume's archive.
@@ -237,7 +246,7 @@ fn chunk_file(archive: &Archive, number: u64) -> PathBuf {
     archive.chunk_file(&format!("{:016x}", 7), number)
 }
 
-fn expect_blocked(archive: &Archive, target_time: u64) -> (FileFault, Option<RestorePoint>) {
+fn expect_blocked(archive: &Archive, target_time: u64) -> (UnusableFile, Option<RestorePoint>) {
     match archive.find_verified(RestorePoint(target_time)) {
         Err(ArchiveError::Blocked { fault, before, .. }) => (fault, before),
         other => panic!("{target_time}: {other:?}"),
@@ -265,14 +274,14 @@ fn no_flipped_bit_in_a_chunk_drops_a_transaction() {
         match archive.find_verified(RestorePoint(9_000)) {
             Ok(found) => assert_eq!(commits(found), 9, "byte {byte}"),
             Err(ArchiveError::Blocked { fault, before: Some(before), .. }) => {
-                assert_eq!(fault, FileFault { file: path.clone(), problem: FileProblem::Damaged });
+                assert_eq!(fault, UnusableFile { file: path.clone(), problem: FileProblem::Damaged });
                 assert!((3_000..=5_000).contains(&before.0), "byte {byte}: {before}");
                 assert_eq!(commits(archive.find_verified(before).expect("it was named")), before.0 / 1_000);
                 refused += 1;
             }
             Err(error) => panic!("byte {byte}: {error}"),
         }
-        assert_eq!(archive.verify().expect("read"), [FileFault::for_file(&path)], "byte {byte}");
+        assert_eq!(archive.verify().expect("read"), [UnusableFile::for_file(&path)], "byte {byte}");
     }
     assert!(refused > intact.len() / 3, "{refused} of {}", intact.len());
 }
@@ -287,7 +296,7 @@ fn missing_chunk_is_reported_instead_of_restoring_an_earlier_point() {
         std::fs::remove_file(&file).expect("removed");
         assert_eq!(
             expect_blocked(&archive, target_time),
-            (FileFault { file, problem: FileProblem::Missing }, before.map(RestorePoint))
+            (UnusableFile { file, problem: FileProblem::Missing }, before.map(RestorePoint))
         );
     }
 }
@@ -299,7 +308,7 @@ fn new_base_backup_makes_latest_point_restorable_after_damage() {
     drop(writer);
     let path = chunk_file(&archive, 3);
     std::fs::write(&path, &std::fs::read(&path).expect("read")[..20]).expect("truncated");
-    assert_eq!(expect_blocked(&archive, 9_000), (FileFault::for_file(&path), Some(RestorePoint(6_000))));
+    assert_eq!(expect_blocked(&archive, 9_000), (UnusableFile::for_file(&path), Some(RestorePoint(6_000))));
     let mut writer = ArchiveWriter::open(&archive, 7).expect("again");
     writer.append_items((7..=10).map(commit).collect()).expect("written");
     assert!(
@@ -313,7 +322,7 @@ fn new_base_backup_makes_latest_point_restorable_after_damage() {
         archive.find_verified(RestorePoint(10_000)).expect("restorable").chunks,
         [chunk_file(&archive, 5)]
     );
-    assert_eq!(expect_blocked(&archive, 9_000).0, FileFault::for_file(&path));
+    assert_eq!(expect_blocked(&archive, 9_000).0, UnusableFile::for_file(&path));
     assert!(
         !writer.poll_base_backup(RestorePoint(10_000), WINDOW_MS).expect("read"),
         "old damage needs no other seed"

@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 
 use node_base_backup::BaseBackup;
 use node_core::ids::VersionVector;
-use node_core::wire::FeedItem;
+use node_core::wire::ChangeFeedItem;
 
 use crate::directory::{
     self, BACKUP_REQUEST_FILE, PENDING_BACKUP_DIR, base_backup_path, bulk_payload_path, chunk_path,
 };
 use crate::{
     Archive, ArchiveError, ArchiveHead, ArchiveIndex, BaseBackupInfo, ChangeLogRecorder, ChunkEncoder,
-    ChunkEntry, ChunkSummary, RestorePoint, TimeIndexEntry, backup_vector,
+    ChunkEntry, ChunkSummary, RestorePoint, TimeIndexEntry, backup_version_vector,
 };
 
 /// A change log file (chunk) is closed, and a new one started, once it reaches this size.
@@ -124,7 +124,7 @@ impl ArchiveWriter {
     }
     /// Appends the change log items that are not archived yet. The data files of any large transactions among
     /// them (bulk payloads) must already be in the archive.
-    pub fn append_items(&mut self, items: Vec<FeedItem>) -> Result<(), ArchiveError> {
+    pub fn append_items(&mut self, items: Vec<ChangeFeedItem>) -> Result<(), ArchiveError> {
         let from = self.recorder.position().clone();
         let items = self.recorder.accept_items(items);
         if !items.is_empty() {
@@ -217,7 +217,7 @@ impl ArchiveWriter {
         let Ok(seed) = BaseBackup::open(&new) else {
             return self.discard_pending_backup().map(|()| true);
         };
-        let at = backup_vector(seed.manifest());
+        let at = backup_version_vector(seed.manifest());
         if !self.index.is_contiguous_from(&at) {
             // Discard this base backup: it was taken before a gap in the change log, so no later time can be
             // restored from it.

@@ -2,11 +2,12 @@
 
 use serde_json::Value;
 
-use crate::call::ApiCall;
+use crate::call_context::ApiCall;
 use crate::error::ApiError;
 use crate::xml::Xml;
 use crate::{
-    backtrack, clusters, data_api, describe, endpoints, groups, instances, secrets, snapshots, tags,
+    backtrack, clusters, data_api, endpoints, informational_actions, instances, parameter_and_subnet_groups,
+    secrets, snapshots, tags,
 };
 
 /// An API action and its handler. The response is XML or JSON, depending on the service.
@@ -54,16 +55,16 @@ pub(crate) const RDS: &[ApiAction] = actions! {
     DescribeDBClusterEndpoints("DBClusterEndpointIdentifier DBClusterIdentifier Filters MaxRecords Marker") endpoints::describe_endpoints, "";
     ModifyDBClusterEndpoint("DBClusterEndpointIdentifier EndpointType StaticMembers ExcludedMembers") endpoints::modify_endpoint, "";
     DeleteDBClusterEndpoint("DBClusterEndpointIdentifier") endpoints::delete_endpoint, "";
-    CreateDBClusterParameterGroup("DBClusterParameterGroupName DBParameterGroupFamily Description Tags") groups::create_parameter_group, "";
-    DescribeDBClusterParameterGroups("DBClusterParameterGroupName Filters MaxRecords Marker") groups::describe_parameter_groups, "";
-    DescribeDBClusterParameters("DBClusterParameterGroupName Source Filters MaxRecords Marker") groups::describe_parameters, "lists only the parameters that a user has set";
-    ModifyDBClusterParameterGroup("DBClusterParameterGroupName Parameters") groups::modify_parameter_group, "dynamic parameters apply immediately; `pending-reboot` applies them at the next restart";
-    ResetDBClusterParameterGroup("DBClusterParameterGroupName Parameters ResetAllParameters") groups::reset_parameter_group, "";
-    DeleteDBClusterParameterGroup("DBClusterParameterGroupName") groups::delete_parameter_group, "";
-    CreateDBSubnetGroup("DBSubnetGroupName DBSubnetGroupDescription SubnetIds Tags") groups::create_subnet_group, "stored but has no effect";
-    DescribeDBSubnetGroups("DBSubnetGroupName Filters MaxRecords Marker") groups::describe_subnet_groups, "";
-    ModifyDBSubnetGroup("DBSubnetGroupName DBSubnetGroupDescription SubnetIds") groups::modify_subnet_group, "";
-    DeleteDBSubnetGroup("DBSubnetGroupName") groups::delete_subnet_group, "";
+    CreateDBClusterParameterGroup("DBClusterParameterGroupName DBParameterGroupFamily Description Tags") parameter_and_subnet_groups::create_parameter_group, "";
+    DescribeDBClusterParameterGroups("DBClusterParameterGroupName Filters MaxRecords Marker") parameter_and_subnet_groups::describe_parameter_groups, "";
+    DescribeDBClusterParameters("DBClusterParameterGroupName Source Filters MaxRecords Marker") parameter_and_subnet_groups::describe_parameters, "lists only the parameters that a user has set";
+    ModifyDBClusterParameterGroup("DBClusterParameterGroupName Parameters") parameter_and_subnet_groups::modify_parameter_group, "dynamic parameters apply immediately; `pending-reboot` applies them at the next restart";
+    ResetDBClusterParameterGroup("DBClusterParameterGroupName Parameters ResetAllParameters") parameter_and_subnet_groups::reset_parameter_group, "";
+    DeleteDBClusterParameterGroup("DBClusterParameterGroupName") parameter_and_subnet_groups::delete_parameter_group, "";
+    CreateDBSubnetGroup("DBSubnetGroupName DBSubnetGroupDescription SubnetIds Tags") parameter_and_subnet_groups::create_subnet_group, "stored but has no effect";
+    DescribeDBSubnetGroups("DBSubnetGroupName Filters MaxRecords Marker") parameter_and_subnet_groups::describe_subnet_groups, "";
+    ModifyDBSubnetGroup("DBSubnetGroupName DBSubnetGroupDescription SubnetIds") parameter_and_subnet_groups::modify_subnet_group, "";
+    DeleteDBSubnetGroup("DBSubnetGroupName") parameter_and_subnet_groups::delete_subnet_group, "";
     CreateDBClusterSnapshot("DBClusterSnapshotIdentifier DBClusterIdentifier Tags") snapshots::create, "";
     DescribeDBClusterSnapshots("DBClusterSnapshotIdentifier DBClusterIdentifier SnapshotType Filters MaxRecords Marker IncludeShared IncludePublic") snapshots::describe, "";
     DescribeDBClusterSnapshotAttributes("DBClusterSnapshotIdentifier") snapshots::describe_attributes, "";
@@ -75,14 +76,14 @@ pub(crate) const RDS: &[ApiAction] = actions! {
     ListTagsForResource("ResourceName Filters") tags::list, "";
     AddTagsToResource("ResourceName Tags") tags::add, "";
     RemoveTagsFromResource("ResourceName TagKeys") tags::remove, "";
-    DescribeEvents("SourceIdentifier SourceType StartTime EndTime Duration EventCategories Filters MaxRecords Marker") describe::describe_events, "reports real events, including those caused by `kill` in the playground";
-    DescribeDBEngineVersions("Engine EngineVersion DBParameterGroupFamily DefaultOnly ListSupportedCharacterSets ListSupportedTimezones IncludeAll Filters MaxRecords Marker") describe::describe_engine_versions, "";
-    DescribeOrderableDBInstanceOptions("Engine EngineVersion DBInstanceClass LicenseModel Vpc Filters MaxRecords Marker") describe::describe_orderable_options, "";
+    DescribeEvents("SourceIdentifier SourceType StartTime EndTime Duration EventCategories Filters MaxRecords Marker") informational_actions::describe_events, "reports real events, including those caused by `kill` in the playground";
+    DescribeDBEngineVersions("Engine EngineVersion DBParameterGroupFamily DefaultOnly ListSupportedCharacterSets ListSupportedTimezones IncludeAll Filters MaxRecords Marker") informational_actions::describe_engine_versions, "";
+    DescribeOrderableDBInstanceOptions("Engine EngineVersion DBInstanceClass LicenseModel Vpc Filters MaxRecords Marker") informational_actions::describe_orderable_options, "";
 };
 
 /// Actions of the `sts` service.
 pub(crate) const STS: &[ApiAction] = actions! {
-    GetCallerIdentity("") describe::get_caller_identity, "returns the same identity for every caller";
+    GetCallerIdentity("") informational_actions::get_caller_identity, "returns the same identity for every caller";
 };
 
 /// Actions of the `secretsmanager` service.

@@ -1,6 +1,6 @@
 //! Backtrack actions, which rewind a cluster in place to another point in time.
 
-use crate::call::ApiCall;
+use crate::call_context::ApiCall;
 use crate::clusters::require_available;
 use crate::error::ApiError;
 use crate::metadata::{BacktrackRecord, BacktrackStatus};

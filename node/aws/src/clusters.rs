@@ -1,11 +1,11 @@
 //! RDS actions on DB clusters.
 
 use crate::backtrack;
-use crate::call::ApiCall;
+use crate::call_context::ApiCall;
 use crate::error::ApiError;
-use crate::groups::subnet_group_not_found;
 use crate::instances::require_instance_available;
 use crate::metadata::ResourceMetadata;
+use crate::parameter_and_subnet_groups::subnet_group_not_found;
 use crate::platform::{DbCluster, NewCluster, ResourceState, RestoreSource};
 use crate::secrets;
 use crate::xml::Xml;

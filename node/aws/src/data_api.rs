@@ -20,7 +20,7 @@ use self::connection::{CallTimeout, WriterLogin};
 use self::results::{ResultOptions, ResultSetOptions};
 use self::statement::{ParameterizedStatement, SqlParameter};
 use self::transactions::{OpenTransaction, TransactionRegistry};
-use crate::call::ApiCall;
+use crate::call_context::ApiCall;
 use crate::clusters::is_data_api_enabled;
 use crate::error::ApiError;
 use crate::platform::ResourceState;
@@ -286,7 +286,7 @@ impl DataApi {
 
     /// Resolves the caller's credentials and the address of the cluster's writer.
     fn resolve_login(&self, region: &str, resource: &str, secret: &str) -> Result<WriterLogin, ApiError> {
-        self.service.with_call(region, |call| login(call, resource, secret))
+        self.service.with_api_call(region, |call| login(call, resource, secret))
     }
 }
 

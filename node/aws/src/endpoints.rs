@@ -1,7 +1,7 @@
 //! RDS actions on cluster endpoints: the writer endpoint, the reader endpoint, and custom endpoints, which
 //! route to a subset of the instances.
 
-use crate::call::ApiCall;
+use crate::call_context::ApiCall;
 use crate::clusters::require_available;
 use crate::error::ApiError;
 use crate::metadata::CustomEndpointRecord;

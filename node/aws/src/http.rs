@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use crate::actions::SECRETS;
 use crate::data_api::DataApi;
 use crate::error::ApiError;
-use crate::fields::RequestFields;
+use crate::query_fields::RequestFields;
 use crate::random;
 use crate::service::RdsService;
 use crate::signature::ALGORITHM;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::call::ApiCall;
+use crate::call_context::ApiCall;
 use crate::clusters::{
     DEFAULT_GROUP, ENGINE, ENGINE_VERSION, render_security_groups, require_available, zone_name,
 };

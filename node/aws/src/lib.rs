@@ -19,19 +19,19 @@
 
 mod actions;
 mod backtrack;
-mod call;
+mod call_context;
 mod clusters;
 mod data_api;
-mod describe;
 mod endpoints;
 mod error;
 mod events;
-mod fields;
-mod groups;
 mod http;
+mod informational_actions;
 mod instances;
 pub mod metadata;
+mod parameter_and_subnet_groups;
 pub mod platform;
+mod query_fields;
 mod random;
 mod secrets;
 mod service;

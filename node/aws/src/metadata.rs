@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::events::RdsEvent;
-use crate::fields::RequestFields;
 use crate::platform::ClusterParameters;
+use crate::query_fields::RequestFields;
 
 /// Number of events kept. Aurora keeps events for 14 days.
 const EVENTS_MAX: usize = 5_000;

@@ -4,7 +4,7 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use crate::call::{ACCOUNT_ID, ApiCall};
+use crate::call_context::{ACCOUNT_ID, ApiCall};
 use crate::error::ApiError;
 use crate::metadata::SecretRecord;
 use crate::random;

@@ -6,13 +6,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use jiff::Timestamp;
 
 use crate::actions::{ApiAction, RDS, STS};
-use crate::call::ApiCall;
+use crate::call_context::ApiCall;
 use crate::endpoints;
 use crate::error::ApiError;
 use crate::events::{EventTracker, InstanceChange};
-use crate::fields::RequestFields;
 use crate::metadata::{ApiMetadata, MetadataStore};
 use crate::platform::Platform;
+use crate::query_fields::RequestFields;
 use crate::signature::AccessKeys;
 
 /// The RDS API service for the clusters of one platform.
@@ -107,7 +107,7 @@ impl RdsService {
     }
 
     /// Builds the context of an API call from the given AWS region, and runs a read-only callback with it.
-    pub(crate) fn with_call<T>(
+    pub(crate) fn with_api_call<T>(
         &self,
         region: &str,
         read: impl FnOnce(&ApiCall<'_>) -> Result<T, ApiError>,

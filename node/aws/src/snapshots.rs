@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::call::ApiCall;
+use crate::call_context::ApiCall;
 use crate::clusters::{ENGINE, ENGINE_VERSION, create_cluster_from_source, require_available};
 use crate::error::ApiError;
 use crate::metadata::SnapshotRecord;

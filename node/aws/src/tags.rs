@@ -1,6 +1,6 @@
 //! RDS actions on resource tags.
 
-use crate::call::ApiCall;
+use crate::call_context::ApiCall;
 use crate::clusters::DEFAULT_GROUP;
 use crate::error::ApiError;
 use crate::xml::Xml;

@@ -20,7 +20,7 @@
 mod builder;
 mod files;
 mod manifest;
-mod pack;
+mod single_file_format;
 #[cfg(test)]
 mod tests;
 

@@ -32,7 +32,7 @@
 //! record is durable.
 
 mod ballots;
-mod claims;
+mod conflict_detection;
 mod fences;
 #[cfg(test)]
 pub(crate) mod golden;
@@ -45,28 +45,28 @@ pub use state::{AcceptorCheckpoint, LogRecord};
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use claims::{ClaimTable, find_write, upsert_txn};
+use conflict_detection::{KeyAccessIndex, find_write, upsert_txn};
 
-pub(crate) use fences::{closure_aborts, is_plausible_closure, opened_stream};
+pub(crate) use fences::{is_aborted_by_closure, is_plausible_closure, opened_stream};
 use state::TxnState;
 pub(crate) use state::WriterSlotState;
 
+use crate::apply_order::TxnApplyOrder;
 use crate::ids::{
     BulkPayloadId, Epoch, Height, Incarnation, Key, KeyMap, KeyVersion, Seq, StorageId, TxnId, TxnOutcome,
     VersionVector, WriterSlot,
 };
 use crate::injected_bugs::{self, InjectedBug};
 use crate::membership::{DiskGeneration, DiskGenerations};
-use crate::ordering::ApplyOrder;
-use crate::purge::is_floor;
+use crate::purge::is_purge_floor_version;
 use crate::quorum::{ClusterMode, Quorum};
 use crate::read_ranges::is_bound;
 use crate::storable;
 use crate::txn::{SharedTxn, Txn, Write};
-use crate::wire::{EpochClosure, FeedItem, Reply, Request, SettledOutcome, Vote, WriterSlotInfo};
+use crate::wire::{ChangeFeedItem, EpochClosure, RecordedTxnOutcome, Reply, Request, Vote, WriterSlotInfo};
 
 /// The acceptor's read access to the node's row store and bulk payloads.
-pub trait RowLookup {
+pub trait AcceptorRowReader {
     /// Returns the newest applied version of the key, including tombstones. A version that is visible at
     /// `known` may be omitted, because the caller has already seen it.
     fn latest_version(&mut self, key: &Key, known: &VersionVector) -> Option<KeyVersion>;
@@ -87,13 +87,13 @@ pub trait RowLookup {
     fn applied_since(&mut self, _known: &VersionVector) -> Option<Vec<SharedTxn>> {
         None
     }
-    /// Like [`RowLookup::applied_since`], but may read about `bytes_max` of transaction records from disk, and
+    /// Like [`AcceptorRowReader::applied_since`], but may read about `bytes_max` of transaction records from disk, and
     /// may return large transactions without their writes.
     fn records_since(&mut self, known: &VersionVector, _bytes_max: u64) -> Option<Vec<SharedTxn>> {
         self.applied_since(known)
     }
     /// Returns the purge horizon. Tombstones visible at this vector may have been removed, so
-    /// [`RowLookup::latest_version`] may not find them.
+    /// [`AcceptorRowReader::latest_version`] may not find them.
     fn purge_horizon(&mut self) -> VersionVector {
         VersionVector::new()
     }
@@ -109,7 +109,7 @@ pub enum AcceptorAction {
     /// Send the reply to the requester.
     Reply(Reply),
     /// Deliver decided transactions, in apply order, to the row store and to every subscriber.
-    Feed(Vec<FeedItem>),
+    Feed(Vec<ChangeFeedItem>),
     /// A message contradicted this transaction's decision. The locally known outcome is kept.
     ContradictoryDecision(TxnId),
     /// A writer slot changed its holder: notify every instance.
@@ -130,15 +130,15 @@ struct MissingPayload {
 pub struct Acceptor {
     pub(crate) quorum: Quorum,
     txns: BTreeMap<TxnId, TxnState>,
-    write_intents: ClaimTable,
-    reservations: ClaimTable,
+    write_intents: KeyAccessIndex,
+    reservations: KeyAccessIndex,
     newer_versions: KeyMap<KeyVersion>,
     /// Committed large transactions that are not in the row store yet. Version lookups search their writes.
     newer_large: Vec<SharedTxn>,
     unapplied: VecDeque<SharedTxn>,
     writer_slots: BTreeMap<WriterSlot, WriterSlotState>,
     generations: DiskGenerations,
-    pub(crate) ordering: ApplyOrder,
+    pub(crate) ordering: TxnApplyOrder,
     /// Referenced bulk payloads that are needed here and must be fetched from peers.
     missing_payload: BTreeMap<BulkPayloadId, MissingPayload>,
     /// Set once a log record has been replayed. Later checkpoints only repeat known state and are skipped.
@@ -151,20 +151,20 @@ impl Acceptor {
         Acceptor {
             quorum,
             txns: BTreeMap::new(),
-            write_intents: ClaimTable::default(),
-            reservations: ClaimTable::default(),
+            write_intents: KeyAccessIndex::default(),
+            reservations: KeyAccessIndex::default(),
             newer_versions: KeyMap::default(),
             newer_large: Vec::new(),
             unapplied: VecDeque::new(),
             writer_slots: BTreeMap::new(),
             generations: DiskGenerations::default(),
-            ordering: ApplyOrder::default(),
+            ordering: TxnApplyOrder::default(),
             missing_payload: BTreeMap::new(),
             replayed: false,
         }
     }
     /// Returns the apply order of decided transactions, including its gaps.
-    pub fn ordering(&self) -> &ApplyOrder {
+    pub fn ordering(&self) -> &TxnApplyOrder {
         &self.ordering
     }
     /// Returns the newest disk generations known to this node.
@@ -172,7 +172,7 @@ impl Acceptor {
         self.generations
     }
     /// Returns whether an undecided transaction has a vote, a promise or an accepted value here.
-    pub(crate) fn has_state(&self, txn: TxnId) -> bool {
+    pub(crate) fn has_undecided_state(&self, txn: TxnId) -> bool {
         self.txns.contains_key(&txn)
     }
     /// Returns the number of undecided transactions with state on this node.
@@ -180,11 +180,14 @@ impl Acceptor {
         self.txns.len()
     }
     /// Returns the next bulk payload to fetch, and how many of its bytes are already stored.
-    pub(crate) fn missing_payload(&mut self, rows: &mut dyn RowLookup) -> Option<(BulkPayloadId, u64)> {
+    pub(crate) fn missing_payload(
+        &mut self,
+        rows: &mut dyn AcceptorRowReader,
+    ) -> Option<(BulkPayloadId, u64)> {
         while let Some(wanted) = self.missing_payload.first_entry() {
             let (record, held) = (*wanted.key(), rows.payload_bytes_stored(*wanted.key()));
-            let aborted =
-                self.ordering.outcome(wanted.get().txn) == Some(SettledOutcome::Decided(TxnOutcome::Abort));
+            let aborted = self.ordering.outcome(wanted.get().txn)
+                == Some(RecordedTxnOutcome::Decided(TxnOutcome::Abort));
             if held < wanted.get().bytes && !aborted {
                 return Some((record, held));
             }
@@ -214,7 +217,7 @@ impl Acceptor {
     }
     /// Returns the transaction in the form this node keeps, with its writes loaded if conflict detection
     /// needs them. Returns `None` if a required bulk payload is not stored here.
-    fn attach_payload(&self, txn: SharedTxn, rows: &mut dyn RowLookup) -> Option<SharedTxn> {
+    fn attach_payload(&self, txn: SharedTxn, rows: &mut dyn AcceptorRowReader) -> Option<SharedTxn> {
         match &txn.bulk {
             // Load the payload only once, however many messages reference it.
             Some(_) if self.ordering.is_complete(txn.id) => Some(txn),
@@ -233,7 +236,7 @@ impl Acceptor {
     fn attach_or_fetch_payload(
         &mut self,
         body: Option<SharedTxn>,
-        rows: &mut dyn RowLookup,
+        rows: &mut dyn AcceptorRowReader,
     ) -> Option<SharedTxn> {
         let body = body?;
         let (txn, bulk) = (body.id, body.bulk.clone());
@@ -282,7 +285,7 @@ impl Acceptor {
     }
     /// Removes overlay versions that the row store already has. Replaying a checkpoint can reintroduce such
     /// versions.
-    pub fn prune_applied_versions(&mut self, rows: &mut dyn RowLookup) {
+    pub fn prune_applied_versions(&mut self, rows: &mut dyn AcceptorRowReader) {
         let (nothing, purged) = (VersionVector::new(), rows.purge_horizon());
         self.newer_versions.retain(|key, ver| {
             !purged.sees(ver.txn)
@@ -309,7 +312,7 @@ impl Acceptor {
     pub(crate) fn handle(
         &mut self,
         request: Request,
-        rows: &mut dyn RowLookup,
+        rows: &mut dyn AcceptorRowReader,
         out: &mut Vec<AcceptorAction>,
     ) {
         match request {
@@ -342,7 +345,12 @@ impl Acceptor {
     }
     /// Replays a log record after a restart. The caller only needs to perform the resulting
     /// [`AcceptorAction::Feed`] actions.
-    pub fn replay(&mut self, record: LogRecord, rows: &mut dyn RowLookup, out: &mut Vec<AcceptorAction>) {
+    pub fn replay(
+        &mut self,
+        record: LogRecord,
+        rows: &mut dyn AcceptorRowReader,
+        out: &mut Vec<AcceptorAction>,
+    ) {
         let settled = |txn| self.ordering.outcome(txn).is_some();
         match record {
             LogRecord::Checkpoint(_) if self.replayed => {}
@@ -351,13 +359,13 @@ impl Acceptor {
             LogRecord::Accepted(txn, ..) | LogRecord::Promised(txn, ..) if settled(txn) => {}
             LogRecord::Voted(txn, vote) => {
                 let txn = self.attach_payload_on_replay(txn, rows);
-                self.learn_bases(&txn, rows, out);
+                self.mark_base_writers_committed(&txn, rows, out);
                 self.set_vote(&txn, vote);
             }
             LogRecord::Accepted(txn, ballot, value, body) => {
                 let body = body.map(|body| self.attach_payload_on_replay(body, rows));
                 if let (TxnOutcome::Commit, Some(body)) = (value, &body) {
-                    self.learn_bases(body, rows, out);
+                    self.mark_base_writers_committed(body, rows, out);
                 }
                 self.set_accepted(txn, ballot, value, body);
             }
@@ -382,20 +390,25 @@ impl Acceptor {
 
     /// Like [`Acceptor::attach_payload`], for a transaction read from the log. The payload may have been
     /// deleted if the transaction has been settled since; a later log record then has the decision.
-    fn attach_payload_on_replay(&self, txn: SharedTxn, rows: &mut dyn RowLookup) -> SharedTxn {
+    fn attach_payload_on_replay(&self, txn: SharedTxn, rows: &mut dyn AcceptorRowReader) -> SharedTxn {
         self.attach_payload(txn.clone(), rows).unwrap_or(txn)
     }
 
     /// Returns the transaction's outcome if it is settled here.
-    fn known_outcome(&self, txn: TxnId) -> Option<SettledOutcome> {
+    fn known_outcome(&self, txn: TxnId) -> Option<RecordedTxnOutcome> {
         self.ordering.outcome(txn).filter(|_| !injected_bugs::is_injected(InjectedBug::DecisionForgotten))
     }
 
     // ---- fast votes (RFC 1, section 2) ----
 
-    fn handle_propose(&mut self, txn: SharedTxn, rows: &mut dyn RowLookup, out: &mut Vec<AcceptorAction>) {
+    fn handle_propose(
+        &mut self,
+        txn: SharedTxn,
+        rows: &mut dyn AcceptorRowReader,
+        out: &mut Vec<AcceptorAction>,
+    ) {
         if let Some(settled) = self.known_outcome(txn.id) {
-            if settled == SettledOutcome::Decided(TxnOutcome::Commit) {
+            if settled == RecordedTxnOutcome::Decided(TxnOutcome::Commit) {
                 // The body may have been missing when the decision arrived.
                 let (id, body) = (txn.id, self.attach_or_fetch_payload(Some(txn.clone()), rows));
                 self.decide(id, TxnOutcome::Commit, body, out);
@@ -421,14 +434,14 @@ impl Acceptor {
             let record = bulk.expect("only a large transaction can lack its payload").record;
             return out.push(AcceptorAction::Reply(Reply::Lacks(record)));
         };
-        self.learn_bases(&txn, rows, out);
+        self.mark_base_writers_committed(&txn, rows, out);
         let vote = self.compute_vote(&txn, rows);
         self.set_vote(&txn, vote.clone());
         out.push(AcceptorAction::Persist(LogRecord::Voted(txn.clone(), vote.clone())));
         out.push(AcceptorAction::Reply(Reply::Voted { txn: txn.id, vote }));
     }
 
-    fn compute_vote(&self, txn: &Txn, rows: &mut dyn RowLookup) -> Vote {
+    fn compute_vote(&self, txn: &Txn, rows: &mut dyn AcceptorRowReader) -> Vote {
         let fits = match &txn.bulk {
             Some(bulk) => rows.is_payload_storable(bulk.record),
             None => storable::are_storable(&txn.writes),
@@ -439,7 +452,7 @@ impl Acceptor {
         if !self.is_multi_master() {
             return Vote::Accept;
         }
-        if self.has_stale_base(txn, false, rows)
+        if self.has_stale_base_version(txn, false, rows)
             || self.violates_seal(txn, rows)
             || self.has_stale_range(txn, rows)
         {
@@ -449,7 +462,7 @@ impl Acceptor {
         if !txn.deps.covers(&rows.purge_horizon()) {
             return Vote::Stale;
         }
-        if injected_bugs::is_injected(InjectedBug::BaseNotLearnt) && self.lacks_base(txn, rows) {
+        if injected_bugs::is_injected(InjectedBug::BaseNotLearnt) && self.lacks_base_version(txn, rows) {
             return Vote::Stale;
         }
         if let Some(by) = self.write_intents.find_conflicts(txn, false).first() {
@@ -476,7 +489,7 @@ impl Acceptor {
         &self,
         key: &Key,
         known: &VersionVector,
-        rows: &mut dyn RowLookup,
+        rows: &mut dyn AcceptorRowReader,
     ) -> Option<KeyVersion> {
         let large = self.newer_large.iter().filter_map(|txn| Some(find_write(txn, key)?.version(txn.id)));
         let newer = self.newer_versions.get(key).copied().into_iter().chain(large);
@@ -485,9 +498,11 @@ impl Acceptor {
 
     /// Returns whether a newer version has been committed for a key that the transaction writes or, unless
     /// `writes_only` is set, checks.
-    fn has_stale_base(&self, txn: &Txn, writes_only: bool, rows: &mut dyn RowLookup) -> bool {
-        let by = |key: &Key, version: KeyVersion| claims::is_newer_than_base(txn, writes_only, key, version);
-        let overtaken_by = |other: &SharedTxn| claims::is_invalidated_by(txn, writes_only, other);
+    fn has_stale_base_version(&self, txn: &Txn, writes_only: bool, rows: &mut dyn AcceptorRowReader) -> bool {
+        let by = |key: &Key, version: KeyVersion| {
+            conflict_detection::is_newer_than_base(txn, writes_only, key, version)
+        };
+        let overtaken_by = |other: &SharedTxn| conflict_detection::is_invalidated_by(txn, writes_only, other);
         if self.newer_large.iter().any(overtaken_by) {
             return true;
         }
@@ -515,9 +530,12 @@ impl Acceptor {
     }
 
     /// Returns whether the transaction replaces a version that this node does not know yet.
-    fn lacks_base(&self, txn: &Txn, rows: &mut dyn RowLookup) -> bool {
-        let lacks = |write: &Write, rows: &mut dyn RowLookup| {
-            let height = write.base.filter(|_| !is_floor(write.base)).map_or(Height(0), |base| base.height);
+    fn lacks_base_version(&self, txn: &Txn, rows: &mut dyn AcceptorRowReader) -> bool {
+        let lacks = |write: &Write, rows: &mut dyn AcceptorRowReader| {
+            let height = write
+                .base
+                .filter(|_| !is_purge_floor_version(write.base))
+                .map_or(Height(0), |base| base.height);
             self.latest_version(&write.key, &VersionVector::new(), rows)
                 .map_or(Height(0), |latest| latest.height)
                 < height
@@ -527,7 +545,12 @@ impl Acceptor {
 
     /// Marks the writers of the transaction's bases as committed, which a proposal or an accept request
     /// certifies.
-    fn learn_bases(&mut self, txn: &Txn, rows: &mut dyn RowLookup, out: &mut Vec<AcceptorAction>) {
+    fn mark_base_writers_committed(
+        &mut self,
+        txn: &Txn,
+        rows: &mut dyn AcceptorRowReader,
+        out: &mut Vec<AcceptorAction>,
+    ) {
         if injected_bugs::is_injected(InjectedBug::BaseNotLearnt) || !self.is_multi_master() {
             return;
         }
@@ -539,7 +562,7 @@ impl Acceptor {
         let writes = txn.writes.iter().map(|write| (&write.key, write.base));
         let checks = txn.checks.iter().map(|check| (&check.key, check.base));
         for (key, base) in writes.chain(checks) {
-            let Some(base) = base.filter(|_| !is_floor(base)) else { continue };
+            let Some(base) = base.filter(|_| !is_purge_floor_version(base)) else { continue };
             if self.ordering.settled(base.txn.stream()) >= base.txn.seq {
                 continue; // in the row store, or queued for it in `unapplied`
             }
@@ -616,7 +639,7 @@ impl Acceptor {
         }
         if self.is_multi_master() {
             for item in &items {
-                if let FeedItem::Commit(txn) = item {
+                if let ChangeFeedItem::Commit(txn) = item {
                     self.unapplied.push_back(txn.clone());
                 }
             }

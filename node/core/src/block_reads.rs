@@ -102,13 +102,13 @@ impl<W> BlockReadTracker<W> {
     }
     /// Extends the deadline because a node is still applying the rows, then acts like
     /// [`BlockReadTracker::on_refused`].
-    pub(crate) fn on_read_later(&mut self, id: u64, now: Millis) -> Option<bool> {
+    pub(crate) fn on_retry_later(&mut self, id: u64, now: Millis) -> Option<bool> {
         let read = self.pending.get_mut(&id)?;
         read.deadline = (now + self.timeout).min(read.started + READ_TOTAL_MAX_MS).max(read.deadline);
         self.on_refused(id)
     }
     /// Returns the reads last sent to `node`, which must be retried if it disconnects.
-    pub(crate) fn sent_to(&self, node: StorageId) -> Vec<u64> {
+    pub(crate) fn reads_sent_to(&self, node: StorageId) -> Vec<u64> {
         self.ids_where(|read| read.node == Some(node))
     }
     /// Returns the reads that storage nodes refused. They must be resent after the instance has skipped ahead
@@ -175,8 +175,8 @@ mod tests {
         assert!(asked.is_some_and(|(node, request)| (node, request.id) == (StorageId(1), id)));
         assert!(blocks.due_for_retry(200 + READ_RETRY_MS - 1).is_empty());
         assert_eq!(blocks.due_for_retry(200 + READ_RETRY_MS), [(id, Some(StorageId(1)))]);
-        assert_eq!(blocks.sent_to(StorageId(1)), [id]);
-        assert!(blocks.sent_to(StorageId(0)).is_empty());
+        assert_eq!(blocks.reads_sent_to(StorageId(1)), [id]);
+        assert!(blocks.reads_sent_to(StorageId(0)).is_empty());
     }
 
     #[test]
@@ -205,12 +205,12 @@ mod tests {
     #[test]
     fn read_later_extends_the_deadline_up_to_a_limit() {
         let (mut blocks, id) = one_read();
-        assert_eq!(blocks.on_read_later(id, TIMEOUT_MS - 1), Some(true));
+        assert_eq!(blocks.on_retry_later(id, TIMEOUT_MS - 1), Some(true));
         assert!(blocks.expire(2 * TIMEOUT_MS - 2).is_empty());
-        blocks.on_read_later(id, READ_TOTAL_MAX_MS - 1);
+        blocks.on_retry_later(id, READ_TOTAL_MAX_MS - 1);
         assert!(blocks.expire(READ_TOTAL_MAX_MS - 1).is_empty());
         assert_eq!(blocks.expire(READ_TOTAL_MAX_MS), ["one"]);
-        assert_eq!(blocks.on_read_later(id, READ_TOTAL_MAX_MS), None);
+        assert_eq!(blocks.on_retry_later(id, READ_TOTAL_MAX_MS), None);
     }
 
     #[test]

@@ -28,7 +28,7 @@ use self::block::{BlockApplyResult, CachedBlock, CachedRow};
 use self::purge::TombstoneIndex;
 use crate::ids::{Key, TxnId, VersionVector};
 use crate::txn::{KeyRange, SharedTxn, Write};
-use crate::wire::{self, FeedItem, RowVersion};
+use crate::wire::{self, ChangeFeedItem, RowVersion};
 
 /// Selects which version of a row a read returns.
 #[derive(Clone, Copy, Debug)]
@@ -75,7 +75,7 @@ pub enum CacheLookup<'a> {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum ScanEnd {
+pub enum CacheScanOutcome {
     /// The scan reached the end of its range.
     Exhausted,
     /// The visitor stopped the scan.
@@ -86,10 +86,10 @@ pub enum ScanEnd {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct FetchId(u64);
+pub struct BlockFetchId(u64);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum InstallError {
+pub enum BlockInstallError {
     #[error("the row cache was reset while rows were being read from storage")]
     Invalidated,
     #[error("a storage node returned a malformed block of rows: {0}")]
@@ -147,7 +147,7 @@ fn txn_bytes(txn: &SharedTxn) -> usize {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ApplyOutcome {
+pub enum CacheApplyOutcome {
     /// The cache had already applied this change, so it was skipped.
     AlreadyApplied,
     /// This call applied the change to the cache.
@@ -168,7 +168,7 @@ pub struct CacheStats {
 #[derive(Debug, Default)]
 pub struct Cache {
     blocks: BTreeMap<Key, CachedBlock>,
-    fetches: HashMap<FetchId, PendingFetch>,
+    fetches: HashMap<BlockFetchId, PendingFetch>,
     next_fetch: u64,
     applied: VersionVector,
     recent: RecentTxns,
@@ -221,9 +221,9 @@ impl Cache {
         reverse: bool,
         view: ReadView<'_>,
         visit: &mut dyn FnMut(&Key, &RowVersion) -> bool,
-    ) -> ScanEnd {
+    ) -> CacheScanOutcome {
         if end.is_some_and(|end| end <= start) {
-            return ScanEnd::Exhausted;
+            return CacheScanOutcome::Exhausted;
         }
         match reverse {
             false => self.scan_forward(start, end, view, visit),
@@ -237,7 +237,7 @@ impl Cache {
         end: Option<&[u8]>,
         view: ReadView<'_>,
         visit: &mut dyn FnMut(&Key, &RowVersion) -> bool,
-    ) -> ScanEnd {
+    ) -> CacheScanOutcome {
         let mut at = start;
         let first = self.block_at(at).map_or(start, |(from, _)| &from[..]);
         for (from, block) in self.blocks.range::<[u8], _>((Bound::Included(first), Bound::Unbounded)) {
@@ -247,19 +247,21 @@ impl Cache {
             block.touch();
             for row in &block.rows[block.lower_bound(at)..] {
                 if end.is_some_and(|end| &row.key[..] >= end) {
-                    return ScanEnd::Exhausted;
+                    return CacheScanOutcome::Exhausted;
                 }
                 if row.visible_version(view).is_some_and(|version| !visit(&row.key, version)) {
-                    return ScanEnd::Stopped;
+                    return CacheScanOutcome::Stopped;
                 }
             }
             match &block.end {
-                None => return ScanEnd::Exhausted,
-                Some(border) if end.is_some_and(|end| &border[..] >= end) => return ScanEnd::Exhausted,
+                None => return CacheScanOutcome::Exhausted,
+                Some(border) if end.is_some_and(|end| &border[..] >= end) => {
+                    return CacheScanOutcome::Exhausted;
+                }
                 Some(border) => at = border,
             }
         }
-        ScanEnd::Gap(CacheGap { start: Bytes::copy_from_slice(at), end: self.next_block_start(at) })
+        CacheScanOutcome::Gap(CacheGap { start: Bytes::copy_from_slice(at), end: self.next_block_start(at) })
     }
 
     fn scan_backward(
@@ -268,12 +270,12 @@ impl Cache {
         end: Option<&[u8]>,
         view: ReadView<'_>,
         visit: &mut dyn FnMut(&Key, &RowVersion) -> bool,
-    ) -> ScanEnd {
+    ) -> CacheScanOutcome {
         let mut bound = end;
         let upper = end.map_or(Bound::Unbounded, Bound::Excluded);
         let mut below: &[u8] = b"";
         for (from, block) in self.blocks.range::<[u8], _>((Bound::Unbounded, upper)).rev() {
-            if !block.covers_below(bound) {
+            if !block.extends_to_bound(bound) {
                 below = block.end.as_deref().unwrap_or_default();
                 break;
             }
@@ -281,18 +283,18 @@ impl Cache {
             let count = bound.map_or(block.rows.len(), |bound| block.lower_bound(bound));
             for row in block.rows[..count].iter().rev() {
                 if &row.key[..] < start {
-                    return ScanEnd::Exhausted;
+                    return CacheScanOutcome::Exhausted;
                 }
                 if row.visible_version(view).is_some_and(|version| !visit(&row.key, version)) {
-                    return ScanEnd::Stopped;
+                    return CacheScanOutcome::Stopped;
                 }
             }
             if &from[..] <= start {
-                return ScanEnd::Exhausted;
+                return CacheScanOutcome::Exhausted;
             }
             bound = Some(from);
         }
-        ScanEnd::Gap(CacheGap {
+        CacheScanOutcome::Gap(CacheGap {
             start: Bytes::copy_from_slice(below),
             end: bound.map(Bytes::copy_from_slice),
         })
@@ -302,20 +304,20 @@ impl Cache {
     /// set) has been cached in the meantime. From then on, writes to the range are recorded, because the
     /// storage node's response may lack them. Returns the fetch id, and the version vector that the response
     /// must have reached.
-    pub fn begin_fetch(&mut self, gap: CacheGap, reverse: bool) -> Option<(FetchId, VersionVector)> {
+    pub fn begin_fetch(&mut self, gap: CacheGap, reverse: bool) -> Option<(BlockFetchId, VersionVector)> {
         let cached = match reverse {
             false => self.block_at(&gap.start).is_some(),
             true => {
                 let upper = gap.end.as_ref().map_or(Bound::Unbounded, |end| Bound::Excluded(&end[..]));
                 let last = self.blocks.range::<[u8], _>((Bound::Unbounded, upper)).next_back();
-                last.is_some_and(|(_, block)| block.covers_below(gap.end.as_deref()))
+                last.is_some_and(|(_, block)| block.extends_to_bound(gap.end.as_deref()))
             }
         };
         if cached {
             return None;
         }
         self.next_fetch += 1;
-        let id = FetchId(self.next_fetch);
+        let id = BlockFetchId(self.next_fetch);
         let at_least = self.recent.txns.front().map_or(&self.applied, |(before, _)| before).clone();
         let mut fetch = PendingFetch { gap, reverse, at_least: at_least.clone(), changes: Vec::new() };
         for (_, txn) in &self.recent.txns {
@@ -325,7 +327,7 @@ impl Cache {
         Some((id, at_least))
     }
 
-    pub fn abandon_fetch(&mut self, id: FetchId) {
+    pub fn abandon_fetch(&mut self, id: BlockFetchId) {
         self.fetches.remove(&id);
     }
 
@@ -343,11 +345,11 @@ impl Cache {
     /// after reading the new rows.
     pub fn install(
         &mut self,
-        id: FetchId,
+        id: BlockFetchId,
         response: wire::RowBlock,
         horizon: &ActiveSnapshots,
-    ) -> Result<(), InstallError> {
-        let fetch = self.fetches.remove(&id).ok_or(InstallError::Invalidated)?;
+    ) -> Result<(), BlockInstallError> {
+        let fetch = self.fetches.remove(&id).ok_or(BlockInstallError::Invalidated)?;
         if response.purged {
             self.begin_purging();
         }
@@ -357,7 +359,7 @@ impl Cache {
                 && block.covers(key)
                 && block.apply(key, version, horizon) == BlockApplyResult::MissingVersion
             {
-                return Err(InstallError::Malformed(
+                return Err(BlockInstallError::Malformed(
                     "a row version is missing between the storage node's response and the replication stream",
                 ));
             }
@@ -442,27 +444,27 @@ impl Cache {
         Some(block)
     }
 
-    pub fn apply_feed_item(&mut self, item: &FeedItem, horizon: &ActiveSnapshots) -> ApplyOutcome {
+    pub fn apply_feed_item(&mut self, item: &ChangeFeedItem, horizon: &ActiveSnapshots) -> CacheApplyOutcome {
         match item {
-            FeedItem::Advance { writer_slot, to } => match self.applied.advance(*writer_slot, *to) {
-                true => ApplyOutcome::Applied,
-                false => ApplyOutcome::AlreadyApplied,
+            ChangeFeedItem::Advance { writer_slot, to } => match self.applied.advance(*writer_slot, *to) {
+                true => CacheApplyOutcome::Applied,
+                false => CacheApplyOutcome::AlreadyApplied,
             },
-            FeedItem::Commit(txn) if self.applied.sees(txn.id) => ApplyOutcome::AlreadyApplied,
-            FeedItem::Commit(txn) if txn.bulk.is_some() && txn.writes.is_empty() => {
+            ChangeFeedItem::Commit(txn) if self.applied.sees(txn.id) => CacheApplyOutcome::AlreadyApplied,
+            ChangeFeedItem::Commit(txn) if txn.bulk.is_some() && txn.writes.is_empty() => {
                 self.applied.advance(txn.id.writer_slot, txn.id.position());
                 txn.bulk.iter().flat_map(|bulk| &bulk.ranges).for_each(|range| self.invalidate_range(range));
                 // The writes of a large transaction are not kept in `recent`, so later fetches must get them
                 // from the storage node.
                 self.recent = RecentTxns::default();
                 self.change_count += 1;
-                ApplyOutcome::Applied
+                CacheApplyOutcome::Applied
             }
-            FeedItem::Commit(txn) => {
+            ChangeFeedItem::Commit(txn) => {
                 self.recent.push(self.applied.clone(), txn);
                 self.apply(txn, horizon);
                 self.applied.advance(txn.id.writer_slot, txn.id.position());
-                ApplyOutcome::Applied
+                CacheApplyOutcome::Applied
             }
         }
     }
@@ -603,10 +605,10 @@ fn validate_response(
     fetch: &PendingFetch,
     response: wire::RowBlock,
     horizon: &ActiveSnapshots,
-) -> Result<(Key, CachedBlock), InstallError> {
+) -> Result<(Key, CachedBlock), BlockInstallError> {
     let CacheGap { start, end } = &fetch.gap;
     if !response.at.covers(&fetch.at_least) {
-        return Err(InstallError::Malformed(
+        return Err(BlockInstallError::Malformed(
             "the storage node returned older rows than the instance requested",
         ));
     }
@@ -618,7 +620,7 @@ fn validate_response(
         true => reaches(&response.end, end) && end.as_ref().is_none_or(|end| response.start < *end),
     };
     if !useful {
-        return Err(InstallError::Malformed(
+        return Err(BlockInstallError::Malformed(
             "the storage node's response does not cover the requested key range",
         ));
     }
@@ -630,7 +632,7 @@ fn validate_response(
         .iter()
         .all(|row| !row.versions.is_empty() && row.versions.is_sorted_by(|a, b| a.ver.height > b.ver.height));
     if !(sorted && within && chains) {
-        return Err(InstallError::Malformed("the rows in the storage node's response are out of order"));
+        return Err(BlockInstallError::Malformed("the rows in the storage node's response are out of order"));
     }
     let start = Bytes::copy_from_slice(start.max(&response.start));
     let end = if reaches(&response.end, end) { end.clone() } else { response.end };

@@ -15,13 +15,13 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::acceptor::Acceptor;
+use crate::apply_order::{OVER, TxnApplyOrder};
 use crate::coordinator::Millis;
 use crate::ids::{
-    BulkPayloadId, Epoch, Seq, StorageId, StreamId, TxnId, TxnOutcome, VersionVector, WriterSlot,
+    BulkPayloadId, Epoch, Seq, StorageId, TxnId, TxnOutcome, TxnStreamId, VersionVector, WriterSlot,
 };
-use crate::ordering::{ApplyOrder, OVER};
-use crate::txn::{SharedTxn, changes_bytes, frees_space};
-use crate::wire::{EpochClosure, Membership, Reply, Request, SettledOutcome};
+use crate::txn::{SharedTxn, estimated_encoded_size, frees_space};
+use crate::wire::{EpochClosure, Membership, RecordedTxnOutcome, Reply, Request};
 
 pub(crate) const FETCH_MAX: usize = 1000;
 /// A request to a peer is abandoned after this time.
@@ -78,7 +78,7 @@ struct PayloadFetch {
 }
 
 /// The progress of the other storage nodes, and this node's in-flight requests to them.
-pub(crate) struct CatchUp {
+pub(crate) struct CatchUpTracker {
     own: StorageId,
     peers: Vec<PeerProgress>,
     in_flight: Option<InFlightFetch>,
@@ -90,11 +90,19 @@ pub(crate) struct CatchUp {
     pub(crate) reserve_used: usize,
 }
 
-impl CatchUp {
+impl CatchUpTracker {
     /// Creates the state for node `own` in a volume of `nodes` storage nodes.
-    pub(crate) fn new(own: StorageId, nodes: usize) -> CatchUp {
+    pub(crate) fn new(own: StorageId, nodes: usize) -> CatchUpTracker {
         let peers = vec![PeerProgress::default(); nodes];
-        CatchUp { own, peers, in_flight: None, pull: None, behind_since: None, next_id: 1, reserve_used: 0 }
+        CatchUpTracker {
+            own,
+            peers,
+            in_flight: None,
+            pull: None,
+            behind_since: None,
+            next_id: 1,
+            reserve_used: 0,
+        }
     }
     /// Records a peer's membership and progress.
     pub(crate) fn on_peer_status(
@@ -115,7 +123,7 @@ impl CatchUp {
             *view = PeerProgress::default();
         }
         self.in_flight.take_if(|in_flight| in_flight.peer == peer);
-        self.on_pull_failed(peer);
+        self.on_payload_request_failed(peer);
     }
     pub(crate) fn memberships(&self) -> Vec<Option<Membership>> {
         let others = self.peers.iter().enumerate().filter(|(id, _)| *id != usize::from(self.own.0));
@@ -123,7 +131,7 @@ impl CatchUp {
     }
     /// Returns whether all peers that are empty or still forming the volume have the same initial data as
     /// this node, that is, their row stores start at the version vector `begin`.
-    pub(crate) fn peers_start_at(&self, begin: &VersionVector) -> bool {
+    pub(crate) fn peers_share_initial_data(&self, begin: &VersionVector) -> bool {
         let forms = |view: &&PeerProgress| {
             matches!(view.membership, Some(Membership::Empty | Membership::Forming(_)))
         };
@@ -134,7 +142,7 @@ impl CatchUp {
     }
     /// Returns the version vector up to which rows are durable on every storage node, or `None` unless all
     /// nodes are voting members. `own` is this node's durable position.
-    pub(crate) fn durable_everywhere(&self, own: &VersionVector) -> Option<VersionVector> {
+    pub(crate) fn durable_on_all_nodes(&self, own: &VersionVector) -> Option<VersionVector> {
         let all = self.member_progress().count() + 1 == self.peers.len();
         all.then(|| self.member_progress().fold(own.clone(), |low, view| low.meet(&view.durable)))
     }
@@ -155,7 +163,12 @@ impl CatchUp {
     }
     /// Returns a request for a large transaction's payload from offset `from`. The same peer is used as long
     /// as it responds; otherwise the next peer is tried.
-    pub(crate) fn next_pull(&mut self, record: BulkPayloadId, from: u64, now: Millis) -> Option<PeerRequest> {
+    pub(crate) fn next_payload_request(
+        &mut self,
+        record: BulkPayloadId,
+        from: u64,
+        now: Millis,
+    ) -> Option<PeerRequest> {
         let before = self.pull.take_if(|pull| pull.record != record || pull.until <= now);
         if self.pull.is_some() {
             return None;
@@ -180,12 +193,12 @@ impl CatchUp {
     }
     /// Makes the next payload request go to another peer, because this one lacks the payload or has
     /// disconnected.
-    pub(crate) fn on_pull_failed(&mut self, peer: StorageId) {
+    pub(crate) fn on_payload_request_failed(&mut self, peer: StorageId) {
         if let Some(pull) = self.pull.as_mut().filter(|pull| pull.peer == peer) {
             pull.until = 0;
         }
     }
-    pub(crate) fn next_fetch(&mut self, ordering: &ApplyOrder, now: Millis) -> Option<PeerRequest> {
+    pub(crate) fn next_fetch(&mut self, ordering: &TxnApplyOrder, now: Millis) -> Option<PeerRequest> {
         if self.in_flight.as_ref().is_some_and(|in_flight| in_flight.until > now) {
             return None;
         }
@@ -215,7 +228,7 @@ impl CatchUp {
         now: Millis,
     ) -> (Vec<Request>, bool) {
         let needs_space = bodies.iter().filter(|body| !frees_space(&body.writes));
-        self.reserve_used += needs_space.map(|body| changes_bytes(&body.writes, &[])).sum::<usize>();
+        self.reserve_used += needs_space.map(|body| estimated_encoded_size(&body.writes, &[])).sum::<usize>();
         let mut bodies: HashMap<TxnId, SharedTxn> = bodies.into_iter().map(|body| (body.id, body)).collect();
         let mut useful = known_outcomes;
         useful.retain(|(txn, outcome)| *outcome == TxnOutcome::Abort || bodies.contains_key(txn));
@@ -233,16 +246,16 @@ impl CatchUp {
     /// Returns whether this node must discard its data and copy all rows from a peer: no peer has been able
     /// to supply the missed transactions for some time, and the volume can operate without this node. Call
     /// this in every batch, because it also detects when a peer can help again.
-    pub(crate) fn needs_full_copy(&mut self, ordering: &ApplyOrder, now: Millis) -> bool {
+    pub(crate) fn needs_full_copy(&mut self, ordering: &TxnApplyOrder, now: Millis) -> bool {
         let Some(since) = self.behind_since else { return false };
-        if !self.no_peer_can_help(ordering, now) {
+        if !self.no_peer_has_missed_txns(ordering, now) {
             self.behind_since = None;
             return false;
         }
-        now.saturating_sub(since) >= BEHIND_MIN_MS && self.may_leave()
+        now.saturating_sub(since) >= BEHIND_MIN_MS && self.may_rejoin_with_full_copy()
     }
     /// Returns whether every member that is ahead of this node has failed to supply the missed transactions.
-    fn no_peer_can_help(&self, ordering: &ApplyOrder, now: Millis) -> bool {
+    fn no_peer_has_missed_txns(&self, ordering: &TxnApplyOrder, now: Millis) -> bool {
         let mut missing = None;
         let ahead = |view: &&PeerProgress| !txns_to_fetch(&view.target, ordering, &mut missing).is_empty();
         let ahead: Vec<&PeerProgress> = self.member_progress().filter(ahead).collect();
@@ -251,7 +264,7 @@ impl CatchUp {
     /// Returns whether this node may discard its promises and rejoin with a full copy. All other nodes must
     /// be members, which leaves a write quorum and one spare. No lower-numbered node may be lagging too,
     /// because nodes leave one at a time, lowest first.
-    fn may_leave(&self) -> bool {
+    fn may_rejoin_with_full_copy(&self) -> bool {
         let behind = |view: &PeerProgress| {
             let has = |writer_slot, epoch| {
                 let found = view.settled.iter().find(|(of, at, _)| *of == writer_slot && *at == epoch);
@@ -277,12 +290,12 @@ impl CatchUp {
 /// this node's missing transactions across peers, and is filled only if a peer is ahead.
 fn txns_to_fetch(
     target: &[(WriterSlot, Epoch, Seq)],
-    ordering: &ApplyOrder,
+    ordering: &TxnApplyOrder,
     missing: &mut Option<BTreeSet<TxnId>>,
 ) -> Vec<TxnId> {
     let mut txns_to_fetch = Vec::new();
     for (writer_slot, epoch, settled) in target {
-        let ours = ordering.settled(StreamId { writer_slot: *writer_slot, epoch: *epoch });
+        let ours = ordering.settled(TxnStreamId { writer_slot: *writer_slot, epoch: *epoch });
         if ours >= *settled {
             continue;
         }
@@ -344,10 +357,10 @@ fn clamp_to_applied(mut settled: SettledPositions, applied: &VersionVector) -> S
 }
 
 /// Returns the locally known outcomes of the transactions that a peer requested.
-pub(crate) fn known_outcomes(ordering: &ApplyOrder, txns: &[TxnId]) -> Vec<(TxnId, TxnOutcome)> {
+pub(crate) fn known_outcomes(ordering: &TxnApplyOrder, txns: &[TxnId]) -> Vec<(TxnId, TxnOutcome)> {
     let outcome = |txn: &TxnId| match ordering.outcome(*txn)? {
-        SettledOutcome::Decided(outcome) => Some((*txn, outcome)),
-        SettledOutcome::Unknown => None,
+        RecordedTxnOutcome::Decided(outcome) => Some((*txn, outcome)),
+        RecordedTxnOutcome::Unknown => None,
     };
     txns.iter().filter_map(outcome).collect()
 }

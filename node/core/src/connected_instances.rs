@@ -62,7 +62,7 @@ struct InstanceEntry {
 
 /// The parts of the topology whose change is broadcast immediately: writer slots, and each instance's role,
 /// connection state and [`crate::wire::Request::InstanceAttributes`].
-type TopologyKey = (Vec<WriterSlotInfo>, Vec<(Incarnation, InstanceRole, bool, u8, u8)>);
+type TopologyFingerprint = (Vec<WriterSlotInfo>, Vec<(Incarnation, InstanceRole, bool, u8, u8)>);
 
 pub struct ConnectedInstances {
     entries: BTreeMap<Incarnation, InstanceEntry>,
@@ -72,7 +72,7 @@ pub struct ConnectedInstances {
     /// The writer's lease.
     pub(crate) writer_lease: WriterLeaseGrantor,
     pub(crate) readers: ReadLeaseGrantor,
-    last_broadcast: Option<(TopologyKey, Millis)>,
+    last_broadcast: Option<(TopologyFingerprint, Millis)>,
     /// The instances' applied positions at the last broadcast.
     positions: Vec<VersionVector>,
     /// Whether a connected instance was unresponsive at the last topology update.
@@ -123,7 +123,7 @@ impl ConnectedInstances {
     }
     /// Returns the instances that hold a read lease and may not have applied the transaction, or `None` if
     /// the lease holders are not known yet. If `late` is set, those instances' leases are no longer renewed.
-    pub(crate) fn readers_lacking(
+    pub(crate) fn lease_holders_missing_txn(
         &mut self,
         txn: TxnId,
         late: bool,

@@ -36,13 +36,13 @@ use std::sync::Arc;
 
 use crate::acceptor::opened_stream;
 use crate::ids::{
-    Ballot, Epoch, Incarnation, Seq, StorageId, StreamId, StreamPosition, TxnId, TxnOutcome, VersionVector,
+    Ballot, Epoch, Incarnation, Seq, StorageId, StreamPosition, TxnId, TxnOutcome, TxnStreamId, VersionVector,
 };
 use crate::membership::{DiskGenerations, NODES_MAX};
 use crate::quorum::{ClusterMode, Quorum};
 use crate::round_trip::RoundTripEstimator;
 use crate::txn::{BulkPayload, ReadCheck, SharedTxn, Txn, Write};
-use crate::wire::{EpochClosure, FeedItem, Reply, Request};
+use crate::wire::{ChangeFeedItem, EpochClosure, Reply, Request};
 
 use fencing::{FenceAttempt, FenceReport};
 use recovery::TxnRecovery;
@@ -114,7 +114,7 @@ pub(crate) enum CoordinatorAction {
     /// One of this instance's proposals is decided. The caller must send the decision to the storage nodes.
     Decided(TxnId, TxnOutcome),
     /// Apply the next of this instance's own decided transactions to the cache.
-    Apply(FeedItem),
+    Apply(ChangeFeedItem),
     /// Report the result of the proposal with this ticket.
     Finish(u64, ProposalResult),
     /// More of this proposal's bulk payload has reached a storage node, so its timeout can be extended.
@@ -123,7 +123,7 @@ pub(crate) enum CoordinatorAction {
     Resolved(TxnId, TxnOutcome),
     /// This instance acquired the writer slot. It may propose transactions in the new epoch once it has
     /// applied everything from the earlier epochs.
-    WriterSlotAcquired(StreamId),
+    WriterSlotAcquired(TxnStreamId),
     /// The writer slot was not acquired, because storage nodes promised or granted it to a competitor. The
     /// value is the highest epoch known to be granted.
     AcquireFailed(Epoch),
@@ -267,7 +267,7 @@ impl Coordinator {
         self.uploads = PayloadUploads::new(self.incarnation, bytes);
         self
     }
-    pub(crate) fn stream(&self) -> Option<StreamId> {
+    pub(crate) fn stream(&self) -> Option<TxnStreamId> {
         self.closure.as_ref().map(opened_stream)
     }
     pub(crate) fn is_acquiring(&self) -> bool {
@@ -280,7 +280,7 @@ impl Coordinator {
     /// Returns the number of this instance's transactions that are uploading, undecided, or waiting for an
     /// earlier one.
     pub(crate) fn in_flight(&self) -> usize {
-        self.open.len() + self.uploads.unproposed()
+        self.open.len() + self.uploads.unproposed_count()
     }
     /// Returns the number of proposed transactions that are undecided or waiting for an earlier one.
     pub(crate) fn proposed_count(&self) -> usize {
@@ -361,7 +361,8 @@ impl Coordinator {
         // In single-master mode storage nodes do not check keys, so two conditions are enforced here. First,
         // the transaction must have read and locked in the current epoch, so that no other writer has changed
         // its rows since.
-        let current = |stream: &StreamId| !single || txn.deps.get(stream.writer_slot).epoch == stream.epoch;
+        let current =
+            |stream: &TxnStreamId| !single || txn.deps.get(stream.writer_slot).epoch == stream.epoch;
         let Some(stream) = self.stream().filter(current) else {
             self.out.push(CoordinatorAction::Finish(ticket, ProposalResult::NoWriterSlot));
             return None;
@@ -445,8 +446,8 @@ impl Coordinator {
     /// Learns the outcome of this instance's own proposals from the storage nodes' change feed. This happens
     /// if another process recovered them first, or if the writer slot was lost. Proposals that the feed skips
     /// were aborted.
-    pub(crate) fn on_own_feed_item(&mut self, item: &FeedItem) {
-        if let FeedItem::Commit(txn) = item {
+    pub(crate) fn on_own_feed_item(&mut self, item: &ChangeFeedItem) {
+        if let ChangeFeedItem::Commit(txn) = item {
             self.decide_own_txn(txn.id, TxnOutcome::Commit);
         }
         let (writer_slot, to) = item.end_position();
@@ -486,7 +487,7 @@ impl Coordinator {
             Reply::Voted { txn, vote } => self.on_vote(node, txn, vote),
             Reply::InRecovery(txn, ballot) => {
                 self.observe_ballot(ballot);
-                self.defer_to_recoverer(txn);
+                self.schedule_delayed_recovery(txn);
             }
             Reply::Fenced(txn, epoch) => self.on_fenced(txn, epoch),
             Reply::Unable { txn, reason } => {

@@ -259,7 +259,7 @@ impl Election {
     fn rank(&self, holder: Option<Incarnation>) -> Option<u64> {
         let me = self.instance(self.incarnation)?;
         let order = |info: &InstanceInfo| {
-            (info.tier, std::cmp::Reverse(coarse_progress(&info.applied)), info.ordinal)
+            (info.tier, std::cmp::Reverse(rounded_applied_position(&info.applied)), info.ordinal)
         };
         let mine = order(me);
         let before = self.instances().into_iter().filter(|info| {
@@ -275,7 +275,7 @@ impl Election {
 
 /// Returns an instance's applied position, rounded down. Reports about other instances are slightly stale, so
 /// with exact positions each candidate would consider itself the most advanced.
-fn coarse_progress(applied: &VersionVector) -> u64 {
+fn rounded_applied_position(applied: &VersionVector) -> u64 {
     const GRANULARITY: u64 = 16_384;
     let position = applied.get(SINGLE_MASTER_SLOT);
     position.seq.0 / GRANULARITY

@@ -1,6 +1,6 @@
 //! Fixtures shared by the unit tests. Transactions belong to a writer slot's first epoch.
 
-use crate::acceptor::RowLookup;
+use crate::acceptor::AcceptorRowReader;
 use crate::ids::{BulkPayloadId, Epoch, Incarnation, Key, KeyVersion, Seq, TxnId, VersionVector, WriterSlot};
 use crate::quorum::{ClusterMode, Quorum};
 use crate::txn::SharedTxn;
@@ -29,7 +29,7 @@ pub(crate) fn instance(ordinal: u16, tier: u8, incarnation: Incarnation) -> Inst
 /// A storage node with an empty row store.
 pub(crate) struct EmptyNode;
 
-impl RowLookup for EmptyNode {
+impl AcceptorRowReader for EmptyNode {
     fn latest_version(&mut self, _: &Key, _: &VersionVector) -> Option<KeyVersion> {
         None
     }

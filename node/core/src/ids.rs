@@ -56,7 +56,7 @@ pub struct Height(pub u64);
 
 /// Identifies a stream: the transactions of one writer slot in one epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct StreamId {
+pub struct TxnStreamId {
     pub writer_slot: WriterSlot,
     pub epoch: Epoch,
 }
@@ -79,8 +79,8 @@ pub struct TxnId {
 }
 
 impl TxnId {
-    pub fn stream(self) -> StreamId {
-        StreamId { writer_slot: self.writer_slot, epoch: self.epoch }
+    pub fn stream(self) -> TxnStreamId {
+        TxnStreamId { writer_slot: self.writer_slot, epoch: self.epoch }
     }
     pub fn position(self) -> StreamPosition {
         StreamPosition { epoch: self.epoch, seq: self.seq }

@@ -27,12 +27,12 @@ use std::time::Duration;
 use crate::block_reads::BlockReadTracker;
 use crate::coordinator::{Coordinator, CoordinatorAction, Millis, Proposal};
 use crate::election::{Election, SINGLE_MASTER_SLOT};
-use crate::ids::{Epoch, Incarnation, StorageId, StreamId, TxnId, TxnOutcome, VersionVector, WriterSlot};
-use crate::links::{FeedSubscription, StorageLinks};
+use crate::ids::{Epoch, Incarnation, StorageId, TxnId, TxnOutcome, TxnStreamId, VersionVector, WriterSlot};
 use crate::quorum::{ClusterMode, Quorum};
 use crate::read_index::{self, ReadIndexTracker, SLOW_MS};
 use crate::read_leases::CommitAckQueue;
-use crate::wire::{BlockRequest, FeedItem, InstanceInfo, InstanceRole, Reply, Request, RowBlock};
+use crate::storage_links::{ChangeFeedSubscription, StorageLinks};
+use crate::wire::{BlockRequest, ChangeFeedItem, InstanceInfo, InstanceRole, Reply, Request, RowBlock};
 
 use commits::{NodeRefusals, PendingCommits};
 use decisions::DecisionOutbox;
@@ -44,7 +44,7 @@ pub use writer_slot::Takeover;
 
 /// The types that the caller uses to route each kind of response back to the requesting session. A handle is
 /// passed in with a request and returned with its response.
-pub trait ReplyHandles {
+pub trait ReplyHandleTypes {
     type Commit;
     type ReadIndex;
     type BlockRead;
@@ -66,7 +66,7 @@ pub struct StateMachineConfig {
     pub read_timeout: Millis,
 }
 
-pub enum SessionRequest<A: ReplyHandles> {
+pub enum SessionRequest<A: ReplyHandleTypes> {
     /// Commit the proposal. The state machine assigns its ticket.
     Commit(Proposal, A::Commit),
     /// Wait until every commit acknowledged anywhere before now is applied.
@@ -79,7 +79,7 @@ pub enum SessionRequest<A: ReplyHandles> {
     Successor { me: bool },
 }
 
-pub enum InstanceEvent<A: ReplyHandles> {
+pub enum InstanceEvent<A: ReplyHandleTypes> {
     /// A voting storage node has connected. `near` means that it is in the instance's zone.
     NodeUp { node: StorageId, near: bool },
     /// The connection to a storage node was lost or is about to be closed.
@@ -99,7 +99,7 @@ pub enum InstanceEvent<A: ReplyHandles> {
     },
 }
 
-pub enum SessionResponse<A: ReplyHandles> {
+pub enum SessionResponse<A: ReplyHandleTypes> {
     /// The result of a commit.
     Commit(A::Commit, Result<TxnId, CommitError>),
     /// An applied version vector that includes every commit acknowledged before the request, or the reason
@@ -112,7 +112,7 @@ pub enum SessionResponse<A: ReplyHandles> {
 }
 
 /// An effect that the caller of the state machine must perform. Actions are performed in the order given.
-pub enum InstanceAction<A: ReplyHandles> {
+pub enum InstanceAction<A: ReplyHandleTypes> {
     /// Send to a storage node, if it is connected.
     Send(StorageId, Request),
     /// Send to every connected storage node.
@@ -122,7 +122,7 @@ pub enum InstanceAction<A: ReplyHandles> {
     /// One of this instance's proposals is decided. This action is only for tracing.
     Decided(TxnId, TxnOutcome),
     /// Apply decided transactions to the cache, in this order.
-    Apply(Vec<FeedItem>),
+    Apply(Vec<ChangeFeedItem>),
     /// Drop all cached rows and continue from this version vector.
     Reset(VersionVector),
     /// The new low-water mark: no instance reads a snapshot older than this vector.
@@ -137,7 +137,7 @@ pub enum InstanceAction<A: ReplyHandles> {
     /// The instance's writer role changed. `Some` means that it holds the writer slot, has applied all
     /// earlier epochs, and may write. `None` means that it lost the slot, so open transactions that have
     /// written can no longer commit.
-    WriterSlot(Option<StreamId>),
+    WriterSlot(Option<TxnStreamId>),
     /// Send a response to a session.
     Respond(SessionResponse<A>),
     /// Write a log line with this message and details.
@@ -175,7 +175,7 @@ pub struct VolumeStatus {
     pub takeover: Option<Takeover>,
 }
 
-pub struct InstanceStateMachine<A: ReplyHandles> {
+pub struct InstanceStateMachine<A: ReplyHandleTypes> {
     config: StateMachineConfig,
     time: Duration,
     now: Millis,
@@ -207,7 +207,7 @@ pub struct InstanceStateMachine<A: ReplyHandles> {
     jitter: u64,
 }
 
-impl<A: ReplyHandles> InstanceStateMachine<A> {
+impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     pub fn new(config: StateMachineConfig) -> InstanceStateMachine<A> {
         let (quorum, incarnation) = (config.quorum, config.incarnation);
         InstanceStateMachine {
@@ -399,7 +399,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         self.coordinator.vote_round_trip.timeout().max(self.awaiting_readers.round_trip.timeout())
     }
 
-    fn apply(&mut self, items: Vec<FeedItem>, out: &mut Vec<InstanceAction<A>>) {
+    fn apply(&mut self, items: Vec<ChangeFeedItem>, out: &mut Vec<InstanceAction<A>>) {
         for item in &items {
             let (writer_slot, to) = item.end_position();
             self.applied.advance(writer_slot, to);
@@ -433,7 +433,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         self.election.on_node_down(node);
         self.with_coordinator(out, |coordinator| coordinator.node_down(node));
         self.links.clear_feed_source(node);
-        for id in self.blocks.sent_to(node) {
+        for id in self.blocks.reads_sent_to(node) {
             self.send_block_read(id, out);
         }
     }
@@ -502,7 +502,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
                 }
             }
             Reply::ReadLater { id } => {
-                if self.blocks.on_read_later(id, self.now) == Some(true) {
+                if self.blocks.on_retry_later(id, self.now) == Some(true) {
                     self.send_block_read(id, out);
                 }
             }
@@ -516,14 +516,19 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         }
     }
 
-    fn apply_feed(&mut self, items: Vec<FeedItem>, low: VersionVector, out: &mut Vec<InstanceAction<A>>) {
+    fn apply_feed(
+        &mut self,
+        items: Vec<ChangeFeedItem>,
+        low: VersionVector,
+        out: &mut Vec<InstanceAction<A>>,
+    ) {
         let own = self.own_writer_slot();
-        let mine = |item: &&FeedItem| item.end_position().0 == own;
+        let mine = |item: &&ChangeFeedItem| item.end_position().0 == own;
         self.with_coordinator(out, |coordinator| {
             items.iter().filter(mine).for_each(|item| coordinator.on_own_feed_item(item));
         });
         let is_new_commit =
-            |item: &FeedItem| matches!(item, FeedItem::Commit(txn) if !self.applied.sees(txn.id));
+            |item: &ChangeFeedItem| matches!(item, ChangeFeedItem::Commit(txn) if !self.applied.sees(txn.id));
         self.applied_unreported |= items.iter().any(is_new_commit);
         self.decisions.on_feed(&items, own);
         self.recent_commits.on_feed(&items, own);
@@ -561,7 +566,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
                 self.send_block_read(id, out);
             }
             SessionRequest::StepDown { permanent, requester } => self.begin_step_down(permanent, requester),
-            SessionRequest::Successor { me } => self.prepare_succession(me),
+            SessionRequest::Successor { me } => self.on_successor_announced(me),
         }
     }
 
@@ -639,7 +644,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
             ));
             self.on_node_unavailable(node, out);
         }
-        if let Some(FeedSubscription { to, number, instead_of }) =
+        if let Some(ChangeFeedSubscription { to, number, instead_of }) =
             self.links.select_feed_source(&mut self.read_index, self.now)
         {
             out.extend(instead_of.map(|node| InstanceAction::Send(node, Request::Unsubscribe)));
@@ -676,7 +681,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         for txn in self.read_index.txns_to_recover(&self.applied, now) {
             self.recover_blocking_txn(txn, out);
         }
-        for (target, missing) in self.read_index.slow_targets(&self.applied, now) {
+        for (target, missing) in self.read_index.overdue_read_indexes(&self.applied, now) {
             let details =
                 format!("target {target}, first missing transaction {missing:?}; {}", self.describe());
             out.push(InstanceAction::Log(

@@ -36,6 +36,7 @@
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
 pub mod acceptor;
+mod apply_order;
 mod block_reads;
 pub mod cache;
 mod catch_up;
@@ -49,11 +50,9 @@ pub mod ids;
 pub mod injected_bugs;
 pub mod instance;
 mod lease;
-mod links;
 pub mod locked_keys;
 pub mod locks;
 pub mod membership;
-mod ordering;
 pub mod purge;
 pub mod quorum;
 mod read_index;
@@ -63,5 +62,6 @@ pub mod readmission;
 mod round_trip;
 pub mod state_machine;
 pub mod storable;
+mod storage_links;
 pub mod txn;
 pub mod wire;

@@ -258,12 +258,12 @@ impl LockTable {
 
     /// Releases all of the owner's locks and cancels its wait. Returns the owners to wake.
     pub fn release_all(&mut self, owner: LockOwner) -> Vec<LockOwner> {
-        self.release_some(owner, usize::MAX).0
+        self.release_up_to(owner, usize::MAX).0
     }
 
     /// Like [`LockTable::release_all`], but releases at most `at_most` locks. Also returns whether any
     /// remain.
-    pub fn release_some(&mut self, owner: LockOwner, at_most: usize) -> (Vec<LockOwner>, bool) {
+    pub fn release_up_to(&mut self, owner: LockOwner, at_most: usize) -> (Vec<LockOwner>, bool) {
         let mut woken = self.cancel(owner).unwrap_or_default();
         let mut held = self.held.remove(&owner).unwrap_or_default();
         for key in held.keys.drain(..held.keys.len().min(at_most)) {
@@ -466,9 +466,9 @@ mod tests {
             assert_eq!(table.acquire(LockOwner(1), &key(n), LockMode::Exclusive), AcquireResult::Granted);
         }
         assert_eq!(table.acquire(LockOwner(2), &key(3), LockMode::Exclusive), AcquireResult::Waiting);
-        assert_eq!(table.release_some(LockOwner(1), 3), (vec![], true));
+        assert_eq!(table.release_up_to(LockOwner(1), 3), (vec![], true));
         assert_eq!(table.acquire(LockOwner(3), &key(0), LockMode::Exclusive), AcquireResult::Granted);
-        assert_eq!(table.release_some(LockOwner(1), 3), (vec![LockOwner(2)], false));
+        assert_eq!(table.release_up_to(LockOwner(1), 3), (vec![LockOwner(2)], false));
         assert_eq!(table.len(), 2);
     }
 

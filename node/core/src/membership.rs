@@ -29,8 +29,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::acceptor::WriterSlotState;
-use crate::ids::{Epoch, Seq, StorageId, StreamId, TxnId, TxnOutcome, WriterSlot};
-use crate::ordering::ApplyOrder;
+use crate::apply_order::TxnApplyOrder;
+use crate::ids::{Epoch, Seq, StorageId, TxnId, TxnOutcome, TxnStreamId, WriterSlot};
 use crate::quorum::Quorum;
 use crate::txn::SharedTxn;
 use crate::wire::{DecodeError, Membership, Wire, WireReader, WireWriter, wire_struct};
@@ -185,7 +185,7 @@ impl JoinReports {
     }
     /// Returns the reported transactions for which this node still lacks the outcome or, for a commit, the
     /// body. The new disk does not vote while there are any, or while [`JoinReports::is_behind`] is true.
-    pub fn outstanding(&self, ordering: &ApplyOrder) -> Vec<TxnId> {
+    pub fn unresolved_txns(&self, ordering: &TxnApplyOrder) -> Vec<TxnId> {
         let decided = self.reports.values().flat_map(|report| report.decided.iter().map(|(txn, ..)| *txn));
         let undecided = self.reports.values().flat_map(|report| report.undecided.iter().copied());
         let all: BTreeSet<TxnId> = decided.chain(undecided).collect();
@@ -193,10 +193,10 @@ impl JoinReports {
     }
     /// Returns whether this node still lags behind the reports: a reporting peer knew more decisions or a
     /// later epoch, or an earlier epoch still has undecided transactions here.
-    pub fn is_behind(&self, ordering: &ApplyOrder) -> bool {
+    pub fn is_behind(&self, ordering: &TxnApplyOrder) -> bool {
         let behind = |report: &JoinReport| {
             let settled = |(writer_slot, epoch, seq): &(WriterSlot, Epoch, Seq)| {
-                ordering.settled(StreamId { writer_slot: *writer_slot, epoch: *epoch }) < *seq
+                ordering.settled(TxnStreamId { writer_slot: *writer_slot, epoch: *epoch }) < *seq
             };
             let opened = |(writer_slot, state): &(WriterSlot, WriterSlotState)| {
                 ordering.opened(*writer_slot) < state.active

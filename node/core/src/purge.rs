@@ -54,11 +54,11 @@ wire_struct!(PurgeStatus { stage, generations, archived });
 
 /// The newest purge status of each other storage node.
 #[derive(Debug)]
-pub(crate) struct PeerStatuses(Vec<Option<PurgeStatus>>);
+pub(crate) struct PeerPurgeStatuses(Vec<Option<PurgeStatus>>);
 
-impl PeerStatuses {
-    pub(crate) fn new(nodes: usize) -> PeerStatuses {
-        PeerStatuses(vec![None; nodes])
+impl PeerPurgeStatuses {
+    pub(crate) fn new(nodes: usize) -> PeerPurgeStatuses {
+        PeerPurgeStatuses(vec![None; nodes])
     }
     /// Records a peer's status, or clears it with `None` when the peer disconnects.
     pub(crate) fn set(&mut self, peer: StorageId, status: Option<PurgeStatus>) {
@@ -101,12 +101,12 @@ pub fn is_purgeable(version: &RowVersion, oldest: &VersionVector) -> bool {
 ///
 /// Panics if `deps` exceeds `SEQ_BITS` or `EPOCH_BITS`, because that guarantee would no longer hold.
 pub fn floor(deps: &VersionVector) -> KeyVersion {
-    let height =
-        floor_height(deps).unwrap_or_else(|| panic!("too many epochs or transactions for a floor: {deps}"));
+    let height = purge_floor_height(deps)
+        .unwrap_or_else(|| panic!("too many epochs or transactions for a floor: {deps}"));
     KeyVersion { height, txn: TxnId::default() }
 }
 
-fn floor_height(deps: &VersionVector) -> Option<Height> {
+fn purge_floor_height(deps: &VersionVector) -> Option<Height> {
     let mut sum = 0;
     for (_, StreamPosition { epoch, seq }) in deps.iter() {
         if seq.0 >> SEQ_BITS != 0 || epoch.0 >> EPOCH_BITS != 0 {
@@ -119,19 +119,19 @@ fn floor_height(deps: &VersionVector) -> Option<Height> {
 
 /// Returns whether a base version is the placeholder for a possibly purged key (a [`floor`]). Placeholders
 /// use epoch 0, which no real transaction has.
-pub fn is_floor(base: Option<KeyVersion>) -> bool {
+pub fn is_purge_floor_version(base: Option<KeyVersion>) -> bool {
     base.is_some_and(|base| base.txn == TxnId::default())
 }
 
 /// Returns whether a version with this number, written by a transaction with these `deps`, replaced the
 /// placeholder for a possibly purged key (a [`floor`]).
-pub fn is_above_floor(height: Height, deps: &VersionVector) -> bool {
-    floor_height(deps).is_some_and(|floor| height.0 == floor.0 + 1)
+pub fn replaces_purge_floor(height: Height, deps: &VersionVector) -> bool {
+    purge_floor_height(deps).is_some_and(|floor| height.0 == floor.0 + 1)
 }
 
 /// Gives every write and read check of an absent key the placeholder base version [`floor`]. This is required
 /// once purging is enabled, because the key may have had a tombstone that this instance never saw.
-pub fn base_on_floor(writes: &mut [Write], checks: &mut [ReadCheck], deps: &VersionVector) {
+pub fn use_purge_floor_as_base(writes: &mut [Write], checks: &mut [ReadCheck], deps: &VersionVector) {
     if is_injected(InjectedBug::HeightsRestart) {
         return;
     }

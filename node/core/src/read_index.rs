@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 use crate::coordinator::Millis;
 use crate::election::RIVAL_RECOVERY_DELAY_MS;
-use crate::ids::{Seq, StorageId, StreamId, TxnId, VersionVector};
+use crate::ids::{Seq, StorageId, TxnId, TxnStreamId, VersionVector};
 use crate::injected_bugs::{InjectedBug, is_injected};
 
 /// Minimum interval between lag probes.
@@ -218,7 +218,7 @@ impl<A> ReadIndexTracker<A> {
     }
     /// Returns the read indexes that are slow to be reached, each with its first missing transaction. Each is
     /// returned once per [`SLOW_MS`], for logging.
-    pub(crate) fn slow_targets(
+    pub(crate) fn overdue_read_indexes(
         &mut self,
         applied: &VersionVector,
         now: Millis,
@@ -252,7 +252,7 @@ impl<A> ReadIndexTracker<A> {
 pub(crate) fn reported_vector(
     committed: VersionVector,
     pending: &[TxnId],
-    own: Option<StreamId>,
+    own: Option<TxnStreamId>,
 ) -> VersionVector {
     let mut reported_vector = committed;
     for txn in pending.iter().filter(|txn| Some(txn.stream()) != own) {
@@ -353,9 +353,9 @@ mod tests {
         assert_eq!(tracker.txns_to_recover(&up_to(1, 2), 10), missing);
         assert!(tracker.txns_to_recover(&up_to(1, 2), 10 + RIVAL_RECOVERY_DELAY_MS - 1).is_empty());
         assert_eq!(tracker.txns_to_recover(&up_to(1, 3), 10 + RIVAL_RECOVERY_DELAY_MS), missing[1..]);
-        let slow_targets = tracker.slow_targets(&up_to(1, 2), 10 + SLOW_MS);
-        assert_eq!(slow_targets, [(up_to(1, 4), Some(missing[0]))]);
-        assert!(tracker.slow_targets(&up_to(1, 2), 20 + SLOW_MS).is_empty(), "it was told just now");
+        let overdue_read_indexes = tracker.overdue_read_indexes(&up_to(1, 2), 10 + SLOW_MS);
+        assert_eq!(overdue_read_indexes, [(up_to(1, 4), Some(missing[0]))]);
+        assert!(tracker.overdue_read_indexes(&up_to(1, 2), 20 + SLOW_MS).is_empty(), "it was told just now");
     }
 
     #[test]

@@ -169,13 +169,13 @@ impl HeldReadLeases {
 
 /// The read lease holders for one transaction, as reported by the storage nodes that have received it.
 #[derive(Clone, Default)]
-struct LeaseReports {
+struct LeaseHolderReports {
     by: NodeSet,
     /// Each lease holder, with the nodes that granted its leases.
     leased: SmallVec<[(Incarnation, NodeSet); 4]>,
 }
 
-impl LeaseReports {
+impl LeaseHolderReports {
     fn record(&mut self, node: StorageId, readers: &[Incarnation]) {
         self.by.add(node);
         self.leased.iter_mut().for_each(|(_, from)| from.remove(node));
@@ -195,7 +195,7 @@ impl LeaseReports {
 /// A commit whose acknowledgement waits for read lease holders.
 pub(crate) struct UnacknowledgedCommit<C> {
     txn: TxnId,
-    reports: LeaseReports,
+    reports: LeaseHolderReports,
     client: C,
     since: Millis,
     until: Millis,
@@ -206,7 +206,7 @@ pub(crate) struct CommitAckQueue<C> {
     own: Incarnation,
     quorum: Quorum,
     /// Lease reports for transactions that are not decided yet.
-    reports: BTreeMap<TxnId, LeaseReports>,
+    reports: BTreeMap<TxnId, LeaseHolderReports>,
     decided: TxnId,
     pub(crate) waiting: Vec<UnacknowledgedCommit<C>>,
     /// The applied position reported by each reader.
@@ -261,7 +261,7 @@ impl<C> CommitAckQueue<C> {
     pub(crate) fn take_visible(&mut self, now: Millis) -> Vec<(TxnId, C)> {
         let (own, write, applied) = (self.own, self.quorum.write(), &self.applied);
         let visible = self.waiting.extract_if(.., |waiting| {
-            let LeaseReports { by, leased } = &waiting.reports;
+            let LeaseHolderReports { by, leased } = &waiting.reports;
             let has = |incarnation: &Incarnation| {
                 applied.get(incarnation).is_some_and(|applied| applied.sees(waiting.txn))
             };

@@ -22,14 +22,14 @@
 use std::collections::BTreeMap;
 
 use crate::acceptor::{AcceptorCheckpoint, WriterSlotState};
-use crate::catch_up::CatchUp;
+use crate::apply_order::TxnApplyOrder;
+use crate::catch_up::CatchUpTracker;
 use crate::coordinator::{Coordinator, CoordinatorAction, Millis};
 use crate::ids::{Incarnation, Key, StorageId, VersionVector, WriterSlot};
 use crate::membership::{DiskGeneration, DiskGenerations, JoinReport, JoinReports};
-use crate::ordering::ApplyOrder;
 use crate::purge;
 use crate::quorum::Quorum;
-use crate::state_machine::{StorageAction, StorageNotice};
+use crate::state_machine::{StorageAction, StorageLogEvent};
 use crate::wire::{BlockRequest, Membership, Reply, Request, RowBlock, RowVersions};
 
 /// Timer interval during readmission.
@@ -46,7 +46,7 @@ const RESOLVE_MAX: usize = 256;
 
 /// Timeouts and block size for readmission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct JoinLimits {
+pub struct ReadmissionLimits {
     /// A peer that has not responded within this time is replaced by another one.
     pub response_timeout_ms: Millis,
     /// If the transactions that peers reported are not all decided within this time, the source node is
@@ -56,15 +56,15 @@ pub struct JoinLimits {
     pub block_bytes: u32,
 }
 
-impl Default for JoinLimits {
-    fn default() -> JoinLimits {
-        JoinLimits { response_timeout_ms: 10_000, settle_timeout_ms: 30_000, block_bytes: 1 << 20 }
+impl Default for ReadmissionLimits {
+    fn default() -> ReadmissionLimits {
+        ReadmissionLimits { response_timeout_ms: 10_000, settle_timeout_ms: 30_000, block_bytes: 1 << 20 }
     }
 }
 
 /// The state from which a storage node starts copying all rows from its peers.
 #[derive(Debug)]
-pub(crate) struct CopyStart {
+pub(crate) struct FullCopyStartState {
     /// The peer that supplied the initial acceptor state in `checkpoint`.
     pub(crate) from: StorageId,
     /// The source peer's acceptor state, without its votes and promises. All copied rows are at least as
@@ -91,17 +91,17 @@ pub enum CopyRetryReason {
 
 /// An effect that readmission requests from the storage state machine.
 #[derive(Debug)]
-pub(crate) enum JoinAction {
+pub(crate) enum ReadmissionAction {
     /// Pass this action on to the storage node.
     Node(StorageAction),
     /// Discard the rows, the buffered change feed and all records that are not logged yet, and start over
     /// from this state.
-    StartCopy(Box<CopyStart>),
+    StartCopy(Box<FullCopyStartState>),
     /// Give a decision to the acceptor. No reply is expected.
     ApplyDecision(Request),
 }
 
-enum JoinStage {
+enum ReadmissionStage {
     /// Collecting the members' reports of known transactions.
     CollectReports,
     /// Waiting for a peer to send its acceptor state. `source` is `None` while none of the peers that have
@@ -109,7 +109,7 @@ enum JoinStage {
     FetchCheckpoint { source: Option<(StorageId, u64)>, until: Millis },
     /// Copying rows, one block at a time. `source` is `None` briefly after a refusal, and while no member is
     /// connected.
-    Copy { source: Option<(StorageId, u64)>, rows: CopyProgress, until: Millis },
+    Copy { source: Option<(StorageId, u64)>, rows: RowCopyProgress, until: Millis },
     /// All rows are copied. Waiting until this node knows the decision of every transaction that its peers
     /// reported.
     Settle { blocks_vector: VersionVector, until: Millis },
@@ -119,7 +119,7 @@ enum JoinStage {
 
 /// Progress of a full copy of the rows.
 #[derive(Clone)]
-struct CopyProgress {
+struct RowCopyProgress {
     /// The first key that is not copied yet.
     start: Key,
     /// The version vector of the peer state from which the copy started.
@@ -130,11 +130,11 @@ struct CopyProgress {
 
 /// The storage node state that readmission reads.
 #[derive(Clone, Copy)]
-pub(crate) struct JoinContext<'a> {
+pub(crate) struct ReadmissionContext<'a> {
     pub(crate) now: Millis,
     /// The decisions known to the acceptor.
-    pub(crate) ordering: &'a ApplyOrder,
-    pub(crate) peers: &'a CatchUp,
+    pub(crate) ordering: &'a TxnApplyOrder,
+    pub(crate) peers: &'a CatchUpTracker,
     /// The vector that the row store has applied.
     pub(crate) applied: &'a VersionVector,
     /// Whether every transaction that is ready to be applied has been passed to the row store.
@@ -145,7 +145,7 @@ pub(crate) struct JoinContext<'a> {
 pub struct Readmission {
     own: StorageId,
     quorum: Quorum,
-    limits: JoinLimits,
+    limits: ReadmissionLimits,
     /// Random identifier of the new disk.
     disk: u64,
     /// The generation of the disk being replaced.
@@ -156,13 +156,13 @@ pub struct Readmission {
     volume: Option<u64>,
     reports: JoinReports,
     coordinator: Coordinator,
-    stage: JoinStage,
+    stage: ReadmissionStage,
     last_request: Option<Millis>,
     next_id: u64,
     tries: usize,
     bytes: u64,
     /// Pending actions, which the caller drains after each call.
-    pub(crate) out: Vec<JoinAction>,
+    pub(crate) out: Vec<ReadmissionAction>,
 }
 
 impl Readmission {
@@ -175,7 +175,7 @@ impl Readmission {
         incarnation: Incarnation,
         before: DiskGeneration,
         disk: u64,
-        limits: JoinLimits,
+        limits: ReadmissionLimits,
     ) -> Readmission {
         Readmission {
             own,
@@ -188,7 +188,7 @@ impl Readmission {
             volume: None,
             reports: JoinReports::new(quorum),
             coordinator: Coordinator::new(quorum, incarnation),
-            stage: JoinStage::CollectReports,
+            stage: ReadmissionStage::CollectReports,
             last_request: None,
             next_id: 1,
             tries: 0,
@@ -199,7 +199,7 @@ impl Readmission {
     /// Returns whether this node already applies the volume's decided transactions, although it does not vote
     /// yet.
     pub(crate) fn is_following(&self) -> bool {
-        matches!(self.stage, JoinStage::Copy { .. } | JoinStage::Settle { .. })
+        matches!(self.stage, ReadmissionStage::Copy { .. } | ReadmissionStage::Settle { .. })
     }
     /// Returns the approximate number of bytes copied since the copy last started.
     pub fn bytes(&self) -> u64 {
@@ -209,54 +209,58 @@ impl Readmission {
     pub fn describe(&self) -> String {
         let mebibytes = self.bytes >> 20;
         match &self.stage {
-            JoinStage::CollectReports => {
+            ReadmissionStage::CollectReports => {
                 let count = self.reports.reporters().count();
                 format!("waiting for a write quorum of storage nodes to respond ({count} have responded)")
             }
-            JoinStage::FetchCheckpoint { source: Some((from, _)), .. } => {
+            ReadmissionStage::FetchCheckpoint { source: Some((from, _)), .. } => {
                 format!("requesting a consistent copy of the data from storage node {}", from.0)
             }
-            JoinStage::FetchCheckpoint { source: None, .. } => {
+            ReadmissionStage::FetchCheckpoint { source: None, .. } => {
                 "waiting for a storage node that responded earlier to reconnect".to_owned()
             }
-            JoinStage::Copy { source: Some((from, _)), .. } => {
+            ReadmissionStage::Copy { source: Some((from, _)), .. } => {
                 format!("copying from storage node {}, {mebibytes} MiB so far", from.0)
             }
-            JoinStage::Copy { source: None, .. } => {
+            ReadmissionStage::Copy { source: None, .. } => {
                 format!("waiting for a storage node to copy from, {mebibytes} MiB so far")
             }
-            JoinStage::Settle { .. } => "waiting for in-flight transactions to commit or abort".to_owned(),
-            JoinStage::Persist { .. } => format!("flushing {mebibytes} MiB to disk"),
+            ReadmissionStage::Settle { .. } => {
+                "waiting for in-flight transactions to commit or abort".to_owned()
+            }
+            ReadmissionStage::Persist { .. } => format!("flushing {mebibytes} MiB to disk"),
         }
     }
 
     fn push_action(&mut self, step: StorageAction) {
-        self.out.push(JoinAction::Node(step));
+        self.out.push(ReadmissionAction::Node(step));
     }
     /// Handles timeouts. Called every [`TICK_MS`].
-    pub(crate) fn tick(&mut self, context: JoinContext) {
+    pub(crate) fn tick(&mut self, context: ReadmissionContext) {
         self.with_coordinator(context, Coordinator::tick);
         match &self.stage {
-            JoinStage::CollectReports => self.request_reports(context),
-            JoinStage::FetchCheckpoint { until, .. } if *until <= context.now => {
+            ReadmissionStage::CollectReports => self.request_reports(context),
+            ReadmissionStage::FetchCheckpoint { until, .. } if *until <= context.now => {
                 self.restart_copy(CopyRetryReason::Timeout, context)
             }
-            JoinStage::Copy { source, until, .. } if *until <= context.now => {
+            ReadmissionStage::Copy { source, until, .. } if *until <= context.now => {
                 if source.is_some() {
-                    self.push_action(StorageAction::Notice(StorageNotice::CopySourceChanged(
+                    self.push_action(StorageAction::Notice(StorageLogEvent::CopySourceChanged(
                         CopyRetryReason::Timeout,
                     )));
                 }
                 self.resume_copy(context);
             }
-            JoinStage::Settle { until, .. } if *until <= context.now => {
+            ReadmissionStage::Settle { until, .. } if *until <= context.now => {
                 self.restart_copy(CopyRetryReason::Undecided, context)
             }
-            JoinStage::Settle { blocks_vector, .. } => {
+            ReadmissionStage::Settle { blocks_vector, .. } => {
                 let blocks_vector = blocks_vector.clone();
                 self.resolve_reported_txns(&blocks_vector, context);
             }
-            JoinStage::FetchCheckpoint { .. } | JoinStage::Copy { .. } | JoinStage::Persist { .. } => {}
+            ReadmissionStage::FetchCheckpoint { .. }
+            | ReadmissionStage::Copy { .. }
+            | ReadmissionStage::Persist { .. } => {}
         }
     }
 
@@ -265,7 +269,7 @@ impl Readmission {
         &mut self,
         peer: StorageId,
         reply: Reply,
-        context: JoinContext,
+        context: ReadmissionContext,
     ) -> Option<Reply> {
         match reply {
             Reply::JoinOk(node, generation, report) => {
@@ -282,18 +286,18 @@ impl Readmission {
             Reply::Base(id, checkpoint) => self.on_checkpoint(peer, id, checkpoint, context),
             Reply::Block(block) => self.on_block(block, context),
             Reply::ReadRefused { id, reason } => {
-                if let JoinStage::Copy { source, until, .. } = &mut self.stage
+                if let ReadmissionStage::Copy { source, until, .. } = &mut self.stage
                     && source.take_if(|(_, last_request)| *last_request == id).is_some()
                 {
                     *until = context.now + REFUSED_PAUSE_MS;
-                    self.push_action(StorageAction::Notice(StorageNotice::CopySourceChanged(
+                    self.push_action(StorageAction::Notice(StorageLogEvent::CopySourceChanged(
                         CopyRetryReason::Refused(reason),
                     )));
                 }
             }
             // This peer's rows are older than the state from which the copy started, so try another peer.
             Reply::ReadLater { id } => {
-                if matches!(&self.stage, JoinStage::Copy { source: Some((_, last_request)), .. } if *last_request == id)
+                if matches!(&self.stage, ReadmissionStage::Copy { source: Some((_, last_request)), .. } if *last_request == id)
                 {
                     self.resume_copy(context);
                 }
@@ -316,14 +320,14 @@ impl Readmission {
         None
     }
 
-    pub(crate) fn peer_down(&mut self, peer: StorageId, context: JoinContext) {
+    pub(crate) fn peer_down(&mut self, peer: StorageId, context: ReadmissionContext) {
         self.with_coordinator(context, |coordinator| coordinator.node_down(peer));
         match &self.stage {
-            JoinStage::FetchCheckpoint { source: Some((from, _)), .. } if *from == peer => {
+            ReadmissionStage::FetchCheckpoint { source: Some((from, _)), .. } if *from == peer => {
                 self.restart_copy(CopyRetryReason::PeerDisconnected, context);
             }
-            JoinStage::Copy { source: Some((from, _)), .. } if *from == peer => {
-                self.push_action(StorageAction::Notice(StorageNotice::CopySourceChanged(
+            ReadmissionStage::Copy { source: Some((from, _)), .. } if *from == peer => {
+                self.push_action(StorageAction::Notice(StorageLogEvent::CopySourceChanged(
                     CopyRetryReason::PeerDisconnected,
                 )));
                 self.resume_copy(context);
@@ -334,7 +338,7 @@ impl Readmission {
 
     // ---- CollectReports ----
 
-    fn request_reports(&mut self, context: JoinContext) {
+    fn request_reports(&mut self, context: ReadmissionContext) {
         if self
             .last_request
             .is_some_and(|last_request| context.now.saturating_sub(last_request) < REQUEST_RETRY_MS)
@@ -359,37 +363,38 @@ impl Readmission {
 
     /// Announces the new disk's generation to the other storage nodes. The generation must be durable first,
     /// so that a restart cannot forget it.
-    pub(crate) fn on_generation_durable(&mut self, generation: DiskGeneration, context: JoinContext) {
+    pub(crate) fn on_generation_durable(&mut self, generation: DiskGeneration, context: ReadmissionContext) {
         self.generation = Some(generation);
         self.reports = JoinReports::new(self.quorum);
         self.send_to_members(&Request::Join(self.own, generation), context);
     }
 
-    fn send_to_members(&mut self, request: &Request, context: JoinContext) {
-        let ask = |member| JoinAction::Node(StorageAction::SendToPeer(member, request.clone()));
+    fn send_to_members(&mut self, request: &Request, context: ReadmissionContext) {
+        let ask = |member| ReadmissionAction::Node(StorageAction::SendToPeer(member, request.clone()));
         self.out.extend(context.peers.members().into_iter().map(ask));
     }
 
-    fn on_report(&mut self, peer: StorageId, report: JoinReport, context: JoinContext) {
+    fn on_report(&mut self, peer: StorageId, report: JoinReport, context: ReadmissionContext) {
         let before = self.reports.has_quorum();
         self.reports.add_report(peer, report);
-        if !before && self.reports.has_quorum() && matches!(self.stage, JoinStage::CollectReports) {
+        if !before && self.reports.has_quorum() && matches!(self.stage, ReadmissionStage::CollectReports) {
             self.choose_source(context);
         }
     }
 
-    fn restart_copy(&mut self, reason: CopyRetryReason, context: JoinContext) {
-        self.push_action(StorageAction::Notice(StorageNotice::CopyRestarted(reason)));
+    fn restart_copy(&mut self, reason: CopyRetryReason, context: ReadmissionContext) {
+        self.push_action(StorageAction::Notice(StorageLogEvent::CopyRestarted(reason)));
         self.choose_source(context);
     }
 
-    fn choose_source(&mut self, context: JoinContext) {
+    fn choose_source(&mut self, context: ReadmissionContext) {
         let Some(from) = self.next_source(context.peers) else {
-            self.stage = JoinStage::FetchCheckpoint { source: None, until: context.now + REQUEST_RETRY_MS };
+            self.stage =
+                ReadmissionStage::FetchCheckpoint { source: None, until: context.now + REQUEST_RETRY_MS };
             return;
         };
         let id = self.next_id();
-        self.stage = JoinStage::FetchCheckpoint {
+        self.stage = ReadmissionStage::FetchCheckpoint {
             source: Some((from, id)),
             until: context.now + self.limits.response_timeout_ms,
         };
@@ -397,7 +402,7 @@ impl Readmission {
     }
 
     /// Picks the source of the copy: first the most advanced member, then the others in rotation.
-    fn next_source(&mut self, peers: &CatchUp) -> Option<StorageId> {
+    fn next_source(&mut self, peers: &CatchUpTracker) -> Option<StorageId> {
         let members = peers.members();
         let usable: Vec<StorageId> = self.reports.reporters().filter(|node| members.contains(node)).collect();
         self.tries += 1;
@@ -414,31 +419,37 @@ impl Readmission {
         peer: StorageId,
         id: u64,
         checkpoint: AcceptorCheckpoint,
-        context: JoinContext,
+        context: ReadmissionContext,
     ) {
-        if !matches!(&self.stage, JoinStage::FetchCheckpoint { source, .. } if *source == Some((peer, id))) {
+        if !matches!(&self.stage, ReadmissionStage::FetchCheckpoint { source, .. } if *source == Some((peer, id)))
+        {
             return;
         }
         let generation = self.generation.expect("the generation is announced before any member reports");
         let base = checkpoint.ordered.clone();
         let generations = self.known_generations.with(self.own, generation);
-        let begin =
-            CopyStart { from: peer, checkpoint, writer_slots: self.reports.writer_slots(), generations };
-        self.out.push(JoinAction::StartCopy(Box::new(begin)));
-        let take = |(txn, outcome, body)| JoinAction::ApplyDecision(Request::Decide { txn, outcome, body });
+        let begin = FullCopyStartState {
+            from: peer,
+            checkpoint,
+            writer_slots: self.reports.writer_slots(),
+            generations,
+        };
+        self.out.push(ReadmissionAction::StartCopy(Box::new(begin)));
+        let take =
+            |(txn, outcome, body)| ReadmissionAction::ApplyDecision(Request::Decide { txn, outcome, body });
         self.out.extend(self.reports.decided().map(take));
         self.bytes = 0;
         self.request_next_block(
             peer,
-            CopyProgress { start: Key::new(), base, blocks_vector: VersionVector::new() },
+            RowCopyProgress { start: Key::new(), base, blocks_vector: VersionVector::new() },
             context,
         );
     }
 
     /// Continues the copy from another member.
-    fn resume_copy(&mut self, context: JoinContext) {
+    fn resume_copy(&mut self, context: ReadmissionContext) {
         let next = self.next_source(context.peers);
-        let JoinStage::Copy { source, rows, until } = &mut self.stage else { return };
+        let ReadmissionStage::Copy { source, rows, until } = &mut self.stage else { return };
         match next {
             Some(from) => {
                 let rows = rows.clone();
@@ -448,7 +459,7 @@ impl Readmission {
         }
     }
 
-    fn request_next_block(&mut self, from: StorageId, rows: CopyProgress, context: JoinContext) {
+    fn request_next_block(&mut self, from: StorageId, rows: RowCopyProgress, context: ReadmissionContext) {
         let id = self.next_id();
         let read = BlockRequest {
             id,
@@ -462,11 +473,11 @@ impl Readmission {
         };
         self.push_action(StorageAction::SendToPeer(from, Request::Read(read)));
         let until = context.now + self.limits.response_timeout_ms;
-        self.stage = JoinStage::Copy { source: Some((from, id)), rows, until };
+        self.stage = ReadmissionStage::Copy { source: Some((from, id)), rows, until };
     }
 
-    fn on_block(&mut self, block: RowBlock, context: JoinContext) {
-        let JoinStage::Copy { source: Some((from, id)), rows, .. } = &self.stage else { return };
+    fn on_block(&mut self, block: RowBlock, context: ReadmissionContext) {
+        let ReadmissionStage::Copy { source: Some((from, id)), rows, .. } = &self.stage else { return };
         if *id != block.id {
             return;
         }
@@ -480,22 +491,22 @@ impl Readmission {
         self.push_action(StorageAction::InsertCopiedRows(block.rows, bytes));
         let until = context.now + self.limits.settle_timeout_ms;
         match block.end {
-            Some(next) => self.request_next_block(from, CopyProgress { start: next, ..rows }, context),
-            None => self.stage = JoinStage::Settle { blocks_vector: rows.blocks_vector, until },
+            Some(next) => self.request_next_block(from, RowCopyProgress { start: next, ..rows }, context),
+            None => self.stage = ReadmissionStage::Settle { blocks_vector: rows.blocks_vector, until },
         }
     }
 
     // ---- Settle and Persist ----
 
-    fn resolve_reported_txns(&mut self, blocks_vector: &VersionVector, context: JoinContext) {
-        let JoinContext { now, ordering, .. } = context;
-        let outstanding = self.reports.outstanding(ordering);
+    fn resolve_reported_txns(&mut self, blocks_vector: &VersionVector, context: ReadmissionContext) {
+        let ReadmissionContext { now, ordering, .. } = context;
+        let unresolved_txns = self.reports.unresolved_txns(ordering);
         if self.last_request.is_none_or(|last_request| now.saturating_sub(last_request) >= RESOLVE_RETRY_MS) {
             self.last_request = Some(now);
             // Also recover undecided transactions that precede decided ones, because they block all later
             // transactions on every node.
             let missing = ordering.missing(RESOLVE_MAX);
-            let unknown = outstanding.iter().chain(&missing).take(RESOLVE_MAX);
+            let unknown = unresolved_txns.iter().chain(&missing).take(RESOLVE_MAX);
             self.with_coordinator(context, |coordinator| {
                 unknown.for_each(|txn| coordinator.resolve(*txn, RESOLVE_DELAY_MS));
             });
@@ -503,19 +514,19 @@ impl Readmission {
         let ordered = ordering.ordered();
         let level = context.applied == ordered && ordered.covers(blocks_vector) && context.released;
         // Decisions that this step has only queued are not yet reflected in the acceptor's apply order.
-        let moves = self.out.iter().any(|action| matches!(action, JoinAction::ApplyDecision(_)));
-        if outstanding.is_empty() && !self.reports.is_behind(ordering) && level && !moves {
+        let moves = self.out.iter().any(|action| matches!(action, ReadmissionAction::ApplyDecision(_)));
+        if unresolved_txns.is_empty() && !self.reports.is_behind(ordering) && level && !moves {
             // The copied rows serve snapshots from `ordered` on. Older snapshots must be read from other
             // nodes.
             self.push_action(StorageAction::FinishCopy(ordered.clone()));
-            self.stage = JoinStage::Persist { ordered: ordered.clone() };
+            self.stage = ReadmissionStage::Persist { ordered: ordered.clone() };
         }
     }
 
     /// Completes the readmission once the copied rows are durable. Panics if further transactions were queued
     /// for the row store after the copy finished.
-    pub(crate) fn on_rows_durable(&mut self, context: JoinContext) {
-        let JoinStage::Persist { ordered } = &self.stage else { return };
+    pub(crate) fn on_rows_durable(&mut self, context: ReadmissionContext) {
+        let ReadmissionStage::Persist { ordered } = &self.stage else { return };
         assert!(
             context.ordering.ordered() == ordered,
             "no decision may be ordered while the copied rows are flushed"
@@ -527,7 +538,7 @@ impl Readmission {
 
     /// Calls `act` on the coordinator that recovers reported transactions, and handles the actions that it
     /// produces.
-    fn with_coordinator(&mut self, context: JoinContext, act: impl FnOnce(&mut Coordinator)) {
+    fn with_coordinator(&mut self, context: ReadmissionContext, act: impl FnOnce(&mut Coordinator)) {
         self.coordinator.now = context.now;
         act(&mut self.coordinator);
         for action in std::mem::take(&mut self.coordinator.out) {
@@ -538,11 +549,11 @@ impl Readmission {
                 CoordinatorAction::Broadcast(request) => {
                     self.send_to_members(&request, context);
                     if matches!(request, Request::Decide { .. }) && self.is_following() {
-                        self.out.push(JoinAction::ApplyDecision(request));
+                        self.out.push(ReadmissionAction::ApplyDecision(request));
                     }
                 }
                 CoordinatorAction::Resolved(txn, outcome) => {
-                    self.push_action(StorageAction::Notice(StorageNotice::Resolved(txn, outcome)))
+                    self.push_action(StorageAction::Notice(StorageLogEvent::Resolved(txn, outcome)))
                 }
                 _ => {} // a storage node holds no writer slot and proposes nothing
             }

@@ -16,7 +16,7 @@
 //! - A node that refuses proposals accepts only the decisions that it can use immediately, and fetches the
 //!   others later, in order.
 //!
-//! The [`Acceptor`] votes, [`CatchUp`] fetches missed transactions, and [`Readmission`] replaces a lost disk.
+//! The [`Acceptor`] votes, [`CatchUpTracker`] fetches missed transactions, and [`Readmission`] replaces a lost disk.
 //! `checkpoints` decides when the rows are recent enough for a base backup. Block reads, bulk payload
 //! fragments, heartbeats and feeds are handled outside this state machine, so that they never wait for a log
 //! write.
@@ -33,8 +33,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::acceptor::{self, Acceptor, LogRecord, RowLookup};
-use crate::catch_up::{self, CatchUp};
+use crate::acceptor::{self, Acceptor, AcceptorRowReader, LogRecord};
+use crate::catch_up::{self, CatchUpTracker};
 use crate::connected_instances::ConnectedInstances;
 use crate::coordinator::Millis;
 use crate::election::SINGLE_MASTER_SLOT;
@@ -43,12 +43,12 @@ use crate::ids::{
 };
 use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::membership::{DiskGeneration, DiskGenerations};
-use crate::purge::{PeerStatuses, PurgeStage};
+use crate::purge::{PeerPurgeStatuses, PurgeStage};
 use crate::quorum::ClusterMode;
 use crate::read_index::ReadIndexTracker;
 use crate::readmission::{self, CopyRetryReason, Readmission};
 use crate::txn::frees_space;
-use crate::wire::{FeedItem, Membership, Reply, Request, RowVersions, Vote, Wire};
+use crate::wire::{ChangeFeedItem, Membership, Reply, Request, RowVersions, Vote, Wire};
 
 pub use purging::DiskSpaceState;
 
@@ -76,7 +76,7 @@ pub struct StorageLimits {
     pub lazy_bytes_max: usize,
     /// Maximum size of the records buffered while the log cannot be written.
     pub stuck_bytes_max: usize,
-    pub join: readmission::JoinLimits,
+    pub join: readmission::ReadmissionLimits,
 }
 
 impl Default for StorageLimits {
@@ -87,7 +87,7 @@ impl Default for StorageLimits {
             ahead_large_max: 32,
             lazy_bytes_max: 1 << 20,
             stuck_bytes_max: 32 << 20,
-            join: readmission::JoinLimits::default(),
+            join: readmission::ReadmissionLimits::default(),
         }
     }
 }
@@ -109,7 +109,7 @@ pub struct DiskIdentity {
 
 /// The time and the row store's state at the start of a batch.
 #[derive(Debug)]
-pub struct BatchContext<'a> {
+pub struct StorageBatchContext<'a> {
     pub now: Millis,
     pub applied: &'a VersionVector,
     /// The version vector up to which the row store is durable.
@@ -120,7 +120,7 @@ pub struct BatchContext<'a> {
 
 /// The state machine's access to the rest of the storage node.
 pub trait StorageNodeAccess {
-    fn rows(&mut self) -> &mut dyn RowLookup;
+    fn rows(&mut self) -> &mut dyn AcceptorRowReader;
     /// Calls `act` with the registry of connected instances and their leases.
     fn with_instances(&mut self, act: &mut dyn FnMut(&mut ConnectedInstances));
 }
@@ -152,7 +152,7 @@ pub enum StorageAction {
     /// [`StorageStateMachine::on_log_written`]. This is always the last action.
     WriteLog,
     /// Publish decided transactions to subscribers, in apply order.
-    Feed(Vec<FeedItem>),
+    Feed(Vec<ChangeFeedItem>),
     /// Pass the items from [`StorageStateMachine::logged`] to the row store.
     ApplyToRows,
     /// Make everything passed to the row store so far durable.
@@ -187,16 +187,16 @@ pub enum StorageAction {
     CheckpointReady(u64),
     /// The checkpoint request with this id failed, for the given reason.
     CheckpointFailed(u64, String),
-    /// Persist the row store's purge stage, then call [`StorageStateMachine::set_space`]. The action is
+    /// Persist the row store's purge stage, then call [`StorageStateMachine::set_disk_space_state`]. The action is
     /// repeated until then.
     PersistPurgeStage(PurgeStage),
     /// An event to log. No other action is needed.
-    Notice(StorageNotice),
+    Notice(StorageLogEvent),
 }
 
 /// An event that the storage node writes to its diagnostic log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StorageNotice {
+pub enum StorageLogEvent {
     /// This many missed transactions were fetched from a peer.
     Fetched(usize),
     /// The peer no longer has the transactions that this node missed.
@@ -252,7 +252,7 @@ pub struct StorageStateMachine {
     disk: DiskIdentity,
     limits: StorageLimits,
     acceptor: Acceptor,
-    catch_up: CatchUp,
+    catch_up: CatchUpTracker,
     /// The readmission in progress, if this node lost its disk.
     join: Option<Readmission>,
     /// Base backup requests that wait for the row store to include every commit acknowledged before them.
@@ -262,12 +262,12 @@ pub struct StorageStateMachine {
     durable: VersionVector,
     write_error: Option<String>,
     space: DiskSpaceState,
-    purge_peers: PeerStatuses,
+    purge_peers: PeerPurgeStatuses,
     log: LogBuffer,
     /// Decided transactions that are not in the log yet. `logged` holds those that are logged but not yet
     /// passed to the row store.
-    unlogged: Vec<FeedItem>,
-    logged: Vec<FeedItem>,
+    unlogged: Vec<ChangeFeedItem>,
+    logged: Vec<ChangeFeedItem>,
     /// Replies produced in this batch.
     pending_replies: Vec<StorageAction>,
     /// Whether a read is waiting for rows, so that unlogged decisions must be written in this batch.
@@ -278,7 +278,7 @@ pub struct StorageStateMachine {
 impl StorageStateMachine {
     /// Creates the state machine at startup, with the acceptor recovered from the log.
     pub fn new(disk: DiskIdentity, acceptor: Acceptor, limits: StorageLimits) -> StorageStateMachine {
-        let catch_up = CatchUp::new(disk.id, acceptor.quorum.nodes());
+        let catch_up = CatchUpTracker::new(disk.id, acceptor.quorum.nodes());
         let segments = disk.segment.map(|segment| (segment, acceptor.ordering().ordered().clone()));
         let mut machine = StorageStateMachine {
             disk,
@@ -291,7 +291,7 @@ impl StorageStateMachine {
             durable: VersionVector::new(),
             write_error: None,
             space: DiskSpaceState::default(),
-            purge_peers: PeerStatuses::new(acceptor.quorum.nodes()),
+            purge_peers: PeerPurgeStatuses::new(acceptor.quorum.nodes()),
             log: LogBuffer { segments: segments.into_iter().collect(), ..LogBuffer::default() },
             unlogged: Vec::new(),
             logged: Vec::new(),
@@ -330,8 +330,8 @@ impl StorageStateMachine {
 
     // ---- batches ----
 
-    pub fn begin_batch(&mut self, context: BatchContext, out: &mut Vec<StorageAction>) {
-        let BatchContext { now, applied, durable, write_error } = context;
+    pub fn begin_batch(&mut self, context: StorageBatchContext, out: &mut Vec<StorageAction>) {
+        let StorageBatchContext { now, applied, durable, write_error } = context;
         self.now = now;
         self.write_error = write_error;
         if self.applied != *applied {
@@ -427,7 +427,7 @@ impl StorageStateMachine {
             Ok(segment) => {
                 self.log.clear();
                 self.log.failed = None;
-                self.release_to_rows(out);
+                self.apply_logged_to_row_store(out);
                 if let Some(segment) = segment {
                     self.log.segments.push_back((segment, self.acceptor.ordering().ordered().clone()));
                     if std::mem::take(&mut self.log.force_new_segment)
@@ -452,7 +452,7 @@ impl StorageStateMachine {
 
     /// Removes and returns the decided transactions that are logged but not yet passed to the row store, for
     /// [`StorageAction::ApplyToRows`].
-    pub fn logged(&mut self) -> impl Iterator<Item = FeedItem> + '_ {
+    pub fn logged(&mut self) -> impl Iterator<Item = ChangeFeedItem> + '_ {
         self.logged.drain(..)
     }
 
@@ -463,7 +463,7 @@ impl StorageStateMachine {
         self.log.since.get_or_insert(self.now);
     }
     /// Passes decided transactions to the row store once they are in the log.
-    fn release_to_rows(&mut self, out: &mut Vec<StorageAction>) {
+    fn apply_logged_to_row_store(&mut self, out: &mut Vec<StorageAction>) {
         if !self.unlogged.is_empty() {
             self.logged.append(&mut self.unlogged);
             if !matches!(out.last(), Some(StorageAction::ApplyToRows)) {
@@ -502,7 +502,9 @@ impl StorageStateMachine {
                 let known = catch_up::known_outcomes(self.acceptor.ordering(), txns);
                 return out.push(StorageAction::Fetch(from, *id, known));
             }
-            Request::Readers { txn, late } => return self.reply_with_readers(from, *txn, *late, node, out),
+            Request::Readers { txn, late } => {
+                return self.reply_with_lease_holders(from, *txn, *late, node, out);
+            }
             Request::Decide { txn, .. } => self.accepts_decision(*txn),
             Request::Prepare { txn, ballot, .. } if self.is_reserved_for_writer(*txn, *ballot, node) => {
                 return;
@@ -553,7 +555,7 @@ impl StorageStateMachine {
     /// that it committed. The reply waits until the commit is durable in the log.
     ///
     /// Those lease holders receive a copy, which tells them that this node can supply the commit.
-    fn reply_with_readers(
+    fn reply_with_lease_holders(
         &mut self,
         to: ConnectionId,
         txn: TxnId,
@@ -565,7 +567,9 @@ impl StorageStateMachine {
             return;
         }
         let now = self.now;
-        if let Some(readers) = query_instances(node, |registry| registry.readers_lacking(txn, late, now)) {
+        if let Some(readers) =
+            query_instances(node, |registry| registry.lease_holders_missing_txn(txn, late, now))
+        {
             self.log.awaited |= !self.log.is_empty();
             let connections: Vec<ConnectionId> = query_instances(node, |registry| {
                 readers.iter().filter_map(|reader| registry.connection_of(*reader)).collect()
@@ -591,7 +595,8 @@ impl StorageStateMachine {
         let ordering = self.acceptor.ordering();
         let behind = || self.is_overloaded() || ordering.unapplied_count() >= self.limits.ahead_max;
         let usable = || {
-            self.acceptor.has_state(txn) || Some(txn.seq.0) == ordering.settled(txn.stream()).0.checked_add(1)
+            self.acceptor.has_undecided_state(txn)
+                || Some(txn.seq.0) == ordering.settled(txn.stream()).0.checked_add(1)
         };
         self.can_buffer_log_records() && (usable() || !behind())
     }
@@ -600,10 +605,10 @@ impl StorageStateMachine {
     /// Transactions already in progress, and those that free disk space, use the reserved space.
     fn refusal_reason_for(&self, request: &Request) -> Option<String> {
         match request {
-            Request::Propose(txn) if !self.acceptor.has_state(txn.id) => {
+            Request::Propose(txn) if !self.acceptor.has_undecided_state(txn.id) => {
                 let exempt =
                     self.write_error.is_some() && self.space.reserve_available && frees_space(&txn.writes);
-                self.proposal_refusal_with(self.write_error.as_ref().filter(|_| !exempt))
+                self.proposal_refusal_reason_given(self.write_error.as_ref().filter(|_| !exempt))
             }
             _ => self.vote_refusal_reason(),
         }
@@ -645,10 +650,10 @@ impl StorageStateMachine {
 
     /// Returns why this node currently refuses proposals, if it does.
     pub fn proposal_refusal_reason(&self) -> Option<String> {
-        self.proposal_refusal_with(self.write_error.as_ref())
+        self.proposal_refusal_reason_given(self.write_error.as_ref())
     }
 
-    fn proposal_refusal_with(&self, write_error: Option<&String>) -> Option<String> {
+    fn proposal_refusal_reason_given(&self, write_error: Option<&String>) -> Option<String> {
         let (id, limit) = (self.disk.id.0, self.limits.undecided_max);
         let crowded = || {
             (self.acceptor.undecided_count() >= limit).then(|| {
@@ -711,7 +716,7 @@ impl StorageStateMachine {
                 }
                 acceptor::AcceptorAction::Feed(items) => self.publish_decided(items, out),
                 acceptor::AcceptorAction::ContradictoryDecision(txn) => {
-                    out.push(StorageAction::Notice(StorageNotice::ContradictoryDecision(txn)))
+                    out.push(StorageAction::Notice(StorageLogEvent::ContradictoryDecision(txn)))
                 }
                 acceptor::AcceptorAction::WriterSlotsChanged => {
                     writer_slot = true;
@@ -728,7 +733,7 @@ impl StorageStateMachine {
         }
     }
 
-    fn publish_decided(&mut self, items: Vec<FeedItem>, out: &mut Vec<StorageAction>) {
+    fn publish_decided(&mut self, items: Vec<ChangeFeedItem>, out: &mut Vec<StorageAction>) {
         self.unlogged.extend(items.iter().cloned());
         // Publish all of a batch's decisions together, because each message wakes every subscriber.
         match out.iter_mut().rev().find(|action| !matches!(action, StorageAction::ApplyToRows)) {
@@ -736,7 +741,7 @@ impl StorageStateMachine {
             _ => out.push(StorageAction::Feed(items)),
         }
         if self.log.pending.is_empty() {
-            self.release_to_rows(out);
+            self.apply_logged_to_row_store(out);
         }
     }
 }

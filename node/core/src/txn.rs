@@ -162,7 +162,7 @@ impl BulkPayload {
         debug_assert!(
             writes.is_sorted_by_key(|write| &write.key) && checks.is_sorted_by_key(|check| &check.key)
         );
-        let mut bytes = BytesMut::with_capacity(changes_bytes(writes, checks));
+        let mut bytes = BytesMut::with_capacity(estimated_encoded_size(writes, checks));
         writes.put(&mut WireWriter::new(&mut bytes));
         checks.put(&mut WireWriter::new(&mut bytes));
         let own = if bytes.len() <= LOCAL_APPLY_BYTES_MAX { writes.clone() } else { Vec::new() };
@@ -179,7 +179,7 @@ pub fn frees_space(writes: &[Write]) -> bool {
 }
 
 /// Returns the approximate encoded size of the writes and read checks.
-pub fn changes_bytes(writes: &[Write], checks: &[ReadCheck]) -> usize {
+pub fn estimated_encoded_size(writes: &[Write], checks: &[ReadCheck]) -> usize {
     let writes = writes.iter().map(|write| write.key.len() + write.value.as_ref().map_or(0, Bytes::len));
     writes.chain(checks.iter().map(|check| check.key.len())).map(|bytes| bytes + WRITE_OVERHEAD_BYTES).sum()
 }

@@ -13,4 +13,4 @@ mod simulated_delays;
 pub mod volume;
 pub mod volume_api;
 
-pub use node_sql::LiveRowFilter;
+pub use node_sql::DroppedDataFilter;

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use node_core::ids::{Epoch, Incarnation, VersionVector};
 use node_core::quorum::{ClusterMode, Quorum};
-use node_locks::large;
+use node_locks::memory_budget;
 use node_sql::error::SqlResult;
 use node_storage::certificates::Certificates;
 use node_storage::memory;
@@ -177,13 +177,13 @@ pub fn start(config: InstanceConfig) -> Result<RunningInstance, InstanceError> {
         memory_bytes,
         // Limit open transactions so that memory remains for committing them, and an eighth remains for the
         // row cache.
-        transactions_bytes: memory::memory_share(2, host_divisor)
+        transactions_bytes: memory::memory_limit_fraction(2, host_divisor)
             .min(memory_bytes / 8 * 7 / COMMIT_MEMORY_HALVES * 2),
         ..EngineConfig::new(config.mode, config.ordinal, config.cache_bytes)
     }));
     if memory_bytes != usize::MAX {
         let engine = engine.clone();
-        large::set_memory_limit(move |needed| engine.free_memory_for_large_values(needed));
+        memory_budget::set_memory_limit(move |needed| engine.free_memory_for_large_values(needed));
     }
     let stop_volume = CancellationToken::new();
     let (volume, thread) = volume::start(&config, incarnation, quorum, engine.clone(), stop_volume.clone())?;

@@ -20,7 +20,7 @@ use node_sql::accounts::Account;
 use node_sql::cluster_locks::{CONNECTION_ID_STEP, ClusterLockAgent};
 use node_sql::context::InstanceState;
 use node_sql::error::{SqlError, SqlResult};
-use node_sql::forward::ForwardingEndpoint;
+use node_sql::forward::WriteForwardingEndpoint;
 use node_sql::row_store::RowStore;
 use node_sql::types::Value;
 use node_sql::variables::{GlobalVariables, InstanceInfo, needs_restart};
@@ -28,9 +28,9 @@ use node_sql::variables::{GlobalVariables, InstanceInfo, needs_restart};
 mod backend;
 mod cluster_locks;
 mod forward;
-mod host;
 mod iam_tokens;
 mod session;
+mod sql_host;
 mod tls;
 mod values;
 
@@ -38,8 +38,8 @@ pub use node_mysql::HandoffReceiver;
 
 use backend::SqlBackend;
 use forward::ForwardingConnections;
-use host::ServerHost;
 pub use iam_tokens::IamAccessKeys;
+use sql_host::InstanceSqlHost;
 pub use tls::TlsError;
 
 use crate::engine::{Engine, EngineStore};
@@ -130,7 +130,7 @@ pub(crate) fn start(
         },
         ..ServerOptions::default()
     };
-    let host = Arc::new(ServerHost {
+    let host = Arc::new(InstanceSqlHost {
         server_id: config.name.clone(),
         multi_master,
         incarnation,
@@ -237,7 +237,7 @@ impl MysqlServer {
             address.set_ip(own.map_err(unknown)?.ip());
         }
         let endpoint =
-            ForwardingEndpoint::new(address.to_string(), self.backend.instance.host.writer_term())?;
+            WriteForwardingEndpoint::new(address.to_string(), self.backend.instance.host.writer_term())?;
         *self.backend.forwarding_secret.lock() = Some(endpoint.secret.clone());
         self.backend.sessions.publish_forwarding_address(&endpoint)
     }

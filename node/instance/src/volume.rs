@@ -12,7 +12,7 @@ mod driver;
 mod faults;
 mod group_commit;
 mod links;
-mod quorum_log;
+mod quorum_loss_logger;
 mod write_trace;
 
 use std::sync::Arc;
@@ -23,8 +23,8 @@ use std::time::{Duration, Instant, SystemTime};
 use bytes::Bytes;
 use node_core::coordinator::Proposal;
 use node_core::ids::{StreamPosition, TxnId, VersionVector, WriterSlot};
-use node_core::instance::{ReplyHandles, SessionRequest};
-use node_core::txn::{BULK_BYTES_MIN, BulkPayload, changes_bytes};
+use node_core::instance::{ReplyHandleTypes, SessionRequest};
+use node_core::txn::{BULK_BYTES_MIN, BulkPayload, estimated_encoded_size};
 use node_core::wire::{BlockRequest, RowBlock};
 use node_sql::row_store::StoreError;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -36,8 +36,8 @@ pub(crate) use faults::DiskFaults;
 
 pub use driver::start;
 pub use node_core::instance::VolumeStatus;
-use write_trace::TraceRegistry;
 pub use write_trace::WriteTrace;
+use write_trace::WriteTraceRegistry;
 
 /// How long a commit waits for its outcome. For a large transaction, upload progress restarts the timeout.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -63,7 +63,7 @@ pub struct VolumeCounters {
 /// The channel types on which sessions wait for the volume thread's responses.
 struct SessionChannels;
 
-impl ReplyHandles for SessionChannels {
+impl ReplyHandleTypes for SessionChannels {
     type Commit = SyncSender<Result<TxnId, CommitError>>;
     type ReadIndex = SyncSender<Result<VersionVector, String>>;
     type BlockRead = SyncSender<Result<RowBlock, String>>;
@@ -73,7 +73,7 @@ impl ReplyHandles for SessionChannels {
 /// State shared between the volume thread and the SQL threads.
 struct VolumeSharedState {
     counters: VolumeCounters,
-    traces: TraceRegistry,
+    traces: WriteTraceRegistry,
     started: Instant,
     /// The time until which the instance may serve reads, in milliseconds since `started`.
     reads_until: AtomicU64,
@@ -153,15 +153,15 @@ impl VolumeHandle {
 
 /// A buffer that is freed on another thread if it is large. Freeing a gibibyte takes a large fraction of a
 /// second of CPU time, which on a busy host can cost the writer its lease.
-struct FreeInBackground(Bytes);
+struct BackgroundDropBuffer(Bytes);
 
-impl AsRef<[u8]> for FreeInBackground {
+impl AsRef<[u8]> for BackgroundDropBuffer {
     fn as_ref(&self) -> &[u8] {
         &self.0
     }
 }
 
-impl Drop for FreeInBackground {
+impl Drop for BackgroundDropBuffer {
     fn drop(&mut self) {
         let bytes = std::mem::take(&mut self.0);
         if bytes.len() > INLINE_FREE_BYTES_MAX {
@@ -184,10 +184,10 @@ impl Volume for VolumeHandle {
         let begun = Instant::now();
         // Encode a large transaction's changes on the session's thread, because encoding takes time
         // proportional to their size and would stall the volume thread.
-        if changes_bytes(&proposal.writes, &proposal.checks) > BULK_BYTES_MIN {
+        if estimated_encoded_size(&proposal.writes, &proposal.checks) > BULK_BYTES_MIN {
             let record = BulkPayload::new(&proposal.writes, &proposal.checks);
             proposal.bulk =
-                Some(BulkPayload { bytes: Bytes::from_owner(FreeInBackground(record.bytes)), ..record });
+                Some(BulkPayload { bytes: Bytes::from_owner(BackgroundDropBuffer(record.bytes)), ..record });
             (proposal.writes, proposal.checks) = (Vec::new(), Vec::new());
         }
         // No timeout here: the volume thread enforces the commit timeout, and extends it while the upload of

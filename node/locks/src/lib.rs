@@ -11,7 +11,7 @@
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
-pub mod large;
+pub mod memory_budget;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{self, PoisonError, TryLockError};

@@ -11,9 +11,9 @@ use crate::encode::{write_column, write_end, write_error, write_ok};
 use crate::error::MysqlError;
 use crate::handler::{ConnectionInfo, Handler, StatementOutcome};
 use crate::packet::PacketWriter;
-use crate::params::{ParameterError, PreparedStatement};
+use crate::prepared_statement::{ParameterError, PreparedStatement};
 use crate::responder::{ClientInput, Responder, RowFormat};
-use crate::shared::ServerContext;
+use crate::server_context::ServerContext;
 use crate::value::Column;
 
 /// Maximum number of prepared statements per connection.
@@ -21,7 +21,7 @@ const STATEMENTS_MAX: usize = 16_382;
 
 /// What the connection does after a command.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum NextAction {
+pub(crate) enum PostCommandAction {
     /// Read the next command.
     Command,
     /// Close the connection: the client sent COM_QUIT, or the protocol is out of sync.
@@ -59,14 +59,14 @@ impl Client {
         shared: &ServerContext,
         incoming: ClientInput<'_>,
         out: &mut PacketWriter,
-    ) -> NextAction {
+    ) -> PostCommandAction {
         let Some(&number) = payload.first() else {
             write_error(out, &MysqlError::malformed());
-            return NextAction::Close;
+            return PostCommandAction::Close;
         };
         let Some((command, name)) = Command::from_code(number) else {
             write_error(out, &MysqlError::unknown_command());
-            return NextAction::Command;
+            return PostCommandAction::Command;
         };
         payload.advance(1);
         let entry = Arc::clone(&incoming.transport.entry);
@@ -75,7 +75,7 @@ impl Client {
         entry.end_command(self.handler.as_ref());
         next.unwrap_or_else(|MalformedPacket| {
             write_error(out, &MysqlError::malformed());
-            NextAction::Close
+            PostCommandAction::Close
         })
     }
 
@@ -98,17 +98,17 @@ impl Client {
         shared: &ServerContext,
         incoming: ClientInput<'_>,
         out: &mut PacketWriter,
-    ) -> Result<NextAction, MalformedPacket> {
+    ) -> Result<PostCommandAction, MalformedPacket> {
         match command {
-            Command::Quit => return Ok(NextAction::Close),
-            Command::ChangeUser => return Ok(NextAction::ChangeUser(body)),
+            Command::Quit => return Ok(PostCommandAction::Close),
+            Command::ChangeUser => return Ok(PostCommandAction::ChangeUser(body)),
             Command::Query => {
                 let mut responder = Responder::new(out, incoming, self.capabilities, RowFormat::Text);
                 let result = self.handler.query(&body, &mut responder);
                 return Ok(responder.finish(result).0);
             }
             Command::Refresh => {
-                let statement = flush_statement(body.first().copied().ok_or(MalformedPacket)?);
+                let statement = refresh_flags_to_flush_sql(body.first().copied().ok_or(MalformedPacket)?);
                 let mut responder = Responder::new(out, incoming, self.capabilities, RowFormat::Text);
                 let result = self.handler.query(statement.as_bytes(), &mut responder);
                 return Ok(responder.finish(result).0);
@@ -160,20 +160,20 @@ impl Client {
                         out,
                         &MysqlError::new(1095, "HY000", format!("You are not owner of thread {id}")),
                     );
-                    return Ok(NextAction::Command);
+                    return Ok(PostCommandAction::Command);
                 }
                 let found = shared.registry.kill_connection(id);
                 let unknown = || MysqlError::new(1094, "HY000", format!("Unknown thread id: {id}"));
                 self.write_ok_or_error(found.then_some(()).ok_or_else(unknown), out);
             }
             Command::Debug => match self.handler.debug() {
-                Ok(()) => write_end(out, self.capabilities, &self.current_outcome(), 0),
+                Ok(()) => write_end(out, self.capabilities, &self.current_statement_outcome(), 0),
                 Err(error) => write_error(out, &error),
             },
             Command::SetOption => match PayloadReader::new(&body).u16()? {
                 option @ (0 | 1) => {
                     self.handler.set_multi_statements(option == 0);
-                    write_end(out, self.capabilities, &self.current_outcome(), 0);
+                    write_end(out, self.capabilities, &self.current_statement_outcome(), 0);
                 }
                 _ => write_error(out, &MysqlError::unknown_command()),
             },
@@ -183,17 +183,17 @@ impl Client {
                 self.write_ok_or_error(result, out);
             }
         }
-        Ok(NextAction::Command)
+        Ok(PostCommandAction::Command)
     }
 
-    fn current_outcome(&self) -> StatementOutcome {
+    fn current_statement_outcome(&self) -> StatementOutcome {
         StatementOutcome { status: self.handler.status(), ..StatementOutcome::default() }
     }
 
     /// Writes an OK or ERR packet for `result`.
     fn write_ok_or_error(&self, result: Result<(), MysqlError>, out: &mut PacketWriter) {
         match result {
-            Ok(()) => write_ok(out, &self.current_outcome(), 0),
+            Ok(()) => write_ok(out, &self.current_statement_outcome(), 0),
             Err(error) => write_error(out, &error),
         }
     }
@@ -207,7 +207,7 @@ impl Client {
         }
         self.last_statement = self.last_statement.wrapping_add(1).max(1);
         let id = self.last_statement;
-        let outcome = self.current_outcome();
+        let outcome = self.current_statement_outcome();
         let prepared = match self.handler.prepare(id, sql) {
             Ok(prepared) => prepared,
             Err(error) => return write_error(out, &error),
@@ -244,14 +244,14 @@ impl Client {
         body: &[u8],
         incoming: ClientInput<'_>,
         out: &mut PacketWriter,
-    ) -> Result<NextAction, MalformedPacket> {
+    ) -> Result<PostCommandAction, MalformedPacket> {
         let mut reader = PayloadReader::new(body);
         let id = self.statement_id(reader.u32()?);
         let flags = reader.u8()?;
         let _iterations = reader.u32()?;
         let Some(statement) = self.statements.get_mut(&id) else {
             write_error(out, &MysqlError::unknown_statement(id, "mysqld_stmt_execute"));
-            return Ok(NextAction::Command);
+            return Ok(PostCommandAction::Command);
         };
         statement.cursor = None;
         let wrong_arguments =
@@ -259,7 +259,7 @@ impl Client {
         if statement.long_data_rejected {
             statement.clear_long_data();
             write_error(out, &wrong_arguments("send_long_data"));
-            return Ok(NextAction::Command);
+            return Ok(PostCommandAction::Command);
         }
         // Cursors are read-only and cover a single result set, so CALL returns its results immediately.
         let format =
@@ -269,7 +269,7 @@ impl Client {
             Err(ParameterError::Malformed) => return Err(MalformedPacket),
             Err(ParameterError::Unbound) => {
                 write_error(out, &wrong_arguments("execute"));
-                return Ok(NextAction::Command);
+                return Ok(PostCommandAction::Command);
             }
         };
         let mut responder = Responder::new(out, incoming, self.capabilities, format);
@@ -283,7 +283,7 @@ impl Client {
     fn fetch_cursor_rows(&mut self, body: &[u8], out: &mut PacketWriter) -> Result<(), MalformedPacket> {
         let mut reader = PayloadReader::new(body);
         let (id, count) = (self.statement_id(reader.u32()?), reader.u32()?);
-        let outcome = self.current_outcome();
+        let outcome = self.current_statement_outcome();
         let Some(statement) = self.statements.get_mut(&id) else {
             write_error(out, &MysqlError::unknown_statement(id, "mysqld_stmt_fetch"));
             return Ok(());
@@ -316,7 +316,7 @@ impl Client {
         let pattern = String::from_utf8_lossy(reader.rest()).into_owned();
         // An unknown table is detected before any column has been written.
         match self.handler.fields(&table, &pattern, &mut |column| write_column(out, column, true)) {
-            Ok(()) => write_end(out, self.capabilities, &self.current_outcome(), 0),
+            Ok(()) => write_end(out, self.capabilities, &self.current_statement_outcome(), 0),
             Err(error) => write_error(out, &error),
         }
         Ok(())
@@ -324,7 +324,7 @@ impl Client {
 }
 
 /// Returns the FLUSH statement equivalent to the option bits of COM_REFRESH.
-fn flush_statement(bits: u8) -> String {
+fn refresh_flags_to_flush_sql(bits: u8) -> String {
     const OPTIONS: [(u8, &str); 4] = [(1, "PRIVILEGES"), (2, "LOGS"), (8, "HOSTS"), (16, "STATUS")];
     let requested: Vec<&str> =
         OPTIONS.iter().filter(|(bit, _)| bits & bit != 0).map(|(_, name)| *name).collect();

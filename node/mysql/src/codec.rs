@@ -69,7 +69,7 @@ impl<'a> PayloadReader<'a> {
     }
     /// Reads a string that ends at a NUL byte or at the end of the packet. Clients differ in how they
     /// terminate the last field.
-    pub(crate) fn nul_or_rest(&mut self) -> &'a [u8] {
+    pub(crate) fn read_until_nul_or_end(&mut self) -> &'a [u8] {
         self.nul_terminated().unwrap_or_else(|_| self.rest())
     }
 }

@@ -5,9 +5,9 @@ use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node_locks::large;
+use node_locks::memory_budget;
 
-use crate::client::{Client, NextAction};
+use crate::client::{Client, PostCommandAction};
 use crate::compression::CompressionAlgorithm;
 use crate::constants::capability;
 use crate::encode::{write_error, write_ok};
@@ -18,14 +18,14 @@ use crate::login::{Login, LoginStep};
 use crate::packet::{PacketError, PacketReader, PacketWriter};
 use crate::registry::{ConnectionEntry, ConnectionRegistry};
 use crate::responder::ClientInput;
-use crate::shared::ServerContext;
+use crate::server_context::ServerContext;
 use crate::transport::Transport;
 
 /// Maximum payload size before authentication, in bytes.
 const LOGIN_PACKET_MAX: usize = 64 << 10;
 
 /// Why `Connection::serve` returned.
-pub(crate) enum ServeOutcome {
+pub(crate) enum ConnectionServeOutcome {
     /// The client has sent nothing for a while.
     Idle,
     /// The connection has been closed.
@@ -87,7 +87,11 @@ impl Connection {
     }
 
     /// Serves the client until it is idle or disconnects.
-    pub(crate) fn serve(&mut self, shared: &ServerContext, scratch: &mut [u8]) -> io::Result<ServeOutcome> {
+    pub(crate) fn serve(
+        &mut self,
+        shared: &ServerContext,
+        scratch: &mut [u8],
+    ) -> io::Result<ConnectionServeOutcome> {
         loop {
             match self.next_payload() {
                 Ok(Some(_)) if self.transport.entry.close_reason().is_some() => {
@@ -95,7 +99,7 @@ impl Connection {
                 }
                 Ok(Some(payload)) => {
                     self.writer.set_sequence(self.reader.response_sequence());
-                    large::begin_statement(self.reader.reservation());
+                    memory_budget::begin_statement(self.reader.reservation());
                     self.handle_payload(payload, shared)?;
                     self.reader.release_memory();
                     let no_response = self.writer.pending().is_empty();
@@ -106,7 +110,7 @@ impl Connection {
                         if !no_response {
                             self.transport.linger(scratch);
                         }
-                        return Ok(ServeOutcome::Closed);
+                        return Ok(ConnectionServeOutcome::Closed);
                     }
                     continue;
                 }
@@ -117,11 +121,13 @@ impl Connection {
                 Ok(0) if self.transport.entry.close_reason().is_some() => {
                     return self.send_close_reason(false, scratch);
                 }
-                Ok(0) => return Ok(ServeOutcome::Closed),
+                Ok(0) => return Ok(ConnectionServeOutcome::Closed),
                 Ok(count) => self.reader.extend(&scratch[..count]),
                 Err(error) => match error.kind() {
                     io::ErrorKind::Interrupted => {}
-                    io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => return Ok(ServeOutcome::Idle),
+                    io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
+                        return Ok(ConnectionServeOutcome::Idle);
+                    }
                     _ => return Err(error),
                 },
             }
@@ -138,11 +144,15 @@ impl Connection {
 
     /// Sends the error that explains why the server closes the connection. `request_pending` is set if the
     /// client has sent a request in the meantime.
-    fn send_close_reason(&mut self, request_pending: bool, scratch: &mut [u8]) -> io::Result<ServeOutcome> {
+    fn send_close_reason(
+        &mut self,
+        request_pending: bool,
+        scratch: &mut [u8],
+    ) -> io::Result<ConnectionServeOutcome> {
         let Some(error) =
             self.transport.entry.close_reason().and_then(|reason| reason.error(request_pending))
         else {
-            return Ok(ServeOutcome::Closed);
+            return Ok(ConnectionServeOutcome::Closed);
         };
         let in_login = !matches!(self.phase, ConnectionPhase::Commands(_));
         let sequence = if in_login { self.writer.sequence() } else { self.reader.response_sequence() };
@@ -154,7 +164,7 @@ impl Connection {
         &mut self,
         problem: PacketError,
         scratch: &mut [u8],
-    ) -> io::Result<ServeOutcome> {
+    ) -> io::Result<ConnectionServeOutcome> {
         tracing::info!(connection = self.transport.entry.id, %problem, "closing the connection after a protocol error");
         let (sequence, error) = match problem {
             PacketError::OutOfOrder { got, .. } => {
@@ -180,12 +190,12 @@ impl Connection {
         sequence: u8,
         error: &MysqlError,
         scratch: &mut [u8],
-    ) -> io::Result<ServeOutcome> {
+    ) -> io::Result<ConnectionServeOutcome> {
         self.writer.set_sequence(sequence);
         write_error(&mut self.writer, error);
         self.send()?;
         self.transport.linger(scratch);
-        Ok(ServeOutcome::Closed)
+        Ok(ConnectionServeOutcome::Closed)
     }
 
     /// Handles one packet payload from the client. Unless this method sets the connection's next phase, the
@@ -200,9 +210,9 @@ impl Connection {
             ConnectionPhase::Commands(mut client) => {
                 let incoming = ClientInput { transport: &mut self.transport, reader: &mut self.reader };
                 match client.handle_command(payload, shared, incoming, &mut self.writer) {
-                    NextAction::Command => self.phase = ConnectionPhase::Commands(client),
-                    NextAction::Close => {}
-                    NextAction::ChangeUser(body) => self.change_user(client, &body)?,
+                    PostCommandAction::Command => self.phase = ConnectionPhase::Commands(client),
+                    PostCommandAction::Close => {}
+                    PostCommandAction::ChangeUser(body) => self.change_user(client, &body)?,
                 }
             }
             ConnectionPhase::Closed => {}

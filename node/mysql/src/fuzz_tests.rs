@@ -6,7 +6,7 @@ use crate::codec::PayloadReader;
 use crate::constants::capability;
 use crate::handshake::HandshakeResponse;
 use crate::packet::PacketReader;
-use crate::params::PreparedStatement;
+use crate::prepared_statement::PreparedStatement;
 use crate::temporal;
 
 proptest! {

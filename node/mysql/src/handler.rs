@@ -153,7 +153,7 @@ pub trait Interrupt: Send + Sync {
     fn interrupt(&self);
     /// Clears any earlier interruption when a new command starts. Never called concurrently with
     /// [`Interrupt::interrupt`].
-    fn rearm(&self);
+    fn clear_interrupt(&self);
 }
 
 /// A session, which executes the commands of one connection one at a time. The session may move to another

@@ -83,11 +83,11 @@ impl HandshakeResponse {
             let length = reader.u8()?;
             reader.take(usize::from(length))?
         } else {
-            reader.nul_or_rest()
+            reader.read_until_nul_or_end()
         }
         .to_vec();
         let named = capabilities & capability::CONNECT_WITH_DB != 0;
-        let database = if named { lossy_string(reader.nul_or_rest()) } else { String::new() };
+        let database = if named { lossy_string(reader.read_until_nul_or_end()) } else { String::new() };
         let database = Some(database).filter(|name| !name.is_empty());
         let plugin = plugin(&mut reader, capabilities);
         let attributes = attributes(&mut reader, capabilities);
@@ -106,7 +106,7 @@ impl HandshakeResponse {
             reader.nul_terminated()?
         }
         .to_vec();
-        let database = Some(lossy_string(reader.nul_or_rest())).filter(|name| !name.is_empty());
+        let database = Some(lossy_string(reader.read_until_nul_or_end())).filter(|name| !name.is_empty());
         let collation = if reader.is_empty() { u16::from(COLLATION) } else { reader.u16()? };
         let plugin = plugin(&mut reader, capabilities);
         let attributes = attributes(&mut reader, capabilities);
@@ -140,7 +140,7 @@ fn plugin(reader: &mut PayloadReader<'_>, capabilities: u32) -> Option<AuthPlugi
     if capabilities & capability::PLUGIN_AUTH == 0 {
         return Some(AuthPlugin::Native);
     }
-    match reader.nul_or_rest() {
+    match reader.read_until_nul_or_end() {
         b"" => Some(AuthPlugin::Native),
         name => AuthPlugin::from_name(name),
     }

@@ -23,7 +23,7 @@ use crate::handler::Backend;
 use crate::handshake::{HandshakeResponse, is_tls_request, write_auth_switch, write_greeting};
 use crate::packet::PacketWriter;
 use crate::rsa::RsaKeyPair;
-use crate::shared::{ServerContext, ServerOptions};
+use crate::server_context::{ServerContext, ServerOptions};
 
 /// What the connection must do after handling a login packet from the client.
 pub(crate) enum LoginStep {

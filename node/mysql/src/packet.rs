@@ -4,7 +4,7 @@
 use std::io::{self, Write};
 
 use bytes::{Buf, Bytes, BytesMut};
-use node_locks::large::MemoryReservation;
+use node_locks::memory_budget::MemoryReservation;
 
 use crate::compression::{CompressionAlgorithm, FrameCompressor, FrameDecompressor};
 

@@ -16,7 +16,7 @@ use rustix::net::sockopt;
 
 use crate::connection::{Connection, reject_connection};
 use crate::error::MysqlError;
-use crate::shared::ServerContext;
+use crate::server_context::ServerContext;
 use crate::socket_handoff::HandoffReceiver;
 use crate::workers::WorkerPool;
 

@@ -175,7 +175,7 @@ impl ConnectionEntry {
     pub(crate) fn begin_command(&self, command: &'static str, info: Option<Bytes>) {
         let mut inner = self.inner.lock();
         if let Some(interrupt) = &inner.interrupt {
-            interrupt.rearm();
+            interrupt.clear_interrupt();
         }
         inner.phase = ConnectionActivity::Executing;
         inner.worker = Some(thread::current().id());

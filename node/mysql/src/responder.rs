@@ -9,9 +9,9 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_locks::large::MemoryReservation;
+use node_locks::memory_budget::MemoryReservation;
 
-use crate::client::NextAction;
+use crate::client::PostCommandAction;
 use crate::codec::put_lenenc;
 use crate::constants::{capability, status};
 use crate::encode::{
@@ -137,12 +137,15 @@ impl<'a> Responder<'a> {
 
     /// Completes the response with the handler's result. Also returns the cursor that the command opened, if
     /// any.
-    pub(crate) fn finish(mut self, result: Result<(), MysqlError>) -> (NextAction, Option<ServerCursor>) {
+    pub(crate) fn finish(
+        mut self,
+        result: Result<(), MysqlError>,
+    ) -> (PostCommandAction, Option<ServerCursor>) {
         // The client does not read a response until it has sent its whole file.
         while self.receiving_file && self.receive_file_chunk().is_ok() {}
         let replaced = || self.client.transport.entry.close_reason() == Some(CloseReason::Replaced);
         if self.disconnected || result.as_ref().is_err_and(|error| error.is_disconnect() || replaced()) {
-            return (NextAction::Close, None);
+            return (PostCommandAction::Close, None);
         }
         let state = std::mem::replace(&mut self.state, ResponseState::NoResult);
         let opened = self.format == RowFormat::ServerCursor
@@ -154,14 +157,14 @@ impl<'a> Responder<'a> {
             }
             (Ok(()), ended) => {
                 self.write_pending_end(ended, 0);
-                return (NextAction::Command, opened.then_some(self.cursor));
+                return (PostCommandAction::Command, opened.then_some(self.cursor));
             }
             (Err(error), ended) => {
                 self.write_pending_end(ended, status::MORE_RESULTS);
                 write_error(self.out, &error);
             }
         }
-        (NextAction::Command, None)
+        (PostCommandAction::Command, None)
     }
 
     /// Writes the final packet of a completed result, if `ended` holds one.

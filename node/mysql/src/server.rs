@@ -13,7 +13,7 @@ use rustix::event::epoll::{self, CreateFlags};
 use crate::handler::Backend;
 use crate::reactor::Reactor;
 use crate::registry::ConnectionRegistry;
-use crate::shared::{ServerContext, ServerOptions};
+use crate::server_context::{ServerContext, ServerOptions};
 use crate::socket_handoff::HandoffReceiver;
 use crate::workers::WorkerPool;
 

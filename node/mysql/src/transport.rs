@@ -12,7 +12,7 @@ use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use rustls::{ServerConfig, ServerConnection, Stream};
 
 use crate::registry::ConnectionEntry;
-use crate::shared::ServerOptions;
+use crate::server_context::ServerOptions;
 
 /// How long a closing connection waits for the client to read the final error.
 const LINGER: Duration = Duration::from_secs(5);

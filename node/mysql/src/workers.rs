@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use node_locks::{Condvar, Mutex};
 
-use crate::connection::{Connection, ServeOutcome};
-use crate::shared::ServerContext;
+use crate::connection::{Connection, ConnectionServeOutcome};
+use crate::server_context::ServerContext;
 
 /// How long an idle worker thread waits before exiting.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -123,8 +123,8 @@ fn run_worker(shared: &ServerContext) {
     let mut scratch = vec![0; READ_BYTES];
     while let Some(mut connection) = shared.workers.next_ready_connection() {
         match connection.serve(shared, &mut scratch) {
-            Ok(ServeOutcome::Idle) => shared.park(connection),
-            Ok(ServeOutcome::Closed) => {}
+            Ok(ConnectionServeOutcome::Idle) => shared.park(connection),
+            Ok(ConnectionServeOutcome::Closed) => {}
             Err(error) => {
                 tracing::debug!(connection = connection.entry().id, %error, "client connection failed");
             }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use node_archive::{FileFault, FileProblem, RestorePoint, is_volume_id};
+use node_archive::{FileProblem, RestorePoint, UnusableFile, is_volume_id};
 use node_base_backup::{BackupManifest, MANIFEST_FILE};
 use object_store::aws::AmazonS3Builder;
 use object_store::path::Path as Key;
@@ -20,8 +20,8 @@ use tokio::time;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use crate::http::S3HttpClient;
-use crate::layout::{FolderListing, LatestUploads, ManifestSummary, ObjectName};
-use crate::owner::PrefixOwner;
+use crate::object_names::{LatestUploadsManifest, ManifestSummary, ObjectName, VolumeFolderListing};
+use crate::ownership::PrefixOwner;
 use crate::{ObjectStoreError, RootCause, file_error};
 
 /// Part size for multipart uploads. S3 rejects parts that are too small.
@@ -160,13 +160,13 @@ impl Bucket {
     }
 
     /// Builds the report of a damaged or missing object, given the object's name within a volume's folder.
-    pub(crate) fn object_fault(
+    pub(crate) fn unusable_object_report(
         &self,
         volume: &str,
         object: impl fmt::Display,
         problem: FileProblem,
-    ) -> FileFault {
-        FileFault { file: format!("{}/{volume}/{object}", self.url()).into(), problem }
+    ) -> UnusableFile {
+        UnusableFile { file: format!("{}/{volume}/{object}", self.url()).into(), problem }
     }
 
     /// Reads which cluster may write to this prefix. An unreadable owner object is treated as absent.
@@ -187,7 +187,7 @@ impl Bucket {
     pub(crate) async fn write_head_object(
         &self,
         volume: &str,
-        head: &LatestUploads,
+        head: &LatestUploadsManifest,
     ) -> Result<(), ObjectStoreError> {
         self.store
             .put(&self.object_key(volume, &ObjectName::Head), head.encode().into())
@@ -234,13 +234,15 @@ impl Bucket {
     }
 
     /// Lists the objects in a volume's folder.
-    pub(crate) async fn list_folder(&self, volume: &str) -> Result<FolderListing, ObjectStoreError> {
+    pub(crate) async fn list_folder(&self, volume: &str) -> Result<VolumeFolderListing, ObjectStoreError> {
         let root = self.root.clone().join(volume);
         // Read the `head` object, which names the newest uploads, before listing. The listing then includes
         // the objects that `head` names, even while a cluster is uploading.
-        let head =
-            self.read(volume, &ObjectName::Head).await?.and_then(|bytes| LatestUploads::decode(&bytes));
-        let mut listing = FolderListing { head, ..FolderListing::default() };
+        let head = self
+            .read(volume, &ObjectName::Head)
+            .await?
+            .and_then(|bytes| LatestUploadsManifest::decode(&bytes));
+        let mut listing = VolumeFolderListing { head, ..VolumeFolderListing::default() };
         let mut listed = self.store.list(Some(&root));
         while let Some(one) = listed.try_next().await.map_err(self.error_mapper())? {
             let within = one
@@ -261,8 +263,8 @@ impl Bucket {
     pub(crate) async fn load_manifests(
         &self,
         volume: &str,
-        listing: &mut FolderListing,
-        before: Option<&FolderListing>,
+        listing: &mut VolumeFolderListing,
+        before: Option<&VolumeFolderListing>,
     ) -> Result<(), ObjectStoreError> {
         let seeds = listing.backups.keys().copied().map(ObjectName::BaseBackup);
         for object in
@@ -302,7 +304,7 @@ impl Bucket {
                 ObjectName::File(checksum)
                     if bytes.len() < UPLOAD_PART_BYTES && hasher.digest128() != *checksum =>
                 {
-                    Err(ObjectStoreError::Damaged(FileFault::for_file(from)))
+                    Err(ObjectStoreError::Damaged(UnusableFile::for_file(from)))
                 }
                 _ => Ok(bytes),
             }

@@ -6,12 +6,14 @@ use std::fs;
 use std::path::Path;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use node_archive::{ChunkContents, ChunkEnd, FileFault, FileProblem, RestorePoint, is_bulk_payload_intact};
+use node_archive::{
+    ChunkContents, ChunkReadStopReason, FileProblem, RestorePoint, UnusableFile, is_bulk_payload_intact,
+};
 use xxhash_rust::xxh3::Xxh3Default;
 
-use crate::fetch::{CONCURRENT_DOWNLOADS, list_folders};
-use crate::layout::{ChunkName, ChunkOrGap, FolderListing, ObjectName};
-use crate::{Bucket, ObjectStoreError, file_error, planner};
+use crate::download::{CONCURRENT_DOWNLOADS, list_folders};
+use crate::object_names::{ChunkName, ChunkOrGap, ObjectName, VolumeFolderListing};
+use crate::{Bucket, ObjectStoreError, file_error, upload_planner};
 
 /// The result of verifying a backup in the object store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,11 +22,11 @@ pub struct IntegrityReport {
     pub volumes: Vec<String>,
     pub snapshots: Vec<String>,
     pub objects: usize,
-    pub faults: Vec<FileFault>,
+    pub faults: Vec<UnusableFile>,
 }
 
 /// A damaged or missing file, with the base backup, snapshot or change log chunk that it makes unusable.
-type IntegrityFinding = (ObjectName, FileFault);
+type IntegrityFinding = (ObjectName, UnusableFile);
 
 /// Verifies the backups of all volumes in the object store, or only of the one named by `volume`. `work` is
 /// an existing directory for temporary files.
@@ -61,7 +63,7 @@ pub async fn audit(
 async fn verify_base_backups(
     bucket: &Bucket,
     folder: &str,
-    listing: &FolderListing,
+    listing: &VolumeFolderListing,
 ) -> Result<Vec<IntegrityFinding>, ObjectStoreError> {
     let (mut findings, mut users) = (Vec::new(), BTreeMap::<u128, Vec<ObjectName>>::new());
     let snapshots = listing.snapshots.keys().cloned().map(ObjectName::Snapshot);
@@ -73,7 +75,7 @@ async fn verify_base_backups(
             None => {
                 let problem =
                     if listing.contains(&object) { FileProblem::Damaged } else { FileProblem::Missing };
-                findings.push((object.clone(), bucket.object_fault(folder, object, problem)));
+                findings.push((object.clone(), bucket.unusable_object_report(folder, object, problem)));
             }
         }
     }
@@ -88,7 +90,10 @@ async fn verify_base_backups(
             true => FileProblem::Damaged,
             false => FileProblem::Missing,
         };
-        Ok(users.into_iter().map(|user| (user, bucket.object_fault(folder, &object, problem))).collect())
+        Ok(users
+            .into_iter()
+            .map(|user| (user, bucket.unusable_object_report(folder, &object, problem)))
+            .collect())
     });
     findings.extend(checks.buffer_unordered(CONCURRENT_DOWNLOADS).try_concat().await?);
     Ok(findings)
@@ -97,7 +102,7 @@ async fn verify_base_backups(
 async fn verify_change_log(
     bucket: &Bucket,
     folder: &str,
-    listing: &FolderListing,
+    listing: &VolumeFolderListing,
     work: &Path,
 ) -> Result<Vec<IntegrityFinding>, ObjectStoreError> {
     let Some(oldest) = listing.expected_backups().map(|seed| seed.first_chunk).min() else {
@@ -106,10 +111,12 @@ async fn verify_change_log(
     let chunks: Vec<ChunkName> =
         listing.chunks_in_order().into_iter().filter(|chunk| *chunk >= oldest).collect();
     let mut findings = Vec::new();
-    for pair in planner::chunks_and_gaps_until(&chunks, RestorePoint(u64::MAX)).windows(2) {
+    for pair in upload_planner::chunks_and_gaps_until(&chunks, RestorePoint(u64::MAX)).windows(2) {
         if let [ChunkOrGap::Chunk(chunk), hole @ ChunkOrGap::Hole(_)] = pair {
-            findings
-                .push((ObjectName::Chunk(*chunk), bucket.object_fault(folder, hole, FileProblem::Missing)));
+            findings.push((
+                ObjectName::Chunk(*chunk),
+                bucket.unusable_object_report(folder, hole, FileProblem::Missing),
+            ));
         }
     }
     let checks = stream::iter(chunks).map(|chunk| async move {
@@ -127,33 +134,33 @@ async fn verify_chunk(
     folder: &str,
     chunk: ChunkName,
     work: &Path,
-) -> Result<Vec<FileFault>, ObjectStoreError> {
+) -> Result<Vec<UnusableFile>, ObjectStoreError> {
     let object = ObjectName::Chunk(chunk);
     let Some(bytes) = bucket.read(folder, &object).await? else {
-        return Ok(vec![bucket.object_fault(folder, object, FileProblem::Missing)]);
+        return Ok(vec![bucket.unusable_object_report(folder, object, FileProblem::Missing)]);
     };
     // A change log chunk that was still being written at shutdown has no closing summary. It is intact if its
     // contents reach the end time given in its name.
     let intact = |content: &ChunkContents| match content.end {
-        ChunkEnd::Complete => true,
-        ChunkEnd::Open => {
+        ChunkReadStopReason::Complete => true,
+        ChunkReadStopReason::Open => {
             content.chunk.summary().last.as_ref().is_some_and(|mark| mark.requested_at == chunk.last)
         }
-        ChunkEnd::Damaged => false,
+        ChunkReadStopReason::Damaged => false,
     };
     let Some(content) = ChunkContents::read(bytes).ok().filter(intact) else {
-        return Ok(vec![bucket.object_fault(folder, object, FileProblem::Damaged)]);
+        return Ok(vec![bucket.unusable_object_report(folder, object, FileProblem::Damaged)]);
     };
     let mut faults = Vec::new();
     for record in &content.chunk.summary().bulk_payloads {
         let name = format!("{record}.rec");
         let (path, object) = (work.join(format!("{chunk}.{name}")), ObjectName::BulkPayload(chunk, name));
         if !bucket.download(folder, &object, &path).await? {
-            faults.push(bucket.object_fault(folder, object, FileProblem::Missing));
+            faults.push(bucket.unusable_object_report(folder, object, FileProblem::Missing));
             continue;
         }
         if !is_bulk_payload_intact(&path)? {
-            faults.push(bucket.object_fault(folder, object, FileProblem::Damaged));
+            faults.push(bucket.unusable_object_report(folder, object, FileProblem::Damaged));
         }
         fs::remove_file(&path).map_err(file_error("remove", &path))?;
     }

@@ -19,27 +19,27 @@
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
 mod bucket;
-mod fetch;
+mod download;
 mod http;
 mod integrity_check;
-mod layout;
-mod owner;
-mod planner;
+mod object_names;
+mod ownership;
 mod snapshots;
 #[cfg(test)]
 mod tests;
 mod upload;
+mod upload_planner;
 mod uploader;
 
 use std::path::PathBuf;
 
 pub use bucket::{Bucket, BucketLocation, S3Credentials};
-pub use fetch::{FetchedRestorePoint, fetch, fetch_snapshot};
+pub use download::{FetchedRestorePoint, fetch, fetch_snapshot};
 pub use integrity_check::{IntegrityReport, audit};
-pub use owner::OwnershipConflict;
+pub use ownership::OwnershipConflict;
 pub use uploader::{PrefixAccess, UploadStatus, Uploader};
 
-use node_archive::{ArchiveError, FileFault, RestorePoint, describe_fallback};
+use node_archive::{ArchiveError, RestorePoint, UnusableFile, describe_fallback};
 
 #[derive(Debug, thiserror::Error)]
 pub enum ObjectStoreError {
@@ -66,7 +66,7 @@ pub enum ObjectStoreError {
     #[error(transparent)]
     Archive(#[from] ArchiveError),
     #[error("{0}")]
-    Damaged(FileFault),
+    Damaged(UnusableFile),
     #[error(
         "this cluster is not backed up, because another cluster ({owner}) owns {prefix}. {conflict}. You can also set another prefix, or \
          start a playground with `up --take-over-store`"

@@ -10,10 +10,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
-use node_archive::{FileFault, is_volume_id};
+use node_archive::{UnusableFile, is_volume_id};
 use node_base_backup::{BaseBackup, MANIFEST_FILE};
 
-use crate::layout::ObjectName;
+use crate::object_names::ObjectName;
 use crate::uploader::{UploadSession, create_marker, entry_names};
 use crate::{ObjectStoreError, file_error};
 
@@ -57,7 +57,7 @@ impl UploadSession<'_> {
     }
 
     /// Opens new local snapshots and returns those that cannot be opened.
-    pub(crate) fn read_snapshots(&mut self) -> Result<Vec<(String, FileFault)>, ObjectStoreError> {
+    pub(crate) fn read_snapshots(&mut self) -> Result<Vec<(String, UnusableFile)>, ObjectStoreError> {
         let (mut before, mut unreadable) = (std::mem::take(&mut self.snapshots), Vec::new());
         for name in entry_names(&self.uploader.snapshots)?.into_iter().filter(|name| !name.starts_with('.')) {
             let dir = self.uploader.snapshots.join(&name);
@@ -68,7 +68,7 @@ impl UploadSession<'_> {
             let cached = before.remove(&name).filter(|(then, _)| *then == modified);
             match cached.map_or_else(|| BaseBackup::open(&dir), |(_, seed)| Ok(seed)) {
                 Ok(seed) => drop(self.snapshots.insert(name, (modified, seed))),
-                Err(error) => unreadable.push((name, FileFault::from_backup_error(&dir, &error))),
+                Err(error) => unreadable.push((name, UnusableFile::from_backup_error(&dir, &error))),
             }
         }
         Ok(unreadable)
@@ -78,7 +78,7 @@ impl UploadSession<'_> {
     /// is damaged.
     pub(crate) async fn upload_snapshots(
         &mut self,
-        mut failed: Vec<(String, FileFault)>,
+        mut failed: Vec<(String, UnusableFile)>,
     ) -> Result<Option<String>, ObjectStoreError> {
         // A damaged local snapshot does not affect the backup while the object store has a complete copy.
         failed.retain(|(name, _)| {

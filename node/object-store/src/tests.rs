@@ -12,13 +12,13 @@ use node_archive::{Archive, ArchiveError, ArchiveWriter, RestorePoint, TimeIndex
 use node_base_backup::{BackupManifest, BaseBackupBuilder};
 use node_core::ids::{Epoch, Seq, StreamPosition, TxnId, VersionVector, WriterSlot};
 use node_core::txn::{Txn, Write};
-use node_core::wire::FeedItem;
+use node_core::wire::ChangeFeedItem;
 use object_store::memory::InMemory;
 use object_store::path::Path as Key;
 use object_store::{ObjectStore, ObjectStoreExt};
 use tokio::sync::watch;
 
-use crate::layout::{BaseBackupName, ChunkName, FolderListing, ManifestSummary, ObjectName};
+use crate::object_names::{BaseBackupName, ChunkName, ManifestSummary, ObjectName, VolumeFolderListing};
 use crate::uploader::UploadSession;
 use crate::*;
 
@@ -66,7 +66,7 @@ impl TestArchive {
             let id = TxnId { writer_slot: WriterSlot(0), epoch: Epoch(1), seq: Seq(seq) };
             let writes = vec![Write { key: Bytes::from_static(b"k"), base: None, value: None }];
             let txn = Txn { id, deps: VersionVector::new(), writes, checks: vec![], bulk: None };
-            self.writer.append_items(vec![FeedItem::Commit(Arc::new(txn))]).expect("written");
+            self.writer.append_items(vec![ChangeFeedItem::Commit(Arc::new(txn))]).expect("written");
             let asked = self.at(seq);
             self.writer
                 .add_time_entry(TimeIndexEntry {
@@ -149,7 +149,10 @@ async fn bytes_of(store: &InMemory, key: &Key) -> Bytes {
 /// Backdates the owner's claim so that it predates the test's change log.
 async fn backdate_claim(store: &Arc<InMemory>) {
     let owner = bucket(store).read_owner().await.expect("read").expect("there is one");
-    bucket(store).set_owner(&owner::PrefixOwner { claimed_at_ms: 0, ..owner }).await.expect("written");
+    bucket(store)
+        .set_owner(&crate::ownership::PrefixOwner { claimed_at_ms: 0, ..owner })
+        .await
+        .expect("written");
 }
 
 fn bucket(store: &Arc<InMemory>) -> Bucket {
@@ -253,7 +256,7 @@ fn no_file_is_deleted_while_a_manifest_is_unreadable() {
     let chunk =
         |first| ChunkName { first: RestorePoint(first), last: RestorePoint(first + 5), number: first };
     let seed = |since, begins| BaseBackupName { since: RestorePoint(since), first_chunk: chunk(begins) };
-    let mut held = FolderListing::default();
+    let mut held = VolumeFolderListing::default();
     for object in [
         ObjectName::File(1),
         ObjectName::File(2),
@@ -264,25 +267,28 @@ fn no_file_is_deleted_while_a_manifest_is_unreadable() {
     }
     (0..5).for_each(|number| held.add(ObjectName::Chunk(chunk(10 * number))));
     assert!(
-        planner::plan_deletions(&held, RestorePoint(30), false).is_empty(),
+        upload_planner::plan_deletions(&held, RestorePoint(30), false).is_empty(),
         "an unreadable seed replaces no other"
     );
     held.backups.insert(seed(30, 20), Some(ManifestSummary { created_at_ms: 0, files: [(3, 1)].into() }));
     assert!(
-        planner::plan_deletions(&held, RestorePoint(30), false).is_empty(),
+        upload_planner::plan_deletions(&held, RestorePoint(30), false).is_empty(),
         "nor does one that lacks a file"
     );
     held.backups.insert(seed(30, 20), Some(ManifestSummary { created_at_ms: 0, files: [(2, 1)].into() }));
-    assert!(planner::plan_deletions(&held, RestorePoint(29), false).is_empty(), "the first seed is needed");
+    assert!(
+        upload_planner::plan_deletions(&held, RestorePoint(29), false).is_empty(),
+        "the first seed is needed"
+    );
     let goes = [
         ObjectName::BaseBackup(seed(10, 0)),
         ObjectName::Chunk(chunk(0)),
         ObjectName::Chunk(chunk(10)),
         ObjectName::File(1),
     ];
-    assert_eq!(planner::plan_deletions(&held, RestorePoint(30), false), goes);
+    assert_eq!(upload_planner::plan_deletions(&held, RestorePoint(30), false), goes);
     assert_eq!(
-        planner::plan_deletions(&held, RestorePoint(46), true).len(),
+        upload_planner::plan_deletions(&held, RestorePoint(46), true).len(),
         9,
         "the volume has ended, and its time is over"
     );

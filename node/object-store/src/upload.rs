@@ -5,12 +5,12 @@ use std::io;
 use std::path::Path;
 use std::time::Instant;
 
-use node_archive::{ChunkEnd, FileFault, is_bulk_payload_intact, read_chunk};
+use node_archive::{ChunkReadStopReason, UnusableFile, is_bulk_payload_intact, read_chunk};
 use node_base_backup::{BaseBackup, MANIFEST_FILE};
 
-use crate::layout::{ChunkName, LatestUploads, ManifestSummary, ObjectName};
+use crate::object_names::{ChunkName, LatestUploadsManifest, ManifestSummary, ObjectName};
 use crate::uploader::{POLL_INTERVAL, UploadSession};
-use crate::{ObjectStoreError, planner};
+use crate::{ObjectStoreError, upload_planner};
 
 impl UploadSession<'_> {
     /// Converts the error for a deleted or damaged local file into a non-fatal result, so that the file does
@@ -18,11 +18,11 @@ impl UploadSession<'_> {
     pub(crate) fn skip_unreadable_file(
         &mut self,
         uploaded: Result<(), ObjectStoreError>,
-    ) -> Result<Option<FileFault>, ObjectStoreError> {
+    ) -> Result<Option<UnusableFile>, ObjectStoreError> {
         let fault = match uploaded {
             Ok(()) => return Ok(None),
             Err(ObjectStoreError::File { path, source, .. }) if source.kind() == io::ErrorKind::NotFound => {
-                FileFault::for_file(&path)
+                UnusableFile::for_file(&path)
             }
             Err(ObjectStoreError::Damaged(fault)) => fault,
             Err(error) => return Err(error),
@@ -62,11 +62,16 @@ impl UploadSession<'_> {
         Ok(())
     }
 
-    fn upload_plan(&self, volume: &str) -> planner::UploadPlan {
+    fn upload_plan(&self, volume: &str) -> upload_planner::UploadPlan {
         let Some((index, folder)) = self.indexes.get(volume).zip(self.folders.get(volume)) else {
-            return planner::UploadPlan::default();
+            return upload_planner::UploadPlan::default();
         };
-        planner::plan_uploads(index, &folder.listing, self.retention_start(), self.is_superseded(volume))
+        upload_planner::plan_uploads(
+            index,
+            &folder.listing,
+            self.retention_start(),
+            self.is_superseded(volume),
+        )
     }
 
     async fn upload_chunk(
@@ -93,7 +98,7 @@ impl UploadSession<'_> {
         }
         self.check_undamaged([path.as_path()].into_iter())?;
         if !read_chunk(&path)?
-            .is_some_and(|read| read.end != ChunkEnd::Damaged && *read.chunk.summary() == summary)
+            .is_some_and(|read| read.end != ChunkReadStopReason::Damaged && *read.chunk.summary() == summary)
         {
             return Err(damaged_file_error(&path));
         }
@@ -106,7 +111,7 @@ impl UploadSession<'_> {
             let dir = self.archive.base_backup_dir(volume, name.since);
             let uploaded = match BaseBackup::open(&dir) {
                 Ok(backup) => self.upload_base_backup(volume, ObjectName::BaseBackup(name), &backup).await,
-                Err(error) => Err(ObjectStoreError::Damaged(FileFault::from_backup_error(&dir, &error))),
+                Err(error) => Err(ObjectStoreError::Damaged(UnusableFile::from_backup_error(&dir, &error))),
             };
             self.skip_unreadable_file(uploaded)?;
         }
@@ -139,8 +144,9 @@ impl UploadSession<'_> {
             }
         }
         // The manifest may have been damaged since the base backup was opened.
-        BaseBackup::open(backup.dir())
-            .map_err(|error| ObjectStoreError::Damaged(FileFault::from_backup_error(backup.dir(), &error)))?;
+        BaseBackup::open(backup.dir()).map_err(|error| {
+            ObjectStoreError::Damaged(UnusableFile::from_backup_error(backup.dir(), &error))
+        })?;
         self.confirm_owner().await?;
         self.upload_object(volume, object.clone(), &backup.dir().join(MANIFEST_FILE)).await?;
         self.listing_mut(volume)
@@ -151,14 +157,17 @@ impl UploadSession<'_> {
     /// Writes the `head` object, which names the newest change log chunk and base backup, so that a restore
     /// can detect their loss.
     async fn upload_head(&mut self, volume: &str) -> Result<(), ObjectStoreError> {
-        let location = self.owner.as_ref().map(crate::owner::PrefixOwner::location).unwrap_or_default();
+        let location = self.owner.as_ref().map(crate::ownership::PrefixOwner::location).unwrap_or_default();
         let listing = self.listing_mut(volume);
         let Some(chunk) = listing.chunks.last().copied().max(listing.head.as_ref().map(|head| head.chunk))
         else {
             return Ok(());
         };
-        let head =
-            LatestUploads { chunk, base_backup: listing.backups.keys().next_back().copied(), location };
+        let head = LatestUploadsManifest {
+            chunk,
+            base_backup: listing.backups.keys().next_back().copied(),
+            location,
+        };
         if listing.head.as_ref() != Some(&head) {
             self.bucket().write_head_object(&self.state.folder(volume), &head).await?;
             self.listing_mut(volume).head = Some(head);
@@ -168,5 +177,5 @@ impl UploadSession<'_> {
 }
 
 fn damaged_file_error(path: &Path) -> ObjectStoreError {
-    ObjectStoreError::Damaged(FileFault::for_file(path))
+    ObjectStoreError::Damaged(UnusableFile::for_file(path))
 }

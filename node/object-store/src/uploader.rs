@@ -7,15 +7,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use node_archive::{Archive, ArchiveIndex, FileFault, RestorePoint, is_volume_id};
+use node_archive::{Archive, ArchiveIndex, RestorePoint, UnusableFile, is_volume_id};
 use node_base_backup::BaseBackup;
 use tokio::sync::watch;
 use tokio::time;
 use tokio_util::sync::CancellationToken;
 
-use crate::layout::{FolderListing, ObjectName};
-use crate::owner::{OwnershipState, PrefixOwner, random_id};
-use crate::planner;
+use crate::object_names::{ObjectName, VolumeFolderListing};
+use crate::ownership::{PrefixOwner, PrefixOwnershipState, random_id};
+use crate::upload_planner;
 use crate::{Bucket, BucketLocation, ObjectStoreError, S3Credentials, file_error};
 
 /// How often the archive directory is checked for new files.
@@ -72,8 +72,8 @@ pub struct Uploader {
 
 /// The cached listing of a volume's folder in the object store.
 #[derive(Default)]
-pub(crate) struct CachedFolder {
-    pub(crate) listing: FolderListing,
+pub(crate) struct CachedFolderListing {
+    pub(crate) listing: VolumeFolderListing,
     /// When the folder was last listed. `None` means that the cached listing is invalid.
     pub(crate) listed_at: Option<Instant>,
 }
@@ -86,14 +86,14 @@ pub(crate) struct UploadSession<'a> {
     /// The random ID of this run of the archive process.
     pub(crate) incarnation: String,
     pub(crate) started: u64,
-    pub(crate) state: OwnershipState,
+    pub(crate) state: PrefixOwnershipState,
     /// Set while this process owns the backup prefix.
     pub(crate) owner: Option<PrefixOwner>,
     /// The volume that is currently being archived.
     pub(crate) recording: Option<String>,
     /// The index of the local archive, by volume.
     pub(crate) indexes: BTreeMap<String, ArchiveIndex>,
-    pub(crate) folders: BTreeMap<String, CachedFolder>,
+    pub(crate) folders: BTreeMap<String, CachedFolderListing>,
     /// The local snapshots, each with the modification time of its manifest.
     pub(crate) snapshots: BTreeMap<String, (SystemTime, BaseBackup)>,
     /// Local files that failed their checksum. They are not read again.
@@ -179,7 +179,7 @@ impl<'a> UploadSession<'a> {
             access: uploader.access,
             incarnation: random_id(),
             started: now(),
-            state: OwnershipState::load_or_new(&uploader.archive),
+            state: PrefixOwnershipState::load_or_new(&uploader.archive),
             owner: None,
             recording: None,
             indexes: BTreeMap::new(),
@@ -220,7 +220,7 @@ impl<'a> UploadSession<'a> {
     }
 
     fn restorable_range(&self, volume: &str) -> Option<(RestorePoint, RestorePoint)> {
-        let gaps = self.indexes.get(volume).map(planner::chunks_after_gaps).unwrap_or_default();
+        let gaps = self.indexes.get(volume).map(upload_planner::chunks_after_gaps).unwrap_or_default();
         self.folders.get(volume)?.listing.restorable_range(&gaps)
     }
 
@@ -280,7 +280,7 @@ impl<'a> UploadSession<'a> {
         let damaged = self.damaged.iter().rev().find(|path| path.starts_with(&self.uploader.archive));
         let cause = damaged.map_or_else(
             || "part of the change log is missing".to_owned(),
-            |path| FileFault::for_file(path).to_string(),
+            |path| UnusableFile::for_file(path).to_string(),
         );
         Some(format!(
             "the latest point in the object store cannot be restored, because {cause}; a new base backup is being created"
@@ -304,14 +304,14 @@ impl<'a> UploadSession<'a> {
         self.bucket.clone().expect("the bucket is opened at the start of each upload cycle")
     }
 
-    pub(crate) fn listing_mut(&mut self, volume: &str) -> &mut FolderListing {
+    pub(crate) fn listing_mut(&mut self, volume: &str) -> &mut VolumeFolderListing {
         &mut self.folders.entry(volume.to_owned()).or_default().listing
     }
 
     /// Refreshes the cached listing of a volume's folder if it has expired. An object with the wrong size is
     /// treated as missing, so that it is uploaded again.
     async fn refresh_listing(&mut self, volume: &str) -> Result<(), ObjectStoreError> {
-        if let Some(CachedFolder { listing, listed_at: Some(listed) }) = self.folders.get(volume) {
+        if let Some(CachedFolderListing { listing, listed_at: Some(listed) }) = self.folders.get(volume) {
             let pages = u32::try_from(listing.sizes.len() / LIST_PAGE_OBJECTS + 1).unwrap_or(u32::MAX);
             if listed.elapsed() < LIST_INTERVAL_PER_PAGE.saturating_mul(pages).min(LIST_INTERVAL_MAX) {
                 return Ok(());
@@ -324,7 +324,7 @@ impl<'a> UploadSession<'a> {
             .load_manifests(&folder, &mut listing, self.folders.get(volume).map(|folder| &folder.listing))
             .await?;
         self.refresh_index(volume)?;
-        let chunks = planner::chunk_names(&self.indexes[volume]).into_iter();
+        let chunks = upload_planner::chunk_names(&self.indexes[volume]).into_iter();
         let chunks =
             chunks.map(|name| (ObjectName::Chunk(name), self.archive.chunk_file(volume, name.number)));
         let records = listing.bulk_payloads.iter().map(|(chunk, name)| {
@@ -336,7 +336,8 @@ impl<'a> UploadSession<'a> {
                 listing.remove(&object);
             }
         }
-        self.folders.insert(volume.to_owned(), CachedFolder { listing, listed_at: Some(Instant::now()) });
+        self.folders
+            .insert(volume.to_owned(), CachedFolderListing { listing, listed_at: Some(Instant::now()) });
         Ok(())
     }
 
@@ -394,7 +395,7 @@ impl<'a> UploadSession<'a> {
         // Never delete the change log of an earlier cluster, for which this archive holds only snapshots.
         let start = if marker.exists() { self.retention_start() } else { RestorePoint::default() };
         let ended = marker.exists() && self.is_superseded(volume);
-        let unneeded = planner::plan_deletions(self.listing_mut(volume), start, ended);
+        let unneeded = upload_planner::plan_deletions(self.listing_mut(volume), start, ended);
         if !unneeded.is_empty() {
             self.confirm_owner().await?;
         }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand, ValueEnum};
 use crds::target_time::TargetTime;
 
-use crate::domain::Domain;
+use crate::dns_names::Domain;
 use crate::object_store::RestoreFromStoreArgs;
 use crate::verify::VerifyArgs;
 

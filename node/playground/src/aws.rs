@@ -22,8 +22,8 @@ use tokio::sync::oneshot;
 use crate::PlaygroundError;
 use crate::args::UpArgs;
 use crate::commands::{print_line, system_error};
-use crate::container::ParameterCheck;
-use crate::control::{self, ControlError, ControlRequest, ControlResponse, ReplyTo};
+use crate::container::ParameterValidator;
+use crate::control::{self, ControlError, ControlReplyTarget, ControlRequest, ControlResponse};
 use crate::data_dir::{DataDir, DataDirError};
 use crate::ports;
 use crate::up::start_in_background;
@@ -42,7 +42,7 @@ pub(crate) fn up(
     args: &UpArgs,
     port: u16,
     layout: &DataDir,
-    check: ParameterCheck,
+    check: ParameterValidator,
 ) -> Result<(), PlaygroundError> {
     let api_dir = layout.aws_api_dir();
     let dir_lock = api_dir.create_and_lock()?;
@@ -88,7 +88,8 @@ pub(crate) fn up(
     let reply_to = reply_to.map_err(system_error("serve the RDS API"))?;
     if let Some(reply_to) = reply_to {
         runtime.block_on(
-            ReplyTo::Socket(reply_to).send(ControlResponse::Success("all clusters have stopped".into())),
+            ControlReplyTarget::Socket(reply_to)
+                .send(ControlResponse::Success("all clusters have stopped".into())),
         );
     }
     let _ = std::fs::remove_file(api_dir.control_socket());
@@ -125,7 +126,7 @@ pub(crate) fn serve_for_container(
     layout: &DataDir,
     cluster: &str,
     address: SocketAddr,
-    check: ParameterCheck,
+    check: ParameterValidator,
     shutdown: oneshot::Receiver<()>,
 ) -> Result<JoinHandle<()>, PlaygroundError> {
     let api_dir = layout.aws_api_dir();
@@ -176,10 +177,10 @@ async fn wait_for_shutdown(api_dir: &DataDir, ready: &str) -> std::io::Result<Op
                 let mut stream = accepted?.0;
                 match control::read_request(&mut stream).await {
                     Ok(ControlRequest::Down) => return Ok(Some(stream)),
-                    Ok(ControlRequest::WaitUntilReady) => ReplyTo::Socket(stream).send(ControlResponse::Success(ready.to_owned())).await,
+                    Ok(ControlRequest::WaitUntilReady) => ControlReplyTarget::Socket(stream).send(ControlResponse::Success(ready.to_owned())).await,
                     Ok(_) | Err(_) => {
                         let text = "this directory belongs to the RDS API server: pass a cluster's directory with --data-dir";
-                        ReplyTo::Socket(stream).send(ControlResponse::Rejected(text.into())).await;
+                        ControlReplyTarget::Socket(stream).send(ControlResponse::Rejected(text.into())).await;
                     }
                 }
             }

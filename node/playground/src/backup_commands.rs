@@ -23,7 +23,7 @@ use crate::status::shell_quote;
 
 /// Copies the current rows of the base backup in `from`, without deleted rows or old versions, to a new base
 /// backup in the empty directory `into`.
-pub type ExportFn = fn(from: &Path, into: &Path) -> Result<(), ExportError>;
+pub type ExportBackupFn = fn(from: &Path, into: &Path) -> Result<(), ExportError>;
 /// An error from the storage layer. It is boxed because this crate does not depend on that layer.
 pub type ExportError = Box<dyn std::error::Error + Send + Sync>;
 
@@ -36,7 +36,7 @@ pub(crate) fn snapshot(
     layout: &DataDir,
     name: Option<String>,
     output: &SnapshotOutputArgs,
-    export: ExportFn,
+    export: ExportBackupFn,
 ) -> Result<(), PlaygroundError> {
     if let Some(name) = name.clone().filter(|name| RESERVED_NAMES.contains(&name.as_str())) {
         return Err(SnapshotError::ReservedName { name, data_dir: layout.root().to_owned() }.into());
@@ -71,7 +71,7 @@ fn export_to_file(
     snapshot_dir: &SnapshotDir,
     backup: &BaseBackup,
     path: &Path,
-    export: ExportFn,
+    export: ExportBackupFn,
 ) -> Result<(), PlaygroundError> {
     if path.exists() {
         return Err(SnapshotError::FileExists(path.to_owned()).into());
@@ -108,7 +108,7 @@ fn request_snapshot(layout: &DataDir, name: Option<String>, hidden: bool) -> Res
 pub(crate) fn snapshots(
     layout: &DataDir,
     args: &SnapshotsArgs,
-    export: ExportFn,
+    export: ExportBackupFn,
 ) -> Result<(), PlaygroundError> {
     let snapshot_dir = SnapshotDir::new(layout);
     let (format, file) = args.output.format_and_file();

@@ -114,7 +114,8 @@ pub(crate) fn down(layout: &DataDir, keep_data: bool) -> Result<(), PlaygroundEr
     match send_request(layout, &ControlRequest::Down) {
         // The data can be deleted even if the cluster is not running.
         Ok(_) | Err(PlaygroundError::Control(ControlError::NotRunning { .. })) => {}
-        Err(PlaygroundError::Layout(DataDirError::NotFound { .. })) if layout.is_unstarted() => {}
+        Err(PlaygroundError::Layout(DataDirError::NotFound { .. }))
+            if layout.has_only_startup_leftovers() => {}
         Err(error) => return Err(error),
     }
     let dir_lock = layout.lock_after_supervisor_exits()?;

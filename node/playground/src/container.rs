@@ -23,10 +23,10 @@ use clap::Args;
 use crds::cluster::{ClusterMode, IntOrString};
 use crds::manifest::AuroraClusterManifest;
 
-use self::first_start::Initializer;
+use self::first_start::ContainerInitializer;
 use self::options::ServerOptions;
-pub use self::options::{ParameterCheck, ParameterError};
-use self::settings::{EnvLookup, InitSettings, SettingError, value};
+pub use self::options::{ParameterError, ParameterValidator};
+use self::settings::{ContainerInitSettings, EnvLookup, SettingError, value};
 use crate::PlaygroundError;
 use crate::args::UpArgs;
 use crate::aws;
@@ -35,7 +35,7 @@ use crate::data_dir::{DataDir, DataDirError, PlaygroundMetadata};
 use crate::manifest;
 use crate::object_store::RestoreFromStoreArgs;
 use crate::process;
-use crate::start::ReservedCluster;
+use crate::startup::ReservedCluster;
 
 /// Internal account used by the console and by initialization.
 const INTERNAL_USER: &str = "rdsadmin";
@@ -99,7 +99,7 @@ pub enum ContainerError {
 }
 
 /// Runs the container's cluster until it receives a signal. Must be called on the main thread.
-pub fn run(args: &ContainerArgs, check: ParameterCheck) -> Result<(), PlaygroundError> {
+pub fn run(args: &ContainerArgs, check: ParameterValidator) -> Result<(), PlaygroundError> {
     let options = match args.command.first().map(String::as_str) {
         Some("mysqld") => &args.command[1..],
         Some(option) if !option.starts_with('-') => return Err(exec_command(&args.command).into()),
@@ -131,7 +131,7 @@ fn start(
     args: &ContainerArgs,
     layout: &DataDir,
     port: u16,
-    (options, check): (ServerOptions, ParameterCheck),
+    (options, check): (ServerOptions, ParameterValidator),
     environment: EnvLookup<'_>,
 ) -> Result<(), PlaygroundError> {
     let aws = match value("BOREALIS_AWS", environment).map_err(ContainerError::from)? {
@@ -150,7 +150,7 @@ fn start(
     let last = layout.record()?;
     let first = match &last {
         Some(_) => None,
-        None => Some(InitSettings::from_env(environment).map_err(ContainerError::from)?),
+        None => Some(ContainerInitSettings::from_env(environment).map_err(ContainerError::from)?),
     };
     let ignored_options = options.warnings();
     let (manifest, origin) = build_manifest(last.as_ref(), first.as_ref(), options, environment)?;
@@ -184,7 +184,7 @@ fn start(
         std::fs::write(&unfinished, "").map_err(DataDirError::io("write", &unfinished))?;
     }
     let ready = reserved.prepare(up, layout.clone(), INTERNAL_USER)?.with_grace_period(SHUTDOWN_GRACE_PERIOD);
-    let initializer = Initializer {
+    let initializer = ContainerInitializer {
         socket: layout.control_socket(),
         password: layout.password()?,
         instances: ready.instance_addresses(),
@@ -221,7 +221,7 @@ fn start(
 /// Immutable fields keep their values from the previous run.
 fn build_manifest(
     last: Option<&PlaygroundMetadata>,
-    first: Option<&InitSettings>,
+    first: Option<&ContainerInitSettings>,
     options: ServerOptions,
     environment: EnvLookup<'_>,
 ) -> Result<(AuroraClusterManifest, PathBuf), PlaygroundError> {

@@ -133,19 +133,19 @@ pub(crate) enum ControlResponse {
 
 /// The destination of the response to a control request.
 #[derive(Debug)]
-pub(crate) enum ReplyTo {
+pub(crate) enum ControlReplyTarget {
     Socket(tokio::net::UnixStream),
     Channel(oneshot::Sender<ControlResponse>),
 }
 
-impl ReplyTo {
+impl ControlReplyTarget {
     /// Sends the response, ignoring a requester that has disconnected.
     pub(crate) async fn send(self, response: ControlResponse) {
         match self {
-            ReplyTo::Socket(mut stream) => {
+            ControlReplyTarget::Socket(mut stream) => {
                 let _ = write_response(&mut stream, &response).await;
             }
-            ReplyTo::Channel(reply) => {
+            ControlReplyTarget::Channel(reply) => {
                 let _ = reply.send(response);
             }
         }

@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+use crate::endpoint_routing::EndpointRoutes;
 use crate::endpoints::{self, EndpointKind};
 use crate::ports::{self, PortsError};
-use crate::routes::EndpointRoutes;
 
 pub(crate) const MAX_CUSTOM_ENDPOINTS: u8 = 20;
 

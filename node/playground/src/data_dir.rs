@@ -32,7 +32,7 @@ use crds::node_tls::CertificateAuthorities;
 use node_base_backup::BaseBackup;
 use serde::{Deserialize, Serialize};
 
-use crate::roster::InstanceListEntry;
+use crate::instance_list::InstanceListEntry;
 use crate::snapshots::SnapshotError;
 use crate::status::shell_quote;
 
@@ -201,7 +201,7 @@ impl DataDir {
     pub(crate) fn validated_manifest_path(&self) -> PathBuf {
         self.root.join("manifest.accepted")
     }
-    fn record_file(&self) -> PathBuf {
+    fn metadata_file(&self) -> PathBuf {
         self.root.join("playground.json")
     }
     fn lock_file(&self) -> PathBuf {
@@ -217,7 +217,7 @@ impl DataDir {
             })
         };
         let used = fs::read_dir(&self.root).is_ok_and(|mut entries| entries.any(foreign));
-        if used && !self.record_file().exists() && !self.lock_file().exists() {
+        if used && !self.metadata_file().exists() && !self.lock_file().exists() {
             return Err(DataDirError::NotADataDir { path: self.root.clone() });
         }
         let create = |dir: &Path| {
@@ -264,9 +264,9 @@ impl DataDir {
 
     /// Returns whether the directory holds only the leftovers of an `up` or `clone` that was interrupted
     /// before the first start.
-    pub(crate) fn is_unstarted(&self) -> bool {
+    pub(crate) fn has_only_startup_leftovers(&self) -> bool {
         self.lock_file().exists()
-            && !self.has_record()
+            && !self.has_metadata_file()
             && matches!(self.has_volume(), Ok(false))
             && self.try_lock().is_ok()
     }
@@ -336,13 +336,13 @@ impl DataDir {
 
     /// Returns whether a cluster has been started in this directory, even if its `playground.json` cannot be
     /// read.
-    pub(crate) fn has_record(&self) -> bool {
-        self.record_file().exists()
+    pub(crate) fn has_metadata_file(&self) -> bool {
+        self.metadata_file().exists()
     }
 
     /// Reads `playground.json`, which describes the last run. Returns `None` if no cluster has run here.
     pub(crate) fn record(&self) -> Result<Option<PlaygroundMetadata>, DataDirError> {
-        let path = self.record_file();
+        let path = self.metadata_file();
         match fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes)
                 .map(Some)
@@ -352,8 +352,8 @@ impl DataDir {
         }
     }
 
-    pub(crate) fn write_record(&self, record: &PlaygroundMetadata) -> Result<(), DataDirError> {
-        let (path, temporary) = (self.record_file(), self.root.join("playground.json.new"));
+    pub(crate) fn write_metadata(&self, record: &PlaygroundMetadata) -> Result<(), DataDirError> {
+        let (path, temporary) = (self.metadata_file(), self.root.join("playground.json.new"));
         let text = serde_json::to_vec_pretty(record).expect("a record of plain values serialises");
         fs::write(&temporary, text).map_err(DataDirError::io("write", &temporary))?;
         fs::rename(&temporary, &path).map_err(DataDirError::io("write", &path))

@@ -75,11 +75,11 @@ impl DefaultDataDirs {
     /// Returns the directory in which `up` starts the named cluster or, without a name, the last cluster.
     pub(crate) fn for_cluster(&self, name: Option<&str>) -> Result<DataDir, DataDirError> {
         let (first, current) = (self.first()?, self.current()?);
-        let Some(name) = name else { return Ok(if current.has_record() { current } else { first }) };
+        let Some(name) = name else { return Ok(if current.has_metadata_file() { current } else { first }) };
         let named = self.dir(&format!("{NAMED_DIR_PREFIX}{name}"))?;
         let use_named = match first.record()? {
             Some(record) => record.cluster != name,
-            None => named.has_record(),
+            None => named.has_metadata_file(),
         };
         Ok(if use_named { named } else { first })
     }

@@ -25,8 +25,8 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::{Mutex, watch};
 use tokio::time;
 
+use crate::endpoint_routing::{EndpointRoutes, RouteTarget};
 use crate::listeners;
-use crate::routes::{EndpointRoutes, RouteTarget};
 
 /// How long a new connection waits for an instance to become available.
 const BACKEND_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -107,7 +107,7 @@ async fn route_connection(
         };
         let chosen = match &target {
             EndpointKind::Cluster => now.writer,
-            EndpointKind::Reader(load) => acquire_least_loaded(load, &now).await,
+            EndpointKind::Reader(load) => acquire_least_loaded_target(load, &now).await,
             EndpointKind::Instance(name) => now.instances.iter().find(|one| one.name == *name).cloned(),
         };
         if let Some(backend) = chosen {
@@ -138,7 +138,10 @@ async fn hand_off_socket(handoff: &HandoffSender, client: &StdStream) -> io::Res
     pipe::Receiver::from_owned_fd(pipe.into())
 }
 
-async fn acquire_least_loaded(load: &ConnectionCounts, routes: &EndpointRoutes) -> Option<RouteTarget> {
+async fn acquire_least_loaded_target(
+    load: &ConnectionCounts,
+    routes: &EndpointRoutes,
+) -> Option<RouteTarget> {
     let mut load = load.lock().await;
     let candidates = if routes.replicas.is_empty() { routes.writer.as_slice() } else { &routes.replicas };
     let chosen = candidates.iter().min_by_key(|backend| load.get(&backend.name).copied().unwrap_or(0))?;

@@ -26,10 +26,12 @@ mod control;
 mod custom_endpoints;
 mod data_dir;
 mod default_dirs;
-mod domain;
+mod dns_names;
+mod endpoint_routing;
 mod endpoints;
 mod failover;
 mod fault_proxy;
+mod instance_list;
 mod listeners;
 mod logs;
 mod managed_process;
@@ -39,12 +41,10 @@ mod point_in_time;
 mod ports;
 mod process;
 mod process_commands;
+mod process_config;
 mod restore_points;
-mod roster;
-mod routes;
-mod setup;
 mod snapshots;
-mod start;
+mod startup;
 mod startup_progress;
 mod status;
 mod status_watch;
@@ -56,8 +56,10 @@ mod web_console;
 use std::path::PathBuf;
 
 pub use args::PlaygroundArgs;
-pub use backup_commands::{ExportError, ExportFn};
-pub use container::{ContainerArgs, ContainerError, ParameterCheck, ParameterError, run as run_container};
+pub use backup_commands::{ExportBackupFn, ExportError};
+pub use container::{
+    ContainerArgs, ContainerError, ParameterError, ParameterValidator, run as run_container,
+};
 
 use args::{PlaygroundCommand, ProcessTargetArgs};
 use connect::ConnectError;
@@ -69,7 +71,7 @@ use fault_proxy::PartitionKind;
 use manifest::ManifestError;
 use node_archive::ArchiveError;
 use ports::PortsError;
-use process_commands::TargetError;
+use process_commands::ProcessTargetError;
 use snapshots::SnapshotError;
 
 /// The error of a playground command. Its message tells the user what to do next.
@@ -88,7 +90,7 @@ pub enum PlaygroundError {
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
     #[error(transparent)]
-    Target(#[from] TargetError),
+    Target(#[from] ProcessTargetError),
     #[error(transparent)]
     Failover(#[from] FailoverError),
     #[error(transparent)]
@@ -172,7 +174,11 @@ pub(crate) fn error_chain(error: &dyn std::error::Error) -> String {
 }
 
 /// Runs one playground command. Must be called on the process's main thread.
-pub fn run(args: &PlaygroundArgs, check: ParameterCheck, export: ExportFn) -> Result<(), PlaygroundError> {
+pub fn run(
+    args: &PlaygroundArgs,
+    check: ParameterValidator,
+    export: ExportBackupFn,
+) -> Result<(), PlaygroundError> {
     // `up` chooses its own directory, and `validate` and `list` need none.
     let data_dir = || match &args.data_dir {
         Some(path) => DataDir::at(path),

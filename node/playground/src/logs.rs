@@ -10,7 +10,7 @@ use crate::PlaygroundError;
 use crate::args::LogsArgs;
 use crate::commands::fetch_status;
 use crate::data_dir::{DataDir, DataDirError};
-use crate::process_commands::{TargetError, WRITER, find_writer};
+use crate::process_commands::{ProcessTargetError, WRITER, find_writer};
 
 /// Interval between checks for new lines with `--follow`.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(200);
@@ -93,7 +93,7 @@ pub(crate) fn logs(layout: &DataDir, args: &LogsArgs) -> Result<(), PlaygroundEr
         None => all,
         Some(name) if all.contains(name) => vec![name.clone()],
         Some(name) if name == WRITER => vec![find_writer(&fetch_status(layout)?)?.name.clone()],
-        Some(name) => return Err(TargetError::Unknown { name: name.clone(), valid: all }.into()),
+        Some(name) => return Err(ProcessTargetError::Unknown { name: name.clone(), valid: all }.into()),
     };
     let width = names.iter().map(String::len).max().unwrap_or(0);
     let mut readers: Vec<_> = names.into_iter().map(|name| LogReader::new(layout, name)).collect();

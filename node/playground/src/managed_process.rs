@@ -22,7 +22,7 @@ use node_mysql::HandoffSender;
 use rustix::process::Signal;
 use tokio::task::AbortHandle;
 
-use crate::control::ReplyTo;
+use crate::control::ControlReplyTarget;
 use crate::ports;
 use crate::process;
 use crate::status::ProcessState;
@@ -114,7 +114,7 @@ pub(crate) struct NodeProcess {
     /// Number of consecutive crashes.
     pub(crate) crashes: u32,
     /// The control requests that get their response when the process exits.
-    pub(crate) exit_waiters: Vec<ReplyTo>,
+    pub(crate) exit_waiters: Vec<ControlReplyTarget>,
 }
 
 impl NodeProcess {

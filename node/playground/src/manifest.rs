@@ -9,7 +9,7 @@ use crds::validate::{SpecError, ValidatedCluster, validate, validate_change};
 use node_base_backup::BackupManifest;
 
 use crate::commands::print_notice;
-use crate::container::{ParameterCheck, ParameterError};
+use crate::container::{ParameterError, ParameterValidator};
 use crate::data_dir::{DataDir, PlaygroundMetadata, command_hint};
 
 /// The manifest used when none is given.
@@ -139,7 +139,7 @@ pub(crate) fn validate_for_playground(
 /// Rejects the parameters with which an instance would refuse to start.
 pub(crate) fn check_parameters(
     accepted: &ValidatedManifest,
-    check: ParameterCheck,
+    check: ParameterValidator,
 ) -> Result<(), ManifestError> {
     let to_error = |(name, value): (&String, &String)| {
         let message = match check(name, value).err()? {

@@ -10,7 +10,7 @@ use clap::Args;
 use crds::backup::ObjectStoreBackup;
 use crds::target_time::TargetTime;
 use crds::validate::ValidatedCluster;
-use node_api::command::{BackupOwnership, RecoverCommand, RecoverSource};
+use node_api::command::{BackupSource, BackupTakeoverPolicy, RecoverFromBackupCommand};
 use node_archive::RestorePoint;
 
 use crate::PlaygroundError;
@@ -54,15 +54,15 @@ pub(crate) struct RestoreFromStoreArgs {
 }
 
 /// Returns under which condition the archive process may write to the object store.
-pub(crate) fn backup_ownership(args: &RestoreFromStoreArgs, layout: &DataDir) -> BackupOwnership {
+pub(crate) fn backup_ownership(args: &RestoreFromStoreArgs, layout: &DataDir) -> BackupTakeoverPolicy {
     if args.take_over_store {
         // If the restore drill marker file cannot be removed, the cluster stops writing backups again at its
         // next start, and its status says so.
         let _ = set_restore_drill_marker(layout, false);
-        return BackupOwnership::TakeOver;
+        return BackupTakeoverPolicy::TakeOver;
     }
     let is_drill = layout.archive_dir().join(DRILL_MARKER_FILE).exists();
-    if is_drill { BackupOwnership::Drill } else { BackupOwnership::WhenFree }
+    if is_drill { BackupTakeoverPolicy::Drill } else { BackupTakeoverPolicy::WhenFree }
 }
 
 fn set_restore_drill_marker(layout: &DataDir, drill: bool) -> io::Result<()> {
@@ -119,11 +119,11 @@ fn recover(
     std::fs::create_dir(into).map_err(system_error("create a directory for the downloaded backup"))?;
     let mut command =
         Command::new(process::current_binary().map_err(system_error("locate the borealis-node binary"))?);
-    let recover = RecoverCommand {
+    let recover = RecoverFromBackupCommand {
         cluster: cluster.to_owned(),
         into: into.to_owned(),
         restore_id: None,
-        source: RecoverSource::Bucket {
+        source: BackupSource::Bucket {
             bucket: backup.s3.bucket_options(args.store_keys.clone()),
             target_time: args.at.map(|at| at.to_unix_ms()),
             volume: args.volume.clone(),

@@ -4,7 +4,7 @@
 use std::process::{Command, Stdio};
 
 use crds::target_time::TargetTime;
-use node_api::command::RebuildCommand;
+use node_api::command::RebuildFromArchiveCommand;
 use node_archive::{Archive, ArchiveError, RestorePoint};
 use node_base_backup::BaseBackup;
 
@@ -62,7 +62,7 @@ pub(crate) fn rebuild_snapshot(
     let (name, hidden) = snapshot_dir.reserve_name(None, &restore_point.to_string().replace(':', "."))?;
     let mut command =
         Command::new(process::current_binary().map_err(system_error("locate the borealis-node binary"))?);
-    let rebuild = RebuildCommand {
+    let rebuild = RebuildFromArchiveCommand {
         archive_dir: archive,
         target_time: restore_point.0,
         into: snapshot_dir.dir().join(&hidden),

@@ -15,7 +15,7 @@ use crate::status::{InstanceReport, ProcessState, StatusReport, join_names};
 pub(crate) const WRITER: &str = "writer";
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum TargetError {
+pub enum ProcessTargetError {
     #[error("unknown process {name:?}. Valid names: {}", join_names(valid))]
     Unknown { name: String, valid: Vec<String> },
     #[error("in multi-master mode every instance is a writer. Name one of them: {}", join_names(instances))]
@@ -44,12 +44,12 @@ fn processes(report: &StatusReport) -> impl Iterator<Item = Process<'_>> {
 }
 
 /// Returns the writer of a single-master cluster.
-pub(crate) fn find_writer(report: &StatusReport) -> Result<&InstanceReport, TargetError> {
+pub(crate) fn find_writer(report: &StatusReport) -> Result<&InstanceReport, ProcessTargetError> {
     report.writer().ok_or_else(|| {
         let instances = report.instances.iter().map(|instance| instance.name.clone()).collect();
         match report.mode {
-            ClusterMode::MultiMaster => TargetError::SeveralWriters { instances },
-            ClusterMode::SingleMaster => TargetError::NoWriter { instances },
+            ClusterMode::MultiMaster => ProcessTargetError::SeveralWriters { instances },
+            ClusterMode::SingleMaster => ProcessTargetError::NoWriter { instances },
         }
     })
 }
@@ -60,7 +60,7 @@ fn resolve_targets<'a>(
     report: &'a StatusReport,
     action: ProcessAction,
     targets: &[String],
-) -> Result<Vec<Process<'a>>, TargetError> {
+) -> Result<Vec<Process<'a>>, ProcessTargetError> {
     let needs_disk = action == ProcessAction::LoseDisk;
     let mut names = Vec::new();
     for target in targets {
@@ -74,12 +74,12 @@ fn resolve_targets<'a>(
                 in_zone.filter(|process| process.has_disk || !needs_disk).map(|process| process.name),
             );
         } else {
-            return Err(TargetError::Unknown { name: target.clone(), valid: valid_targets(report) });
+            return Err(ProcessTargetError::Unknown { name: target.clone(), valid: valid_targets(report) });
         }
     }
     let mut selected: Vec<_> = processes(report).filter(|process| names.contains(&process.name)).collect();
     if let Some(process) = selected.iter().find(|process| needs_disk && !process.has_disk) {
-        return Err(TargetError::NotAStorageNode(process.name.to_owned()));
+        return Err(ProcessTargetError::NotAStorageNode(process.name.to_owned()));
     }
     selected.sort_by_key(|process| report.writer().is_some_and(|writer| writer.name == process.name));
     Ok(selected)
@@ -135,7 +135,11 @@ mod tests {
     use super::*;
     use crate::status::tests::healthy_report;
 
-    fn names(report: &StatusReport, action: ProcessAction, targets: &str) -> Result<String, TargetError> {
+    fn names(
+        report: &StatusReport,
+        action: ProcessAction,
+        targets: &str,
+    ) -> Result<String, ProcessTargetError> {
         let targets: Vec<String> = targets.split(' ').map(str::to_owned).collect();
         let selected = resolve_targets(report, action, &targets)?;
         Ok(selected.iter().map(|process| process.name).collect::<Vec<_>>().join(" "))

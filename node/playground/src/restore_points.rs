@@ -10,7 +10,7 @@ use console::restore_points::{FetchRestorePoints, RestorePoints, SnapshotInfo};
 use console::{ActionError, ActionFuture};
 use tokio::sync::oneshot;
 
-use crate::control::{self, ControlRequest, ControlResponse, ReplyTo};
+use crate::control::{self, ControlReplyTarget, ControlRequest, ControlResponse};
 use crate::data_dir::DataDir;
 use crate::process;
 use crate::snapshots::SnapshotDir;
@@ -21,12 +21,12 @@ const CLONE_STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the callback through which the console lists snapshots and restorable times.
 pub(crate) fn restore_points_provider(
-    send_request: Arc<impl Fn(ControlRequest, ReplyTo) + Send + Sync + 'static>,
+    send_request: Arc<impl Fn(ControlRequest, ControlReplyTarget) + Send + Sync + 'static>,
     layout: DataDir,
 ) -> FetchRestorePoints {
     Arc::new(move || {
         let (reply, response) = oneshot::channel();
-        send_request(ControlRequest::Status, ReplyTo::Channel(reply));
+        send_request(ControlRequest::Status, ControlReplyTarget::Channel(reply));
         let layout = layout.clone();
         Box::pin(async move {
             let Ok(ControlResponse::Status(report)) = response.await else { return None };

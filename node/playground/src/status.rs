@@ -5,7 +5,7 @@ mod health;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-pub(crate) use console::view::NodeState as ProcessState;
+pub(crate) use console::cluster_view::NodeState as ProcessState;
 use crds::cluster::ClusterMode;
 use node_api::{ObjectStoreStatus, Role};
 use serde::{Deserialize, Serialize};

@@ -5,19 +5,19 @@
 //! the children's lifetime to this process (see [`crate::process`]).
 
 mod archive;
+mod control_requests;
 mod data_dir_identity;
-mod publish;
 mod realism;
 mod reconfigure;
-mod requests;
 mod restore;
-mod schedule;
+mod snapshot_schedule;
+mod state_publisher;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use console::ConsoleLogin;
-use console::view::ClusterView;
+use console::cluster_view::ClusterView;
 use crds::names::Component;
 use node_api::NodeStatus;
 use tokio::signal::unix::{SignalKind, signal};
@@ -27,13 +27,13 @@ use tokio::time::{self, Instant};
 use tracing::{error, info, warn};
 
 use archive::ArchiverProcess;
-use requests::is_mutating;
+use control_requests::is_mutating;
 
 use crate::PlaygroundError;
-use crate::control::{self, ControlRequest, ControlResponse, ReplyTo};
+use crate::control::{self, ControlReplyTarget, ControlRequest, ControlResponse};
 use crate::data_dir::DataDirError;
 use crate::managed_process::{LifecycleState, NodeProcess, RunningProcess, StopReason};
-use crate::setup::ClusterSetup;
+use crate::process_config::ClusterSetup;
 use crate::startup_progress::{PROGRESS_INTERVAL, StartupProgress};
 use crate::status::StatusReport;
 use crate::status_watch::watch_node_status;
@@ -68,13 +68,13 @@ enum SupervisorEvent {
     },
     Request {
         request: ControlRequest,
-        reply_to: ReplyTo,
+        reply_to: ControlReplyTarget,
     },
     /// A request from a running restore. The supervisor accepts it even though it rejects all other changes
     /// during the restore.
     InternalRequest {
         request: ControlRequest,
-        reply_to: ReplyTo,
+        reply_to: ControlReplyTarget,
     },
     RestoreFinished,
     Archive(archive::ArchiverEvent),
@@ -101,11 +101,11 @@ struct Supervisor {
     response_tasks: JoinSet<()>,
     /// Number of process starts so far.
     incarnation_counter: u64,
-    waiting_for_ready: Vec<ReplyTo>,
+    waiting_for_ready: Vec<ControlReplyTarget>,
     /// Control requests that wait for the cluster's status to change, each with the last status that its
     /// client has seen.
-    waiting_for_change: Vec<(StatusReport, ReplyTo)>,
-    waiting_for_shutdown: Vec<ReplyTo>,
+    waiting_for_change: Vec<(StatusReport, ControlReplyTarget)>,
+    waiting_for_shutdown: Vec<ControlReplyTarget>,
     /// Whether shutdown has been requested.
     shutting_down: bool,
     /// Whether a restore is in progress.
@@ -213,7 +213,7 @@ impl Supervisor {
                         readers.spawn(async move {
                             // A malformed request gets no response.
                             if let Ok(request) = control::read_request(&mut stream).await {
-                                let _ = events.send(SupervisorEvent::Request { request, reply_to: ReplyTo::Socket(stream) });
+                                let _ = events.send(SupervisorEvent::Request { request, reply_to: ControlReplyTarget::Socket(stream) });
                             }
                         });
                     }
@@ -402,7 +402,7 @@ impl Supervisor {
         self.publish_state();
     }
 
-    fn respond(&mut self, reply_to: ReplyTo, response: ControlResponse) {
+    fn respond(&mut self, reply_to: ControlReplyTarget, response: ControlResponse) {
         self.response_tasks.spawn(reply_to.send(response));
     }
 

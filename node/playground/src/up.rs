@@ -9,12 +9,12 @@ use crate::args::UpArgs;
 use crate::commands::{
     DEFAULT_USER, fetch_status, print_line, print_notice, system_error, wait_for_status_change,
 };
-use crate::container::ParameterCheck;
+use crate::container::ParameterValidator;
 use crate::control::ControlError;
 use crate::data_dir::{DataDir, DataDirError, command_hint};
 use crate::default_dirs::DefaultDataDirs;
 use crate::manifest::{self, ValidatedManifest};
-use crate::start::ReservedCluster;
+use crate::startup::ReservedCluster;
 use crate::startup_progress::{PROGRESS_INTERVAL, StartupProgress};
 use crate::status::{StatusReport, shell_quote};
 use crate::supervisor::ShutdownCause;
@@ -28,7 +28,7 @@ const SUPERVISOR_LOG: &str = "playground";
 pub(crate) fn up(
     args: &UpArgs,
     data_dir: Option<&Path>,
-    check: ParameterCheck,
+    check: ParameterValidator,
 ) -> Result<(), PlaygroundError> {
     if let Some(port) = args.aws {
         if args.file.as_deref().is_some_and(manifest::is_standard_input) {
@@ -252,7 +252,7 @@ fn format_hints(data_dir: &Path, hints: &[(&str, &str)]) -> String {
 }
 
 /// Runs the `validate` command, which applies the same checks to a manifest as `up`.
-pub(crate) fn validate(file: &Path, check: ParameterCheck) -> Result<(), PlaygroundError> {
+pub(crate) fn validate(file: &Path, check: ParameterValidator) -> Result<(), PlaygroundError> {
     let (manifest, origin) = manifest::read(Some(file), None)?;
     let accepted = manifest::validate_for_playground(manifest, origin)?;
     manifest::check_parameters(&accepted, check)?;

@@ -4,16 +4,16 @@ use std::io;
 use std::net::TcpListener;
 use std::sync::Arc;
 
-use ::console::view::{ClusterView, ConsoleAction, EndpointView, NetworkPartition, NodeView};
+use ::console::cluster_view::{ClusterView, ConsoleAction, EndpointView, NetworkPartition, NodeView};
 use ::console::{ActionError, ActionFuture, ConsoleConfig, ConsoleLogin};
 use crds::cluster::ClusterMode;
 use crds::names::Component;
 use tokio::sync::{oneshot, watch};
 
-use crate::control::{ControlRequest, ControlResponse, ProcessAction, ReplyTo};
+use crate::control::{ControlReplyTarget, ControlRequest, ControlResponse, ProcessAction};
 use crate::ports;
+use crate::process_config::ClusterSetup;
 use crate::restore_points;
-use crate::setup::ClusterSetup;
 use crate::status::{Credentials, EndpointTargets};
 
 /// The console's listener and the access key in its URL.
@@ -43,7 +43,7 @@ pub(crate) fn console_login(setup: &ClusterSetup) -> ConsoleLogin {
 pub(crate) fn start(
     setup: &ClusterSetup,
     console_login: watch::Receiver<ConsoleLogin>,
-    send_request: impl Fn(ControlRequest, ReplyTo) + Send + Sync + 'static,
+    send_request: impl Fn(ControlRequest, ControlReplyTarget) + Send + Sync + 'static,
 ) -> io::Result<watch::Sender<Arc<ClusterView>>> {
     let console_listener = &setup.console;
     let (sender, cluster) = watch::channel(Arc::new(cluster_view(setup)));
@@ -58,7 +58,7 @@ pub(crate) fn start(
             }
         };
         let (reply, response) = oneshot::channel();
-        send_request(handler, ReplyTo::Channel(reply));
+        send_request(handler, ControlReplyTarget::Channel(reply));
         Box::pin(async {
             match response.await {
                 Ok(ControlResponse::Success(text)) => Ok(text),

@@ -12,9 +12,9 @@ use node_archive::{
     ArchiveIndex, BaseBackupInfo, ChangeLogRecorder, ChunkContents, ChunkEncoder, ChunkEntry, RestorePoint,
     TimeIndexEntry,
 };
-use node_core::feed::FeedSubscriber;
+use node_core::feed::ChangeFeedSubscriber;
 use node_core::ids::{BulkPayloadId, VersionVector};
-use node_core::wire::{FeedItem, Reply};
+use node_core::wire::{ChangeFeedItem, Reply};
 
 use crate::Random;
 use crate::bulk_payloads::SimBulkPayloadStore;
@@ -33,10 +33,10 @@ const TIME_INDEX_INTERVAL: Micros = 60 * MS;
 const CHECKPOINT_TIMEOUT: Micros = 1_000 * MS;
 
 /// The storage node from which the archiver receives decided transactions.
-struct FeedSource {
+struct ChangeFeedSource {
     node: usize,
     run: u64,
-    subscriber: FeedSubscriber,
+    subscriber: ChangeFeedSubscriber,
     /// The outstanding checkpoint request, whose response maps a time to a log position: the request's
     /// number, its start time, and the commits that had been acknowledged to clients by then.
     pending_checkpoint: Option<(u64, Micros, VersionVector)>,
@@ -45,7 +45,7 @@ struct FeedSource {
 pub(crate) struct SimArchiver {
     random: Random,
     recorder: ChangeLogRecorder,
-    source: Option<FeedSource>,
+    source: Option<ChangeFeedSource>,
     /// The archive's storage is unreachable until this time.
     unavailable_until: Micros,
     last_indexed_at: Micros,
@@ -133,14 +133,14 @@ impl SimArchiver {
         if unnoticed {
             // Injected bug: pretend that the transactions which the archiver missed were recorded.
             let writer_slots: Vec<_> =
-                at.iter().map(|(writer_slot, to)| FeedItem::Advance { writer_slot, to }).collect();
+                at.iter().map(|(writer_slot, to)| ChangeFeedItem::Advance { writer_slot, to }).collect();
             return self.record_items(writer_slots);
         }
         self.finish_chunk();
         let last = self.index.chunks.iter().rev().find_map(|(_, chunk)| chunk.last.clone());
         (self.recorder, self.pending_base_backup) = (ChangeLogRecorder::new(at, last), None);
     }
-    fn record_items(&mut self, items: Vec<FeedItem>) {
+    fn record_items(&mut self, items: Vec<ChangeFeedItem>) {
         let from = self.recorder.position().clone();
         let items = self.recorder.accept_items(items);
         if !items.is_empty() {
@@ -228,7 +228,8 @@ impl SimArchiver {
         }
         // Like `node-storage`, advance past the aborted transactions just before the restore point. The change
         // log has no item for them if a commit follows them.
-        let end = update_time_index.at.iter().map(|(writer_slot, to)| FeedItem::Advance { writer_slot, to });
+        let end =
+            update_time_index.at.iter().map(|(writer_slot, to)| ChangeFeedItem::Advance { writer_slot, to });
         rows.apply(end.collect(), &update_time_index.at);
         assert!(
             rows.applied() == &update_time_index.at,
@@ -259,7 +260,7 @@ impl Simulation {
     }
 
     fn read_feed(&mut self, archiver: &mut SimArchiver) {
-        let is_available = |source: &FeedSource, nodes: &[SimStorageNode]| {
+        let is_available = |source: &ChangeFeedSource, nodes: &[SimStorageNode]| {
             let node = &nodes[source.node];
             node.incarnation == source.run && node.is_member() && node.live.is_some()
         };
@@ -267,9 +268,11 @@ impl Simulation {
             || archiver.random.chance(1)
         {
             let node = archiver.random.below(self.nodes.len() as u64) as usize;
-            let (run, subscriber) =
-                (self.nodes[node].incarnation, FeedSubscriber::new(archiver.recorder.position().clone()));
-            archiver.source = Some(FeedSource { node, run, subscriber, pending_checkpoint: None });
+            let (run, subscriber) = (
+                self.nodes[node].incarnation,
+                ChangeFeedSubscriber::new(archiver.recorder.position().clone()),
+            );
+            archiver.source = Some(ChangeFeedSource { node, run, subscriber, pending_checkpoint: None });
         }
         let Some(mut source) = archiver.source.take() else { return };
         if !is_available(&source, &self.nodes) {
@@ -328,7 +331,7 @@ impl Simulation {
 /// when a new entry is due, and records the response.
 fn update_time_index(
     archiver: &mut SimArchiver,
-    source: &mut FeedSource,
+    source: &mut ChangeFeedSource,
     node: &mut SimStorageNode,
     context: &mut SimContext,
 ) {
@@ -359,10 +362,10 @@ fn update_time_index(
 impl SimBulkPayloadStore {
     /// Copies the data of the large transactions in `items` from a storage node. Returns false if the node
     /// lacks the data of any of them.
-    fn copy_payloads(&mut self, items: &[FeedItem], from: &SimBulkPayloadStore) -> bool {
+    fn copy_payloads(&mut self, items: &[ChangeFeedItem], from: &SimBulkPayloadStore) -> bool {
         let named = items.iter().filter_map(|item| match item {
-            FeedItem::Commit(txn) => txn.bulk.as_ref().map(|bulk| bulk.record),
-            FeedItem::Advance { .. } => None,
+            ChangeFeedItem::Commit(txn) => txn.bulk.as_ref().map(|bulk| bulk.record),
+            ChangeFeedItem::Advance { .. } => None,
         });
         let mut copy_payloads = |record: BulkPayloadId| {
             let piece = from.read_fragment(record, 0, usize::MAX);

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use node_core::ids::{BulkPayloadId, VersionVector};
 use node_core::storable;
 use node_core::txn::SharedTxn;
-use node_core::wire::{FeedItem, Wire, WireReader};
+use node_core::wire::{ChangeFeedItem, Wire, WireReader};
 
 struct SimBulkPayload {
     total: u64,
@@ -73,12 +73,16 @@ impl SimBulkPayloadStore {
     }
     /// Attaches the separately stored writes to each large transaction in `items`, so that it can be applied
     /// to the row store.
-    pub(crate) fn attach_payloads(&self, items: Vec<FeedItem>, applied: &VersionVector) -> Vec<FeedItem> {
+    pub(crate) fn attach_payloads(
+        &self,
+        items: Vec<ChangeFeedItem>,
+        applied: &VersionVector,
+    ) -> Vec<ChangeFeedItem> {
         let fill =
             |item| match item {
-                FeedItem::Commit(txn) if !applied.sees(txn.id) => {
+                ChangeFeedItem::Commit(txn) if !applied.sees(txn.id) => {
                     let complete = self.with_payload(&txn);
-                    FeedItem::Commit(complete.unwrap_or_else(|| {
+                    ChangeFeedItem::Commit(complete.unwrap_or_else(|| {
                         panic!("a node has ordered {} but lacks its bulk payload", txn.id)
                     }))
                 }

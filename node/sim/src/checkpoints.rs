@@ -8,12 +8,12 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use consistency_checker::lists::{Isolation, ListAction, Operation, Transaction};
+use consistency_checker::list_append::{Isolation, ListAction, Operation, Transaction};
 use node_core::ids::{Key, TxnOutcome, VersionVector};
 use node_core::purge::PurgeStage;
 use node_core::wire::RowVersion;
 
-use crate::instance::list_elements;
+use crate::instance::decode_all_lists;
 use crate::oracle::Oracle;
 use crate::rows::SimRowStore;
 use crate::storage::SimStorageNode;
@@ -106,7 +106,7 @@ impl Oracle {
             self.decisions.insert(version.ver.txn, TxnOutcome::Commit);
             self.add_initial_row(key, version);
         }
-        let lists = list_elements(&checkpoint.rows).into_iter();
+        let lists = decode_all_lists(&checkpoint.rows).into_iter();
         let appends = lists.flat_map(|(list, elements)| {
             elements.into_iter().map(move |element| ListAction::Append { list, element })
         });

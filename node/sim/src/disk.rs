@@ -101,7 +101,7 @@ impl SimDisk {
     pub(crate) fn newest_segment(&self) -> Option<u64> {
         self.segments.back().map(|segment| segment.generation)
     }
-    pub(crate) fn drop_before(&mut self, generation: u64) {
+    pub(crate) fn delete_segments_before(&mut self, generation: u64) {
         while self.segments.len() > 1 && self.segments[0].generation < generation {
             self.segments.pop_front();
         }

@@ -12,16 +12,16 @@ mod workload;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use node_core::cache::FetchId;
+use node_core::cache::BlockFetchId;
 use node_core::coordinator::Millis;
-use node_core::ids::{BulkPayloadId, Incarnation, Key, StreamId, TxnOutcome, VersionVector, WriterSlot};
+use node_core::ids::{BulkPayloadId, Incarnation, Key, TxnOutcome, TxnStreamId, VersionVector, WriterSlot};
 use node_core::instance::{
-    InstanceAction, InstanceEvent as Happening, InstanceStateMachine, ReplyHandles, SessionRequest,
+    InstanceAction, InstanceEvent as Happening, InstanceStateMachine, ReplyHandleTypes, SessionRequest,
     SessionResponse, StateMachineConfig,
 };
 use node_core::membership::DiskGenerations;
 use node_core::quorum::Quorum;
-use node_core::wire::{FeedItem, Membership, PeerIdentity, Reply, Request};
+use node_core::wire::{ChangeFeedItem, Membership, PeerIdentity, Reply, Request};
 
 use crate::context::SimContext;
 use crate::net::{
@@ -34,7 +34,7 @@ use engine::SimEngine;
 use session::SimSession;
 
 pub(crate) use schema::check_indexes;
-pub(crate) use workload::{Workload, list_elements, parent_key};
+pub(crate) use workload::{Workload, decode_all_lists, parent_key};
 
 /// Percentage of ticks in which the cache is purged.
 const PURGE_PERCENT: u64 = 10;
@@ -62,10 +62,10 @@ impl InstanceClock {
 /// a session is identified by its number.
 struct SimReplyHandles;
 
-impl ReplyHandles for SimReplyHandles {
+impl ReplyHandleTypes for SimReplyHandles {
     type Commit = usize;
     type ReadIndex = usize;
-    type BlockRead = FetchId;
+    type BlockRead = BlockFetchId;
     /// Whether the instance steps down permanently.
     type StepDown = bool;
 }
@@ -116,7 +116,7 @@ impl StorageConnection {
 
 /// A pending read of a block of rows from storage, and the sessions that wait for it.
 struct PendingBlockRead {
-    id: FetchId,
+    id: BlockFetchId,
     start: Key,
     waiting: Vec<usize>,
 }
@@ -189,26 +189,26 @@ impl SimInstance {
             followed: VersionVector::new(),
             shutting_down: false,
         };
-        let address = instance.address();
-        context.choose_wire_version(address.process);
+        let incarnation_id = instance.incarnation_id();
+        context.choose_wire_version(incarnation_id.process);
         for node in 0..nodes {
             let at = context.now + context.random.below(5 * MS);
-            context.net.schedule(at, SimEvent::Connect { instance: address, node });
+            context.net.schedule(at, SimEvent::Connect { instance: incarnation_id, node });
         }
         context.log(|| format!("instance {index} starts as incarnation {run}"));
         for session in 0..sessions {
             let at = context.now + context.random.below(200 * MS);
-            context.net.schedule(at, SimEvent::Session { instance: address, session });
+            context.net.schedule(at, SimEvent::Session { instance: incarnation_id, session });
         }
         instance.schedule_tick_soon(context);
         instance
     }
-    pub(crate) fn address(&self) -> IncarnationId {
+    pub(crate) fn incarnation_id(&self) -> IncarnationId {
         IncarnationId { process: ProcessId::Instance(self.index), incarnation: self.incarnation }
     }
     /// Returns the ID of the transaction stream (writer slot and epoch) to which the instance can write, if
     /// it is a writer.
-    pub(crate) fn writable_stream(&self) -> Option<StreamId> {
+    pub(crate) fn writable_stream(&self) -> Option<TxnStreamId> {
         self.machine.writer_slot()
     }
     /// Stops scheduling the instance for a while.
@@ -250,7 +250,7 @@ impl SimInstance {
     fn tick_at(&mut self, at: Micros, context: &mut SimContext) {
         if self.tick_at > at {
             self.tick_at = at;
-            context.net.schedule(at, SimEvent::InstanceTick(self.address()));
+            context.net.schedule(at, SimEvent::InstanceTick(self.incarnation_id()));
         }
     }
     /// Passes the queued session requests and the current time to the state machine. Replies from storage
@@ -270,7 +270,7 @@ impl SimInstance {
             self.engine.cache.purge(&low);
         }
         self.step(Happening::EndOfBatch { low }, context);
-        self.engine.check_locks(&context.oracle.keys);
+        self.engine.assert_no_leaked_locks(&context.oracle.keys);
         assert_eq!(
             self.machine.applied(),
             self.engine.applied(),
@@ -291,7 +291,7 @@ impl SimInstance {
             return;
         }
         let again = context.now + context.random.between(100, 400) * MS;
-        context.net.schedule(again, SimEvent::Connect { instance: self.address(), node });
+        context.net.schedule(again, SimEvent::Connect { instance: self.incarnation_id(), node });
         let (here, there) = (ProcessId::Instance(self.index), ProcessId::Node(node));
         let cut = |from, to| context.net.partitioned_until(from, to, context.now).is_some();
         if cut(here, there) || cut(there, here) {
@@ -330,7 +330,9 @@ impl SimInstance {
         let link = SimConnection { instance: self.index, node, generation: connection.generation };
         context.net.close_from_instance(link, context.now, &mut context.random);
         if connection.greeted {
-            context.net.schedule(context.now + 40 * MS, SimEvent::Connect { instance: self.address(), node });
+            context
+                .net
+                .schedule(context.now + 40 * MS, SimEvent::Connect { instance: self.incarnation_id(), node });
             self.schedule_tick_soon(context);
         }
     }
@@ -395,7 +397,7 @@ impl SimInstance {
     fn send_on_connection(&self, node: usize, generation: u64, request: Request, context: &mut SimContext) {
         let body = MessageBody::Request(request);
         let (to, under) = (ProcessId::Node(node), DiskGenerations::default());
-        context.send(Envelope { from: self.address(), to, generation, disk_generations: under, body });
+        context.send(Envelope { from: self.incarnation_id(), to, generation, disk_generations: under, body });
     }
 
     // ---- state machine ----
@@ -483,8 +485,8 @@ impl SimInstance {
         }
     }
 
-    fn apply(&mut self, items: &[FeedItem], context: &mut SimContext) {
-        context.oracle.check_applied(&mut self.followed, items);
+    fn apply(&mut self, items: &[ChangeFeedItem], context: &mut SimContext) {
+        context.oracle.check_applied_txns(&mut self.followed, items);
         let wakes = self.engine.apply(items);
         self.wake_all(wakes, context);
     }

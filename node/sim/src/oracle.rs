@@ -4,11 +4,11 @@
 //! |---|---|
 //! | a decision never changes | [`Oracle::record_decision`] |
 //! | no two committed transactions fill the same version slot | [`Oracle::record_decision`] |
-//! | a stream has no gaps: all processes agree that skipped transactions were aborted | [`Oracle::check_applied`] |
-//! | the applied transactions are causally closed | [`Oracle::check_applied`] |
+//! | a stream has no gaps: all processes agree that skipped transactions were aborted | [`Oracle::check_applied_txns`] |
+//! | the applied transactions are causally closed | [`Oracle::check_applied_txns`] |
 //! | a snapshot is the same wherever it is read | [`Oracle::check_read`], [`Oracle::check_block`] |
 //! | a write has seen the version that it follows, purged or not | [`Oracle::check_base_versions`] |
-//! | no lock outlives its transaction | `SimEngine::check_locks` |
+//! | no lock outlives its transaction | `SimEngine::assert_no_leaked_locks` |
 //! | no transaction commits after an unseen write into its read ranges | [`Oracle::check_read_ranges`] |
 
 mod ranges;
@@ -17,17 +17,17 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use consistency_checker::lists::{History, ListAction, Transaction};
+use consistency_checker::list_append::{History, ListAction, Transaction};
 use node_core::ids::{
-    BulkPayloadId, Epoch, Height, Key, KeyVersion, Seq, StreamId, StreamPosition, TxnId, TxnOutcome,
+    BulkPayloadId, Epoch, Height, Key, KeyVersion, Seq, StreamPosition, TxnId, TxnOutcome, TxnStreamId,
     VersionVector, WriterSlot,
 };
-use node_core::purge::is_floor;
+use node_core::purge::is_purge_floor_version;
 use node_core::quorum::ClusterMode;
 use node_core::read_ranges::ReadRanges;
 use node_core::storable;
 use node_core::txn::{SharedTxn, Write};
-use node_core::wire::{FeedItem, Reply, Request, RowBlock, RowVersion, Vote};
+use node_core::wire::{ChangeFeedItem, Reply, Request, RowBlock, RowVersion, Vote};
 
 use crate::checkpoints::VolumeCheckpoint;
 use crate::instance::{Workload, check_indexes, parent_key};
@@ -85,7 +85,7 @@ pub(crate) struct Oracle {
     /// The committed versions, by key and version number.
     versions: BTreeMap<Key, BTreeMap<Height, (TxnId, Option<Bytes>)>>,
     /// The last sequence number of each writer epoch that has ended, as concluded by any process.
-    ends: BTreeMap<StreamId, Seq>,
+    ends: BTreeMap<TxnStreamId, Seq>,
     /// For each storage node, the position up to which it has put the decided transactions in order.
     nodes: Vec<VersionVector>,
     /// For each large transaction, the bytes of its data that have been sent to any storage node.
@@ -142,7 +142,7 @@ impl Oracle {
         self.elements += 1;
         self.elements
     }
-    pub(crate) fn node_started(&mut self, node: usize, ordered: &VersionVector) {
+    pub(crate) fn record_node_start(&mut self, node: usize, ordered: &VersionVector) {
         self.nodes[node] = ordered.clone();
     }
     /// Observes a request from an instance to the storage nodes.
@@ -222,31 +222,33 @@ impl Oracle {
     // ---- ordering of transactions ----
 
     /// Checks the decided transactions that a storage node has put in order for its subscribers.
-    pub(crate) fn record_ordered(&mut self, node: usize, items: &[FeedItem]) {
+    pub(crate) fn check_feed_order(&mut self, node: usize, items: &[ChangeFeedItem]) {
         let mut at = std::mem::take(&mut self.nodes[node]);
-        self.check_applied(&mut at, items);
+        self.check_applied_txns(&mut at, items);
         self.nodes[node] = at;
     }
 
     /// Checks the decided transactions that a process at position `at` applies, and advances `at`.
     /// Transactions that it has already applied are skipped.
-    pub(crate) fn check_applied(&mut self, at: &mut VersionVector, items: &[FeedItem]) {
+    pub(crate) fn check_applied_txns(&mut self, at: &mut VersionVector, items: &[ChangeFeedItem]) {
         for item in items {
             match item {
-                FeedItem::Commit(txn) if at.sees(txn.id) => self.record_decision(txn.id, TxnOutcome::Commit),
-                FeedItem::Commit(txn) => {
+                ChangeFeedItem::Commit(txn) if at.sees(txn.id) => {
+                    self.record_decision(txn.id, TxnOutcome::Commit)
+                }
+                ChangeFeedItem::Commit(txn) => {
                     self.bodies.entry(txn.id).or_insert_with(|| txn.clone());
                     self.record_decision(txn.id, TxnOutcome::Commit);
                     let to = txn.id.position();
-                    self.record_skipped(txn.id.writer_slot, at.get(txn.id.writer_slot), to, true);
+                    self.record_skipped_as_aborted(txn.id.writer_slot, at.get(txn.id.writer_slot), to, true);
                     at.advance(txn.id.writer_slot, to);
                     let missed = txn.deps.iter().find(|(writer_slot, to)| {
                         self.has_commit_between(*writer_slot, at.get(*writer_slot), *to)
                     });
                     assert!(missed.is_none(), "{} is applied before its dependency {missed:?}", txn.id);
                 }
-                FeedItem::Advance { writer_slot, to } => {
-                    self.record_skipped(*writer_slot, at.get(*writer_slot), *to, false);
+                ChangeFeedItem::Advance { writer_slot, to } => {
+                    self.record_skipped_as_aborted(*writer_slot, at.get(*writer_slot), *to, false);
                     at.advance(*writer_slot, *to);
                 }
             }
@@ -263,7 +265,7 @@ impl Oracle {
 
     /// Records the transactions after `from` and up to `to` as aborted, except for `to` itself if `applied`
     /// is set.
-    fn record_skipped(
+    fn record_skipped_as_aborted(
         &mut self,
         writer_slot: WriterSlot,
         from: StreamPosition,
@@ -275,9 +277,9 @@ impl Oracle {
         }
         let mut first = from.seq.0 + 1;
         if to.epoch > from.epoch {
-            self.record_stream_end(StreamId { writer_slot, epoch: from.epoch }, from.seq);
+            self.record_stream_end(TxnStreamId { writer_slot, epoch: from.epoch }, from.seq);
             for epoch in from.epoch.0 + 1..to.epoch.0 {
-                self.record_stream_end(StreamId { writer_slot, epoch: Epoch(epoch) }, Seq(0));
+                self.record_stream_end(TxnStreamId { writer_slot, epoch: Epoch(epoch) }, Seq(0));
             }
             first = 1;
         }
@@ -287,7 +289,7 @@ impl Oracle {
         }
     }
 
-    fn record_stream_end(&mut self, stream: StreamId, at: Seq) {
+    fn record_stream_end(&mut self, stream: TxnStreamId, at: Seq) {
         let end = self.ends.entry(stream).or_insert(at);
         *end = (*end).min(at);
         let first = TxnId { writer_slot: stream.writer_slot, epoch: stream.epoch, seq: Seq(end.0 + 1) };
@@ -311,7 +313,7 @@ impl Oracle {
     /// Asserts that a snapshot read returned the correct version.
     pub(crate) fn check_read(&self, key: &Key, at: &VersionVector, read: Option<&RowVersion>) {
         let expected = self.visible_version(key, at);
-        let same = matches_expected(expected, read, self.purging);
+        let same = read_matches_expected_version(expected, read, self.purging);
         assert!(same, "the snapshot {at} of {key:?} is {expected:?}, but {read:?} was read");
     }
     /// Asserts that a full scan of a snapshot returned the correct versions.
@@ -328,7 +330,7 @@ impl Oracle {
         for key in self.versions.keys().filter(|key| inside(key)) {
             let row = rows.next_if(|(have, _)| *have == key).map(|(_, version)| version);
             let expected = self.visible_version(key, &block.at);
-            let same = matches_expected(expected, row, block.purged);
+            let same = read_matches_expected_version(expected, row, block.purged);
             assert!(same, "{key:?} at {} is {expected:?}, but node {node} has {row:?}", block.at);
         }
         assert!(rows.next().is_none(), "node {node} has rows that were never written");
@@ -342,7 +344,7 @@ impl Oracle {
             let Some(body) = self.bodies.get(txn) else { continue };
             for write in &body.writes {
                 let before = self.versions[&write.key].range(..write.height()).next_back();
-                let is_valid = match write.base.filter(|_| !is_floor(write.base)) {
+                let is_valid = match write.base.filter(|_| !is_purge_floor_version(write.base)) {
                     Some(base) => before
                         .is_some_and(|(height, (by, _))| KeyVersion { height: *height, txn: *by } == base),
                     None => before.is_none_or(|(_, (by, value))| value.is_none() && body.deps.sees(*by)),
@@ -394,7 +396,7 @@ impl Oracle {
         let replaced = |key: &Key, base: Option<KeyVersion>, body: &SharedTxn| {
             let mut others =
                 self.versions.get(key).into_iter().flatten().filter(|(_, (by, _))| *by != body.id);
-            others.any(|(height, (by, _))| match is_floor(base) {
+            others.any(|(height, (by, _))| match is_purge_floor_version(base) {
                 true => !body.deps.sees(*by),
                 false => Some(*height) > base.map(|base| base.height),
             })
@@ -430,7 +432,7 @@ impl Oracle {
 
 /// Returns whether a read found the expected version. With purging, a missing row is equivalent to a
 /// tombstone.
-fn matches_expected(
+fn read_matches_expected_version(
     expected: Option<(KeyVersion, &Option<Bytes>)>,
     read: Option<&RowVersion>,
     purging: bool,

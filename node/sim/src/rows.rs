@@ -11,7 +11,7 @@ use node_core::ids::{Key, KeyVersion, StreamPosition, TxnId, VersionVector, Writ
 use node_core::purge::{PurgeStage, is_purgeable};
 use node_core::storable;
 use node_core::txn::SharedTxn;
-use node_core::wire::{BlockRequest, FeedItem, RowBlock, RowVersion, RowVersions};
+use node_core::wire::{BlockRequest, ChangeFeedItem, RowBlock, RowVersion, RowVersions};
 
 use crate::Random;
 use crate::checkpoints::VolumeCheckpoint;
@@ -33,9 +33,9 @@ struct RowStoreState {
 }
 
 /// The result of reading past transactions for a subscriber that is catching up.
-pub(crate) enum TxnBacklogResult {
+pub(crate) enum CatchUpReadResult {
     /// The transactions in order, and the position that the subscriber reaches by applying them.
-    Items(Vec<FeedItem>, VersionVector),
+    Items(Vec<ChangeFeedItem>, VersionVector),
     /// The requested transaction records have been dropped.
     Dropped,
 }
@@ -44,22 +44,22 @@ pub(crate) struct SimRowStore {
     state: RowStoreState,
     durable: RowStoreState,
     /// Changes that have been applied since the rows were last made durable.
-    txns_since: Vec<(Vec<FeedItem>, VersionVector)>,
+    txns_since: Vec<(Vec<ChangeFeedItem>, VersionVector)>,
     pub(crate) retained_max: usize,
     /// The stage of enabling tombstone purging. A change of stage is durable immediately.
     pub(crate) stage: PurgeStage,
 }
 
 impl RowStoreState {
-    fn apply(&mut self, items: &[FeedItem], low: &VersionVector, retained_max: usize) {
+    fn apply(&mut self, items: &[ChangeFeedItem], low: &VersionVector, retained_max: usize) {
         for item in items {
             match item {
-                FeedItem::Commit(txn) if self.applied.sees(txn.id) => {}
-                FeedItem::Commit(txn) => {
+                ChangeFeedItem::Commit(txn) if self.applied.sees(txn.id) => {}
+                ChangeFeedItem::Commit(txn) => {
                     self.apply_txn(txn, low);
                     self.applied.advance(txn.id.writer_slot, txn.id.position());
                 }
-                FeedItem::Advance { writer_slot, to } => {
+                ChangeFeedItem::Advance { writer_slot, to } => {
                     self.applied.advance(*writer_slot, *to);
                 }
             }
@@ -115,7 +115,7 @@ impl SimRowStore {
         self.durable = self.state.clone();
         self.txns_since.clear();
     }
-    pub(crate) fn apply(&mut self, items: Vec<FeedItem>, low: &VersionVector) {
+    pub(crate) fn apply(&mut self, items: Vec<ChangeFeedItem>, low: &VersionVector) {
         self.state.apply(&items, low, self.retained_max);
         self.txns_since.push((items, low.clone()));
     }
@@ -262,9 +262,9 @@ impl SimRowStore {
 
     /// Returns up to `items_max` of the decided transactions after `from`, for a subscriber that is catching
     /// up.
-    pub(crate) fn backlog(&self, from: &VersionVector, items_max: usize) -> TxnBacklogResult {
+    pub(crate) fn backlog(&self, from: &VersionVector, items_max: usize) -> CatchUpReadResult {
         if !from.covers(&self.state.dropped) {
-            return TxnBacklogResult::Dropped;
+            return CatchUpReadResult::Dropped;
         }
         let mut at = from.clone();
         let mut items = Vec::new();
@@ -283,7 +283,7 @@ impl SimRowStore {
                         break;
                     }
                     at.advance(writer_slot, next.id.position());
-                    items.push(FeedItem::Commit(next));
+                    items.push(ChangeFeedItem::Commit(next));
                 }
             }
             if items.len() == before {
@@ -293,9 +293,9 @@ impl SimRowStore {
         for (writer_slot, _) in
             self.state.applied.iter().filter(|(writer_slot, _)| from.get(*writer_slot) < at.get(*writer_slot))
         {
-            items.push(FeedItem::Advance { writer_slot, to: at.get(writer_slot) });
+            items.push(ChangeFeedItem::Advance { writer_slot, to: at.get(writer_slot) });
         }
-        TxnBacklogResult::Items(items, at)
+        CatchUpReadResult::Items(items, at)
     }
 
     fn next_commit(

@@ -11,20 +11,20 @@ mod connections;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use node_core::acceptor::{Acceptor, AcceptorAction, AcceptorCheckpoint, LogRecord, RowLookup};
+use node_core::acceptor::{Acceptor, AcceptorAction, AcceptorCheckpoint, AcceptorRowReader, LogRecord};
 use node_core::connected_instances::ConnectedInstances;
 use node_core::coordinator::Millis;
-use node_core::feed::{FeedBuffer, FeedSubscriber};
+use node_core::feed::{ChangeFeedBuffer, ChangeFeedSubscriber};
 use node_core::ids::{BulkPayloadId, ConnectionId, Incarnation, Key, KeyVersion, StorageId, VersionVector};
 use node_core::membership::{self, DiskGeneration, DiskGenerations};
 use node_core::quorum::Quorum;
 use node_core::readmission;
 use node_core::state_machine::{
-    self, BatchContext, DiskIdentity as DiskState, DiskSpaceState, StorageAction, StorageLimits,
+    self, DiskIdentity as DiskState, DiskSpaceState, StorageAction, StorageBatchContext, StorageLimits,
     StorageStateMachine,
 };
 use node_core::txn::SharedTxn;
-use node_core::wire::{BlockRequest, FeedItem, Membership, Reply, Request, Wire, WireReader};
+use node_core::wire::{BlockRequest, ChangeFeedItem, Membership, Reply, Request, Wire, WireReader};
 
 use crate::bulk_payloads::SimBulkPayloadStore;
 use crate::checkpoints::SimBaseBackup;
@@ -42,7 +42,11 @@ const LIMITS: StorageLimits = StorageLimits {
     ahead_large_max: 2,
     lazy_bytes_max: 4_000,
     stuck_bytes_max: 16_000,
-    join: readmission::JoinLimits { response_timeout_ms: 1_000, settle_timeout_ms: 5_000, block_bytes: 200 },
+    join: readmission::ReadmissionLimits {
+        response_timeout_ms: 1_000,
+        settle_timeout_ms: 5_000,
+        block_bytes: 200,
+    },
 };
 /// How long a storage node still lists an instance that has disconnected. It is shorter than in production,
 /// so that it expires within a simulation.
@@ -55,12 +59,12 @@ const STATUS_INTERVAL: Micros = 200 * MS;
 const DISK_CHECK_INTERVAL: Micros = 500 * MS;
 
 /// The view of the row store that the acceptor uses to vote on transactions.
-struct AcceptorRows<'a> {
+struct AcceptorRowStoreView<'a> {
     rows: &'a SimRowStore,
     records: &'a SimBulkPayloadStore,
 }
 
-impl RowLookup for AcceptorRows<'_> {
+impl AcceptorRowReader for AcceptorRowStoreView<'_> {
     fn latest_version(&mut self, key: &Key, known: &VersionVector) -> Option<KeyVersion> {
         self.rows.latest(key).filter(|ver| !known.sees(ver.txn))
     }
@@ -83,12 +87,12 @@ impl RowLookup for AcceptorRows<'_> {
 
 /// The parts of the node that the storage state machine can access.
 struct StateMachineHost<'a> {
-    latest: AcceptorRows<'a>,
+    latest: AcceptorRowStoreView<'a>,
     instances: &'a mut ConnectedInstances,
 }
 
 impl state_machine::StorageNodeAccess for StateMachineHost<'_> {
-    fn rows(&mut self) -> &mut dyn RowLookup {
+    fn rows(&mut self) -> &mut dyn AcceptorRowReader {
         &mut self.latest
     }
     fn with_instances(&mut self, act: &mut dyn FnMut(&mut ConnectedInstances)) {
@@ -106,14 +110,14 @@ enum StorageTask {
     Checkpoint(u64),
 }
 
-struct WaitingRead {
+struct DeferredBlockRead {
     from: ConnectionId,
     request: BlockRequest,
     until: Micros,
 }
 
 /// The state of a running storage node, which is lost in a crash.
-pub(crate) struct VolatileState {
+pub(crate) struct VolatileNodeState {
     pub(crate) state_machine: StorageStateMachine,
     instances: ConnectedInstances,
     actions: Vec<StorageAction>,
@@ -131,13 +135,13 @@ pub(crate) struct VolatileState {
     disk_checked: Micros,
     /// Whether the rows copied from another node to a new disk have become durable.
     copied: bool,
-    rows_queue: VecDeque<FeedItem>,
+    rows_queue: VecDeque<ChangeFeedItem>,
     /// The queued rows must be made durable once they are applied.
     flush: bool,
     apply_scheduled: bool,
-    feed: FeedBuffer,
-    subscribers: BTreeMap<ConnectionId, FeedSubscriber>,
-    reads: Vec<WaitingRead>,
+    feed: ChangeFeedBuffer,
+    subscribers: BTreeMap<ConnectionId, ChangeFeedSubscriber>,
+    reads: Vec<DeferredBlockRead>,
     low: VersionVector,
     status_at: Micros,
     /// For each checkpoint request, the commits that had been acknowledged to clients at that time.
@@ -158,7 +162,7 @@ pub(crate) struct SimStorageNode {
     /// The disk's generation, which increases when the disk is replaced. Like the node's membership, it
     /// survives crashes.
     generation: DiskGeneration,
-    pub(crate) live: Option<VolatileState>,
+    pub(crate) live: Option<VolatileNodeState>,
     /// The base backup from which the disk is initialized at each start, until the storage nodes have formed
     /// the volume.
     pub(crate) base_backup: Option<SimBaseBackup>,
@@ -185,7 +189,7 @@ impl SimStorageNode {
             feed_bytes: random.between(1, 16) as usize * 1_000,
         }
     }
-    pub(crate) fn address(&self) -> IncarnationId {
+    pub(crate) fn incarnation_id(&self) -> IncarnationId {
         IncarnationId { process: ProcessId::Node(self.index), incarnation: self.incarnation }
     }
     pub(crate) fn is_member(&self) -> bool {
@@ -195,7 +199,7 @@ impl SimStorageNode {
     pub(crate) fn acceptor(&self) -> Option<&Acceptor> {
         self.live.as_ref().map(|live| live.state_machine.acceptor())
     }
-    fn is_lost(&self) -> bool {
+    fn has_lost_promises(&self) -> bool {
         matches!(self.membership, Membership::Lost(_))
     }
 
@@ -212,7 +216,7 @@ impl SimStorageNode {
         let applied_before = self.rows.applied().clone();
         let forgetful = context.injected_bug == SimBug::PromiseLostWithDisk;
         let opened = self.disk.open();
-        if !self.is_lost() {
+        if !self.has_lost_promises() {
             match opened {
                 LogContents::Records(records) => self.replay(records, &mut acceptor),
                 LogContents::Empty if first || forgetful => {}
@@ -231,15 +235,16 @@ impl SimStorageNode {
         {
             self.mark_lost(&reason, context);
         }
-        if self.is_lost() {
+        if self.has_lost_promises() {
             acceptor = Acceptor::new(self.quorum);
         }
         self.rows.persist();
         acceptor.on_rows_applied(self.rows.applied());
         let ordered = acceptor.ordering().ordered().clone();
-        context.oracle.node_started(self.index, &ordered);
+        context.oracle.record_node_start(self.index, &ordered);
         let name = context.random.next_u64();
-        let segment = if self.is_lost() { None } else { self.begin_segment(&acceptor, context) };
+        let segment =
+            if self.has_lost_promises() { None } else { self.begin_log_segment(&acceptor, context) };
         let disk = DiskState {
             id: storage_id(self.index),
             incarnation: Incarnation(1 << 40 | (self.index as u64) << 20 | self.incarnation),
@@ -253,7 +258,7 @@ impl SimStorageNode {
         let now = context.now / MS;
         let mut instances = ConnectedInstances::new(now, now, DEPARTED_MS);
         instances.set_writer_epoch(state_machine.writer_epoch());
-        self.live = Some(VolatileState {
+        self.live = Some(VolatileNodeState {
             disk_generations: state_machine.acceptor().generations(),
             state_machine,
             instances,
@@ -268,7 +273,7 @@ impl SimStorageNode {
             rows_queue: VecDeque::new(),
             flush: false,
             apply_scheduled: false,
-            feed: FeedBuffer::new(ordered, self.feed_bytes),
+            feed: ChangeFeedBuffer::new(ordered, self.feed_bytes),
             subscribers: BTreeMap::new(),
             reads: Vec::new(),
             low: VersionVector::new(),
@@ -279,19 +284,21 @@ impl SimStorageNode {
         context.log(|| {
             format!("node {} starts as incarnation {}: {:?}", self.index, self.incarnation, self.membership)
         });
-        let address = self.address();
-        context.net.schedule(context.now + TICK_INTERVAL, SimEvent::Node(address, SimStorageNode::tick));
+        let incarnation_id = self.incarnation_id();
+        context
+            .net
+            .schedule(context.now + TICK_INTERVAL, SimEvent::Node(incarnation_id, SimStorageNode::tick));
         self.schedule_next_batch(context);
     }
 
     /// Starts a new log segment with a checkpoint of the acceptor's state, before the restarted node serves
     /// requests. If the disk is full, the first successful write starts the segment instead.
-    fn begin_segment(&mut self, acceptor: &Acceptor, context: &mut SimContext) -> Option<u64> {
+    fn begin_log_segment(&mut self, acceptor: &Acceptor, context: &mut SimContext) -> Option<u64> {
         let checkpoint = acceptor.checkpoint_records().iter().map(Wire::to_bytes).collect();
         if self.disk.write(checkpoint, true, context.now, &mut context.random).is_some()
             && let Some(segment) = self.disk.complete_write()
         {
-            self.disk.drop_before(segment);
+            self.disk.delete_segments_before(segment);
         }
         self.disk.newest_segment()
     }
@@ -313,7 +320,7 @@ impl SimStorageNode {
         let begin = LogRecord::Checkpoint(AcceptorCheckpoint::for_base_backup(&seed.at));
         acceptor.replay(
             begin,
-            &mut AcceptorRows { rows: &self.rows, records: &self.records },
+            &mut AcceptorRowStoreView { rows: &self.rows, records: &self.records },
             &mut Vec::new(),
         );
     }
@@ -329,7 +336,7 @@ impl SimStorageNode {
             let mut actions = Vec::new();
             acceptor.replay(
                 record,
-                &mut AcceptorRows { rows: &self.rows, records: &self.records },
+                &mut AcceptorRowStoreView { rows: &self.rows, records: &self.records },
                 &mut actions,
             );
             for action in actions {
@@ -348,7 +355,7 @@ impl SimStorageNode {
         let record = LogRecord::get(&mut WireReader::new(bytes)).expect("the record was just encoded");
         restored.replay(
             record,
-            &mut AcceptorRows { rows: &self.rows, records: &self.records },
+            &mut AcceptorRowStoreView { rows: &self.rows, records: &self.records },
             &mut Vec::new(),
         );
         assert_eq!(
@@ -388,10 +395,12 @@ impl SimStorageNode {
     // ---- the storage thread ----
 
     fn enqueue(&mut self, work: StorageTask, context: &mut SimContext) {
-        let address = self.address();
+        let incarnation_id = self.incarnation_id();
         let Some(live) = &mut self.live else { return };
         if live.inbox.is_empty() && !live.writing {
-            context.net.schedule(context.now + 5, SimEvent::Node(address, SimStorageNode::process_batch));
+            context
+                .net
+                .schedule(context.now + 5, SimEvent::Node(incarnation_id, SimStorageNode::process_batch));
         }
         live.inbox.push_back(work);
     }
@@ -408,13 +417,13 @@ impl SimStorageNode {
         }
         let disk_error = live.disk_full.then(|| "the disk is full".to_owned());
         let (applied, durable) = (self.rows.applied(), self.rows.durable());
-        live.state_machine.set_space(DiskSpaceState {
+        live.state_machine.set_disk_space_state(DiskSpaceState {
             stage: self.rows.stage,
             archived: None,
             reserve_available: true,
         });
         live.state_machine.begin_batch(
-            BatchContext { now: now / MS, applied, durable, write_error: disk_error },
+            StorageBatchContext { now: now / MS, applied, durable, write_error: disk_error },
             &mut live.actions,
         );
         for work in std::mem::take(&mut live.inbox) {
@@ -497,21 +506,21 @@ impl SimStorageNode {
         ),
     ) {
         let Some(live) = &mut self.live else { return };
-        let latest = AcceptorRows { rows: &self.rows, records: &self.records };
+        let latest = AcceptorRowStoreView { rows: &self.rows, records: &self.records };
         let mut node = StateMachineHost { latest, instances: &mut live.instances };
         act(&mut live.state_machine, &mut node, &mut live.actions);
     }
 
     /// Schedules the next run of the storage state machine, for work that is due even if no request arrives.
     fn schedule_next_batch(&mut self, context: &mut SimContext) {
-        let address = self.address();
+        let incarnation_id = self.incarnation_id();
         let Some(live) = &mut self.live else { return };
         let due = live.state_machine.next_deadline().map(|due| (due * MS).max(context.now + 1));
         if let Some(at) = due
             && live.next_batch_at.is_none_or(|planned| planned <= context.now || planned > at)
         {
             live.next_batch_at = Some(at);
-            context.net.schedule(at, SimEvent::Node(address, SimStorageNode::process_batch));
+            context.net.schedule(at, SimEvent::Node(incarnation_id, SimStorageNode::process_batch));
         }
     }
 
@@ -524,9 +533,11 @@ impl SimStorageNode {
             state_machine.on_log_written(Ok(segment), node, out)
         });
         self.perform_actions(context);
-        let address = self.address();
+        let incarnation_id = self.incarnation_id();
         if self.live.as_ref().is_some_and(|live| !live.inbox.is_empty()) {
-            context.net.schedule(context.now + 5, SimEvent::Node(address, SimStorageNode::process_batch));
+            context
+                .net
+                .schedule(context.now + 5, SimEvent::Node(incarnation_id, SimStorageNode::process_batch));
         }
         self.schedule_next_batch(context);
     }
@@ -535,10 +546,10 @@ impl SimStorageNode {
 
     /// Runs periodic housekeeping, every 50 ms.
     pub(crate) fn tick(&mut self, context: &mut SimContext) {
-        let address = self.address();
+        let incarnation_id = self.incarnation_id();
         let Some(live) = &mut self.live else { return };
         let now = context.now;
-        let late: Vec<WaitingRead> = live.reads.extract_if(.., |read| read.until <= now).collect();
+        let late: Vec<DeferredBlockRead> = live.reads.extract_if(.., |read| read.until <= now).collect();
         // Poll the peers on every tick until the storage nodes have formed the volume, because nothing else
         // can proceed before that.
         let forms = matches!(self.membership, Membership::Empty | Membership::Forming(_));
@@ -556,7 +567,7 @@ impl SimStorageNode {
         if status {
             self.request_peer_status(context);
         }
-        context.net.schedule(now + TICK_INTERVAL, SimEvent::Node(address, SimStorageNode::tick));
+        context.net.schedule(now + TICK_INTERVAL, SimEvent::Node(incarnation_id, SimStorageNode::tick));
     }
 
     /// Occasionally purges the tombstones that no read snapshot needs, sooner than production does.

@@ -4,9 +4,9 @@
 //! every writer must make progress within a time limit. Finally, the clients stop, the cluster becomes
 //! quiescent, and the final state is checked.
 
-mod checks;
 mod fault_injection;
-mod scripted;
+mod final_checks;
+mod scripted_faults;
 mod updates;
 
 use std::collections::BTreeMap;
@@ -142,10 +142,10 @@ impl SimConfig {
 fn event_target(event: &SimEvent) -> Option<ProcessId> {
     match event {
         SimEvent::Deliver(envelope) => Some(envelope.to),
-        SimEvent::Node(address, _)
-        | SimEvent::InstanceTick(address)
-        | SimEvent::Connect { instance: address, .. }
-        | SimEvent::Session { instance: address, .. } => Some(address.process),
+        SimEvent::Node(incarnation_id, _)
+        | SimEvent::InstanceTick(incarnation_id)
+        | SimEvent::Connect { instance: incarnation_id, .. }
+        | SimEvent::Session { instance: incarnation_id, .. } => Some(incarnation_id.process),
         SimEvent::InstanceDisconnected(link) => Some(ProcessId::Instance(link.instance)),
         SimEvent::NodeDisconnected { link, .. } => Some(ProcessId::Node(link.node)),
         SimEvent::InjectFaults
@@ -373,7 +373,7 @@ impl Simulation {
             SimEvent::NodeDisconnected { link, ended } => {
                 self.nodes[link.node].on_disconnect(link, ended, &mut self.context);
             }
-            SimEvent::InstanceTick(address) => self.with_instance(address, SimInstance::tick),
+            SimEvent::InstanceTick(incarnation_id) => self.with_instance(incarnation_id, SimInstance::tick),
             SimEvent::Connect { instance, node } => {
                 self.with_instance(instance, |instance, context| instance.connect(node, context));
             }
@@ -387,24 +387,32 @@ impl Simulation {
             }
             SimEvent::InjectFaults => self.inject_random_faults(),
             SimEvent::NodeStart(node) => self.start_node(node),
-            SimEvent::NodeLeaves(address) => self.restart_for_readmission(address),
+            SimEvent::NodeLeaves(incarnation_id) => self.restart_for_readmission(incarnation_id),
             SimEvent::InstanceStart(index) => self.start_instance(index),
             SimEvent::Resume(process) => self.resume(process),
         }
     }
 
-    fn with_node(&mut self, address: IncarnationId, act: impl FnOnce(&mut SimStorageNode, &mut SimContext)) {
-        let ProcessId::Node(index) = address.process else { return };
+    fn with_node(
+        &mut self,
+        incarnation_id: IncarnationId,
+        act: impl FnOnce(&mut SimStorageNode, &mut SimContext),
+    ) {
+        let ProcessId::Node(index) = incarnation_id.process else { return };
         let node = &mut self.nodes[index];
-        if node.incarnation == address.incarnation && node.live.is_some() {
+        if node.incarnation == incarnation_id.incarnation && node.live.is_some() {
             act(node, &mut self.context);
         }
     }
 
-    fn with_instance(&mut self, address: IncarnationId, act: impl FnOnce(&mut SimInstance, &mut SimContext)) {
-        let ProcessId::Instance(index) = address.process else { return };
+    fn with_instance(
+        &mut self,
+        incarnation_id: IncarnationId,
+        act: impl FnOnce(&mut SimInstance, &mut SimContext),
+    ) {
+        let ProcessId::Instance(index) = incarnation_id.process else { return };
         if let Some(instance) =
-            self.instances[index].as_mut().filter(|one| one.incarnation == address.incarnation)
+            self.instances[index].as_mut().filter(|one| one.incarnation == incarnation_id.incarnation)
         {
             act(instance, &mut self.context);
         }
@@ -430,9 +438,9 @@ impl Simulation {
         self.instances[index] = Some(SimInstance::start(index, run, self.quorum, &mut self.context));
     }
 
-    fn restart_for_readmission(&mut self, address: IncarnationId) {
-        let ProcessId::Node(index) = address.process else { return };
-        if self.nodes[index].incarnation == address.incarnation && self.nodes[index].live.is_some() {
+    fn restart_for_readmission(&mut self, incarnation_id: IncarnationId) {
+        let ProcessId::Node(index) = incarnation_id.process else { return };
+        if self.nodes[index].incarnation == incarnation_id.incarnation && self.nodes[index].live.is_some() {
             self.nodes[index].mark_lost("no peer retains the history that it missed", &mut self.context);
             self.crash_node(index, false);
             self.context.net.schedule(self.context.now + 300 * MS, SimEvent::NodeStart(index));

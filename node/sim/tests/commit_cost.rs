@@ -79,7 +79,7 @@ fn every_storage_node_learns_the_last_decision_promptly() {
     for _ in 0..20 {
         world.run_updates(&LONE_CLIENT, 1);
         world.run_for(12);
-        assert_eq!(world.max_undecided(), 0);
+        assert_eq!(world.max_undecided_txns(), 0);
     }
     world.finish_updates();
 }

@@ -11,14 +11,14 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use node_sim::model::catalogue;
-use node_sim::model::run::{ModelCase, ModelReport, ModelTestTier, run};
+use node_sim::model::check_cases;
+use node_sim::model::run::{ModelCheckCase, ModelCheckReport, ModelTestTier, run};
 
 fn name_filter() -> String {
     std::env::var("ONLY").unwrap_or_default()
 }
 
-fn selected_cases() -> Vec<ModelCase> {
+fn selected_cases() -> Vec<ModelCheckCase> {
     let only = name_filter();
     let tier = match std::env::var("MODEL").unwrap_or_default().as_str() {
         "" => ModelTestTier::Quick,
@@ -27,8 +27,8 @@ fn selected_cases() -> Vec<ModelCase> {
         other => panic!("MODEL must be standard or full, not {other:?}"),
     };
     let chosen =
-        |case: &ModelCase| if only.is_empty() { case.tier <= tier } else { case.name.contains(&only) };
-    catalogue::all().into_iter().filter(chosen).collect()
+        |case: &ModelCheckCase| if only.is_empty() { case.tier <= tier } else { case.name.contains(&only) };
+    check_cases::all().into_iter().filter(chosen).collect()
 }
 
 /// Returns the time limit for one case.
@@ -44,7 +44,7 @@ fn case_timeout() -> Duration {
 }
 
 /// Runs the cases on two threads, each case on one of them, and prints each report as it comes.
-fn run_all(cases: &[ModelCase]) -> Vec<ModelReport> {
+fn run_all(cases: &[ModelCheckCase]) -> Vec<ModelCheckReport> {
     let threads = thread::available_parallelism().map_or(1, usize::from).min(2);
     let next = AtomicUsize::new(0);
     let (send, reports) = mpsc::channel();
@@ -66,7 +66,7 @@ fn run_all(cases: &[ModelCase]) -> Vec<ModelReport> {
 fn the_rules_hold_and_every_injected_bug_is_detected() {
     let cases = selected_cases();
     let reports = run_all(&cases);
-    let failed: Vec<&ModelReport> =
+    let failed: Vec<&ModelCheckReport> =
         reports.iter().filter(|report| report.describe_failure.is_some()).collect();
     for report in &reports {
         if report.describe_failure.is_some() || !name_filter().is_empty() {
@@ -79,7 +79,7 @@ fn the_rules_hold_and_every_injected_bug_is_detected() {
 
 #[test]
 fn names_in_the_catalogue_are_unique() {
-    let mut names: Vec<&str> = catalogue::all().iter().map(|case| case.name).collect();
+    let mut names: Vec<&str> = check_cases::all().iter().map(|case| case.name).collect();
     let all = names.len();
     names.sort_unstable();
     names.dedup();

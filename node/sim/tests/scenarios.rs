@@ -350,7 +350,7 @@ fn volume_with_large_undecided_transactions_recovers_quickly() {
         // The writer's only session may be idle for seconds within a transaction.
         let undecided = (0..5_000).any(|_| {
             world.run_for(1);
-            world.max_undecided() > 0
+            world.max_undecided_txns() > 0
         });
         assert!(undecided, "it writes");
         (0..2).for_each(|instance| world.kill_instance(instance, 100));

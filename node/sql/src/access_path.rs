@@ -4,7 +4,7 @@
 mod hash_join;
 
 use node_sql_catalog::catalog::{IndexDef, TableDef};
-use node_sql_catalog::convert::{integer_value, rounded_integer};
+use node_sql_catalog::column_conversion::{integer_value, rounded_integer};
 use node_sql_catalog::schema::statistics::TableStatistics;
 use node_sql_catalog::storage::encoding::{
     ROW_INDEX, index_prefix, index_range, prefix_range, prefix_successor, push_key,
@@ -81,7 +81,7 @@ pub(crate) const ROWS_BY_HIDDEN_KEY: u8 = u8::MAX;
 const EQUALITY_COLUMNS_MAX: usize = 7;
 
 impl AccessPath {
-    pub(crate) fn to_bits(self) -> i32 {
+    pub(crate) fn to_sqlite_idx_num(self) -> i32 {
         i32::from(self.index)
             | i32::from(self.equal) << 8
             | i32::from(self.low) << 12
@@ -93,7 +93,7 @@ impl AccessPath {
             | i32::from(self.in_position) << 20
             | i32::from(self.null_mask & 0x7f) << 24
     }
-    pub(crate) fn from_bits(bits: i32) -> Self {
+    pub(crate) fn from_sqlite_idx_num(bits: i32) -> Self {
         let field = |shift: i32, mask: i32| (bits >> shift & mask) as u8;
         Self {
             index: field(0, 255),
@@ -268,7 +268,7 @@ fn evaluate_index(
         candidate.rows = 1.0;
     }
     let any_in = candidate.equal.iter().any(|&i| constraints[i].is_in);
-    let (ordered, descending) = index_order(table, index, &candidate, constraints, order);
+    let (ordered, descending) = index_satisfies_order(table, index, &candidate, constraints, order);
     candidate.ordered = ordered || candidate.unique && !any_in;
     candidate.descending = descending;
     candidate.with_cost(if index.primary { 1.0 } else { 3.0 }, order)
@@ -276,7 +276,7 @@ fn evaluate_index(
 
 /// Returns whether the index provides the requested order, and whether it must be scanned backwards. A column
 /// compared with an IN list has several values, so unlike an equality column it still affects the order.
-fn index_order(
+fn index_satisfies_order(
     table: &TableDef,
     index: &IndexDef,
     candidate: &IndexCandidate,
@@ -394,7 +394,7 @@ fn build_access_plan(
 
 /// A key or key range to read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum KeySpan {
+pub(crate) enum KeyOrRange {
     /// One row.
     Point(Key),
     /// A range of row keys or index entries.
@@ -415,7 +415,7 @@ enum CoercedValue {
 
 /// The value of a constraint passed to a scan: a single value or an IN list.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum ScanArgument {
+pub(crate) enum ScanConstraintValue {
     One(Value),
     Many(Vec<Value>),
 }
@@ -492,20 +492,22 @@ fn canonical_datetime(text: &str, ty: &ColumnType, zone: SqlTimeZone) -> String 
 
 /// Returns the keys and key ranges to read for an access path and its arguments (without LIMIT and OFFSET),
 /// in scan order. `zone` is the time zone of the arguments.
-pub(crate) fn key_spans(
+pub(crate) fn keys_and_ranges_to_read(
     table: &TableDef,
     path: AccessPath,
-    arguments: &[ScanArgument],
+    arguments: &[ScanConstraintValue],
     zone: SqlTimeZone,
-) -> Vec<KeySpan> {
+) -> Vec<KeyOrRange> {
     if path.by_key {
         return match arguments.first() {
-            Some(ScanArgument::One(Value::Bytes(key))) => vec![KeySpan::Point(Key::copy_from_slice(key))],
+            Some(ScanConstraintValue::One(Value::Bytes(key))) => {
+                vec![KeyOrRange::Point(Key::copy_from_slice(key))]
+            }
             _ => Vec::new(),
         };
     }
     let Some(index) = table.indexes.get(usize::from(path.index)) else {
-        return vec![KeySpan::Range(index_range(table.id, ROW_INDEX))];
+        return vec![KeyOrRange::Range(index_range(table.id, ROW_INDEX))];
     };
     let id = if index.primary { ROW_INDEX } else { index.id };
     let equal = usize::from(path.equal);
@@ -514,12 +516,12 @@ pub(crate) fn key_spans(
         let ty = &table.columns[index.columns[position]].ty;
         let nullable = path.null_mask >> position & 1 == 1;
         match arguments.get(position) {
-            Some(ScanArgument::One(value)) => {
+            Some(ScanConstraintValue::One(value)) => {
                 if !push_equality_key(value, (ty, zone), nullable, &mut prefixes[0]) {
                     return Vec::new();
                 }
             }
-            Some(ScanArgument::Many(values)) => {
+            Some(ScanConstraintValue::Many(values)) => {
                 let base = prefixes.swap_remove(0);
                 for value in values {
                     let mut one = base.clone();
@@ -536,10 +538,10 @@ pub(crate) fn key_spans(
     if path.low == 0 && path.high == 0 {
         let point = index.primary && equal == index.columns.len();
         let span = |prefix: Vec<u8>| match point {
-            true => KeySpan::Point(prefix.into()),
-            false => KeySpan::Range(prefix_range(prefix)),
+            true => KeyOrRange::Point(prefix.into()),
+            false => KeyOrRange::Range(prefix_range(prefix)),
         };
-        let mut all: Vec<KeySpan> = prefixes.into_iter().map(span).collect();
+        let mut all: Vec<KeyOrRange> = prefixes.into_iter().map(span).collect();
         if path.descending {
             all.reverse();
         }
@@ -570,15 +572,15 @@ fn range_from_bounds(
     prefix: &[u8],
     (ty, zone): (&ColumnType, SqlTimeZone),
     path: AccessPath,
-    arguments: &[ScanArgument],
-) -> Option<KeySpan> {
+    arguments: &[ScanConstraintValue],
+) -> Option<KeyOrRange> {
     let with = |value: &Value| {
         let mut key = prefix.to_vec();
         push_key(value, ty, None, &mut key);
         key
     };
     let one = |position: usize| match arguments.get(position) {
-        Some(ScanArgument::One(value)) => coerce_to_column(value, ty, zone),
+        Some(ScanConstraintValue::One(value)) => coerce_to_column(value, ty, zone),
         _ => CoercedValue::Null,
     };
     let mut not_null = prefix.to_vec();
@@ -604,7 +606,7 @@ fn range_from_bounds(
     if end.as_ref().is_some_and(|end| *end <= start) {
         return None;
     }
-    Some(KeySpan::Range(KeyRange { start: start.into(), end: end.map(Key::from) }))
+    Some(KeyOrRange::Range(KeyRange { start: start.into(), end: end.map(Key::from) }))
 }
 
 #[cfg(test)]
@@ -625,7 +627,7 @@ mod tests {
             in_position: 2,
             null_mask: 5,
         };
-        assert_eq!(AccessPath::from_bits(path.to_bits()), path);
+        assert_eq!(AccessPath::from_sqlite_idx_num(path.to_sqlite_idx_num()), path);
     }
 
     #[test]

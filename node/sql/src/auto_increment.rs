@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::convert::auto_increment_value;
+use node_sql_catalog::column_conversion::auto_increment_value;
 use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_prefix, index_range};
 use node_sql_catalog::storage::row_store::{
     Isolation, Key, LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions,
@@ -20,29 +20,29 @@ const KEY_COUNT: u64 = 16;
 /// The number of keys that record used values: the counter keys, followed by the reservation key.
 const RECORDS_MAX: usize = KEY_COUNT as usize + 1;
 
-fn numbered_key(table: u32, number: u64) -> Key {
+fn auto_increment_key(table: u32, number: u64) -> Key {
     let mut key = index_prefix(table, AUTO_INCREMENT_INDEX);
     key.push(number as u8);
     key.into()
 }
 
 fn counter_key(table: u32, number: u64) -> Key {
-    numbered_key(table, number % KEY_COUNT)
+    auto_increment_key(table, number % KEY_COUNT)
 }
 
 /// Returns the key that holds the end of the table's latest range of consecutive values in multi-master mode.
 pub(crate) fn reservation_key(table: u32) -> Key {
-    numbered_key(table, KEY_COUNT)
+    auto_increment_key(table, KEY_COUNT)
 }
 
 /// Returns the key through which reservations conflict with the inserts of the writer that has this
 /// `auto_increment_offset`. Its value is an eight-byte zero, because earlier releases read it as a used value.
-pub(crate) fn guard_key(table: u32, offset: u64) -> Key {
-    numbered_key(table, KEY_COUNT + offset)
+pub(crate) fn reservation_conflict_key(table: u32, offset: u64) -> Key {
+    auto_increment_key(table, KEY_COUNT + offset)
 }
 
 /// Records that all AUTO_INCREMENT values of a table up to `number` have been used.
-pub(crate) fn record_used(txn: &mut dyn StoreTxn, table: u32, number: u64) -> Result<(), StoreError> {
+pub(crate) fn record_used_value(txn: &mut dyn StoreTxn, table: u32, number: u64) -> Result<(), StoreError> {
     let value = Bytes::copy_from_slice(&number.to_be_bytes());
     // The value may be recorded under any of the table's counter keys, so try the next key instead of waiting
     // for a locked one.
@@ -61,7 +61,7 @@ pub(crate) fn record_used(txn: &mut dyn StoreTxn, table: u32, number: u64) -> Re
 }
 
 /// Deletes the records of a table's used AUTO_INCREMENT values.
-pub(crate) fn clear_recorded(txn: &mut dyn StoreTxn, table: u32) -> Result<(), StoreError> {
+pub(crate) fn clear_used_values(txn: &mut dyn StoreTxn, table: u32) -> Result<(), StoreError> {
     for (key, _) in
         txn.scan(&index_range(table, AUTO_INCREMENT_INDEX), false, RECORDS_MAX, ReadMode::Latest)?
     {
@@ -88,25 +88,25 @@ pub(crate) fn record_removed_value(
         TxnOptions { isolation: Isolation::ReadCommitted, read_only: true, ..TxnOptions::default() };
     let mut committed = store.begin(options);
     committed.begin_statement()?;
-    *high_water = largest_used(table, column, &mut *committed, ReadMode::Latest)?;
-    if number < *high_water { Ok(()) } else { record_used(txn, table.id, number) }
+    *high_water = largest_used_value(table, column, &mut *committed, ReadMode::Latest)?;
+    if number < *high_water { Ok(()) } else { record_used_value(txn, table.id, number) }
 }
 
 /// Returns the largest AUTO_INCREMENT value that a table has ever used, or its start value minus one.
-pub(crate) fn largest_used(
+pub(crate) fn largest_used_value(
     table: &TableDef,
     column: usize,
     txn: &mut dyn StoreTxn,
     mode: ReadMode,
 ) -> Result<u64, StoreError> {
     let unreadable = || StoreError::Unavailable { reason: "a stored row is corrupt".to_owned() };
-    let mut largest_used = table.auto_increment.map_or(0, |next| next.saturating_sub(1));
+    let mut largest_used_value = table.auto_increment.map_or(0, |next| next.saturating_sub(1));
     for (_, recorded) in txn.scan(&index_range(table.id, AUTO_INCREMENT_INDEX), false, RECORDS_MAX, mode)? {
         let recorded = <[u8; 8]>::try_from(&recorded[..]).map_err(|_| unreadable())?;
-        largest_used = largest_used.max(u64::from_be_bytes(recorded));
+        largest_used_value = largest_used_value.max(u64::from_be_bytes(recorded));
     }
     let Some(index) = table.indexes.iter().find(|i| i.columns.first() == Some(&column)) else {
-        return Ok(largest_used);
+        return Ok(largest_used_value);
     };
     let id = if index.primary { ROW_INDEX } else { index.id };
     let last = txn.scan(&index_range(table.id, id), true, 1, mode)?;
@@ -114,7 +114,7 @@ pub(crate) fn largest_used(
         Some((_, row_key)) if !index.primary => txn.get(&row_key, mode)?,
         last => last.map(|(_, row)| row),
     };
-    let Some(row) = row else { return Ok(largest_used) };
+    let Some(row) = row else { return Ok(largest_used_value) };
     let values = decode_row(table, &row).map_err(|_| unreadable())?;
-    Ok(largest_used.max(values.get(column).and_then(auto_increment_value).unwrap_or(0)))
+    Ok(largest_used_value.max(values.get(column).and_then(auto_increment_value).unwrap_or(0)))
 }

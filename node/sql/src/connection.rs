@@ -12,17 +12,17 @@ use std::sync::{Arc, Once, atomic};
 use libsqlite3_sys as ffi;
 use node_locks::Mutex;
 use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::column_conversion::{decimal_text, rounded_integer};
 use node_sql_catalog::context::{SessionContext, SessionState};
-use node_sql_catalog::convert::{decimal_text, rounded_integer};
 use node_sql_catalog::plan::{
-    BindSource, MAX_SQLITE_PARAMETERS, Query, Statement, StatementPlan, TableReference,
+    BindParameterSource, MAX_SQLITE_PARAMETERS, Query, Statement, StatementPlan, TableReference,
 };
-use node_sql_catalog::session::table_locks::{LockKey, MetadataLockMode, MetadataLockSet};
-use node_sql_catalog::storage::catalog_rows::table_stamp;
+use node_sql_catalog::session::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
+use node_sql_catalog::storage::catalog_rows::table_version_stamp;
 use node_sql_catalog::storage::row_store::{ReadMode, RowStore, StoreTxn};
 use node_sql_frontend::{TranslateContext, translate};
 use node_sql_functions::{RegisteredFunctions, uses_only_pure_functions};
-use node_sql_types::collation::{ComparisonRule, compare, comparison_by_sqlite_name};
+use node_sql_types::collation::{CollationRule, compare, comparison_by_sqlite_name};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::numeric_order::{compare_decimal, decimal_parts, time_micros};
 use node_sql_types::types::{ColumnType, StorageClass, Value, format_double};
@@ -30,12 +30,12 @@ use rusqlite::config::DbConfig;
 use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, ErrorCode, InterruptHandle, OpenFlags};
 
-use crate::explain::PlanLine;
+use crate::explain::QueryPlanRow;
 use crate::fulltext_search::{FulltextMatches, run_search};
 use crate::schema::SchemaView;
 use crate::spill::vfs;
 use crate::statement_functions::FUNCTIONS;
-use crate::virtual_table::{SharedTxnState, SystemTableProvider, TableModule, register};
+use crate::virtual_table::{SharedTxnState, SystemTableProvider, VirtualTableModule, register};
 
 /// Capacity of a session's cache of prepared SQLite statements.
 const STATEMENT_CACHE_CAPACITY: usize = 128;
@@ -61,14 +61,14 @@ pub(crate) struct BindValues<'a> {
 pub(crate) type FileChunkReader<'a> = dyn Fn(&str) -> SqlResult<Option<Vec<u8>>> + 'a;
 
 impl<'a> BindValues<'a> {
-    pub(crate) fn resolve(self, bind: &'a BindSource) -> &'a Value {
+    pub(crate) fn resolve(self, bind: &'a BindParameterSource) -> &'a Value {
         const NULL: &Value = &Value::Null;
         match bind {
-            BindSource::Parameter(i) => self.parameters.get(*i).unwrap_or(NULL),
-            BindSource::Constant(value) => value,
-            BindSource::Old(i) => self.old.get(*i).unwrap_or(NULL),
-            BindSource::New(i) => self.new.get(*i).unwrap_or(NULL),
-            BindSource::Local(i) => self.locals.get(*i).unwrap_or(NULL),
+            BindParameterSource::Parameter(i) => self.parameters.get(*i).unwrap_or(NULL),
+            BindParameterSource::Constant(value) => value,
+            BindParameterSource::Old(i) => self.old.get(*i).unwrap_or(NULL),
+            BindParameterSource::New(i) => self.new.get(*i).unwrap_or(NULL),
+            BindParameterSource::Local(i) => self.locals.get(*i).unwrap_or(NULL),
         }
     }
 }
@@ -141,7 +141,7 @@ impl QueryEngine {
         if table.id == 0 || table.temporary.is_some() {
             return Ok(());
         }
-        let key = LockKey::table(&table.database, &table.name);
+        let key = MetadataLockKey::table(&table.database, &table.name);
         self.metadata_locks.borrow_mut().acquire(key, mode, &self.context)
     }
     /// Takes metadata locks on all tables of a query.
@@ -156,7 +156,7 @@ impl QueryEngine {
     /// Takes metadata locks that outlive the transaction.
     pub(crate) fn acquire_explicit_locks(
         &self,
-        locks: &[(LockKey, MetadataLockMode)],
+        locks: &[(MetadataLockKey, MetadataLockMode)],
     ) -> SqlResult<MetadataLockSet> {
         let mut holds = self.metadata_locks.borrow().new_with_same_owner();
         holds.acquire_all(locks, &self.context)?;
@@ -188,7 +188,7 @@ impl QueryEngine {
     fn register_tables(&self, tables: &[TableReference]) -> SqlResult<()> {
         let mut registered = self.registered.borrow_mut();
         for used in tables {
-            let stamp = table_stamp(&used.table);
+            let stamp = table_version_stamp(&used.table);
             let name = used.module();
             match registered.get(&name) {
                 Some(known) if *known == stamp => continue,
@@ -197,7 +197,7 @@ impl QueryEngine {
                 None => {}
             }
             let computed = (used.table.id == 0).then(|| self.computed.clone());
-            let module = TableModule::new(
+            let module = VirtualTableModule::new(
                 used.table.clone(),
                 used.access,
                 self.slot.clone(),
@@ -228,7 +228,7 @@ impl QueryEngine {
         self.register_tables(&query.tables)?;
         let tables = query.tables.iter().map(|used| used.table.id);
         let _running = if query.calls_stored_functions {
-            Some((CurrentEngineGuard::begin(self, query), self.mark_tables_in_use(tables)))
+            Some((CurrentQueryEngineGuard::begin(self, query), self.mark_tables_in_use(tables)))
         } else {
             None
         };
@@ -241,7 +241,7 @@ impl QueryEngine {
                 .raw_bind_parameter(position + 1, to_sqlite_value(values.resolve(bind)))
                 .map_err(failed)?;
         }
-        let _beyond = (!beyond.is_empty()).then(|| OverflowBindsGuard::begin(self, beyond, values));
+        let _beyond = (!beyond.is_empty()).then(|| ExcessBindValuesGuard::begin(self, beyond, values));
         let own = statement.column_count();
         let mut cells = vec![Value::Null; own];
         cells.extend(beside);
@@ -285,7 +285,7 @@ impl QueryEngine {
     /// requests it once per row.
     pub(crate) fn fulltext_matches(&self, search: &str, text: &str) -> SqlResult<Arc<FulltextMatches>> {
         let known = |all: &FulltextCache| {
-            let same = |found: &&CachedSearch| found.search == search && found.text == text;
+            let same = |found: &&CachedFulltextSearch| found.search == search && found.text == text;
             all.found.iter().find(same).map(|found| found.matches.clone())
         };
         if let Some(found) = known(&self.searches.borrow()) {
@@ -294,8 +294,11 @@ impl QueryEngine {
         let mode = if self.searches.borrow().locking { ReadMode::Latest } else { ReadMode::Snapshot };
         let request = serde_json::from_str(search).map_err(SqlError::internal)?;
         let matches = Arc::new(run_search(self, &request, text, mode)?);
-        let found =
-            CachedSearch { search: search.to_owned(), text: text.to_owned(), matches: matches.clone() };
+        let found = CachedFulltextSearch {
+            search: search.to_owned(),
+            text: text.to_owned(),
+            matches: matches.clone(),
+        };
         self.searches.borrow_mut().found.push(found);
         Ok(matches)
     }
@@ -311,10 +314,10 @@ impl QueryEngine {
     }
 
     /// Returns SQLite's query plan.
-    pub(crate) fn query_plan(&self, query: &Query) -> SqlResult<Vec<PlanLine>> {
+    pub(crate) fn query_plan(&self, query: &Query) -> SqlResult<Vec<QueryPlanRow>> {
         self.register_tables(&query.tables)?;
         let sql = format!("EXPLAIN QUERY PLAN {}", query.sql);
-        let read = || -> rusqlite::Result<Vec<PlanLine>> {
+        let read = || -> rusqlite::Result<Vec<QueryPlanRow>> {
             let mut statement = self.connection.prepare(&sql)?;
             let rows = statement.raw_query();
             rows.mapped(|row| Ok((row.get(0)?, row.get(1)?, row.get(3)?))).collect()
@@ -405,16 +408,16 @@ impl QueryEngine {
 
 /// Makes a query's bind values available when there are more than SQLite's limit, [`MAX_SQLITE_PARAMETERS`].
 /// When dropped, restores the excess bind values of the enclosing query.
-struct OverflowBindsGuard<'a>(&'a QueryEngine, Arc<Vec<Value>>);
+struct ExcessBindValuesGuard<'a>(&'a QueryEngine, Arc<Vec<Value>>);
 
-impl<'a> OverflowBindsGuard<'a> {
-    fn begin(engine: &'a QueryEngine, binds: &[BindSource], values: BindValues<'_>) -> Self {
+impl<'a> ExcessBindValuesGuard<'a> {
+    fn begin(engine: &'a QueryEngine, binds: &[BindParameterSource], values: BindValues<'_>) -> Self {
         let bound = Arc::new(binds.iter().map(|bind| values.resolve(bind).clone()).collect());
         Self(engine, std::mem::replace(&mut engine.context.session.lock().bound_values, bound))
     }
 }
 
-impl Drop for OverflowBindsGuard<'_> {
+impl Drop for ExcessBindValuesGuard<'_> {
     fn drop(&mut self) {
         self.0.context.session.lock().bound_values = std::mem::take(&mut self.1);
     }
@@ -443,10 +446,10 @@ thread_local! {
 struct FulltextCache {
     /// The query is a locking read, so searches must see the latest rows.
     locking: bool,
-    found: Vec<CachedSearch>,
+    found: Vec<CachedFulltextSearch>,
 }
 
-struct CachedSearch {
+struct CachedFulltextSearch {
     search: String,
     text: String,
     matches: Arc<FulltextMatches>,
@@ -454,20 +457,20 @@ struct CachedSearch {
 
 /// Makes a query engine available to the stored functions that its query calls. Restores the previous engine
 /// when dropped.
-struct CurrentEngineGuard<'a> {
+struct CurrentQueryEngineGuard<'a> {
     engine: &'a QueryEngine,
     outer: *const QueryEngine,
     searches: FulltextCache,
 }
 
-impl<'a> CurrentEngineGuard<'a> {
+impl<'a> CurrentQueryEngineGuard<'a> {
     fn begin(engine: &'a QueryEngine, query: &Query) -> Self {
         let own = FulltextCache { locking: query.locking, found: Vec::new() };
         Self { engine, outer: CURRENT_ENGINE.replace(engine), searches: engine.searches.replace(own) }
     }
 }
 
-impl Drop for CurrentEngineGuard<'_> {
+impl Drop for CurrentQueryEngineGuard<'_> {
     fn drop(&mut self) {
         CURRENT_ENGINE.set(self.outer);
         self.engine.searches.replace(std::mem::take(&mut self.searches));
@@ -477,7 +480,7 @@ impl Drop for CurrentEngineGuard<'_> {
 /// Runs `body` with the engine whose query is calling a function. Returns `None` outside such a query.
 pub(crate) fn with_current_engine<T>(body: impl FnOnce(&QueryEngine) -> T) -> Option<T> {
     let engine = CURRENT_ENGINE.get();
-    // SAFETY: set by a `CurrentEngineGuard` further down this thread's stack, which borrows the engine for
+    // SAFETY: set by a `CurrentQueryEngineGuard` further down this thread's stack, which borrows the engine for
     // its lifetime.
     unsafe { engine.as_ref() }.map(body)
 }
@@ -607,7 +610,7 @@ fn configure_sqlite() {
 /// The comparison function that implements a SQLite collation.
 #[derive(Clone, Copy)]
 enum SqliteCollation {
-    Text(ComparisonRule),
+    Text(CollationRule),
     Decimal,
     Time,
     /// For columns that must be ignored when rows are compared.

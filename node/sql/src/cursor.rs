@@ -19,10 +19,12 @@ use node_sql_types::temporal::format_timestamp_in_zone;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
 
-use crate::access_path::{AccessPath, KeySpan, ROWS_BY_HIDDEN_KEY, ScanArgument, key_spans};
-use crate::virtual_table::TableModule;
+use crate::access_path::{
+    AccessPath, KeyOrRange, ROWS_BY_HIDDEN_KEY, ScanConstraintValue, keys_and_ranges_to_read,
+};
+use crate::virtual_table::VirtualTableModule;
 
-use self::adaptive_hash_join::AdaptiveJoin;
+use self::adaptive_hash_join::AdaptiveHashJoinState;
 use self::hash_table::JoinHashTable;
 
 /// Number of rows in the first batch. Each later batch is four times as large.
@@ -33,10 +35,10 @@ const BATCH_BYTES: usize = 1 << 20;
 
 /// The state of one table scan.
 pub(crate) struct TableScan {
-    pub(crate) module: Arc<TableModule>,
+    pub(crate) module: Arc<VirtualTableModule>,
     path: AccessPath,
     /// The key spans still to be read. The first one shrinks as the scan advances.
-    spans: VecDeque<KeySpan>,
+    spans: VecDeque<KeyOrRange>,
     rows: Vec<(Key, Bytes)>,
     at: usize,
     batch: usize,
@@ -55,7 +57,7 @@ pub(crate) struct TableScan {
     started: bool,
     /// Number of rows read so far.
     read: usize,
-    adaptive_hash_join: Option<Box<AdaptiveJoin>>,
+    adaptive_hash_join: Option<Box<AdaptiveHashJoinState>>,
     /// Whether the scan probes a join's hash table instead of reading the row store.
     uses_hash_table: bool,
 }
@@ -132,7 +134,7 @@ fn filter_matches_object(
 }
 
 impl TableScan {
-    pub(crate) fn new(module: Arc<TableModule>) -> Self {
+    pub(crate) fn new(module: Arc<VirtualTableModule>) -> Self {
         Self {
             module,
             path: AccessPath::default(),
@@ -157,14 +159,14 @@ impl TableScan {
 
     /// Starts a scan. `arguments` holds the values of the access path's constraints, followed by LIMIT and
     /// OFFSET.
-    pub(crate) fn start(&mut self, path: AccessPath, arguments: &[ScanArgument]) -> SqlResult<()> {
+    pub(crate) fn start(&mut self, path: AccessPath, arguments: &[ScanConstraintValue]) -> SqlResult<()> {
         self.at = 0;
         self.rows.clear();
         self.is_located = false;
         let paging = usize::from(path.limit) + usize::from(path.offset);
         let (conditions, paging) = arguments.split_at(arguments.len().saturating_sub(paging));
         let count = |position: usize| match paging.get(position) {
-            Some(ScanArgument::One(Value::Int(v))) => usize::try_from(*v).ok(),
+            Some(ScanConstraintValue::One(Value::Int(v))) => usize::try_from(*v).ok(),
             _ => None,
         };
         let skip = count(1).unwrap_or(0);
@@ -177,7 +179,7 @@ impl TableScan {
             slot.touched.full_scans += u64::from(is_full_scan);
             (slot.zone, slot.mode(self.module.access), slot.semi_consistent_read)
         };
-        self.spans = key_spans(&self.module.table, path, conditions, self.zone).into();
+        self.spans = keys_and_ranges_to_read(&self.module.table, path, conditions, self.zone).into();
         self.fetch_batch()?;
         for _ in 0..skip {
             if self.at_end() {
@@ -190,7 +192,7 @@ impl TableScan {
 
     /// Starts a scan of a system table for the rows that have `filter_values` in the columns of the bit mask
     /// `by`.
-    pub(crate) fn start_system_table(&mut self, by: i32, filter_values: &[Value]) -> SqlResult<()> {
+    pub(crate) fn start_system_table_scan(&mut self, by: i32, filter_values: &[Value]) -> SqlResult<()> {
         self.at = 0;
         let Some(computed) = &self.module.computed else { return Ok(()) };
         // Reuse the computed rows where possible, because a join restarts the scan of its inner table for
@@ -293,7 +295,12 @@ impl TableScan {
         Ok(())
     }
 
-    fn read(&mut self, module: &TableModule, span: KeySpan, txn: &mut dyn StoreTxn) -> SqlResult<()> {
+    fn read(
+        &mut self,
+        module: &VirtualTableModule,
+        span: KeyOrRange,
+        txn: &mut dyn StoreTxn,
+    ) -> SqlResult<()> {
         let mode = self.mode;
         let no_wait = matches!(module.access, TableAccess::NoWait | TableAccess::SkipLocked);
         let index = match self.path.index {
@@ -301,7 +308,7 @@ impl TableScan {
             position => module.table.indexes.get(usize::from(position)).filter(|i| !i.primary),
         };
         let mut range = match span {
-            KeySpan::Point(key) => {
+            KeyOrRange::Point(key) => {
                 if no_wait && !try_lock_row(txn, &key, module.access)? {
                     return Ok(());
                 }
@@ -310,7 +317,7 @@ impl TableScan {
                 }
                 return Ok(());
             }
-            KeySpan::Range(range) => range,
+            KeyOrRange::Range(range) => range,
         };
         let mode =
             if module.access == TableAccess::Update && self.peeks { ReadMode::Optimistic } else { mode };
@@ -351,7 +358,7 @@ impl TableScan {
             } else {
                 range.start = key_after(last);
             }
-            self.spans.push_front(KeySpan::Range(range));
+            self.spans.push_front(KeyOrRange::Range(range));
         }
         match index {
             None if no_wait => {
@@ -432,7 +439,7 @@ fn map_lock_error(error: StoreError, access: TableAccess) -> SqlError {
 /// Fetches the row that an index entry points to. A locking read sees the latest version of the row, and
 /// skips the row if that version no longer matches the entry.
 fn fetch_indexed_row(
-    module: &TableModule,
+    module: &VirtualTableModule,
     index: &IndexDef,
     txn: &mut dyn StoreTxn,
     entry: &Key,

@@ -36,10 +36,10 @@ use node_sql_catalog::context::SessionHost;
 use node_sql_catalog::plan::{Ddl, TableName};
 use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_catalog::storage::catalog_rows::{
-    GarbageKeys, PendingDdl, all_tables_range, database_key, decode, definition_key, encode,
-    encode_with_format, events_range, garbage_key, garbage_range, key_after, next_table_id_key,
-    pending_ddl_key, routines_ranges, scan_all, table_key, table_stamp, tables_range, temporary_table_key,
-    temporary_tables_range,
+    KeysPendingDeletion, PendingDdl, all_tables_range, database_key, decode, definition_key, encode,
+    encode_with_format, events_range, key_after, next_table_id_key, pending_ddl_key, pending_deletion_key,
+    pending_deletions_range, routines_ranges, scan_all, table_key, table_version_stamp, tables_range,
+    temporary_table_key, temporary_tables_range,
 };
 use node_sql_catalog::storage::encoding::{index_range, table_range};
 use node_sql_catalog::storage::format_versions;
@@ -201,7 +201,7 @@ impl DdlExecutor<'_> {
     }
 
     /// Returns `error`, or records it as a note if IF EXISTS or IF NOT EXISTS allows that.
-    fn fail_or_note(&mut self, error: SqlError, allowed: bool) -> SqlResult<()> {
+    fn error_or_add_note(&mut self, error: SqlError, allowed: bool) -> SqlResult<()> {
         if !allowed {
             return Err(error);
         }
@@ -242,7 +242,7 @@ impl DdlExecutor<'_> {
             txn.put(key, encode_with_format(database.format_version(), 1, &database)?)?;
             Ok(false)
         })?;
-        if exists { self.fail_or_note(SqlError::database_exists(name), if_not_exists) } else { Ok(()) }
+        if exists { self.error_or_add_note(SqlError::database_exists(name), if_not_exists) } else { Ok(()) }
     }
 
     fn drop_database(&mut self, name: &str, if_exists: bool) -> SqlResult<u64> {
@@ -262,7 +262,7 @@ impl DdlExecutor<'_> {
             }
             for (key, row) in &tables {
                 let table: TableDef = decode(row)?;
-                mark_garbage(txn, table.id, None)?;
+                mark_keys_for_garbage_collection(txn, table.id, None)?;
                 txn.delete(key.clone())?;
             }
             for (key, row) in scan_all(txn, &events_range(name), ReadMode::Update)? {
@@ -277,7 +277,7 @@ impl DdlExecutor<'_> {
             Ok(Some(tables.len() as u64))
         })?;
         match dropped {
-            None => self.fail_or_note(SqlError::no_database_to_drop(name), if_exists)?,
+            None => self.error_or_add_note(SqlError::no_database_to_drop(name), if_exists)?,
             Some(_) => self.has_garbage = true,
         }
         Ok(dropped.unwrap_or(0))
@@ -297,7 +297,7 @@ impl DdlExecutor<'_> {
                 return Err(SqlError::unknown_database(&table.database));
             }
             if let Some(row) = txn.lock(&definition_key(&table), executor.wait)? {
-                wait_if_unfilled(&decode(&row)?)?;
+                wait_if_table_being_populated(&decode(&row)?)?;
                 return Ok(true);
             }
             for key in table.foreign_keys.clone() {
@@ -311,13 +311,13 @@ impl DdlExecutor<'_> {
             table.created = u64::try_from(executor.now_micros / 1_000_000).unwrap_or(0);
             table.collation_version = COLLATION_VERSION;
             if let Some(stored) = &table.temporary {
-                let owned =
-                    executor.pending_ddl_record(&table, &[GarbageKeys { table: table.id, index: None }]);
+                let owned = executor
+                    .pending_ddl_record(&table, &[KeysPendingDeletion { table: table.id, index: None }]);
                 txn.put(temporary_table_key(&table.database, stored), encode(1, &owned)?)?;
             } else if filled {
                 let unfilled = PendingDdl { created_table: true, ..executor.pending_ddl_record(&table, &[]) };
                 txn.put(pending_ddl_key(table.id), encode(1, &unfilled)?)?;
-                if executor.host.all_support_format(format_versions::UNFILLED_TABLES) {
+                if executor.host.all_instances_support_format(format_versions::UNFILLED_TABLES) {
                     table.state = TableState::Unfilled;
                 }
             }
@@ -325,14 +325,14 @@ impl DdlExecutor<'_> {
             Ok(false)
         })?;
         if exists {
-            self.fail_or_note(SqlError::table_exists(&table.name), if_not_exists)?;
+            self.error_or_add_note(SqlError::table_exists(&table.name), if_not_exists)?;
         }
         Ok(!exists)
     }
 
     /// Fails with 1235 if some instance runs a release that cannot read this format version.
     fn require_format_support(&self, format_version: u8) -> SqlResult<()> {
-        if self.host.all_support_format(format_version) {
+        if self.host.all_instances_support_format(format_version) {
             return Ok(());
         }
         Err(SqlError::unsupported("new types and collations before all instances have been upgraded"))
@@ -381,7 +381,7 @@ impl DdlExecutor<'_> {
                     txn.lock(&key, executor.wait)?.map(|row| decode(&row)).transpose()?;
                 match table {
                     Some(table) if table.view.is_some() == views => {
-                        wait_if_unfilled(&table)?;
+                        wait_if_table_being_populated(&table)?;
                         found.push((key, table));
                     }
                     Some(_) if views => {
@@ -397,7 +397,7 @@ impl DdlExecutor<'_> {
             }
             if missing.is_empty() || if_exists {
                 for (key, table) in found {
-                    mark_garbage(txn, table.id, None)?;
+                    mark_keys_for_garbage_collection(txn, table.id, None)?;
                     txn.delete(key)?;
                     if let Some(stored) = &table.temporary {
                         txn.delete(temporary_table_key(&table.database, stored))?;
@@ -407,7 +407,7 @@ impl DdlExecutor<'_> {
             Ok(missing)
         })?;
         if !missing.is_empty() {
-            self.fail_or_note(SqlError::unknown_table(missing.join(",")), if_exists)?;
+            self.error_or_add_note(SqlError::unknown_table(missing.join(",")), if_exists)?;
         }
         self.has_garbage = true;
         Ok(())
@@ -425,8 +425,8 @@ impl DdlExecutor<'_> {
                 );
                 return Err(SqlError::new(1701, text));
             }
-            executor.wait_if_changing(&table)?;
-            mark_garbage(txn, table.id, None)?;
+            executor.wait_if_schema_change_pending(&table)?;
+            mark_keys_for_garbage_collection(txn, table.id, None)?;
             table.id = executor.next_table_id(txn)?;
             table.auto_increment = None;
             table.version += 1;
@@ -447,7 +447,7 @@ impl DdlExecutor<'_> {
                 if old.temporary.is_some() {
                     return Err(SqlError::no_such_table(&from.database, &from.table));
                 }
-                executor.wait_if_changing(&old)?;
+                executor.wait_if_schema_change_pending(&old)?;
                 let mut table = old.clone();
                 executor.assign_table_name(txn, &mut table, to)?;
                 table.version += 1;
@@ -546,13 +546,13 @@ impl DdlExecutor<'_> {
     /// concurrently.
     pub(crate) fn collect_garbage(&mut self) -> SqlResult<()> {
         self.drop_abandoned_temporary_tables()?;
-        let rows = self.transaction(|_, txn| scan_all(txn, &garbage_range(), ReadMode::Latest))?;
+        let rows = self.transaction(|_, txn| scan_all(txn, &pending_deletions_range(), ReadMode::Latest))?;
         if !rows.is_empty() {
             // Keys that were committed just before the table or index was dropped have to be deleted too.
             self.wait_for_earlier_commits()?;
         }
         for (key, row) in rows {
-            let garbage: GarbageKeys = decode(&row)?;
+            let garbage: KeysPendingDeletion = decode(&row)?;
             self.delete_garbage_keys(&key, &garbage)?;
         }
         Ok(())
@@ -569,7 +569,7 @@ impl DdlExecutor<'_> {
             self.transaction(|executor, txn| {
                 let definition = table_key(&owned.database, &owned.table);
                 if let Some(row) = txn.lock(&definition, executor.wait)? {
-                    mark_garbage(txn, decode::<TableDef>(&row)?.id, None)?;
+                    mark_keys_for_garbage_collection(txn, decode::<TableDef>(&row)?.id, None)?;
                     txn.delete(definition)?;
                 }
                 Ok(txn.delete(key.clone())?)
@@ -578,7 +578,7 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
-    fn delete_garbage_keys(&mut self, key: &Key, garbage: &GarbageKeys) -> SqlResult<()> {
+    fn delete_garbage_keys(&mut self, key: &Key, garbage: &KeysPendingDeletion) -> SqlResult<()> {
         let mut range = match garbage.index {
             None => table_range(garbage.table),
             Some(index) => index_range(garbage.table, index),
@@ -624,7 +624,7 @@ fn reject_external_references(txn: &mut dyn StoreTxn, database: &str) -> SqlResu
 }
 
 /// Makes the statement wait if the table is still being filled by CREATE TABLE ... SELECT.
-fn wait_if_unfilled(table: &TableDef) -> SqlResult<()> {
+fn wait_if_table_being_populated(table: &TableDef) -> SqlResult<()> {
     if table.state == TableState::Unfilled { Err(SqlError::ddl_wait_timeout(table.id)) } else { Ok(()) }
 }
 
@@ -634,13 +634,15 @@ fn decode_table_definition(row: Option<Bytes>, name: &TableName) -> SqlResult<Ta
 }
 
 pub(crate) fn write_table(txn: &mut dyn StoreTxn, table: &TableDef) -> SqlResult<()> {
-    Ok(txn
-        .put(definition_key(table), encode_with_format(table.format_version(), table_stamp(table), table)?)?)
+    Ok(txn.put(
+        definition_key(table),
+        encode_with_format(table.format_version(), table_version_stamp(table), table)?,
+    )?)
 }
 
 /// Marks the keys of a table, or of one of its indexes, for garbage collection.
-fn mark_garbage(txn: &mut dyn StoreTxn, table: u32, index: Option<u32>) -> SqlResult<()> {
-    Ok(txn.put(garbage_key(table, index), encode(1, &GarbageKeys { table, index })?)?)
+fn mark_keys_for_garbage_collection(txn: &mut dyn StoreTxn, table: u32, index: Option<u32>) -> SqlResult<()> {
+    Ok(txn.put(pending_deletion_key(table, index), encode(1, &KeysPendingDeletion { table, index })?)?)
 }
 
 /// Assigns ids to the columns and indexes of a new table.

@@ -15,11 +15,11 @@ use std::sync::Arc;
 use node_sql_catalog::catalog::{
     Catalog, ColumnDef, ColumnDefault, TableDef, TableState, Trigger, TriggerEvent,
 };
-use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::convert::{
-    ColumnConverter, auto_increment_value, default_literal, implicit_default, invalid_enum_value,
+use node_sql_catalog::column_conversion::{
+    ColumnConverter, auto_increment_value, implicit_default, invalid_enum_value, parse_default_literal,
 };
-use node_sql_catalog::plan::{InsertKind, Statement, WriteTargetChecks};
+use node_sql_catalog::context::WarningLevel;
+use node_sql_catalog::plan::{InsertKind, Statement, ViewOrPartitionChecks};
 use node_sql_catalog::session::table_locks::MetadataLockMode;
 use node_sql_catalog::storage::catalog_rows::{definition_key, matches_table_version};
 use node_sql_catalog::storage::row_store::{Key, LockWait, ReadMode, RowStore};
@@ -31,7 +31,7 @@ use node_sql_types::types::{ColumnType, Value};
 
 use crate::connection::{BindValues, QueryEngine};
 use crate::interpreter::run;
-use crate::row_rules::RowRules;
+use crate::row_expressions::RowExpressions;
 use crate::rows::{RowWriter, with_txn};
 use crate::schema::SchemaView;
 use crate::stored_programs::FunctionOrTriggerRunner;
@@ -72,7 +72,7 @@ pub(crate) struct DmlExecutor<'a> {
     /// The catalog, for translating default expressions and finding stored programs.
     pub(crate) catalog: &'a SchemaView,
     /// Cached generated columns and CHECK constraints of the modified tables, by table id.
-    pub(crate) rules: RefCell<HashMap<u32, Option<Rc<RowRules>>>>,
+    pub(crate) rules: RefCell<HashMap<u32, Option<Rc<RowExpressions>>>>,
 }
 
 impl<'a> DmlExecutor<'a> {
@@ -145,7 +145,7 @@ impl<'a> DmlExecutor<'a> {
             && event != TriggerEvent::Delete
             && table.columns.iter().any(|column| column.generated.is_some())
         {
-            self.with_row_rules(table, |rules| {
+            self.with_row_expressions(table, |rules| {
                 let Some(rules) = rules else { return Ok(()) };
                 let shown = |row: &[Value]| row_in_time_zone(table, row, self.zone).into_owned();
                 let mut fit =
@@ -179,7 +179,8 @@ impl<'a> DmlExecutor<'a> {
                     } else if value != given[position] {
                         // Zero dates follow the `sql_mode` of the trigger.
                         let zeros = AllowedZeroDates::from_sql_mode(program.sql_mode);
-                        new[position] = self.convert_value_with(zeros, value, column, number, self.strict)?;
+                        new[position] =
+                            self.convert_value_with_zero_dates(zeros, value, column, number, self.strict)?;
                     }
                 }
             }
@@ -196,9 +197,9 @@ impl<'a> DmlExecutor<'a> {
 
     /// Locks a table against schema changes, and ensures that the transaction commits only if the table still
     /// has the definition that the statement was planned with.
-    pub(crate) fn pin_definition(&self, table: &TableDef) -> SqlResult<()> {
+    pub(crate) fn lock_table_definition(&self, table: &TableDef) -> SqlResult<()> {
         if table.id == 0 {
-            let account = self.engine.context.session.lock().account_for_errors();
+            let account = self.engine.context.session.lock().account_name_for_errors();
             return Err(SqlError::database_denied(&account, &table.database));
         }
         if table.temporary.is_some() && self.engine.slot.lock().is_xa_branch {
@@ -250,10 +251,10 @@ impl<'a> DmlExecutor<'a> {
         row: usize,
         strict: bool,
     ) -> SqlResult<Value> {
-        self.convert_value_with(self.zeros, value, column, row, strict)
+        self.convert_value_with_zero_dates(self.zeros, value, column, row, strict)
     }
 
-    fn convert_value_with(
+    fn convert_value_with_zero_dates(
         &self,
         zeros: AllowedZeroDates,
         value: Value,
@@ -283,7 +284,7 @@ impl<'a> DmlExecutor<'a> {
         value: Value,
         (row, strict): (usize, bool),
     ) -> SqlResult<Value> {
-        if value.is_null() && has_trigger_before(table, TriggerEvent::Update) {
+        if value.is_null() && has_before_trigger(table, TriggerEvent::Update) {
             return Ok(value);
         }
         let fitted = self.convert_value(value, &table.columns[column], row, strict);
@@ -299,7 +300,7 @@ impl<'a> DmlExecutor<'a> {
     fn default_value(&self, column: &ColumnDef, row: usize, strict: bool) -> SqlResult<Value> {
         match &column.default {
             Some(ColumnDefault::Literal(text)) => {
-                self.convert_value(default_literal(text, &column.ty), column, row, strict)
+                self.convert_value(parse_default_literal(text, &column.ty), column, row, strict)
             }
             Some(ColumnDefault::CurrentTimestamp) => Ok(self.now(&column.ty)),
             // Default expressions may refer to other columns, so they are evaluated later.
@@ -341,14 +342,14 @@ impl<'a> DmlExecutor<'a> {
     }
 
     /// Computes the row's generated columns and evaluates its CHECK constraints.
-    pub(crate) fn apply_row_rules(
+    pub(crate) fn apply_row_expressions(
         &self,
         table: &Arc<TableDef>,
         row: &mut [Value],
         number: usize,
         strict: bool,
     ) -> SqlResult<()> {
-        self.with_row_rules(table, |rules| {
+        self.with_row_expressions(table, |rules| {
             let Some(rules) = rules else { return Ok(()) };
             let shown = |row: &[Value]| row_in_time_zone(table, row, self.zone).into_owned();
             let mut fit = |value, column: &ColumnDef| self.convert_value(value, column, number, strict);
@@ -356,16 +357,16 @@ impl<'a> DmlExecutor<'a> {
         })
     }
 
-    fn with_row_rules<T>(
+    fn with_row_expressions<T>(
         &self,
         table: &Arc<TableDef>,
-        body: impl FnOnce(Option<&RowRules>) -> SqlResult<T>,
+        body: impl FnOnce(Option<&RowExpressions>) -> SqlResult<T>,
     ) -> SqlResult<T> {
         let cached = self.rules.borrow().get(&table.id).cloned();
         let rules = match cached {
             Some(rules) => rules,
             None => {
-                let rules = RowRules::for_table(table, self.engine, self.catalog)?.map(Rc::new);
+                let rules = RowExpressions::for_table(table, self.engine, self.catalog)?.map(Rc::new);
                 self.rules.borrow_mut().insert(table.id, rules.clone());
                 rules
             }
@@ -374,8 +375,8 @@ impl<'a> DmlExecutor<'a> {
     }
 
     /// Enforces WITH CHECK OPTION: a row written through a view must be visible in that view.
-    fn enforce_view_check_option(&self, through: Option<&WriteTargetChecks>, key: &Key) -> SqlResult<()> {
-        let Some(WriteTargetChecks { view, checks, is_partition_list: partitions }) = through else {
+    fn enforce_view_check_option(&self, through: Option<&ViewOrPartitionChecks>, key: &Key) -> SqlResult<()> {
+        let Some(ViewOrPartitionChecks { view, checks, is_partition_list: partitions }) = through else {
             return Ok(());
         };
         let key = [Value::Bytes(key.to_vec())];
@@ -445,7 +446,7 @@ pub(crate) fn current_time(ty: &ColumnType, micros: i64, zone: SqlTimeZone) -> V
     Value::Text(if matches!(ty, ColumnType::Date) { now.format_date() } else { now.format(fsp) })
 }
 
-fn has_trigger_before(table: &TableDef, event: TriggerEvent) -> bool {
+fn has_before_trigger(table: &TableDef, event: TriggerEvent) -> bool {
     table.triggers.iter().any(|trigger| trigger.before && trigger.event == event)
 }
 
@@ -468,6 +469,6 @@ fn null_replacement(column: &ColumnDef) -> Value {
 }
 
 /// Returns error 1467: the AUTO_INCREMENT range is exhausted.
-fn auto_increment_exhausted() -> SqlError {
+fn auto_increment_exhausted_error() -> SqlError {
     SqlError::new(1467, "Failed to read auto-increment value from storage engine")
 }

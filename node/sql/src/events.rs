@@ -95,7 +95,7 @@ impl EventScheduler {
         let stop = Arc::new(KillSignal::default());
         let stopped = stop.clone();
         let work = move || {
-            let mut scheduler = SchedulerLoop {
+            let mut scheduler = EventSchedulerLoop {
                 sessions,
                 stop: stopped.clone(),
                 handled_runs: HashMap::new(),
@@ -127,7 +127,7 @@ fn until_next_second() -> Duration {
     Duration::from_secs(1) - Duration::from_nanos(now().subsec_nanos().into())
 }
 
-struct SchedulerLoop {
+struct EventSchedulerLoop {
     sessions: Arc<SessionManager>,
     stop: Arc<KillSignal>,
     /// For each event and version of its definition, the latest scheduled time that has already been handled.
@@ -135,7 +135,7 @@ struct SchedulerLoop {
     running: Vec<(JoinHandle<()>, Arc<SessionInterrupt>)>,
 }
 
-impl SchedulerLoop {
+impl EventSchedulerLoop {
     fn start_due_events(&mut self) {
         self.running.retain(|(thread, _)| !thread.is_finished());
         let Some((store, view)) = self.sessions.scheduler_context() else { return };

@@ -9,11 +9,11 @@ use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 use serde_json::{Map, Value as Json, json};
 
 /// A row of SQLite's EXPLAIN QUERY PLAN: id, parent id and detail text.
-pub(crate) type PlanLine = (i64, i64, String);
+pub(crate) type QueryPlanRow = (i64, i64, String);
 
 /// One SELECT (query block) of the statement.
 #[derive(Debug)]
-struct ExplainBlock {
+struct ExplainQueryBlock {
     kind: &'static str,
     tables: Vec<TableAccess>,
     uses_filesort: bool,
@@ -36,15 +36,15 @@ struct TableAccess {
     constants: usize,
 }
 
-impl ExplainBlock {
+impl ExplainQueryBlock {
     fn new(kind: &'static str) -> Self {
         Self { kind, tables: Vec::new(), uses_filesort: false, uses_temporary: false, children: Vec::new() }
     }
 }
 
 /// Groups the lines of SQLite's query plan into query blocks (one per SELECT), outermost first.
-fn query_blocks(plan: &[PlanLine], shown: &[ExplainTable]) -> Vec<ExplainBlock> {
-    let mut blocks = vec![ExplainBlock::new("SIMPLE")];
+fn query_blocks(plan: &[QueryPlanRow], shown: &[ExplainTable]) -> Vec<ExplainQueryBlock> {
+    let mut blocks = vec![ExplainQueryBlock::new("SIMPLE")];
     // Maps each plan line to its query block, and each derived table to the block that produces it.
     let (mut block_of_line, mut derived) = (HashMap::from([(0, 0)]), HashMap::new());
     for (id, parent, detail) in plan {
@@ -61,7 +61,7 @@ fn query_blocks(plan: &[PlanLine], shown: &[ExplainTable]) -> Vec<ExplainBlock> 
             _ => None,
         };
         if let Some(kind) = within {
-            blocks.push(ExplainBlock::new(kind));
+            blocks.push(ExplainQueryBlock::new(kind));
             let new = blocks.len() - 1;
             blocks[at].children.push(new);
             at = new;
@@ -145,9 +145,10 @@ fn parse_table_access(
 }
 
 /// Estimates how many rows a plan examines. The row counts of joined tables are multiplied.
-pub(crate) fn estimate_examined_rows(plan: &[PlanLine]) -> u64 {
-    let rows =
-        |block: &ExplainBlock| block.tables.iter().filter_map(|scan| scan.rows).fold(1, u64::saturating_mul);
+pub(crate) fn estimate_examined_rows(plan: &[QueryPlanRow]) -> u64 {
+    let rows = |block: &ExplainQueryBlock| {
+        block.tables.iter().filter_map(|scan| scan.rows).fold(1, u64::saturating_mul)
+    };
     query_blocks(plan, &[]).iter().map(rows).fold(0, u64::saturating_add)
 }
 
@@ -172,7 +173,7 @@ pub(crate) fn columns(form: ExplainFormat) -> Vec<ColumnMeta> {
 /// Returns the rows of EXPLAIN. For EXPLAIN ANALYZE, `actual` holds the execution time and row count.
 pub(crate) fn rows(
     explained: &ExplainStatement,
-    plan: &[PlanLine],
+    plan: &[QueryPlanRow],
     actual: Option<(Duration, u64)>,
 ) -> Vec<Vec<Value>> {
     let blocks = query_blocks(plan, &explained.tables);
@@ -196,7 +197,7 @@ pub(crate) fn rows(
     }
 }
 
-fn traditional_format_rows(blocks: &[ExplainBlock]) -> Vec<Vec<Value>> {
+fn traditional_format_rows(blocks: &[ExplainQueryBlock]) -> Vec<Vec<Value>> {
     let mut rows = Vec::new();
     for (block, id) in blocks.iter().zip(1_i64..) {
         let mut extra: Vec<&str> = Vec::new();
@@ -240,7 +241,7 @@ fn format_cost(rows: u64) -> String {
     format!("{:.2}", 0.25 + 0.1 * rows as f64)
 }
 
-fn query_block_json(blocks: &[ExplainBlock], at: usize) -> Json {
+fn query_block_json(blocks: &[ExplainQueryBlock], at: usize) -> Json {
     let block = &blocks[at];
     let mut all = Map::new();
     let table = |scan: &TableAccess| {
@@ -339,7 +340,7 @@ fn format_json(document: &Json, indent: &str) -> String {
     format!("{open}\n{within}{}\n{indent}{close}", parts.join(&format!(",\n{within}")))
 }
 
-fn write_tree_format(blocks: &[ExplainBlock], at: usize, mut depth: usize, text: &mut String) {
+fn write_tree_format(blocks: &[ExplainQueryBlock], at: usize, mut depth: usize, text: &mut String) {
     let block = &blocks[at];
     let mut line = |depth: usize, what: &str| text.push_str(&format!("{}-> {what}\n", "    ".repeat(depth)));
     if at > 0 {

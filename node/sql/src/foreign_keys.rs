@@ -205,7 +205,7 @@ impl DmlExecutor<'_> {
                 let text = format!("Foreign key cascade delete/update exceeds max depth of {CASCADES_MAX}.");
                 return Err(SqlError::new(3008, text));
             }
-            self.pin_definition(table)?;
+            self.lock_table_definition(table)?;
             let writer = self.row_writer(table);
             for row_key in rows {
                 let row = with_txn(&self.engine.slot, |txn| txn.get(&row_key, ReadMode::Update))?;
@@ -226,7 +226,7 @@ impl DmlExecutor<'_> {
                         _ => Value::Null,
                     };
                 }
-                self.apply_row_rules(table, &mut new, 1, true)?;
+                self.apply_row_expressions(table, &mut new, 1, true)?;
                 writer.update(&row_key, &old, &new)?.map_err(|duplicate| duplicate.error)?;
                 self.apply_referential_actions(table, (&row_key, &old), Some(&new), depth + 1)?;
             }

@@ -15,7 +15,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::session::StatementCompletion;
-pub use node_sql_catalog::session::forwarding::{ForwardRequestError, Forwarder, ForwardingEndpoint};
+pub use node_sql_catalog::session::forwarding::{
+    ForwardRequestError, WriteForwarder, WriteForwardingEndpoint,
+};
 
 /// Session state that a forwarded statement can both read and change.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -58,7 +60,7 @@ pub(crate) struct ForwardedCondition {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum ResponseChunk {
+pub(crate) enum ForwardResponseChunk {
     Columns(Vec<ColumnMeta>),
     /// A result row. In the encoded message, its values follow the JSON header.
     Row,

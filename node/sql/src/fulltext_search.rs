@@ -13,13 +13,13 @@ use std::time::Instant;
 
 use node_sql_catalog::catalog::{Catalog, IndexDef, TableDef};
 use node_sql_catalog::schema::fulltext::{
-    CachedRowCount, FulltextSearch, ROW_ENTRY_TAG, SearchMode, comparison, index_tokens, indexed_strings,
-    is_indexable_word, normalize_word, word_prefix, words,
+    CachedRowCount, FulltextSearch, FulltextSearchMode, ROW_ENTRY_TAG, comparison, index_tokens,
+    indexed_strings, is_indexable_word, normalize_word, word_prefix, words,
 };
 use node_sql_catalog::storage::catalog_rows::key_after;
 use node_sql_catalog::storage::encoding::{decode_row, index_prefix, prefix_range};
 use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode};
-use node_sql_types::collation::ComparisonRule;
+use node_sql_types::collation::CollationRule;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use crate::connection::QueryEngine;
@@ -67,12 +67,12 @@ pub(crate) fn run_search(
     let pair =
         |pair: &str| (BooleanOperator::None, SearchTerm::Word { text: pair.to_owned(), is_prefix: false });
     let terms = match search.mode {
-        SearchMode::Boolean => parse_boolean_mode(text)?,
+        FulltextSearchMode::Boolean => parse_boolean_mode(text)?,
         _ if searching.index.ngram => index_tokens(&searching.index, text).into_iter().map(pair).collect(),
         _ => parse_natural_language(text),
     };
     searching.evaluate_terms(&terms)?;
-    if search.mode == SearchMode::Expanded {
+    if search.mode == FulltextSearchMode::Expanded {
         searching.expand_query()?;
     }
     searching.compute_relevance()
@@ -90,20 +90,20 @@ struct TermStats {
 
 /// The score components of a matching row.
 #[derive(Default)]
-struct RowScore {
+struct RowRelevanceScore {
     /// Rank adjustment from boolean operators.
     rank: f32,
     /// Positions of the matched words in the search's word list.
     words: Vec<usize>,
 }
 
-type ScoredRows = BTreeMap<Key, RowScore>;
+type ScoredRows = BTreeMap<Key, RowRelevanceScore>;
 
 struct FulltextSearchExecutor<'a> {
     engine: &'a QueryEngine,
     table: Arc<TableDef>,
     index: IndexDef,
-    comparison: ComparisonRule,
+    comparison: CollationRule,
     mode: ReadMode,
     words: Vec<TermStats>,
     found: ScoredRows,
@@ -146,14 +146,15 @@ impl FulltextSearchExecutor<'_> {
                 let (position, rows) = self.find_word(normalize_word(self.comparison, text), *is_prefix)?;
                 self.merge(
                     sign,
-                    rows.into_iter().map(|key| (key, RowScore { rank: 0.0, words: vec![position] })),
+                    rows.into_iter().map(|key| (key, RowRelevanceScore { rank: 0.0, words: vec![position] })),
                 );
             }
             SearchTerm::Phrase { text, distance } => {
                 let (positions, rows) = self.find_phrase(text, *distance)?;
                 self.merge(
                     sign,
-                    rows.into_iter().map(|key| (key, RowScore { rank: 0.0, words: positions.clone() })),
+                    rows.into_iter()
+                        .map(|key| (key, RowRelevanceScore { rank: 0.0, words: positions.clone() })),
                 );
             }
             SearchTerm::Group(terms) => {
@@ -168,7 +169,7 @@ impl FulltextSearchExecutor<'_> {
     }
 
     /// Merges a term's rows into the result according to its operator.
-    fn merge(&mut self, sign: BooleanOperator, rows: impl Iterator<Item = (Key, RowScore)>) {
+    fn merge(&mut self, sign: BooleanOperator, rows: impl Iterator<Item = (Key, RowRelevanceScore)>) {
         let mut kept = ScoredRows::new();
         for (key, score) in rows {
             match sign {
@@ -180,12 +181,14 @@ impl FulltextSearchExecutor<'_> {
                         let words = [before.words, score.words].concat();
                         kept.insert(
                             key,
-                            RowScore { rank: (before.rank + score.rank).clamp(-1.0, 1.0), words },
+                            RowRelevanceScore { rank: (before.rank + score.rank).clamp(-1.0, 1.0), words },
                         );
                     }
                     // A row may contain several words with the same prefix.
                     None if kept.contains_key(&key) || !self.narrowed => {
-                        let own = kept.entry(key).or_insert(RowScore { rank: score.rank, words: Vec::new() });
+                        let own = kept
+                            .entry(key)
+                            .or_insert(RowRelevanceScore { rank: score.rank, words: Vec::new() });
                         own.words.extend(score.words);
                     }
                     None => {}
@@ -195,8 +198,10 @@ impl FulltextSearchExecutor<'_> {
                 | BooleanOperator::Penalize
                 | BooleanOperator::LowerRank
                 | BooleanOperator::RaiseRank => {
-                    let own =
-                        self.found.entry(key).or_insert(RowScore { rank: score.rank, words: Vec::new() });
+                    let own = self
+                        .found
+                        .entry(key)
+                        .or_insert(RowRelevanceScore { rank: score.rank, words: Vec::new() });
                     let change = match sign {
                         BooleanOperator::None => 0.0,
                         BooleanOperator::RaiseRank => 1.0,
@@ -318,7 +323,7 @@ impl FulltextSearchExecutor<'_> {
             let (position, rows) = self.find_word(form, false)?;
             self.merge(
                 BooleanOperator::None,
-                rows.into_iter().map(|key| (key, RowScore { rank: 0.0, words: vec![position] })),
+                rows.into_iter().map(|key| (key, RowRelevanceScore { rank: 0.0, words: vec![position] })),
             );
         }
         Ok(())
@@ -336,7 +341,7 @@ impl FulltextSearchExecutor<'_> {
             rows => (all as f64 / rows as f64).log10(),
         };
         let idfs: Vec<f64> = self.words.iter().map(idf).collect();
-        let score = |(key, RowScore { mut rank, mut words }): (Key, RowScore)| {
+        let score = |(key, RowRelevanceScore { mut rank, mut words }): (Key, RowRelevanceScore)| {
             words.sort_unstable();
             words.dedup();
             for word in words {

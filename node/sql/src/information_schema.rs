@@ -36,7 +36,7 @@ use constraints::{key_column_usage, referential_constraints, table_constraints};
 pub(crate) use innodb::status as innodb_status;
 pub(crate) use programs::{charset_cells, datetime_from_seconds, event_name};
 use programs::{parameter_rows, routine_row, trigger_rows};
-use tables::{partitions, size_columns};
+use tables::{partitions, size_estimate_cells};
 use views::{column_rows, view_row, view_usage_rows};
 pub(crate) use visibility::MetadataVisibility;
 
@@ -67,7 +67,7 @@ pub(crate) fn row_from_cells<'n>(
 }
 
 /// Like `row_from_cells`, but missing NOT NULL integer columns are 0.
-fn row_with_zero_counters<'n>(
+fn row_with_zero_defaults<'n>(
     table: &TableDef,
     cells: impl IntoIterator<Item = (&'n str, Value)>,
 ) -> Vec<Value> {
@@ -97,7 +97,7 @@ pub(crate) fn rows(
     table: &TableDef,
     catalog: &dyn Catalog,
     ctx: &SessionContext,
-    filter: &ObjectFilter<'_>,
+    filter: &SchemaObjectFilter<'_>,
 ) -> SqlResult<Vec<Vec<Value>>> {
     let mut rows = rows_in_utc(table, catalog, ctx, filter)?;
     let zone = ctx.session.lock().variables.zone();
@@ -121,7 +121,7 @@ fn rows_in_utc(
     table: &TableDef,
     catalog: &dyn Catalog,
     ctx: &SessionContext,
-    filter: &ObjectFilter<'_>,
+    filter: &SchemaObjectFilter<'_>,
 ) -> SqlResult<Vec<Vec<Value>>> {
     if matches!(table.database.as_str(), "performance_schema" | "mysql")
         && let Some(rows) = performance_schema::rows(table, catalog, ctx, filter)?
@@ -142,20 +142,20 @@ fn schema_object_rows(
     table: &TableDef,
     catalog: &dyn Catalog,
     ctx: &SessionContext,
-    filter: &ObjectFilter<'_>,
+    filter: &SchemaObjectFilter<'_>,
 ) -> SqlResult<Option<Vec<Vec<Value>>>> {
     let viewer = &MetadataVisibility::for_session(catalog, ctx)?;
     Ok(Some(match table.name.as_str() {
         "COLUMNS" => column_rows(catalog, ctx, filter, viewer)?,
-        "KEY_COLUMN_USAGE" => rows_per_table(catalog, filter, |table| {
+        "KEY_COLUMN_USAGE" => collect_rows_per_table(catalog, filter, |table| {
             viewer.retain_visible_columns(table, 6, key_column_usage(table))
         })?,
-        "REFERENTIAL_CONSTRAINTS" => rows_per_table(catalog, filter, referential_constraints)?,
+        "REFERENTIAL_CONSTRAINTS" => collect_rows_per_table(catalog, filter, referential_constraints)?,
         "SCHEMATA" => schemata(catalog)?,
-        "STATISTICS" => rows_per_table_with_stats(catalog, filter, false, statistics)?,
-        "PARTITIONS" => rows_per_table_with_stats(catalog, filter, true, partitions)?,
+        "STATISTICS" => collect_rows_per_table_with_stats(catalog, filter, false, statistics)?,
+        "PARTITIONS" => collect_rows_per_table_with_stats(catalog, filter, true, partitions)?,
         "TABLES" => tables::rows(table, catalog, ctx, filter)?,
-        "CHECK_CONSTRAINTS" => rows_per_table(catalog, filter, |table| {
+        "CHECK_CONSTRAINTS" => collect_rows_per_table(catalog, filter, |table| {
             let row = |check: &CheckConstraint| {
                 vec![
                     "def".into(),
@@ -166,7 +166,7 @@ fn schema_object_rows(
             };
             table.checks.iter().map(row).collect()
         })?,
-        "COLUMN_STATISTICS" => rows_per_table(catalog, filter, |table| {
+        "COLUMN_STATISTICS" => collect_rows_per_table(catalog, filter, |table| {
             let is_there = |(column, _): &&(String, String)| table.column(column).is_some();
             let row = |(column, histogram): &(String, String)| {
                 vec![text(&table.database), text(&table.name), text(column), text(histogram)]
@@ -179,29 +179,29 @@ fn schema_object_rows(
         | "INNODB_TABLESTATS"
         | "INNODB_DATAFILES"
         | "FILES"
-        | "innodb_table_stats" => rows_per_base_table(catalog, filter, |stored| {
+        | "innodb_table_stats" => collect_rows_per_base_table(catalog, filter, |stored| {
             Ok(vec![innodb::table_row(table, stored, catalog.table_stats(stored)?)])
         })?,
-        "innodb_index_stats" => rows_per_base_table(catalog, filter, |stored| {
+        "innodb_index_stats" => collect_rows_per_base_table(catalog, filter, |stored| {
             Ok(innodb::index_rows(table, stored, catalog.table_stats(stored)?))
         })?,
         "INNODB_COLUMNS" | "INNODB_INDEXES" | "INNODB_FIELDS" | "INNODB_FOREIGN" | "INNODB_FOREIGN_COLS" => {
-            rows_per_base_table(catalog, filter, |stored| Ok(innodb_dictionary::rows(table, stored)))?
+            collect_rows_per_base_table(catalog, filter, |stored| Ok(innodb_dictionary::rows(table, stored)))?
         }
-        "TABLE_CONSTRAINTS" => rows_per_table(catalog, filter, table_constraints)?,
-        "VIEWS" => rows_per_table(catalog, filter, |table| view_row(table, viewer))?,
+        "TABLE_CONSTRAINTS" => collect_rows_per_table(catalog, filter, table_constraints)?,
+        "VIEWS" => collect_rows_per_table(catalog, filter, |table| view_row(table, viewer))?,
         "VIEW_TABLE_USAGE" => view_usage_rows(catalog, filter, viewer, false)?,
         "VIEW_ROUTINE_USAGE" => view_usage_rows(catalog, filter, viewer, true)?,
-        "ST_GEOMETRY_COLUMNS" => rows_per_table(catalog, filter, |table| {
+        "ST_GEOMETRY_COLUMNS" => collect_rows_per_table(catalog, filter, |table| {
             viewer.retain_visible_columns(table, 3, geometry_columns(table))
         })?,
-        "TRIGGERS" => rows_per_table(catalog, filter, |table| {
+        "TRIGGERS" => collect_rows_per_table(catalog, filter, |table| {
             if viewer.can_see_triggers(table) { trigger_rows(table) } else { Vec::new() }
         })?,
         "EVENTS" => events::rows(catalog, ctx)?,
         "ROUTINES" => catalog.routines()?.iter().map(|routine| routine_row(routine, viewer)).collect(),
         "PARAMETERS" => catalog.routines()?.iter().flat_map(parameter_rows).collect(),
-        "TABLES_EXTENSIONS" => rows_per_table(catalog, filter, |table| {
+        "TABLES_EXTENSIONS" => collect_rows_per_table(catalog, filter, |table| {
             vec![vec!["def".into(), text(&table.database), text(&table.name)]]
         })?,
         "COLUMNS_EXTENSIONS" => column_rows(catalog, ctx, filter, viewer)?
@@ -212,7 +212,7 @@ fn schema_object_rows(
             let row = |row: Vec<Value>| row.into_iter().take(2).chain(["".into()]).collect();
             schemata(catalog)?.into_iter().map(row).collect()
         }
-        "TABLE_CONSTRAINTS_EXTENSIONS" => rows_per_table(catalog, filter, |table| {
+        "TABLE_CONSTRAINTS_EXTENSIONS" => collect_rows_per_table(catalog, filter, |table| {
             let row = |row: Vec<Value>| [0, 1, 2, 4].map(|position| row[position].clone()).to_vec();
             table_constraints(table).into_iter().map(row).collect()
         })?,
@@ -224,7 +224,7 @@ fn account_rows(
     table: &TableDef,
     catalog: &dyn Catalog,
     ctx: &SessionContext,
-    _: &ObjectFilter<'_>,
+    _: &SchemaObjectFilter<'_>,
 ) -> SqlResult<Option<Vec<Vec<Value>>>> {
     Ok(Some(match table.name.as_str() {
         "USER_PRIVILEGES" | "SCHEMA_PRIVILEGES" | "TABLE_PRIVILEGES" | "COLUMN_PRIVILEGES" => {
@@ -258,7 +258,7 @@ fn server_table_rows(
     table: &TableDef,
     catalog: &dyn Catalog,
     ctx: &SessionContext,
-    filter: &ObjectFilter<'_>,
+    filter: &SchemaObjectFilter<'_>,
 ) -> SqlResult<Option<Vec<Vec<Value>>>> {
     Ok(Some(match table.name.as_str() {
         "CHARACTER_SETS" => character_sets(),
@@ -343,7 +343,7 @@ fn metadata_lock_rows(
     table: &TableDef,
     catalog: &dyn Catalog,
     ctx: &SessionContext,
-    filter: &ObjectFilter<'_>,
+    filter: &SchemaObjectFilter<'_>,
 ) -> SqlResult<Vec<Vec<Value>>> {
     let mut rows = Vec::new();
     for held in matching_tables(catalog, filter, false)?.iter().filter(|table| table.id != 0) {
@@ -391,13 +391,13 @@ fn name_value_rows(values: Vec<(impl Into<String>, String)>) -> Vec<Vec<Value>> 
 
 /// A predicate that says whether a query on a system table may need the rows that describe a database, or a
 /// table in that database.
-pub(crate) type ObjectFilter<'a> = dyn Fn(&str, Option<&str>) -> bool + 'a;
+pub(crate) type SchemaObjectFilter<'a> = dyn Fn(&str, Option<&str>) -> bool + 'a;
 
 /// Returns the tables that pass the filter, including system tables. `permanent_only` excludes temporary
 /// tables.
 fn matching_tables(
     catalog: &dyn Catalog,
-    filter: &ObjectFilter<'_>,
+    filter: &SchemaObjectFilter<'_>,
     permanent_only: bool,
 ) -> SqlResult<Vec<Arc<TableDef>>> {
     let mut all = Vec::new();
@@ -411,18 +411,18 @@ fn matching_tables(
     Ok(all)
 }
 
-fn rows_per_table(
+fn collect_rows_per_table(
     catalog: &dyn Catalog,
-    filter: &ObjectFilter<'_>,
+    filter: &SchemaObjectFilter<'_>,
     make: impl Fn(&TableDef) -> Vec<Vec<Value>>,
 ) -> SqlResult<Vec<Vec<Value>>> {
     Ok(matching_tables(catalog, filter, false)?.iter().flat_map(|table| make(table)).collect())
 }
 
 /// Collects rows for each matching base table.
-fn rows_per_base_table(
+fn collect_rows_per_base_table(
     catalog: &dyn Catalog,
-    filter: &ObjectFilter<'_>,
+    filter: &SchemaObjectFilter<'_>,
     make: impl Fn(&TableDef) -> SqlResult<Vec<Vec<Value>>>,
 ) -> SqlResult<Vec<Vec<Value>>> {
     let mut all = Vec::new();
@@ -435,9 +435,9 @@ fn rows_per_base_table(
 }
 
 /// Collects rows for each matching table, passing its row statistics.
-fn rows_per_table_with_stats(
+fn collect_rows_per_table_with_stats(
     catalog: &dyn Catalog,
-    filter: &ObjectFilter<'_>,
+    filter: &SchemaObjectFilter<'_>,
     permanent_only: bool,
     make: fn(&TableDef, TableStats) -> Vec<Vec<Value>>,
 ) -> SqlResult<Vec<Vec<Value>>> {

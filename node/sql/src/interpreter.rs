@@ -158,7 +158,7 @@ pub(crate) fn call(
 }
 
 /// Where execution continues after a statement.
-enum ProgramFlow {
+enum ProgramControlFlow {
     Next,
     Leave(String),
     Iterate(String),
@@ -197,13 +197,13 @@ pub(crate) fn run(
     let flow = run.run_statement(&program.body);
     session.lock().variables.exit_program();
     match flow? {
-        ProgramFlow::Return(value) => Ok(Some(value)),
+        ProgramControlFlow::Return(value) => Ok(Some(value)),
         _ => Ok(None),
     }
 }
 
 fn is_true(value: &Value) -> bool {
-    !value.is_null() && node_sql_types::numeric_order::leading_double(&value.text()) != 0.0
+    !value.is_null() && node_sql_types::numeric_order::parse_leading_double(&value.text()) != 0.0
 }
 
 /// Returns condition 1329 (no data), which is neither an error nor a warning but can trigger a handler.
@@ -212,17 +212,17 @@ pub(crate) fn no_data_condition() -> SqlError {
 }
 
 impl<'p> Interpreter<'p, '_> {
-    fn run_statements(&mut self, steps: &'p [ProgramStatement]) -> SqlResult<ProgramFlow> {
+    fn run_statements(&mut self, steps: &'p [ProgramStatement]) -> SqlResult<ProgramControlFlow> {
         for step in steps {
             match self.run_statement(step)? {
-                ProgramFlow::Next => {}
+                ProgramControlFlow::Next => {}
                 other => return Ok(other),
             }
         }
-        Ok(ProgramFlow::Next)
+        Ok(ProgramControlFlow::Next)
     }
 
-    fn run_statement(&mut self, step: &'p ProgramStatement) -> SqlResult<ProgramFlow> {
+    fn run_statement(&mut self, step: &'p ProgramStatement) -> SqlResult<ProgramControlFlow> {
         // Check for KILL before every statement. Loops and handlers also pass through here, so they cannot
         // keep a killed program running.
         self.kill.check()?;
@@ -244,10 +244,10 @@ impl<'p> Interpreter<'p, '_> {
             ProgramStatement::Loop { label, condition, body, until } => {
                 self.run_loop(label.as_deref(), condition.as_ref(), body, until.as_ref())
             }
-            ProgramStatement::Leave(label) => Ok(ProgramFlow::Leave(label.clone())),
-            ProgramStatement::Iterate(label) => Ok(ProgramFlow::Iterate(label.clone())),
+            ProgramStatement::Leave(label) => Ok(ProgramControlFlow::Leave(label.clone())),
+            ProgramStatement::Iterate(label) => Ok(ProgramControlFlow::Iterate(label.clone())),
             ProgramStatement::Return(piece) => match self.with_strict_mode(|run| run.evaluate(piece)) {
-                Ok(value) => Ok(ProgramFlow::Return(value)),
+                Ok(value) => Ok(ProgramControlFlow::Return(value)),
                 Err(error) => self.handle_error(error),
             },
             leaf => match self.run_simple_statement(leaf) {
@@ -255,10 +255,10 @@ impl<'p> Interpreter<'p, '_> {
                     Some(warning) if matches!(leaf, ProgramStatement::Sql(_)) => {
                         match self.find_handler(&warning, true) {
                             Some(handler) => self.run_handler(handler, warning, WarningLevel::Warning),
-                            None => Ok(ProgramFlow::Next),
+                            None => Ok(ProgramControlFlow::Next),
                         }
                     }
-                    _ => Ok(ProgramFlow::Next),
+                    _ => Ok(ProgramControlFlow::Next),
                 },
                 Err(error) => self.handle_error(error),
             },
@@ -270,7 +270,7 @@ impl<'p> Interpreter<'p, '_> {
     fn run_first_matching_branch(
         &mut self,
         arms: &'p [(SqlFragment, Vec<ProgramStatement>)],
-    ) -> SqlResult<Option<ProgramFlow>> {
+    ) -> SqlResult<Option<ProgramControlFlow>> {
         for (condition, steps) in arms {
             match self.evaluate_condition(condition) {
                 Ok(true) => return self.run_statements(steps).map(Some),
@@ -290,13 +290,13 @@ impl<'p> Interpreter<'p, '_> {
         slots.iter().try_for_each(|slot| self.assign(*slot, value.clone()))
     }
 
-    fn run_block(&mut self, block: &'p Block) -> SqlResult<ProgramFlow> {
+    fn run_block(&mut self, block: &'p Block) -> SqlResult<ProgramControlFlow> {
         for (slots, default) in &block.variables {
             if let Err(error) = self.declare(slots, default.as_ref()) {
                 // Only the handlers of enclosing blocks can catch an error in a variable declaration, because
                 // this block's handlers are not active yet.
                 match self.handle_error(error)? {
-                    ProgramFlow::Next => {}
+                    ProgramControlFlow::Next => {}
                     other => return Ok(other),
                 }
             }
@@ -309,8 +309,10 @@ impl<'p> Interpreter<'p, '_> {
             self.cursors[*cursor] = None;
         }
         match flow? {
-            ProgramFlow::Exit(of) if of == depth => Ok(ProgramFlow::Next),
-            ProgramFlow::Leave(label) if block.label.as_ref() == Some(&label) => Ok(ProgramFlow::Next),
+            ProgramControlFlow::Exit(of) if of == depth => Ok(ProgramControlFlow::Next),
+            ProgramControlFlow::Leave(label) if block.label.as_ref() == Some(&label) => {
+                Ok(ProgramControlFlow::Next)
+            }
             other => Ok(other),
         }
     }
@@ -321,22 +323,22 @@ impl<'p> Interpreter<'p, '_> {
         condition: Option<&'p SqlFragment>,
         body: &'p [ProgramStatement],
         until: Option<&'p SqlFragment>,
-    ) -> SqlResult<ProgramFlow> {
+    ) -> SqlResult<ProgramControlFlow> {
         loop {
             match condition.map_or(Ok(true), |condition| self.evaluate_condition(condition)) {
                 Ok(true) => {}
-                Ok(false) => return Ok(ProgramFlow::Next),
+                Ok(false) => return Ok(ProgramControlFlow::Next),
                 Err(error) => return self.handle_error(error),
             }
             match self.run_statements(body)? {
-                ProgramFlow::Next => {}
-                ProgramFlow::Iterate(of) if label == Some(&of) => {}
-                ProgramFlow::Leave(of) if label == Some(&of) => return Ok(ProgramFlow::Next),
+                ProgramControlFlow::Next => {}
+                ProgramControlFlow::Iterate(of) if label == Some(&of) => {}
+                ProgramControlFlow::Leave(of) if label == Some(&of) => return Ok(ProgramControlFlow::Next),
                 other => return Ok(other),
             }
             match until.map_or(Ok(false), |until| self.evaluate_condition(until)) {
                 Ok(false) => {}
-                Ok(true) => return Ok(ProgramFlow::Next),
+                Ok(true) => return Ok(ProgramControlFlow::Next),
                 Err(error) => return self.handle_error(error),
             }
         }
@@ -383,7 +385,7 @@ impl<'p> Interpreter<'p, '_> {
     }
 
     /// Runs the handler for an error, or returns the error if there is none.
-    fn handle_error(&mut self, error: SqlError) -> SqlResult<ProgramFlow> {
+    fn handle_error(&mut self, error: SqlError) -> SqlResult<ProgramControlFlow> {
         let Some(handler) = self.find_handler(&error, false).filter(|_| error.retry_reason().is_none())
         else {
             return Err(error);
@@ -397,7 +399,7 @@ impl<'p> Interpreter<'p, '_> {
         (depth, handler): (usize, &'p ConditionHandler),
         error: SqlError,
         level: WarningLevel,
-    ) -> SqlResult<ProgramFlow> {
+    ) -> SqlResult<ProgramControlFlow> {
         {
             let mut session = self.runner.context().session.lock();
             session.clear_warnings();
@@ -410,7 +412,7 @@ impl<'p> Interpreter<'p, '_> {
         self.handled.pop();
         self.active.extend(inner);
         match flow? {
-            ProgramFlow::Next if handler.exits => Ok(ProgramFlow::Exit(depth)),
+            ProgramControlFlow::Next if handler.exits => Ok(ProgramControlFlow::Exit(depth)),
             other => Ok(other),
         }
     }
@@ -476,7 +478,7 @@ impl<'p> Interpreter<'p, '_> {
                 Some(reason) if tries < MAX_ATTEMPTS => {
                     tries += 1;
                     piece.invalidate_plan();
-                    self.runner.context().session.lock().undo_attempt();
+                    self.runner.context().session.lock().reset_for_retry();
                     if let Err(error) = self.runner.prepare_retry(reason) {
                         break Err(error);
                     }

@@ -1,7 +1,7 @@
 //! Applies single-row changes to a table's rows and index entries within a transaction.
 
 use node_sql_catalog::catalog::{IndexDef, TableDef};
-use node_sql_catalog::convert::auto_increment_value;
+use node_sql_catalog::column_conversion::auto_increment_value;
 use node_sql_catalog::performance_schema::RowIoCounts;
 use node_sql_catalog::storage::encoding::{
     IndexEntry, ROW_INDEX, decode_row, encode_row, hidden_row_key, hidden_row_number, index_entries,
@@ -14,7 +14,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 
 use crate::access_path::ROWS_BY_HIDDEN_KEY;
-use crate::auto_increment::{largest_used, record_removed_value};
+use crate::auto_increment::{largest_used_value, record_removed_value};
 use crate::virtual_table::SharedTxnState;
 
 /// A duplicate key violation.
@@ -72,7 +72,7 @@ pub(crate) fn delete_row(
 impl RowWriter<'_> {
     /// Records a row change in the statement's table I/O statistics. Updates and deletes are attributed to
     /// the primary key, and inserts to no index.
-    fn count_change(&self, change: RowIoCounts) {
+    fn record_row_io(&self, change: RowIoCounts) {
         let by_key = self.table.primary().is_some() && change.inserted == 0;
         self.slot.lock().touched.record(self.table.id, if by_key { 0 } else { ROWS_BY_HIDDEN_KEY }, change);
     }
@@ -129,7 +129,7 @@ impl RowWriter<'_> {
             }
             Ok(())
         })?;
-        self.count_change(RowIoCounts { inserted: 1, ..RowIoCounts::default() });
+        self.record_row_io(RowIoCounts { inserted: 1, ..RowIoCounts::default() });
         Ok(Ok(key))
     }
 
@@ -177,7 +177,7 @@ impl RowWriter<'_> {
             }
             None => key.clone(),
         };
-        self.retire_auto_increment(old, Some(new))?;
+        self.prevent_auto_increment_reuse(old, Some(new))?;
         let moved = new_key != *key;
         let mut changes: Vec<(IndexEntry, IndexEntry)> = Vec::new();
         let (mut removed, mut added) = (Vec::new(), Vec::new());
@@ -224,19 +224,19 @@ impl RowWriter<'_> {
             }
             txn.put(new_key.clone(), value)
         })?;
-        self.count_change(RowIoCounts { updated: 1, ..RowIoCounts::default() });
+        self.record_row_io(RowIoCounts { updated: 1, ..RowIoCounts::default() });
         Ok(Ok(new_key))
     }
 
     pub(crate) fn delete(&self, key: &Key, old: &[Value]) -> SqlResult<()> {
-        self.retire_auto_increment(old, None)?;
+        self.prevent_auto_increment_reuse(old, None)?;
         with_txn(self.slot, |txn| delete_row(txn, self.table, key, old))?;
-        self.count_change(RowIoCounts { deleted: 1, ..RowIoCounts::default() });
+        self.record_row_io(RowIoCounts { deleted: 1, ..RowIoCounts::default() });
         Ok(())
     }
 
     /// Ensures that the AUTO_INCREMENT value of a deleted or renumbered row is never reused.
-    fn retire_auto_increment(&self, old: &[Value], new: Option<&[Value]>) -> SqlResult<()> {
+    fn prevent_auto_increment_reuse(&self, old: &[Value], new: Option<&[Value]>) -> SqlResult<()> {
         let Some(column) = self.table.auto_increment_column() else { return Ok(()) };
         if new.is_some_and(|new| new[column] == old[column]) {
             return Ok(());
@@ -258,7 +258,7 @@ impl RowWriter<'_> {
         match self.slot.lock().txn.as_mut() {
             Some(txn) => {
                 txn.require_linearizable_reads()?;
-                largest_used(self.table, column, &mut **txn, ReadMode::Latest)
+                largest_used_value(self.table, column, &mut **txn, ReadMode::Latest)
             }
             None => Ok(0),
         }

@@ -19,11 +19,11 @@ use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_catalog::schema::stored_program::{CompiledRoutine, StoredProgram};
 use node_sql_catalog::storage::catalog_rows::{
     accounts_range, all_events_range, all_tables_range, database_key, databases_range, decode, routine_key,
-    routines_ranges, scan_all, table_key, table_stamp, tables_range,
+    routines_ranges, scan_all, table_key, table_version_stamp, tables_range,
 };
 use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
 use node_sql_catalog::storage::row_store::{
-    Freshness, Isolation, Key, KeyRange, OpenTransaction, ReadMode, RowStore, StoreTxn, TxnOptions,
+    Isolation, Key, KeyRange, OpenTransaction, ReadFreshness, ReadMode, RowStore, StoreTxn, TxnOptions,
 };
 use node_sql_frontend::{compile_routine, compile_trigger, system_tables};
 use node_sql_types::collation::Collation;
@@ -31,7 +31,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 use serde::Deserialize;
 
-use crate::auto_increment::largest_used;
+use crate::auto_increment::largest_used_value;
 use crate::events::{decode_last_run, last_run_key};
 
 use table_cache::TableDefinitionCache;
@@ -49,16 +49,16 @@ fn system_database(name: &str) -> Option<DatabaseDef> {
     Some(DatabaseDef { name: name.to_owned(), collation: collation.unwrap_or_default() })
 }
 
-type ReferencingKeys = Arc<Vec<ReferencingForeignKey>>;
+type ReferencingForeignKeys = Arc<Vec<ReferencingForeignKey>>;
 
 /// Cached catalog objects other than tables, valid for one catalog version.
 #[derive(Default)]
-struct CachedObjects {
+struct CachedCatalogObjects {
     version: u64,
     databases: Option<Vec<DatabaseDef>>,
     routines: HashMap<Key, Arc<CompiledRoutine>>,
     /// Foreign keys, by the parent table that they reference. Those of all tables are loaded together.
-    children: Option<HashMap<(String, String), ReferencingKeys>>,
+    children: Option<HashMap<(String, String), ReferencingForeignKeys>>,
     /// Compiled triggers, by table id and version.
     triggers: HashMap<u64, Arc<Vec<StoredProgram>>>,
     accounts: Option<Arc<Accounts>>,
@@ -71,7 +71,7 @@ struct CachedObjects {
 pub(crate) struct SchemaCache {
     store: Arc<dyn RowStore>,
     instance: Arc<InstanceState>,
-    cached: RwLock<CachedObjects>,
+    cached: RwLock<CachedCatalogObjects>,
     tables: TableDefinitionCache,
 }
 
@@ -86,7 +86,7 @@ impl SchemaCache {
         cached.privileges.clear();
     }
     /// Returns a catalog view for use before a session exists, such as during login.
-    pub(crate) fn view_at_login(self: &Arc<Self>, freshness: Freshness) -> SchemaView {
+    pub(crate) fn catalog_view_for_login(self: &Arc<Self>, freshness: ReadFreshness) -> SchemaView {
         SchemaView {
             cache: self.clone(),
             freshness,
@@ -115,7 +115,7 @@ impl SchemaCache {
         if self.cached.read().version != version {
             let mut cached = self.cached.write();
             if cached.version != version {
-                *cached = CachedObjects { version, ..CachedObjects::default() };
+                *cached = CachedCatalogObjects { version, ..CachedCatalogObjects::default() };
                 self.tables.evict_temporary_tables();
             }
         }
@@ -126,7 +126,7 @@ impl SchemaCache {
 /// The catalog as one statement sees it: system tables, the cache and the row store behind it.
 pub(crate) struct SchemaView {
     cache: Arc<SchemaCache>,
-    freshness: Freshness,
+    freshness: ReadFreshness,
     killed: Arc<AtomicBool>,
     /// The session's temporary tables.
     temporary_table_name: HashMap<(String, String), String>,
@@ -141,7 +141,7 @@ impl SchemaView {
         Self { temporary_table_name: HashMap::new(), ..self }
     }
 
-    fn begin(&self, freshness: Freshness) -> SqlResult<Box<dyn StoreTxn>> {
+    fn begin(&self, freshness: ReadFreshness) -> SqlResult<Box<dyn StoreTxn>> {
         let mut txn = self.cache.store.begin(TxnOptions {
             isolation: Isolation::ReadCommitted,
             freshness,
@@ -155,11 +155,11 @@ impl SchemaView {
     }
 
     fn read_catalog_row(&self, key: &Key) -> SqlResult<Option<Bytes>> {
-        let row = self.begin(Freshness::Local)?.get(key, ReadMode::Snapshot)?;
-        if row.is_none() && self.freshness == Freshness::Global {
+        let row = self.begin(ReadFreshness::Local)?.get(key, ReadMode::Snapshot)?;
+        if row.is_none() && self.freshness == ReadFreshness::Global {
             // Another instance may have just created this catalog row, so look again with a cluster-wide
             // up-to-date read.
-            return Ok(self.begin(Freshness::Global)?.get(key, ReadMode::Snapshot)?);
+            return Ok(self.begin(ReadFreshness::Global)?.get(key, ReadMode::Snapshot)?);
         }
         Ok(row)
     }
@@ -272,7 +272,7 @@ impl SchemaView {
     }
 
     /// Updates the shared cache with data that was read at catalog version `version`.
-    fn update_cache(&self, version: u64, change: impl FnOnce(&mut CachedObjects)) {
+    fn update_cache(&self, version: u64, change: impl FnOnce(&mut CachedCatalogObjects)) {
         let mut cached = self.cache.cached.write();
         // Skip the update if the catalog has changed since the data was read.
         if cached.version == version && self.cache.store.catalog_version() == version {
@@ -296,7 +296,12 @@ impl Catalog for SchemaView {
         store.reset_auto_increment_if_altered(table.id, table.auto_increment_resets);
         let last = match store.last_auto_increment(table.id) {
             Some(last) => last.max(table.auto_increment.unwrap_or(1) - 1),
-            None => largest_used(table, column, &mut *self.begin(Freshness::Local)?, ReadMode::Snapshot)?,
+            None => largest_used_value(
+                table,
+                column,
+                &mut *self.begin(ReadFreshness::Local)?,
+                ReadMode::Snapshot,
+            )?,
         };
         Ok(TableStats { next_auto_increment: (last > 0).then(|| last.saturating_add(1)), ..counts })
     }
@@ -438,7 +443,7 @@ impl Catalog for SchemaView {
 
     fn triggers(&self, table: &TableDef) -> SqlResult<Arc<Vec<StoredProgram>>> {
         let version = self.cache.refresh();
-        let stamp = table_stamp(table);
+        let stamp = table_version_stamp(table);
         if let Some(found) = self.cache.cached.read().triggers.get(&stamp) {
             return Ok(found.clone());
         }
@@ -491,7 +496,7 @@ impl Catalog for SchemaView {
             all.retain(|it| rights.is_superuser() || rights.can_see_database(&it.name));
             all
         };
-        if let (Some(all), Freshness::Local) = (cached, self.freshness) {
+        if let (Some(all), ReadFreshness::Local) = (cached, self.freshness) {
             return Ok(visible(all));
         }
         let mut all: Vec<DatabaseDef> = self.load_all(&databases_range())?;

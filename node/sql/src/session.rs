@@ -36,20 +36,20 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use node_locks::Mutex;
-use node_locks::large::MemoryReservation;
+use node_locks::memory_budget::MemoryReservation;
 use node_sql_catalog::accounts::{Account, AccountName, AccountPolicy, Accounts};
 use node_sql_catalog::catalog::{Catalog, ColumnDef, IndexDef, TableDef};
 use node_sql_catalog::context::{InstanceState, KillSignal, SessionContext, SessionState};
 use node_sql_catalog::performance_schema::InstrumentedThread;
 use node_sql_catalog::plan::{InsertSource, IsolationLevel, Statement, TableName};
-use node_sql_catalog::session::forwarding::{Forwarder, ForwardingEndpoint};
+use node_sql_catalog::session::forwarding::{WriteForwarder, WriteForwardingEndpoint};
 use node_sql_catalog::session::profiling::Profiles;
 use node_sql_catalog::session::retry::UserVariableUndo;
 use node_sql_catalog::session::xa::{XaBranch, XaState};
 use node_sql_catalog::status::StatusCounter;
 use node_sql_catalog::storage::encoding::{decode_row, index_prefix};
 use node_sql_catalog::storage::row_store::{
-    Freshness, Isolation, Key, LockWait, RowStore, Savepoint, TxnOptions,
+    Isolation, Key, LockWait, ReadFreshness, RowStore, Savepoint, TxnOptions,
 };
 use node_sql_catalog::variables::SessionVariables;
 use node_sql_parser::lexer::split_first_statement;
@@ -68,7 +68,7 @@ use crate::virtual_table::{SharedTxnState, SystemTableProvider};
 pub use forward::ForwardedStatementHandler;
 use garbage_collector::GarbageCollector;
 use locks::ExplicitLocks;
-use plan_cache::{CachedPlan, PlanCache, PlanValidity};
+use plan_cache::{CachedPlan, PlanCache, PlanCacheDependencies};
 
 /// The status reported to the client when a statement completes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,14 +150,14 @@ impl SessionManager {
     /// only the administrator's account is found.
     pub fn account(&self, user: &str, host: &str) -> Option<Account> {
         let found = |freshness| {
-            let known = self.schema.view_at_login(freshness).accounts();
+            let known = self.schema.catalog_view_for_login(freshness).accounts();
             let accounts = known.unwrap_or_else(|error| {
                 tracing::warn!(%error, "cannot read the accounts; only the administrator can log in");
                 Arc::new(Accounts::new(Vec::new(), &self.instance.administrator.current()))
             });
             accounts.find_for_login(user, host).cloned()
         };
-        found(Freshness::Local).or_else(|| found(Freshness::Global))
+        found(ReadFreshness::Local).or_else(|| found(ReadFreshness::Global))
     }
     /// Opens a client session. Fails with 1045 if the account does not exist, and with 1049 if the database
     /// does not.
@@ -182,12 +182,12 @@ impl SessionManager {
         Ok(session)
     }
     /// Publishes the address at which this writer accepts writes forwarded by replicas.
-    pub fn publish_forwarding_address(&self, address: &ForwardingEndpoint) -> SqlResult<()> {
+    pub fn publish_forwarding_address(&self, address: &WriteForwardingEndpoint) -> SqlResult<()> {
         self.open_internal()?.with_ddl_executor(|executor| executor.publish_forwarding_address(address))
     }
     /// Returns the name of the table that a key belongs to, and a description of its row.
     pub fn describe_key(&self, key: &Key, value: Option<&Bytes>) -> SqlResult<Option<(String, String)>> {
-        let view = self.schema.view_at_login(Freshness::Local);
+        let view = self.schema.catalog_view_for_login(ReadFreshness::Local);
         for database in view.databases()? {
             for table in view.tables(&database.name)? {
                 if key.starts_with(&table.id.to_be_bytes()) {
@@ -329,7 +329,7 @@ impl SessionInterrupt {
 }
 
 /// The text of a prepared statement, and the default database in which its names resolve.
-struct PreparedText {
+struct PreparedStatementText {
     text: String,
     database: Option<String>,
 }
@@ -358,10 +358,10 @@ pub struct Session {
     /// The catalog version that the current statement was planned for.
     catalog_at_plan: u64,
     plans: PlanCache,
-    prepared: HashMap<u64, Arc<PreparedText>>,
-    named: HashMap<String, Arc<PreparedText>>,
+    prepared: HashMap<u64, Arc<PreparedStatementText>>,
+    named: HashMap<String, Arc<PreparedStatementText>>,
     /// Tables opened with HANDLER, by alias.
-    open_handlers: HashMap<String, handler_statement::OpenHandler>,
+    open_handlers: HashMap<String, handler_statement::OpenHandlerTable>,
     /// The user variables from which EXECUTE takes the next statement's parameters.
     execute_using: Vec<String>,
     next_handle: u64,
@@ -374,7 +374,7 @@ pub struct Session {
     /// Locks held by LOCK TABLES and similar statements.
     explicit_locks: ExplicitLocks,
     /// On a replica: the write forwarding connection to the writer.
-    forwarder: Option<Box<dyn Forwarder>>,
+    forwarder: Option<Box<dyn WriteForwarder>>,
     /// The open transaction runs on the writer, through write forwarding.
     transaction_forwarded: bool,
     /// A forwarded write may not have been replicated to this instance yet.
@@ -434,7 +434,7 @@ impl Session {
         };
         let handle = self.next_handle;
         self.next_handle += 1;
-        let prepared = PreparedText { text: first.to_owned(), database: self.database() };
+        let prepared = PreparedStatementText { text: first.to_owned(), database: self.database() };
         self.prepared.insert(handle, Arc::new(prepared));
         Ok(PreparedStatementInfo { handle, parameters: plan.translated.parameter_count, columns })
     }
@@ -463,7 +463,9 @@ impl Session {
         let Some(prepared) = self.prepared.get(&handle).cloned() else {
             return Err(SqlError::unknown_statement(handle.to_string(), "mysqld_stmt_execute"));
         };
-        self.in_database(&prepared.database, |session| session.run(&prepared.text, parameters, sink))
+        self.with_default_database(&prepared.database, |session| {
+            session.run(&prepared.text, parameters, sink)
+        })
     }
     /// Deallocates a prepared statement.
     pub fn close(&mut self, handle: u64) {
@@ -473,7 +475,10 @@ impl Session {
     pub fn use_database(&mut self, name: &str) -> SqlResult<()> {
         let found = self.schema_view().database(name)?;
         if !self.privileges()?.can_use_database(found.as_ref().map_or(name, |found| &found.name)) {
-            return Err(SqlError::database_denied(self.context.session.lock().account_for_errors(), name));
+            return Err(SqlError::database_denied(
+                self.context.session.lock().account_name_for_errors(),
+                name,
+            ));
         }
         let Some(found) = found else { return Err(SqlError::unknown_database(name)) };
         let mut session = self.context.session.lock();
@@ -547,7 +552,11 @@ impl Session {
     // ---- helpers shared by all statement types ----
 
     /// Runs `body` with another default database, then restores the previous one unless `body` changed it.
-    fn in_database<T>(&mut self, database: &Option<String>, body: impl FnOnce(&mut Self) -> T) -> T {
+    fn with_default_database<T>(
+        &mut self,
+        database: &Option<String>,
+        body: impl FnOnce(&mut Self) -> T,
+    ) -> T {
         let own = {
             let mut session = self.context.session.lock();
             (session.database != *database)
@@ -584,7 +593,7 @@ impl Session {
             if let Some(plan) = self.plans.get(sql, self.catalog_at_plan, &session) {
                 return Ok(plan);
             }
-            PlanValidity::new(self.catalog_at_plan, &session)
+            PlanCacheDependencies::new(self.catalog_at_plan, &session)
         };
         let translated = translate_in_session(&self.context, sql, &self.schema_view())?;
         let selects = matches!(&translated.statement, Statement::Insert(insert) if matches!(insert.source, InsertSource::Select(_)));
@@ -599,10 +608,10 @@ impl Session {
     }
 
     pub(crate) fn txn_options(&self) -> TxnOptions {
-        self.txn_options_at(self.isolation())
+        self.txn_options_with_isolation(self.isolation())
     }
 
-    fn txn_options_at(&self, requested_isolation: IsolationLevel) -> TxnOptions {
+    fn txn_options_with_isolation(&self, requested_isolation: IsolationLevel) -> TxnOptions {
         let (read_only, alone) = (self.is_read_only(), !self.keeps_transaction_open());
         let session = self.context.session.lock();
         let variables = &session.variables;
@@ -750,8 +759,8 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        self.leave_branch();
-        self.drop_all_temporary();
+        self.detach_xa_branch();
+        self.drop_all_temporary_tables();
         if let Some((account_name, _)) = &self.limits {
             self.context.instance.usage.close_connection(account_name);
         }

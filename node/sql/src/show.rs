@@ -31,7 +31,7 @@ fn varchar_columns(names: &[&str]) -> Vec<ColumnMeta> {
 
 /// Builds the metadata of a column for a SHOW statement that never returns rows. A trailing `#` in `name`
 /// makes the type INT, and `##` makes it BIGINT.
-fn empty_column(name: &str) -> ColumnMeta {
+fn column_for_empty_result(name: &str) -> ColumnMeta {
     let ty = match name.matches('#').count() {
         0 => ColumnType::varchar(256),
         1 => ColumnType::INT_UNSIGNED,
@@ -102,7 +102,7 @@ pub(crate) fn columns(show: &Show) -> Vec<ColumnMeta> {
             ColumnMeta::expression("Duration", ColumnType::DOUBLE),
             ColumnMeta::expression("Query", ColumnType::varchar(300)),
         ],
-        Show::Empty(names, _) => names.split_whitespace().map(empty_column).collect(),
+        Show::Empty(names, _) => names.split_whitespace().map(column_for_empty_result).collect(),
         Show::Rows { columns: names, .. } => varchar_columns(names),
     }
 }
@@ -219,7 +219,7 @@ pub(crate) fn run(
 }
 
 /// Returns the `CREATE DEFINER=...` prefix of a stored program's definition.
-fn create_program_prefix(kind: &str, definer: &str, name: &str, ansi: bool) -> String {
+fn format_create_definer_prefix(kind: &str, definer: &str, name: &str, ansi: bool) -> String {
     let begin = format!(
         "CREATE DEFINER={} {kind} {}",
         AccountName::from_definer(definer).quoted(),
@@ -228,7 +228,7 @@ fn create_program_prefix(kind: &str, definer: &str, name: &str, ansi: bool) -> S
     IdentifierQuoting { ansi, always: true }.apply(begin)
 }
 
-fn program_row(values: &[&str], made_with: &CreationCharsets) -> Vec<Value> {
+fn show_create_program_row(values: &[&str], made_with: &CreationCharsets) -> Vec<Value> {
     values.iter().map(|&values| values.into()).chain(charset_cells(made_with)).collect()
 }
 
@@ -265,11 +265,11 @@ fn show_create_event(
     };
     let sql = format!(
         "{} ON SCHEDULE {schedule} ON COMPLETION {}PRESERVE {status}{comment} DO {}",
-        create_program_prefix("EVENT", &event.definer, &event.name, is_ansi(ctx)),
+        format_create_definer_prefix("EVENT", &event.definer, &event.name, is_ansi(ctx)),
         if event.preserve { "" } else { "NOT " },
         event.body
     );
-    Ok(program_row(&[&event.name, &event.sql_mode, &event.zone, &sql], &event.creation_context))
+    Ok(show_create_program_row(&[&event.name, &event.sql_mode, &event.zone, &sql], &event.creation_context))
 }
 
 /// Looks up an account, by default the session's. Fails with 1141 if it does not exist.
@@ -359,13 +359,19 @@ fn show_create_trigger(database: &str, name: &str, catalog: &dyn Catalog) -> Sql
     let (table, trigger) = found.ok_or_else(SqlError::no_such_trigger)?;
     let sql = format!(
         "{} {} {} ON {} FOR EACH ROW {}",
-        create_program_prefix("TRIGGER", &trigger.definer, &trigger.name, has_ansi_quotes(&trigger.sql_mode)),
+        format_create_definer_prefix(
+            "TRIGGER",
+            &trigger.definer,
+            &trigger.name,
+            has_ansi_quotes(&trigger.sql_mode)
+        ),
         if trigger.before { "BEFORE" } else { "AFTER" },
         event_name(trigger.event),
         quote_identifier(&table.name),
         trigger.body
     );
-    let mut row = program_row(&[&trigger.name, &trigger.sql_mode, &sql], &trigger.creation_context);
+    let mut row =
+        show_create_program_row(&[&trigger.name, &trigger.sql_mode, &sql], &trigger.creation_context);
     row.push(datetime_from_seconds(trigger.created));
     Ok(row)
 }
@@ -402,10 +408,16 @@ fn show_create_routine(
     };
     let sql = format!(
         "{}({parameters}){returns}{characteristics}\n{}",
-        create_program_prefix(kind, &routine.definer, &routine.name, has_ansi_quotes(&routine.sql_mode)),
+        format_create_definer_prefix(
+            kind,
+            &routine.definer,
+            &routine.name,
+            has_ansi_quotes(&routine.sql_mode)
+        ),
         routine.body
     );
-    let mut row = program_row(&[&routine.name, &routine.sql_mode, &sql], &routine.creation_context);
+    let mut row =
+        show_create_program_row(&[&routine.name, &routine.sql_mode, &sql], &routine.creation_context);
     if !viewer.can_see_routine_body(routine) {
         row[2] = Value::Null;
     }

@@ -329,7 +329,7 @@ impl MemoryTxn {
     }
 
     fn release(&mut self) {
-        self.store.locks.lock().release_some(self.owner, usize::MAX);
+        self.store.locks.lock().release_up_to(self.owner, usize::MAX);
         self.store.freed.notify_all();
         self.own.clear();
         self.undo.clear();

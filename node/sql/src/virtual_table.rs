@@ -25,11 +25,11 @@ use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{StorageClass, Value};
 
 use crate::access_path::{
-    AccessPath, AccessPlan, Constraint, ConstraintOp, HashJoinKey, OrderTerm, ScanArgument,
+    AccessPath, AccessPlan, Constraint, ConstraintOp, HashJoinKey, OrderTerm, ScanConstraintValue,
     choose_access_plan,
 };
 use crate::cursor::TableScan;
-use crate::information_schema::{self, ObjectFilter};
+use crate::information_schema::{self, SchemaObjectFilter};
 use crate::schema::SchemaCache;
 
 /// The open transaction and related state, shared between a session and its virtual tables.
@@ -86,14 +86,14 @@ impl SystemTableProvider {
     pub(crate) fn rows(
         &self,
         table: &TableDef,
-        object_filter: &ObjectFilter<'_>,
+        object_filter: &SchemaObjectFilter<'_>,
     ) -> SqlResult<Vec<Vec<Value>>> {
         information_schema::rows(table, &self.schema.view(&self.context), &self.context, object_filter)
     }
 }
 
 /// The state of the virtual table module for one table and lock mode.
-pub(crate) struct TableModule {
+pub(crate) struct VirtualTableModule {
     pub(crate) table: Arc<TableDef>,
     pub(crate) access: TableAccess,
     pub(crate) slot: SharedTxnState,
@@ -105,7 +105,7 @@ pub(crate) struct TableModule {
     declaration: CString,
 }
 
-impl TableModule {
+impl VirtualTableModule {
     pub(crate) fn new(
         table: Arc<TableDef>,
         access: TableAccess,
@@ -154,7 +154,7 @@ fn declaration(table: &TableDef) -> String {
 #[repr(C)]
 struct VirtualTable {
     base: ffi::sqlite3_vtab,
-    module: Arc<TableModule>,
+    module: Arc<VirtualTableModule>,
     db: *mut ffi::sqlite3,
 }
 
@@ -169,7 +169,11 @@ struct TableCursor {
 /// # Safety
 ///
 /// `db` must be an open connection that no other thread is using.
-pub(crate) unsafe fn register(db: *mut ffi::sqlite3, name: &str, module: TableModule) -> SqlResult<()> {
+pub(crate) unsafe fn register(
+    db: *mut ffi::sqlite3,
+    name: &str,
+    module: VirtualTableModule,
+) -> SqlResult<()> {
     let name = CString::new(name).map_err(SqlError::internal)?;
     let client = Arc::into_raw(Arc::new(module)).cast_mut().cast::<c_void>();
     // SAFETY: the connection is valid; `client` is owned by SQLite from here on (also if this fails) and
@@ -185,7 +189,7 @@ pub(crate) unsafe fn register(db: *mut ffi::sqlite3, name: &str, module: TableMo
 
 unsafe extern "C" fn destroy_module(client: *mut c_void) {
     // SAFETY: created by `Arc::into_raw` in `register`; SQLite calls this once.
-    drop(unsafe { Arc::from_raw(client.cast::<TableModule>()) });
+    drop(unsafe { Arc::from_raw(client.cast::<VirtualTableModule>()) });
 }
 
 static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
@@ -230,7 +234,7 @@ unsafe extern "C" fn connect(
     _message: *mut *mut c_char,
 ) -> c_int {
     catch_panic(|| {
-        let client = client.cast_const().cast::<TableModule>();
+        let client = client.cast_const().cast::<VirtualTableModule>();
         // SAFETY: SQLite passes the pointer from `register`, which stays alive until `destroy_module`.
         let module = unsafe {
             Arc::increment_strong_count(client);
@@ -307,7 +311,7 @@ fn constraint_op(code: u8) -> ConstraintOp {
     }
 }
 
-unsafe fn plan_scan(module: &TableModule, info: &mut ffi::sqlite3_index_info) -> c_int {
+unsafe fn plan_scan(module: &VirtualTableModule, info: &mut ffi::sqlite3_index_info) -> c_int {
     let table = &module.table;
     let column_of = |column: c_int| usize::try_from(column).unwrap_or(usize::MAX);
     // SAFETY: SQLite provides these arrays with their lengths.
@@ -406,7 +410,7 @@ unsafe fn write_index_info(info: &mut ffi::sqlite3_index_info, choice: &AccessPl
         // `filter`.
         unsafe { ffi::sqlite3_vtab_in(raw, constraint as c_int, 1) };
     }
-    info.idxNum = choice.path.to_bits();
+    info.idxNum = choice.path.to_sqlite_idx_num();
     info.orderByConsumed = c_int::from(choice.ordered);
     info.estimatedCost = choice.cost;
     info.estimatedRows = choice.rows as i64;
@@ -481,7 +485,7 @@ unsafe extern "C" fn filter(
         if cursor.module.computed.is_some() {
             // SAFETY: the values are arguments of this call.
             let texts: Vec<Value> = values.iter().map(|&value| unsafe { copy_value(value) }).collect();
-            return to_sqlite_code(cursor.start_system_table(bits, &texts), cursor);
+            return to_sqlite_code(cursor.start_system_table_scan(bits, &texts), cursor);
         }
         // SAFETY: the label was created by `write_index_info`, and the table by `connect` on the calling
         // connection.
@@ -498,16 +502,16 @@ unsafe extern "C" fn filter(
             }
             Err(error) => return to_sqlite_code(Err(error), cursor),
         }
-        let path = AccessPath::from_bits(bits);
-        let mut arguments: Vec<ScanArgument> = Vec::with_capacity(values.len());
+        let path = AccessPath::from_sqlite_idx_num(bits);
+        let mut arguments: Vec<ScanConstraintValue> = Vec::with_capacity(values.len());
         for (position, &value) in values.iter().enumerate() {
             // SAFETY: the values are arguments of this call; `write_index_info` requested the IN list at
             // `in_position`.
             arguments.push(unsafe {
                 if path.in_position > 0 && position + 1 == usize::from(path.in_position) {
-                    ScanArgument::Many(copy_in_list(value))
+                    ScanConstraintValue::Many(copy_in_list(value))
                 } else {
-                    ScanArgument::One(copy_value(value))
+                    ScanConstraintValue::One(copy_value(value))
                 }
             });
         }

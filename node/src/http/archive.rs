@@ -61,7 +61,7 @@ impl ArchiveApi {
     }
 }
 
-fn not_an_archive() -> Response {
+fn not_an_archive_response() -> Response {
     (StatusCode::NOT_FOUND, "this process is not a backup archive, so it cannot serve a restore\n")
         .into_response()
 }
@@ -71,7 +71,7 @@ fn bad_request(reason: &str) -> Response {
 }
 
 pub(super) async fn prepare_restore_point(State(node): State<HttpState>, body: Bytes) -> Response {
-    let Some(archive) = node.archive else { return not_an_archive() };
+    let Some(archive) = node.archive else { return not_an_archive_response() };
     match serde_json::from_slice(&body) {
         Ok(RestorePointRequest { moment: target_time_ms }) => {
             archive.submit(ArchiveCommand::PrepareRestore(RestorePoint(target_time_ms))).await
@@ -85,7 +85,7 @@ pub(super) async fn manage_snapshot(
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
-    let Some(archive) = node.archive else { return not_an_archive() };
+    let Some(archive) = node.archive else { return not_an_archive_response() };
     if !archive.is_authorized(&headers) {
         return unauthorized();
     }

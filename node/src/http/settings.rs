@@ -16,9 +16,9 @@ use super::{HttpState, unauthorized};
 /// Sets a parameter to a value or to its default. Returns `None` if the server has not started yet.
 pub(crate) type SetParameterFn = Box<dyn Fn(&str, Option<&str>) -> Option<ParameterUpdate> + Send + Sync>;
 /// Lists the parameters that have no effect, each with a warning.
-pub(crate) type ListIneffectiveFn = Box<dyn Fn() -> BTreeMap<String, String> + Send + Sync>;
+pub(crate) type ListIneffectiveParametersFn = Box<dyn Fn() -> BTreeMap<String, String> + Send + Sync>;
 /// Sets the promotion tier.
-pub(crate) type SetTierFn = Box<dyn Fn(u8) + Send + Sync>;
+pub(crate) type SetPromotionTierFn = Box<dyn Fn(u8) + Send + Sync>;
 
 /// Holds an instance's settings and applies changes to them.
 pub(crate) struct SettingsManager {
@@ -28,8 +28,8 @@ pub(crate) struct SettingsManager {
     change_lock: Mutex<()>,
     status: Mutex<SettingsStatus>,
     set_parameter: SetParameterFn,
-    ineffective: ListIneffectiveFn,
-    set_tier: SetTierFn,
+    ineffective: ListIneffectiveParametersFn,
+    set_tier: SetPromotionTierFn,
 }
 
 impl SettingsManager {
@@ -37,8 +37,8 @@ impl SettingsManager {
     pub(crate) fn new(
         initial: InstanceSettings,
         set_parameter: SetParameterFn,
-        ineffective: ListIneffectiveFn,
-        set_tier: SetTierFn,
+        ineffective: ListIneffectiveParametersFn,
+        set_tier: SetPromotionTierFn,
     ) -> SettingsManager {
         let status = SettingsStatus { told: initial.clone(), ..SettingsStatus::default() };
         SettingsManager {

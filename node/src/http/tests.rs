@@ -65,7 +65,7 @@ fn serve_all(
     let shutdown = CancellationToken::new();
     let resign: StepDownFn = Arc::new(|request| request.to.as_deref() == Some("shop-1"));
     let login = watch::channel(basic_authorization(b"admin", b"secret")).1;
-    let next_write: NextWriteFn =
+    let next_write: TraceNextWriteFn =
         Arc::new(|| Box::pin(async { Some(WriteTrace { rows: 2, ..Default::default() }) }));
     let arrival = Arc::new(|position: &WriterSlotPosition| (position.seq == 7).then_some(1.5));
     let conflicts = Arc::new(|after| vec![Conflict { number: after + 1, ..Default::default() }]);

@@ -16,7 +16,7 @@
 //! after it returns.
 //!
 //! Invariant: only the last batch ever written can be torn, and that batch was never acknowledged. A damaged
-//! batch followed by a valid one means that the disk lost durable data: [`LogError::Damaged`].
+//! batch followed by a valid one means that the disk lost durable data: [`AcceptLogError::Damaged`].
 //!
 //! Opening the log never writes after a torn tail. It starts a new segment with a checkpoint of all state
 //! that is still needed, so that older segments can be dropped whole.
@@ -30,7 +30,7 @@ use bytes::Bytes;
 use rustix::fs::OFlags;
 
 use crate::disk::{FileError, file_error, ignore_not_found, sync_dir};
-use crate::formats::LOG_FORMAT;
+use crate::format_versions::LOG_FORMAT;
 
 mod scan;
 #[cfg(test)]
@@ -53,7 +53,7 @@ const BATCH_HEADER_BYTES: usize = 24;
 const ALIGN: usize = 8;
 
 #[derive(Debug, thiserror::Error)]
-pub enum LogError {
+pub enum AcceptLogError {
     #[error(transparent)]
     File(#[from] FileError),
     /// The disk lost data that had been made durable.
@@ -68,10 +68,10 @@ pub enum LogError {
     NewerFormat { path: PathBuf, found: u32 },
 }
 
-impl LogError {
+impl AcceptLogError {
     /// Returns whether the disk is full, in which case the same append may succeed later.
     pub(crate) fn is_disk_full(&self) -> bool {
-        matches!(self, LogError::File(error) if error.is_disk_full())
+        matches!(self, AcceptLogError::File(error) if error.is_disk_full())
     }
 }
 
@@ -88,7 +88,7 @@ pub(crate) struct Segment {
 }
 
 /// Passes every record in `dir` to `records`, like [`AcceptLog::open`], but without modifying any file.
-pub(crate) fn replay_read_only(dir: &Path, records: &mut dyn FnMut(Bytes)) -> Result<(), LogError> {
+pub(crate) fn replay_read_only(dir: &Path, records: &mut dyn FnMut(Bytes)) -> Result<(), AcceptLogError> {
     scan::scan(dir, records).map(drop)
 }
 
@@ -111,7 +111,7 @@ impl AcceptLog {
     /// oldest first.
     ///
     /// Call [`AcceptLog::start_segment`] before appending.
-    pub(crate) fn open(dir: &Path, replay: &mut dyn FnMut(Bytes)) -> Result<AcceptLog, LogError> {
+    pub(crate) fn open(dir: &Path, replay: &mut dyn FnMut(Bytes)) -> Result<AcceptLog, AcceptLogError> {
         std::fs::create_dir_all(dir).map_err(file_error("create", dir))?;
         let found = scan::scan(dir, replay)?;
         for path in &found.unfinished {
@@ -129,7 +129,7 @@ impl AcceptLog {
     }
     /// Deletes the directory of an accept log that has lost records, and so cannot be trusted to hold this
     /// node's Paxos promises.
-    pub(crate) fn discard(dir: &Path) -> Result<(), LogError> {
+    pub(crate) fn discard(dir: &Path) -> Result<(), AcceptLogError> {
         ignore_not_found(std::fs::remove_dir_all(dir)).map_err(file_error("remove", dir))?;
         Ok(())
     }
@@ -142,7 +142,7 @@ impl AcceptLog {
     }
     /// Preallocates a spare segment, so that in-flight transactions can still be decided when the disk is
     /// full. After an error, the log remains usable without a spare.
-    pub(crate) fn reserve_spare_segment(&mut self) -> Result<(), LogError> {
+    pub(crate) fn reserve_spare_segment(&mut self) -> Result<(), AcceptLogError> {
         if self.spares.is_empty() {
             let spare = self.take_spare_segment(self.segment_bytes)?;
             self.spares.push(spare);
@@ -174,7 +174,7 @@ impl AcceptLog {
     /// Starts a new segment and returns its number. The segment begins with `checkpoint`: records that repeat
     /// the state still needed from older segments. Those may be dropped once the data that the checkpoint
     /// omits is durable elsewhere. After an error, the log is unchanged and the call may be retried.
-    pub(crate) fn start_segment(&mut self, checkpoint: &[Bytes]) -> Result<u64, LogError> {
+    pub(crate) fn start_segment(&mut self, checkpoint: &[Bytes]) -> Result<u64, AcceptLogError> {
         // Make the segment at least twice as large as the checkpoint records that start it, so that these
         // repeated records never make up more than half of the bytes written.
         let least = if checkpoint.len() > 1 { 2 * batch_bytes(checkpoint) } else { batch_bytes(checkpoint) };
@@ -205,7 +205,7 @@ impl AcceptLog {
     }
     /// Appends a batch and returns once it is durable. After an error, the call may be retried with the same
     /// records, and nothing else may be appended before them.
-    pub(crate) fn append(&mut self, records: &[Bytes]) -> Result<(), LogError> {
+    pub(crate) fn append(&mut self, records: &[Bytes]) -> Result<(), AcceptLogError> {
         let full = self.needs_new_segment(records);
         let (Some(file), Some(segment), false) = (&self.active, self.segments.back_mut(), full) else {
             panic!("append to a full segment, or before start_segment");
@@ -221,7 +221,7 @@ impl AcceptLog {
         Ok(())
     }
     /// Deletes or recycles every segment older than `generation`. After an error, the call may be retried.
-    pub(crate) fn drop_before(&mut self, generation: u64) -> Result<(), LogError> {
+    pub(crate) fn delete_segments_before(&mut self, generation: u64) -> Result<(), AcceptLogError> {
         let mut dropped = false;
         while self.segments.len() > 1 && self.segments[0].generation < generation {
             let segment = &self.segments[0];
@@ -244,7 +244,7 @@ impl AcceptLog {
     fn next_generation(&self) -> u64 {
         self.segments.back().map_or(1, |segment| segment.generation + 1)
     }
-    fn take_spare_segment(&mut self, bytes: u64) -> Result<PathBuf, LogError> {
+    fn take_spare_segment(&mut self, bytes: u64) -> Result<PathBuf, AcceptLogError> {
         if bytes == self.segment_bytes
             && let Some(spare) = self.spares.pop()
         {
@@ -264,7 +264,7 @@ impl AcceptLog {
 
     /// Writes the segment's header and first batch into a preallocated spare file and then renames that file,
     /// so that a segment is never seen incomplete.
-    fn prepare_segment(&self, spare: &Path, path: &Path, start: &[u8]) -> Result<File, LogError> {
+    fn prepare_segment(&self, spare: &Path, path: &Path, start: &[u8]) -> Result<File, AcceptLogError> {
         let mut options = OpenOptions::new();
         options.write(true).custom_flags(OFlags::DSYNC.bits() as i32);
         let file = options.open(spare).map_err(file_error("open", spare))?;

@@ -10,19 +10,19 @@ use std::time::{Duration, Instant};
 use node_core::feed::{item_bytes, payload_bytes};
 use node_core::ids::{BulkPayloadId, Key, TxnId, VersionVector};
 use node_core::purge::PurgeStage;
-use node_core::wire::{FeedItem, RowVersions};
+use node_core::wire::{ChangeFeedItem, RowVersions};
 use node_locks::{Condvar, Mutex};
 use rustix::process::setpriority_process;
 use tokio::sync::oneshot;
 
 use crate::bulk_payloads::{BulkPayloadError, BulkPayloadStore};
 use crate::disk::{self, DiskSpace};
+use crate::node_context::{StorageContext, StorageThreadMessage};
 use crate::reads::error_chain;
-use crate::reclaim::{ReclaimInputs, Reclaimer};
 use crate::rows::{
-    DirectWriteProgress, FLUSH_BYTES, RowRepair, RowStoreError, RowStoreFiles, RowStoreHandle, RowWriter,
+    FLUSH_BYTES, RowRepair, RowStoreError, RowStoreFiles, RowStoreHandle, RowWriter, SstableWriteProgress,
 };
-use crate::shared::{StorageContext, StorageInput};
+use crate::space_reclamation::{Reclaimer, SpaceReclaimInputs};
 use crate::status::add_to_counter;
 
 /// How long decided transactions accumulate before they are applied, unless a read is waiting for them.
@@ -66,7 +66,7 @@ const STALLED_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// One unit of work for the applier thread.
 pub(crate) enum ApplyTask {
     /// Apply decided transactions. If the flag is set, also make everything applied so far durable.
-    Items(Vec<FeedItem>, bool),
+    Items(Vec<ChangeFeedItem>, bool),
     /// Start copying all rows from a peer: discard the local rows and set the applied position to this
     /// version vector.
     BeginCopy(VersionVector),
@@ -90,7 +90,7 @@ pub(crate) enum ApplyTask {
 struct ApplyQueueState {
     /// Queued maintenance and copy tasks, which run before the transactions in `items`.
     tasks: VecDeque<ApplyTask>,
-    items: VecDeque<FeedItem>,
+    items: VecDeque<ChangeFeedItem>,
     bytes: usize,
     /// Total size of the separately stored data of the large transactions in `items`.
     bulk_bytes: usize,
@@ -131,7 +131,7 @@ fn throttle_delay(bytes: usize) -> Duration {
 
 impl ApplyQueue {
     /// Queues decided transactions for the applier thread, blocking the caller if the queue is too large.
-    pub(crate) fn push(&self, items: impl Iterator<Item = FeedItem>) {
+    pub(crate) fn push(&self, items: impl Iterator<Item = ChangeFeedItem>) {
         let mut queue = self.queue.lock();
         let until = Instant::now() + throttle_delay(queue.bytes);
         let mut timed_out = false;
@@ -198,7 +198,10 @@ impl ApplyQueue {
         self.changed.notify_one();
     }
     /// Queues a request for the current files of the row store.
-    pub(crate) fn request_files(&self, reply: oneshot::Sender<Result<RowStoreFiles, RowStoreError>>) {
+    pub(crate) fn request_row_store_files(
+        &self,
+        reply: oneshot::Sender<Result<RowStoreFiles, RowStoreError>>,
+    ) {
         self.queue.lock().tasks.push_back(ApplyTask::ExportFiles(reply));
         self.changed.notify_one();
     }
@@ -223,7 +226,7 @@ impl ApplyQueue {
     }
     /// Takes all queued items, waiting up to [`STALLED_POLL_INTERVAL`] for some. Returns `None` once the
     /// queue is stopped.
-    fn poll_items(&self) -> Option<Vec<FeedItem>> {
+    fn poll_items(&self) -> Option<Vec<ChangeFeedItem>> {
         let mut queue = self.queue.lock();
         if queue.stopped {
             return None;
@@ -235,7 +238,7 @@ impl ApplyQueue {
         Some(std::mem::take(&mut queue.items).into())
     }
     /// Puts items from [`ApplyQueue::poll_items`] back at the front of the queue.
-    fn requeue(&self, items: Vec<FeedItem>) {
+    fn requeue(&self, items: Vec<ChangeFeedItem>) {
         let mut queue = self.queue.lock();
         queue.bytes += items.iter().map(item_bytes).sum::<usize>();
         queue.bulk_bytes += items.iter().map(payload_bytes).sum::<usize>();
@@ -247,7 +250,7 @@ impl ApplyQueue {
         self.queue.lock().stalled = stalled;
         self.drained.notify_all();
     }
-    fn queued_items(&self) -> Vec<FeedItem> {
+    fn queued_items(&self) -> Vec<ChangeFeedItem> {
         self.queue.lock().items.iter().cloned().collect()
     }
     pub(crate) fn len(&self) -> usize {
@@ -353,7 +356,7 @@ pub(crate) fn run(
             *shared.applied.lock() = writer.applied().clone();
         }
         match batch {
-            ApplyTask::FinishCopy(_) => shared.inbox.push(StorageInput::CopyFinished),
+            ApplyTask::FinishCopy(_) => shared.inbox.push(StorageThreadMessage::CopyFinished),
             ApplyTask::Repair(fixes, reply) => match writer.repair(&fixes) {
                 // If the scrubber has stopped waiting for the reply, its next pass finds the rows repaired.
                 Ok(repaired) => drop(reply.send(repaired)),
@@ -388,7 +391,7 @@ pub(crate) fn run(
 fn apply_batch(
     shared: &StorageContext,
     writer: &mut RowWriter,
-    items: &[FeedItem],
+    items: &[ChangeFeedItem],
     flush: bool,
 ) -> Result<(), RowStoreError> {
     apply_and_release_reads(shared, writer, items)?;
@@ -396,11 +399,11 @@ fn apply_batch(
         true => writer.persist()?,
         false => writer.flush_if_due()?,
     }
-    publish_durable(shared, writer);
+    publish_durable_position(shared, writer);
     Ok(())
 }
 
-fn publish_durable(shared: &StorageContext, writer: &RowWriter) {
+fn publish_durable_position(shared: &StorageContext, writer: &RowWriter) {
     if *writer.durable() != *shared.durable.lock() {
         shared.bulk_payloads.mark_durable(writer.durable());
         *shared.durable.lock() = writer.durable().clone();
@@ -419,44 +422,45 @@ fn reclaim(
     let Some(space) = space else { return Ok(RECLAIM_RETRY) };
     let (low, delivered) = (shared.low.lock().clone(), shared.delivered.lock().clone());
     let (now, free_bytes, reserve_bytes) = (Instant::now(), space.free, space.reserve());
-    let conditions = ReclaimInputs { now, low, delivered, free_bytes, reserve_bytes };
+    let conditions = SpaceReclaimInputs { now, low, delivered, free_bytes, reserve_bytes };
     let pause = reclaimer.step(writer, &shared.bulk_payloads, &conditions)?;
-    publish_durable(shared, writer);
+    publish_durable_position(shared, writer);
     Ok(pause)
 }
 
 /// Returns whether a transaction is too large for the memtable and must be written directly to SSTables.
-pub(crate) fn is_huge(item: &FeedItem) -> bool {
+pub(crate) fn is_huge_transaction(item: &ChangeFeedItem) -> bool {
     payload_bytes(item) > FLUSH_BYTES
 }
 
 /// Callbacks that control how a huge transaction shares the CPU with other work.
-pub(crate) struct HugeTransactionHooks<'a> {
+pub(crate) struct HugeTransactionCpuHooks<'a> {
     /// Called periodically during the write, with the items that are not applied yet.
-    pub(crate) on_progress: &'a dyn Fn(&[FeedItem]),
+    pub(crate) on_progress: &'a dyn Fn(&[ChangeFeedItem]),
     /// Returns whether the write may run at low priority.
     pub(crate) allows_low_priority: &'a dyn Fn() -> bool,
 }
 
 /// Hooks for a caller that waits for the whole write and has no other work.
-pub(crate) const FOREGROUND: HugeTransactionHooks<'static> =
-    HugeTransactionHooks { on_progress: &|_: &[FeedItem]| (), allows_low_priority: &|| false };
+pub(crate) const FOREGROUND: HugeTransactionCpuHooks<'static> =
+    HugeTransactionCpuHooks { on_progress: &|_: &[ChangeFeedItem]| (), allows_low_priority: &|| false };
 
 /// Applies decided transactions in order: huge ones directly to SSTables, all others to the memtable.
 pub(crate) fn apply_items(
     writer: &mut RowWriter,
     records: &BulkPayloadStore,
-    items: &[FeedItem],
+    items: &[ChangeFeedItem],
     low: &VersionVector,
-    hooks: &HugeTransactionHooks<'_>,
+    hooks: &HugeTransactionCpuHooks<'_>,
 ) -> Result<(), RowStoreError> {
     let mut remaining = items;
-    let has_bulk_payload = |item: &FeedItem| matches!(item, FeedItem::Commit(txn) if txn.bulk.is_some());
+    let has_bulk_payload =
+        |item: &ChangeFeedItem| matches!(item, ChangeFeedItem::Commit(txn) if txn.bulk.is_some());
     for items in items.chunk_by(|a, b| !has_bulk_payload(a) && !has_bulk_payload(b)) {
         // A large transaction whose data is stored in its own file is always alone in its group, so checking
         // the first item is enough.
-        let huge = is_huge(&items[0]);
-        if let [FeedItem::Commit(txn)] = items
+        let huge = is_huge_transaction(&items[0]);
+        if let [ChangeFeedItem::Commit(txn)] = items
             && let Some(bulk) = &txn.bulk
             && !writer.applied().sees(txn.id)
         {
@@ -473,7 +477,7 @@ pub(crate) fn apply_items(
                 // The transaction's data has a valid checksum, so it was already malformed when it was sent,
                 // and the other storage nodes have the same bytes.
                 Err(RowStoreError::BulkPayload(BulkPayloadError::Decode { .. })) => {
-                    writer.quarantine().add_unstorable(txn.id, &Key::new())
+                    writer.quarantine().add_unstorable_write(txn.id, &Key::new())
                 }
                 written => written?,
             }
@@ -494,8 +498,8 @@ fn write_huge_transaction(
     writer: &mut RowWriter,
     records: &BulkPayloadStore,
     (txn, record): (TxnId, BulkPayloadId),
-    remaining: &[FeedItem],
-    hooks: &HugeTransactionHooks<'_>,
+    remaining: &[ChangeFeedItem],
+    hooks: &HugeTransactionCpuHooks<'_>,
 ) -> Result<(), RowStoreError> {
     let begin = || {
         run_in_background(remaining, hooks, || {
@@ -508,17 +512,17 @@ fn write_huge_transaction(
         match run_in_background(remaining, hooks, || {
             writer.write_to_sstables(txn, &mut last, &mut next_part)
         })? {
-            DirectWriteProgress::Partial => {}
-            DirectWriteProgress::Complete => return Ok(()),
-            DirectWriteProgress::Restart => (changes, last) = (begin()?, Key::new()),
+            SstableWriteProgress::Partial => {}
+            SstableWriteProgress::Complete => return Ok(()),
+            SstableWriteProgress::Restart => (changes, last) = (begin()?, Key::new()),
         }
     }
 }
 
 /// Runs `work` on a separate thread, at low priority if the hooks allow it, and waits for the result.
 fn run_in_background<T: Send>(
-    remaining: &[FeedItem],
-    hooks: &HugeTransactionHooks<'_>,
+    remaining: &[ChangeFeedItem],
+    hooks: &HugeTransactionCpuHooks<'_>,
     work: impl FnOnce() -> T + Send,
 ) -> T {
     let low_priority = (hooks.allows_low_priority)();
@@ -548,23 +552,23 @@ fn run_in_background<T: Send>(
 fn apply_and_release_reads(
     shared: &StorageContext,
     writer: &mut RowWriter,
-    items: &[FeedItem],
+    items: &[ChangeFeedItem],
 ) -> Result<(), RowStoreError> {
     let low = shared.low.lock().clone();
     // Spend at most a tenth of the time on finding and unblocking reads that the unapplied transactions do
     // not affect.
     let next = Cell::new(Instant::now());
-    let on_progress = |remaining: &[FeedItem]| {
+    let on_progress = |remaining: &[ChangeFeedItem]| {
         let begin = Instant::now();
         if begin >= next.get() {
             let done = &items[..items.len() - remaining.len()];
-            shared.reads.release_unaffected(done, || {
+            shared.reads.unblock_unaffected_reads(done, || {
                 remaining.iter().cloned().chain(shared.apply_queue.queued_items()).collect()
             });
             next.set(begin + begin.elapsed() * 10);
         }
     };
-    let hooks = HugeTransactionHooks {
+    let hooks = HugeTransactionCpuHooks {
         on_progress: &on_progress,
         allows_low_priority: &|| shared.apply_queue.allows_low_priority(),
     };
@@ -572,7 +576,7 @@ fn apply_and_release_reads(
     if *writer.applied() != *shared.applied.lock() {
         shared.reads.set_applied(writer.applied());
         *shared.applied.lock() = writer.applied().clone();
-        let txns = items.iter().filter(|item| matches!(item, FeedItem::Commit(_))).count();
+        let txns = items.iter().filter(|item| matches!(item, ChangeFeedItem::Commit(_))).count();
         add_to_counter(&shared.counters.rows_transactions, txns as u64);
     }
     Ok(())
@@ -596,7 +600,7 @@ fn reopen_after_failure(
     // Starting to copy all rows from a peer discards the applied position and the memtable.
     let resets_rows = matches!(batch, ApplyTask::BeginCopy(_));
     let must_hold_items =
-        resets_rows || matches!(batch, ApplyTask::Items(items, _) if items.iter().any(is_huge));
+        resets_rows || matches!(batch, ApplyTask::Items(items, _) if items.iter().any(is_huge_transaction));
     loop {
         let enough = |space: DiskSpace| space.free >= REOPEN_FREE_BYTES.min(space.total / 20);
         let has_space = || disk::space(&shared.config.data_dir).map_or(true, enough);
@@ -618,7 +622,7 @@ fn reopen_after_failure(
             waiting.extend(items);
             // Keep applying to the memtable, up to the first huge transaction, so that reads see new commits.
             if let Some(writer) = writer.as_mut().filter(|_| !must_hold_items) {
-                let small = waiting.iter().position(is_huge).unwrap_or(waiting.len());
+                let small = waiting.iter().position(is_huge_transaction).unwrap_or(waiting.len());
                 apply_and_release_reads(shared, writer, &waiting[..small])?;
                 waiting.drain(..small);
             }
@@ -652,7 +656,7 @@ mod tests {
     fn items_queued_before_a_full_copy_are_discarded() {
         let queue = ApplyQueue::default();
         let to = StreamPosition { epoch: Epoch(1), seq: Seq(1) };
-        queue.push([FeedItem::Advance { writer_slot: WriterSlot(0), to }].into_iter());
+        queue.push([ChangeFeedItem::Advance { writer_slot: WriterSlot(0), to }].into_iter());
         queue.push_copy_task(ApplyTask::BeginCopy(VersionVector::new()));
         let later = Instant::now() + Duration::from_secs(3600);
         assert!(matches!(queue.next_task(later, || true), Some(ApplyTask::BeginCopy(_))));
@@ -668,7 +672,7 @@ mod tests {
             let writes = vec![Write { key: "k".into(), base: None, value }];
             let id = TxnId { writer_slot: WriterSlot(0), epoch: Epoch(1), seq: Seq(seq) };
             let (deps, checks) = (VersionVector::new(), Vec::new());
-            FeedItem::Commit(Arc::new(Txn { id, deps, writes, checks, bulk: None }))
+            ChangeFeedItem::Commit(Arc::new(Txn { id, deps, writes, checks, bulk: None }))
         };
         queue.push([item(1, 2 * THROTTLE_THRESHOLD_BYTES)].into_iter());
         // No applier thread drains the queue in this test.

@@ -21,13 +21,13 @@ use std::time::{Duration, Instant};
 use node_archive::{Archive, ArchiveError, ArchiveWriter, RestorePoint, TimeIndexEntry};
 use node_core::ids::VersionVector;
 use node_core::txn::BulkPayloadRef;
-use node_core::wire::{FeedItem, Membership, Reply, Request};
+use node_core::wire::{ChangeFeedItem, Membership, Reply, Request};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{self, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
-use crate::backup_transfer::{TransferError, connect_as_archive};
+use crate::backup_transfer::{BackupTransferError, connect_as_archive};
 use crate::base_backup::now;
 use crate::bulk_payloads::PayloadFileWriter;
 use crate::certificates::{Certificates, NodeRole};
@@ -94,13 +94,13 @@ pub struct ArchiveStatus {
 
 /// The reason why the archiver stopped following a storage node.
 #[derive(Debug, thiserror::Error)]
-enum FollowError {
+enum FeedSubscriptionError {
     #[error(transparent)]
     Transport(#[from] TransportError),
     #[error("the connection is closed")]
     Closed(#[from] transport::ConnectionClosed),
     #[error(transparent)]
-    Handshake(#[from] TransferError),
+    Handshake(#[from] BackupTransferError),
     #[error("the storage node has not joined a cluster volume yet")]
     NotMember,
     #[error("the storage node did not respond in time")]
@@ -114,7 +114,7 @@ enum FollowError {
 /// The listener and the command channel of an archive that shares no disk with the storage nodes and serves
 /// restores over the network.
 #[derive(Debug)]
-pub struct StandaloneArchive {
+pub struct StandaloneArchiveListeners {
     /// Accepts connections from nodes that bootstrap from a restore point.
     pub listener: TcpListener,
     pub requests: mpsc::Receiver<ArchiveRequest>,
@@ -150,7 +150,7 @@ pub fn recovered_restore_point(dir: &Path) -> Option<RestorePoint> {
 /// also creates its own base backups and serves restore points over the network.
 pub async fn run(
     config: ArchiveConfig,
-    standalone: Option<StandaloneArchive>,
+    standalone: Option<StandaloneArchiveListeners>,
     stop: CancellationToken,
     status: watch::Sender<ArchiveStatus>,
 ) -> Result<(), ArchiveError> {
@@ -191,8 +191,8 @@ async fn archive_transactions(
             reason = text,
             "the backup archive stopped receiving changes from a storage node and is switching to another one"
         );
-        let full = matches!(&follow_error, FollowError::DiskFull)
-            || matches!(&follow_error, FollowError::Archive(error) if error.is_disk_full());
+        let full = matches!(&follow_error, FeedSubscriptionError::DiskFull)
+            || matches!(&follow_error, FeedSubscriptionError::Archive(error) if error.is_disk_full());
         archiver.status.send_modify(|status| {
             status.subscribed = false;
             if full {
@@ -200,7 +200,7 @@ async fn archive_transactions(
                     "the disk of {:?} is nearly full: archiving is paused until space is freed",
                     archiver.config.dir
                 ));
-            } else if let FollowError::Archive(_) = &follow_error {
+            } else if let FeedSubscriptionError::Archive(_) = &follow_error {
                 status.last_error = Some(text);
             }
         });
@@ -214,7 +214,7 @@ async fn archive_transactions(
 }
 
 /// When the periodic maintenance tasks last ran.
-struct MaintenanceState {
+struct ArchiveMaintenanceState {
     pruned: Instant,
     completed: Instant,
     /// The newest restorable position and time, as of when the last change log file was closed.
@@ -240,16 +240,19 @@ struct TimeIndexRequest {
 }
 
 impl Archiver {
-    async fn connect(&self, address: &str) -> Result<(Sender<Request>, Receiver<Reply>, u64), FollowError> {
+    async fn connect(
+        &self,
+        address: &str,
+    ) -> Result<(Sender<Request>, Receiver<Reply>, u64), FeedSubscriptionError> {
         let certificates = self.config.certificates.as_deref();
         match connect_as_archive(address, &self.config.cluster, certificates, NodeRole::Storage).await? {
             (sender, receiver, Membership::Member(volume)) => Ok((sender, receiver, volume)),
-            _ => Err(FollowError::NotMember),
+            _ => Err(FeedSubscriptionError::NotMember),
         }
     }
 
     /// Archives the transactions that one storage node sends, until an error occurs or `stop` is cancelled.
-    async fn follow(&mut self, address: &str, stop: &CancellationToken) -> Result<(), FollowError> {
+    async fn follow(&mut self, address: &str, stop: &CancellationToken) -> Result<(), FeedSubscriptionError> {
         let (sender, mut receiver, volume) = tokio::select! {
             connected = self.connect(address) => connected?,
             () = stop.cancelled() => return Ok(()),
@@ -271,7 +274,7 @@ impl Archiver {
             uploader.recording.send_replace(Some(volume));
         }
         let (mut pending, mut marks): (Option<TimeIndexRequest>, u64) = (None, 0);
-        let mut maintenance = MaintenanceState {
+        let mut maintenance = ArchiveMaintenanceState {
             pruned: Instant::now(),
             completed: Instant::now(),
             restorable: writer.latest_restorable_state(),
@@ -304,7 +307,7 @@ impl Archiver {
                 continue;
             }
             if pending.as_ref().is_some_and(|pending| pending.since.elapsed() >= RESPONSE_TIMEOUT) {
-                return Err(FollowError::Timeout);
+                return Err(FeedSubscriptionError::Timeout);
             }
             if pending.is_none() {
                 marks += 1;
@@ -321,8 +324,8 @@ impl Archiver {
     fn run_maintenance(
         &self,
         writer: &mut ArchiveWriter,
-        maintenance: &mut MaintenanceState,
-    ) -> Result<(), FollowError> {
+        maintenance: &mut ArchiveMaintenanceState,
+    ) -> Result<(), FeedSubscriptionError> {
         let uploader = self.config.uploader.as_ref();
         // Use the short interval only if new writes have become restorable. A write is restorable once the
         // time index covers it, so closing the change log file earlier would not help.
@@ -357,7 +360,7 @@ impl Archiver {
         address: &str,
         writer: &mut ArchiveWriter,
         pending: &mut Option<TimeIndexRequest>,
-    ) -> Result<(), FollowError> {
+    ) -> Result<(), FeedSubscriptionError> {
         match reply {
             Reply::Feed { items, .. } => self.append_items(items, address, writer).await?,
             Reply::FeedReset { at } => {
@@ -384,14 +387,14 @@ impl Archiver {
     /// one.
     async fn append_items(
         &self,
-        items: Vec<FeedItem>,
+        items: Vec<ChangeFeedItem>,
         address: &str,
         writer: &mut ArchiveWriter,
-    ) -> Result<(), FollowError> {
+    ) -> Result<(), FeedSubscriptionError> {
         let mut small = Vec::with_capacity(items.len());
         for item in items {
             let (writer_slot, to) = item.end_position();
-            if let FeedItem::Commit(txn) = &item
+            if let ChangeFeedItem::Commit(txn) = &item
                 && let Some(bulk) = &txn.bulk
                 && writer.position().get(writer_slot) < to
                 && !self.fetch_bulk_payload(bulk, address, writer).await?
@@ -415,12 +418,12 @@ impl Archiver {
         bulk: &BulkPayloadRef,
         address: &str,
         writer: &ArchiveWriter,
-    ) -> Result<bool, FollowError> {
+    ) -> Result<bool, FeedSubscriptionError> {
         let others = self.config.storage.iter().filter(|other| *other != address);
         for from in std::iter::once(address).chain(others.map(String::as_str)) {
             match self.fetch_bulk_payload_from(bulk, from, writer).await {
                 Ok(true) => return Ok(true),
-                Err(FollowError::Archive(error)) => return Err(error.into()),
+                Err(FeedSubscriptionError::Archive(error)) => return Err(error.into()),
                 Ok(false) | Err(_) => {}
             }
         }
@@ -432,7 +435,7 @@ impl Archiver {
         bulk: &BulkPayloadRef,
         address: &str,
         writer: &ArchiveWriter,
-    ) -> Result<bool, FollowError> {
+    ) -> Result<bool, FeedSubscriptionError> {
         let (sender, mut receiver, _) = self.connect(address).await?;
         let (payload_id, dir) = (bulk.record, writer.bulk_payload_dir());
         let failed = |source| ArchiveError::Io { action: "write", path: dir.clone(), source };
@@ -443,7 +446,7 @@ impl Archiver {
             while file.bytes() == before {
                 let replies = time::timeout(RESPONSE_TIMEOUT, receiver.recv())
                     .await
-                    .map_err(|_| FollowError::Timeout)??;
+                    .map_err(|_| FeedSubscriptionError::Timeout)??;
                 for reply in replies.ok_or(transport::ConnectionClosed)? {
                     match reply {
                         Reply::Piece { from, bytes, .. } if from == file.bytes() && !bytes.is_empty() => {
@@ -461,17 +464,17 @@ impl Archiver {
 
     /// Deletes the oldest archive files while the disk is nearly full, because other processes need the space
     /// more.
-    fn free_disk_space(&self, writer: &mut ArchiveWriter) -> Result<(), FollowError> {
-        while is_nearly_full(&self.config.dir) {
+    fn free_disk_space(&self, writer: &mut ArchiveWriter) -> Result<(), FeedSubscriptionError> {
+        while is_disk_nearly_full(&self.config.dir) {
             tracing::warn!("the disk is nearly full; deleting the oldest part of the archive");
             if !writer.free_disk_space()? {
-                return Err(FollowError::DiskFull);
+                return Err(FeedSubscriptionError::DiskFull);
             }
         }
         Ok(())
     }
 
-    fn publish_status(&self, volume: u64, writer: &mut ArchiveWriter) -> Result<(), FollowError> {
+    fn publish_status(&self, volume: u64, writer: &mut ArchiveWriter) -> Result<(), FeedSubscriptionError> {
         let needs_base_backup = writer.poll_base_backup(now(), self.window_ms())?.then_some(volume);
         let own = writer.restorable_ranges();
         // After a gap in the change log, new points in time are not restorable until there is a new base
@@ -497,6 +500,6 @@ impl Archiver {
 }
 
 /// Returns whether the free disk space is below the reserve.
-fn is_nearly_full(dir: &Path) -> bool {
+fn is_disk_nearly_full(dir: &Path) -> bool {
     disk::space(dir).is_ok_and(|space| space.free < RESERVE_BYTES.min(space.total / 10))
 }

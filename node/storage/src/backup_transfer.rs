@@ -31,7 +31,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 const QUEUED_FRAGMENTS_MAX: usize = 4;
 
 #[derive(Debug, thiserror::Error)]
-pub enum TransferError {
+pub enum BackupTransferError {
     #[error(transparent)]
     Transport(#[from] TransportError),
     #[error(transparent)]
@@ -52,21 +52,22 @@ pub(crate) async fn connect_as_archive(
     cluster: &str,
     certificates: Option<&Certificates>,
     role: NodeRole,
-) -> Result<(Sender<Request>, Receiver<Reply>, Membership), TransferError> {
+) -> Result<(Sender<Request>, Receiver<Reply>, Membership), BackupTransferError> {
     let (sender, mut receiver) = transport::connect_to(address, certificates, role).await?;
     sender.send(&Request::Hello {
         peer: PeerIdentity::Archive { incarnation: Incarnation(random_id()) },
         cluster: cluster.to_owned(),
     })?;
-    let greeting = timeout(HELLO_TIMEOUT, receiver.recv()).await.map_err(|_| TransferError::Timeout)??;
+    let greeting =
+        timeout(HELLO_TIMEOUT, receiver.recv()).await.map_err(|_| BackupTransferError::Timeout)??;
     for reply in greeting.ok_or(ConnectionClosed)? {
         match reply {
             Reply::Welcome { membership, .. } => return Ok((sender, receiver, membership)),
-            Reply::Refused { reason } => return Err(TransferError::Refused(reason)),
+            Reply::Refused { reason } => return Err(BackupTransferError::Refused(reason)),
             _ => {}
         }
     }
-    Err(TransferError::Timeout)
+    Err(BackupTransferError::Timeout)
 }
 
 /// Fetches a base backup into `into`, replacing that directory. `target_time` is 0 for a storage node's
@@ -77,13 +78,13 @@ pub(crate) async fn fetch_base_backup(
     certificates: Option<&Certificates>,
     target_time: u64,
     into: &Path,
-) -> Result<BaseBackup, TransferError> {
+) -> Result<BaseBackup, BackupTransferError> {
     // An archive has no certificate of its own and presents the one for database instances.
     let role = if target_time == 0 { NodeRole::Storage } else { NodeRole::Instance };
     let (sender, mut receiver, _) = connect_as_archive(address, cluster, certificates, role).await?;
     sender.send(&Request::BaseBackup(target_time))?;
     ignore_not_found(std::fs::remove_dir_all(into))
-        .map_err(|error| TransferError::Dir(into.to_owned(), error))?;
+        .map_err(|error| BackupTransferError::Dir(into.to_owned(), error))?;
     let (fragments, arriving) = mpsc::channel(QUEUED_FRAGMENTS_MAX);
     let (name, target_dir) = (PathBuf::from(address), into.to_owned());
     let receive = move || {
@@ -95,22 +96,23 @@ pub(crate) async fn fetch_base_backup(
     };
     let received = tokio::task::spawn_blocking(receive);
     let refused = forward_fragments(&mut receiver, fragments).await;
-    let received = received.await.map_err(|error| TransferError::Refused(error.to_string()))?;
+    let received = received.await.map_err(|error| BackupTransferError::Refused(error.to_string()))?;
     // Prefer the transport's error, which explains why the stream ended early.
-    refused.and(received.map_err(TransferError::BaseBackup))
+    refused.and(received.map_err(BackupTransferError::BaseBackup))
 }
 
 /// Forwards received fragments to the channel until the stream ends or the channel closes.
 async fn forward_fragments(
     receiver: &mut Receiver<Reply>,
     fragments: mpsc::Sender<Bytes>,
-) -> Result<(), TransferError> {
+) -> Result<(), BackupTransferError> {
     loop {
-        let replies = timeout(IDLE_TIMEOUT, receiver.recv()).await.map_err(|_| TransferError::Timeout)??;
+        let replies =
+            timeout(IDLE_TIMEOUT, receiver.recv()).await.map_err(|_| BackupTransferError::Timeout)??;
         for reply in replies.ok_or(ConnectionClosed)? {
             let bytes = match reply {
                 Reply::BaseBackup(bytes) => bytes,
-                Reply::Refused { reason } => return Err(TransferError::Refused(reason)),
+                Reply::Refused { reason } => return Err(BackupTransferError::Refused(reason)),
                 _ => continue,
             };
             if bytes.is_empty() || fragments.send(bytes).await.is_err() {

@@ -17,10 +17,10 @@ use tokio::task::JoinError;
 use crate::backup_transfer;
 use crate::connection::Connection;
 use crate::disk::ignore_not_found;
-use crate::formats::{self, FormatError, ROWS_FORMAT};
+use crate::format_versions::{self, FormatError, ROWS_FORMAT};
+use crate::node_context::{CheckpointError, StorageContext, StorageThreadMessage};
 use crate::reads::error_chain;
 use crate::rows::{RowStore, RowStoreError, RowStoreFiles};
-use crate::shared::{CheckpointError, StorageContext, StorageInput};
 
 /// Directory, within the data directory, of the base backup to bootstrap from.
 pub(crate) const BOOTSTRAP_DIR: &str = "seed";
@@ -104,7 +104,9 @@ async fn create_base_backup(shared: &Arc<StorageContext>, into: PathBuf) -> Resu
     let started_at = Instant::now();
     loop {
         let (reply, checkpoint) = oneshot::channel();
-        shared.inbox.push(StorageInput::Checkpoint(Box::new(|checkpoint| drop(reply.send(checkpoint)))));
+        shared
+            .inbox
+            .push(StorageThreadMessage::Checkpoint(Box::new(|checkpoint| drop(reply.send(checkpoint)))));
         match checkpoint.await.map_err(stopping)? {
             Ok(()) => break,
             // Retry while a large transaction is being applied, because several gigabytes can take longer
@@ -118,7 +120,7 @@ async fn create_base_backup(shared: &Arc<StorageContext>, into: PathBuf) -> Resu
     }
     let waited = started_at.elapsed();
     let (reply, files) = oneshot::channel();
-    shared.apply_queue.request_files(reply);
+    shared.apply_queue.request_row_store_files(reply);
     let files = files.await.map_err(stopping)?;
     let files = files.map_err(|error| {
         if error.is_disk_full() {
@@ -150,7 +152,7 @@ fn verify_openable(dir: &Path) -> Result<(), CreateBackupError> {
     let restored = backup.restore_files(&trial).map_err(CreateBackupError::from);
     let opened = restored.and_then(|()| {
         let (_store, writer) = RowStore::open(&trial.join(ROWS_DIR))?;
-        let expected = node_archive::backup_vector(backup.manifest());
+        let expected = node_archive::backup_version_vector(backup.manifest());
         match *writer.applied() == expected {
             true => Ok(()),
             false => Err(CreateBackupError::VectorMismatch {
@@ -256,12 +258,12 @@ pub(crate) fn restore_bootstrap_backup(
     }
     let backup = BaseBackup::open(&backup_dir)?;
     let manifest = backup.manifest();
-    formats::check_supported(&backup_dir, u64::from(manifest.rows_format), ROWS_FORMAT)?;
+    format_versions::check_format_supported(&backup_dir, u64::from(manifest.rows_format), ROWS_FORMAT)?;
     for old in [ROWS_DIR, "log", "records"] {
         ignore_not_found(std::fs::remove_dir_all(dir.join(old))).map_err(unusable)?;
     }
     backup.restore_files(dir)?;
-    let at = node_archive::backup_vector(manifest);
+    let at = node_archive::backup_version_vector(manifest);
     tracing::info!(cluster = manifest.cluster, %at, "initializing this storage node from a base backup");
     Ok(Some(at))
 }

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use node_archive::RestorePoint;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::backup_transfer::{TransferError, fetch_base_backup};
+use crate::backup_transfer::{BackupTransferError, fetch_base_backup};
 use crate::base_backup;
 use crate::certificates::Certificates;
 use crate::damage;
@@ -54,7 +54,7 @@ pub enum BootstrapError {
     )]
     DiskInUse,
     #[error("cannot fetch the data to restore from the backup archive at {address}")]
-    Transfer { address: String, source: TransferError },
+    Transfer { address: String, source: BackupTransferError },
     #[error("cannot use the disk {0:?}")]
     Disk(PathBuf, #[source] io::Error),
 }
@@ -86,7 +86,7 @@ impl DiskBootstrap {
                 "the cluster was backtracked while this storage node was down; erasing the node's outdated data"
             );
             ignore_not_found(std::fs::remove_dir_all(dir.join(DOWNLOAD_DIR))).map_err(failed)?;
-            let erased = remove_founder_file(dir).and_then(|()| erase_disk(dir));
+            let erased = remove_backtrack_volume_file(dir).and_then(|()| erase_disk(dir));
             return erased
                 .and_then(|()| write_durably(dir, APPLIED_BOOTSTRAPS_FILE, &applied_names))
                 .map_err(failed);
@@ -102,8 +102,8 @@ impl DiskBootstrap {
         // interrupted.
         if self.overwrite && current_volume.is_some() {
             write_durably(dir, FOUNDER_FILE, &format!("{volume:016x}")).map_err(failed)?;
-        } else if founded_volume(dir).map_err(failed)? != Some(volume) {
-            remove_founder_file(dir).map_err(failed)?;
+        } else if backtrack_volume_id(dir).map_err(failed)? != Some(volume) {
+            remove_backtrack_volume_file(dir).map_err(failed)?;
         }
         install_base_backup(dir, &new, &applied_names).map_err(failed)
     }
@@ -117,12 +117,12 @@ impl DiskBootstrap {
 
 /// Returns the ID of the volume that a backtrack has assigned to this disk, which joins it without waiting
 /// for the other disks. The ID is present only until the storage node's first start.
-pub(crate) fn founded_volume(dir: &Path) -> io::Result<Option<u64>> {
+pub(crate) fn backtrack_volume_id(dir: &Path) -> io::Result<Option<u64>> {
     let text = disk::read_if_exists(&dir.join(FOUNDER_FILE)).map_err(|error| error.source)?;
     Ok(text.and_then(|text| u64::from_str_radix(std::str::from_utf8(&text).ok()?, 16).ok()))
 }
 
-pub(crate) fn remove_founder_file(dir: &Path) -> io::Result<()> {
+pub(crate) fn remove_backtrack_volume_file(dir: &Path) -> io::Result<()> {
     ignore_not_found(std::fs::remove_file(dir.join(FOUNDER_FILE)))?;
     sync_dir(dir)
 }
@@ -146,7 +146,7 @@ fn erase_disk(dir: &Path) -> io::Result<()> {
         })?;
         sync_dir(dir)?;
     }
-    damage::clear_marker(dir)
+    damage::clear_damage_marker(dir)
 }
 
 fn write_durably(dir: &Path, name: &str, text: &str) -> io::Result<()> {

@@ -88,7 +88,7 @@ impl BulkPayloadError {
     }
 }
 
-enum PayloadState {
+enum BulkPayloadState {
     /// The large transaction has not committed, and its writer may not have requested the commit yet.
     Uncommitted,
     /// The transaction is committed but not yet durable in the row store.
@@ -97,7 +97,7 @@ enum PayloadState {
     Retained(TxnId),
 }
 
-struct PayloadEntry {
+struct BulkPayloadEntry {
     total: u64,
     /// Number of rows that the transaction changes. Counted only in multi-master mode, where storage nodes
     /// check keys for conflicts.
@@ -109,7 +109,7 @@ struct PayloadEntry {
     synced: u64,
     /// Whether all of the transaction's data is durable.
     complete: bool,
-    state: PayloadState,
+    state: BulkPayloadState,
     touched: Instant,
     file: Option<Arc<File>>,
     /// The keys parsed so far from the arriving data, kept until the transaction is proposed for commit. If
@@ -128,11 +128,11 @@ pub(crate) struct PayloadFragment {
 }
 
 /// Called after a fragment has been written, with the number of payload bytes stored so far.
-pub(crate) type WriteCallback = Box<dyn FnOnce(Result<u64, BulkPayloadError>) + Send>;
+pub(crate) type FragmentWrittenCallback = Box<dyn FnOnce(Result<u64, BulkPayloadError>) + Send>;
 
 #[derive(Default)]
-struct PayloadQueue {
-    fragments: VecDeque<(PayloadFragment, WriteCallback)>,
+struct FragmentWriteQueue {
+    fragments: VecDeque<(PayloadFragment, FragmentWrittenCallback)>,
     /// Files to be removed.
     to_delete: Vec<PathBuf>,
     stopped: bool,
@@ -144,10 +144,10 @@ pub(crate) struct BulkPayloadStore {
     /// where storage nodes check keys for conflicts. The keys of a large transaction are then parsed while
     /// its data arrives, so that the vote does not wait for parsing.
     rows_max: Option<u64>,
-    entries: Mutex<HashMap<BulkPayloadId, PayloadEntry>>,
+    entries: Mutex<HashMap<BulkPayloadId, BulkPayloadEntry>>,
     /// The large transactions whose data files are kept for lagging peers, oldest first.
     retained: Mutex<VecDeque<BulkPayloadId>>,
-    queue: Mutex<PayloadQueue>,
+    queue: Mutex<FragmentWriteQueue>,
     arrived: Condvar,
 }
 
@@ -172,7 +172,7 @@ impl BulkPayloadStore {
             match name.strip_suffix(".rec").and_then(parse_payload_id) {
                 Some(record) => {
                     let bytes = std::fs::metadata(&path).map_err(io_error("stat", &path))?.len();
-                    entries.insert(record, PayloadEntry::complete(bytes.saturating_sub(CHECKSUM_BYTES)));
+                    entries.insert(record, BulkPayloadEntry::complete(bytes.saturating_sub(CHECKSUM_BYTES)));
                 }
                 None if name.ends_with(".part") => {
                     to_delete.push(mark_for_deletion(&path).map_err(io_error("rename", &path))?);
@@ -182,7 +182,7 @@ impl BulkPayloadStore {
             }
         }
         let (entries, retained) = (Mutex::new(entries), Mutex::default());
-        let queue = Mutex::new(PayloadQueue { to_delete, ..PayloadQueue::default() });
+        let queue = Mutex::new(FragmentWriteQueue { to_delete, ..FragmentWriteQueue::default() });
         let (dir, arrived) = (dir.to_owned(), Condvar::new());
         let rows_max = key_memory_max.map(|bytes| (bytes / BYTES_PER_INTENT) as u64);
         Ok(BulkPayloadStore { dir, rows_max, entries, retained, queue, arrived })
@@ -192,7 +192,7 @@ impl BulkPayloadStore {
 
     /// Queues a fragment of a large transaction's data. The writing thread calls `callback` after it has
     /// written the fragment.
-    pub(crate) fn push(&self, fragment: PayloadFragment, callback: WriteCallback) {
+    pub(crate) fn push(&self, fragment: PayloadFragment, callback: FragmentWrittenCallback) {
         self.queue.lock().fragments.push_back((fragment, callback));
         self.arrived.notify_one();
     }
@@ -241,7 +241,7 @@ impl BulkPayloadStore {
                 Some(entry) if entry.written_bytes > 0 => entry.rows,
                 Some(_) | None => self.check_row_limit(fragment, &entries)?,
             };
-            let entry = entries.entry(*record).or_insert_with(|| PayloadEntry::empty(*total));
+            let entry = entries.entry(*record).or_insert_with(|| BulkPayloadEntry::empty(*total));
             entry.rows = rows;
             entry.touched = Instant::now();
             let end = from.saturating_add(bytes.len() as u64);
@@ -296,14 +296,14 @@ impl BulkPayloadStore {
     fn check_row_limit(
         &self,
         fragment: &PayloadFragment,
-        entries: &HashMap<BulkPayloadId, PayloadEntry>,
+        entries: &HashMap<BulkPayloadId, BulkPayloadEntry>,
     ) -> Result<u64, BulkPayloadError> {
         let Some(max) = self.rows_max.filter(|_| fragment.from == 0 && !fragment.bytes.is_empty()) else {
             return Ok(0);
         };
         let decode = |source| BulkPayloadError::Decode { record: fragment.record, source };
         let rows = WireReader::new(fragment.bytes.clone()).read_uint().map_err(decode)?;
-        let undecided = entries.values().filter(|entry| matches!(entry.state, PayloadState::Uncommitted));
+        let undecided = entries.values().filter(|entry| matches!(entry.state, BulkPayloadState::Uncommitted));
         let others = undecided.map(|entry| entry.rows).fold(0, u64::saturating_add);
         if rows.saturating_add(others) > max {
             return Err(BulkPayloadError::TooManyRows { rows, others, max });
@@ -438,7 +438,7 @@ impl BulkPayloadStore {
     /// Records that a large transaction has committed and is queued for the row store.
     pub(crate) fn mark_committed(&self, record: BulkPayloadId, txn: TxnId) {
         if let Some(entry) = self.entries.lock().get_mut(&record) {
-            entry.state = PayloadState::Committed(txn);
+            entry.state = BulkPayloadState::Committed(txn);
         }
     }
     /// Records that the row store is durable up to `applied`. The data files of the large transactions up to
@@ -450,10 +450,10 @@ impl BulkPayloadStore {
         }
         let mut retained = self.retained.lock();
         for (record, entry) in entries.iter_mut() {
-            if let PayloadState::Committed(txn) = entry.state
+            if let BulkPayloadState::Committed(txn) = entry.state
                 && applied.sees(txn)
             {
-                entry.state = PayloadState::Retained(txn);
+                entry.state = BulkPayloadState::Retained(txn);
                 retained.push_back(*record);
             }
         }
@@ -473,13 +473,18 @@ impl BulkPayloadStore {
     /// Deletes the oldest data files that are kept for peers, until at most `bytes_min` bytes remain. A file
     /// is deleted only if all subscribers have received its transaction (`delivered`) and it has not been
     /// read for `idle`.
-    pub(crate) fn drop_delivered(&self, delivered: &VersionVector, bytes_min: u64, idle: Duration) {
+    pub(crate) fn delete_delivered_payloads(
+        &self,
+        delivered: &VersionVector,
+        bytes_min: u64,
+        idle: Duration,
+    ) {
         let mut entries = self.entries.lock();
         let mut retained = self.retained.lock();
         let mut all: u64 =
             retained.iter().filter_map(|record| entries.get(record)).map(|entry| entry.total).sum();
-        let is_droppable = |entry: &PayloadEntry| {
-            matches!(entry.state, PayloadState::Retained(txn) if delivered.sees(txn))
+        let is_droppable = |entry: &BulkPayloadEntry| {
+            matches!(entry.state, BulkPayloadState::Retained(txn) if delivered.sees(txn))
                 && entry.touched.elapsed() >= idle
         };
         while all > bytes_min
@@ -492,21 +497,25 @@ impl BulkPayloadStore {
     /// Deletes the data of a large transaction that has not committed and never will.
     pub(crate) fn discard(&self, record: BulkPayloadId) {
         let mut entries = self.entries.lock();
-        if entries.get(&record).is_some_and(|entry| matches!(entry.state, PayloadState::Uncommitted)) {
+        if entries.get(&record).is_some_and(|entry| matches!(entry.state, BulkPayloadState::Uncommitted)) {
             self.remove(record, &mut entries);
         }
     }
     /// Deletes the data files that have been unused for `idle` and either belong to an uncommitted
     /// transaction, or are kept only for peers and exceed [`RETAINED_BYTES`]. Files in `referenced`, which
     /// undecided transactions refer to, are kept.
-    pub(crate) fn delete_unused(&self, referenced: impl FnOnce() -> BTreeSet<BulkPayloadId>, idle: Duration) {
+    pub(crate) fn delete_unused_payloads(
+        &self,
+        referenced: impl FnOnce() -> BTreeSet<BulkPayloadId>,
+        idle: Duration,
+    ) {
         let mut entries = self.entries.lock();
-        let unneeded = |entry: &PayloadEntry| match entry.state {
-            PayloadState::Uncommitted => true,
-            PayloadState::Committed(_) => false,
-            PayloadState::Retained(_) => entry.total > RETAINED_BYTES,
+        let unneeded = |entry: &BulkPayloadEntry| match entry.state {
+            BulkPayloadState::Uncommitted => true,
+            BulkPayloadState::Committed(_) => false,
+            BulkPayloadState::Retained(_) => entry.total > RETAINED_BYTES,
         };
-        let old = |entry: &PayloadEntry| unneeded(entry) && entry.touched.elapsed() >= idle;
+        let old = |entry: &BulkPayloadEntry| unneeded(entry) && entry.touched.elapsed() >= idle;
         let old: Vec<BulkPayloadId> =
             entries.iter().filter(|(_, entry)| old(entry)).map(|(id, _)| *id).collect();
         if old.is_empty() {
@@ -515,7 +524,7 @@ impl BulkPayloadStore {
         let referenced = referenced();
         old.into_iter().filter(|id| !referenced.contains(id)).for_each(|id| self.remove(id, &mut entries));
     }
-    fn remove(&self, record: BulkPayloadId, entries: &mut HashMap<BulkPayloadId, PayloadEntry>) {
+    fn remove(&self, record: BulkPayloadId, entries: &mut HashMap<BulkPayloadId, BulkPayloadEntry>) {
         let Some(entry) = entries.remove(&record) else { return };
         let path = self.path(record, if entry.complete { "rec" } else { "part" });
         match mark_for_deletion(&path) {
@@ -619,10 +628,10 @@ impl PayloadReader {
     }
 }
 
-impl PayloadEntry {
-    fn empty(total: u64) -> PayloadEntry {
-        let state = PayloadState::Uncommitted;
-        PayloadEntry {
+impl BulkPayloadEntry {
+    fn empty(total: u64) -> BulkPayloadEntry {
+        let state = BulkPayloadState::Uncommitted;
+        BulkPayloadEntry {
             total,
             rows: 0,
             written_bytes: 0,
@@ -636,8 +645,13 @@ impl PayloadEntry {
             invalid: false,
         }
     }
-    fn complete(total: u64) -> PayloadEntry {
-        PayloadEntry { written_bytes: total, synced: total, complete: true, ..PayloadEntry::empty(total) }
+    fn complete(total: u64) -> BulkPayloadEntry {
+        BulkPayloadEntry {
+            written_bytes: total,
+            synced: total,
+            complete: true,
+            ..BulkPayloadEntry::empty(total)
+        }
     }
 }
 

@@ -6,17 +6,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use node_core::acceptor::RowLookup;
+use node_core::acceptor::AcceptorRowReader;
 use node_core::connected_instances::ConnectedInstances;
 use node_core::ids::{BulkPayloadId, ConnectionId, Key, KeyVersion, StorageId, VersionVector};
 use node_core::membership::{DiskGeneration, DiskGenerations};
 use node_core::state_machine::{
-    self, BatchContext, DiskSpaceState, StorageAction, StorageNotice, StorageStateMachine,
+    self, DiskSpaceState, StorageAction, StorageBatchContext, StorageLogEvent, StorageStateMachine,
 };
 use node_core::txn::SharedTxn;
-use node_core::wire::{FeedItem, Membership, Reply, Request, Vote, Wire, WireWriter};
+use node_core::wire::{ChangeFeedItem, Membership, Reply, Request, Vote, Wire, WireWriter};
 
-use crate::accept_log::{AcceptLog, LogError};
+use crate::accept_log::{AcceptLog, AcceptLogError};
 use crate::applier::ApplyTask;
 use crate::base_backup;
 use crate::bulk_payloads::{self, BulkPayloadError, BulkPayloadStore, PayloadFragment};
@@ -24,10 +24,12 @@ use crate::connection::Connection;
 use crate::damage;
 use crate::disk;
 use crate::membership::{self, MembershipError, NodeIdentity};
+use crate::node_context::{
+    AcceptorStatus, CheckpointCallback, CheckpointError, StorageContext, StorageThreadMessage,
+};
 use crate::readmission::CopyProgress;
 use crate::reads::{error_chain, send_transaction_bodies};
 use crate::rows::{RowStoreError, RowStoreHandle};
-use crate::shared::{AcceptorStatus, CheckpointCallback, CheckpointError, StorageContext, StorageInput};
 use crate::status::add_to_counter;
 
 /// How often the data files of large transactions that are no longer in use are deleted.
@@ -43,7 +45,7 @@ pub enum DriverError {
     #[error("the storage node cannot read or write its data files")]
     Rows(#[source] RowStoreError),
     #[error("failed to create a new write-ahead log")]
-    Readmission(#[source] LogError),
+    Readmission(#[source] AcceptLogError),
     #[error("failed to write the storage node's cluster membership file")]
     Membership(#[source] MembershipError),
     /// The disk's contents are no longer usable. After a restart, the node rejoins the volume as a new disk
@@ -77,7 +79,7 @@ impl AcceptorRows {
     }
 }
 
-impl RowLookup for AcceptorRows {
+impl AcceptorRowReader for AcceptorRows {
     fn latest_version(&mut self, key: &Key, known: &VersionVector) -> Option<KeyVersion> {
         let ver = self.store.read_when_open(|store| store.latest(key, known));
         self.record_error(ver)
@@ -122,7 +124,7 @@ struct NodeContext {
 }
 
 impl state_machine::StorageNodeAccess for NodeContext {
-    fn rows(&mut self) -> &mut dyn RowLookup {
+    fn rows(&mut self) -> &mut dyn AcceptorRowReader {
         &mut self.rows
     }
     fn with_instances(&mut self, act: &mut dyn FnMut(&mut ConnectedInstances)) {
@@ -248,12 +250,12 @@ impl StorageDriver {
         self.perform_actions()
     }
 
-    fn process_batch(&mut self, work: VecDeque<StorageInput>) -> Result<(), DriverError> {
+    fn process_batch(&mut self, work: VecDeque<StorageThreadMessage>) -> Result<(), DriverError> {
         let now = Instant::now();
         self.unpublished |= !work.is_empty();
         self.refresh_state(now);
         for work in work {
-            self.handle_work(work);
+            self.handle_message(work);
         }
         self.log_copy_progress(now);
         self.state_machine.end_batch(&mut self.node, &mut self.actions);
@@ -274,7 +276,7 @@ impl StorageDriver {
     fn refresh_state(&mut self, now: Instant) {
         if self.swept_at + SWEEP_INTERVAL <= now {
             self.swept_at = now;
-            self.shared.bulk_payloads.delete_unused(
+            self.shared.bulk_payloads.delete_unused_payloads(
                 || self.state_machine.acceptor().referenced_payloads(),
                 bulk_payloads::IDLE_TIMEOUT,
             );
@@ -288,8 +290,12 @@ impl StorageDriver {
                 && self.shared.stall_reason.lock().is_none();
             let (stage, archived) =
                 (*self.shared.purge_stage.lock(), self.shared.archive.lock().received(now));
-            self.state_machine.set_space(DiskSpaceState { stage, archived, reserve_available: reserve });
-            *self.shared.delivered.lock() = self.state_machine.history_delivered();
+            self.state_machine.set_disk_space_state(DiskSpaceState {
+                stage,
+                archived,
+                reserve_available: reserve,
+            });
+            *self.shared.delivered.lock() = self.state_machine.deletable_history_position();
             if full != self.disk_full.is_some() {
                 tracing::warn!(full, "this storage node's disk became full or has free space again");
             }
@@ -304,11 +310,11 @@ impl StorageDriver {
         let stuck = || self.shared.stall_reason.lock().clone();
         let write_error = self.disk_full.clone().or_else(stuck);
         let now = self.shared.to_millis(now);
-        let conditions = BatchContext { now, applied: &applied, durable: &durable, write_error };
+        let conditions = StorageBatchContext { now, applied: &applied, durable: &durable, write_error };
         self.state_machine.begin_batch(conditions, &mut self.actions);
     }
 
-    fn handle_work(&mut self, work: StorageInput) {
+    fn handle_message(&mut self, work: StorageThreadMessage) {
         let StorageDriver {
             state_machine,
             node,
@@ -321,36 +327,36 @@ impl StorageDriver {
             ..
         } = self;
         match work {
-            StorageInput::Requests { connection, requests } => {
+            StorageThreadMessage::Requests { connection, requests } => {
                 add_to_counter(&shared.counters.requests, requests.len() as u64);
                 let from = outgoing.register(connection);
                 for request in requests {
                     state_machine.handle_request(from, request, node, actions);
                 }
             }
-            StorageInput::Replies { peer, replies } => {
+            StorageThreadMessage::Replies { peer, replies } => {
                 for reply in replies {
                     state_machine.handle_peer_reply(peer, reply, node, actions);
                 }
             }
-            StorageInput::PeerDown(peer) => state_machine.peer_down(peer, node, actions),
-            StorageInput::ReadWaiting => state_machine.expedite_log(),
-            StorageInput::PayloadProgress { record, upto } => {
+            StorageThreadMessage::PeerDown(peer) => state_machine.peer_down(peer, node, actions),
+            StorageThreadMessage::ReadWaiting => state_machine.expedite_log(),
+            StorageThreadMessage::PayloadProgress { record, upto } => {
                 state_machine.on_fragment_stored(record, upto, node, actions)
             }
-            StorageInput::CopyFinished => state_machine.on_copy_durable(node, actions),
-            StorageInput::ListLogSegments(answer) => {
+            StorageThreadMessage::CopyFinished => state_machine.on_copy_durable(node, actions),
+            StorageThreadMessage::ListLogSegments(answer) => {
                 // The receiver is gone only if the node is stopping.
                 let _ = answer.send(log.as_ref().map_or(Vec::new(), AcceptLog::segments));
             }
-            StorageInput::LogDamaged { generation, reply: answer } => {
+            StorageThreadMessage::LogDamaged { generation, reply: answer } => {
                 let live = log.as_mut().is_some_and(|log| log.mark_damaged(generation));
                 if live {
                     state_machine.request_new_segment();
                 }
                 let _ = answer.send(live);
             }
-            StorageInput::Checkpoint(answer) => {
+            StorageThreadMessage::Checkpoint(answer) => {
                 *next_checkpoint += 1;
                 checkpoint_waiters.insert(*next_checkpoint, answer);
                 state_machine.request_checkpoint(*next_checkpoint);
@@ -403,7 +409,7 @@ impl StorageDriver {
             StorageAction::FlushRows => self.shared.apply_queue.request_flush(),
             StorageAction::DeleteSegmentsBefore(segment) => {
                 if let Some(log) = &mut self.log
-                    && let Err(error) = log.drop_before(segment)
+                    && let Err(error) = log.delete_segments_before(segment)
                 {
                     tracing::warn!(error = %error_chain(&error), "failed to remove old write-ahead log files; retrying later");
                 }
@@ -418,7 +424,7 @@ impl StorageDriver {
             StorageAction::StoreFragment { record, total, from, bytes } => {
                 let shared = self.shared.clone();
                 let done = move |written: Result<u64, BulkPayloadError>| match written {
-                    Ok(upto) => shared.inbox.push(StorageInput::PayloadProgress { record, upto }),
+                    Ok(upto) => shared.inbox.push(StorageThreadMessage::PayloadProgress { record, upto }),
                     // Only log a failed write: the fragment of the large transaction is requested again after
                     // a timeout.
                     Err(error) => {
@@ -468,9 +474,9 @@ impl StorageDriver {
         }
     }
 
-    fn publish_to_feed(&mut self, items: Vec<FeedItem>) {
+    fn publish_to_feed(&mut self, items: Vec<ChangeFeedItem>) {
         for item in &items {
-            let FeedItem::Commit(txn) = item else { continue };
+            let ChangeFeedItem::Commit(txn) = item else { continue };
             if let Some(bulk) = &txn.bulk {
                 self.shared.bulk_payloads.mark_committed(bulk.record, txn.id);
             }
@@ -487,36 +493,36 @@ impl StorageDriver {
         }
     }
 
-    fn log_event(&self, event: &StorageNotice) {
+    fn log_event(&self, event: &StorageLogEvent) {
         match event {
-            StorageNotice::Fetched(decisions) => {
+            StorageLogEvent::Fetched(decisions) => {
                 add_to_counter(&self.shared.counters.fetched, *decisions as u64)
             }
-            StorageNotice::PeerLacksHistory(peer) => {
+            StorageLogEvent::PeerLacksHistory(peer) => {
                 tracing::warn!(
                     peer = peer.0,
                     "another storage node no longer has the transactions that this node missed"
                 );
             }
-            StorageNotice::ContradictoryDecision(txn) => {
+            StorageLogEvent::ContradictoryDecision(txn) => {
                 tracing::error!(%txn, "ignoring a message that contradicts the recorded commit or abort of a transaction");
             }
-            StorageNotice::ForeignVolume(peer) => {
+            StorageLogEvent::ForeignVolume(peer) => {
                 tracing::error!(
                     peer = peer.0,
                     "another storage node holds the data of a different cluster volume"
                 );
             }
-            StorageNotice::CopyStarted(from) => {
+            StorageLogEvent::CopyStarted(from) => {
                 tracing::info!(peer = from.0, "copying all data from another storage node")
             }
-            StorageNotice::CopyRestarted(why) => {
+            StorageLogEvent::CopyRestarted(why) => {
                 tracing::warn!(%why, "restarting the copy of all data, from a different storage node")
             }
-            StorageNotice::CopySourceChanged(why) => {
+            StorageLogEvent::CopySourceChanged(why) => {
                 tracing::warn!(%why, "continuing the copy of all data, from a different storage node")
             }
-            StorageNotice::Resolved(txn, outcome) => {
+            StorageLogEvent::Resolved(txn, outcome) => {
                 tracing::info!(%txn, ?outcome, "determined the outcome of a transaction whose commit was interrupted");
             }
         }
@@ -551,7 +557,7 @@ impl StorageDriver {
     }
 
     /// Makes the pending log records durable. Returns the generation of the new segment, if one was started.
-    fn append_pending(&mut self) -> Result<Option<u64>, LogError> {
+    fn append_pending(&mut self) -> Result<Option<u64>, AcceptLogError> {
         let (Some(log), pending) = (&mut self.log, self.state_machine.pending_records()) else {
             return Ok(None);
         };

@@ -26,30 +26,30 @@ mod damage;
 mod disk;
 mod driver;
 mod feed;
-mod formats;
-mod instances;
+mod format_versions;
+mod instance_connections;
 mod membership;
 pub mod memory;
 mod node;
+mod node_context;
 mod peers;
 mod readmission;
 mod reads;
 mod rebuild;
-mod reclaim;
 mod rows;
 mod scrub;
 mod server;
-mod shared;
+mod space_reclamation;
 mod status;
 mod topology;
 pub mod transport;
 
 pub use archiver::{
     ArchiveCommand, ArchiveCommandError, ArchiveConfig, ArchiveRequest, ArchiveStatus, ClonedVolumeError,
-    SnapshotInfo, StandaloneArchive, UploaderChannels, extract_snapshot, recovered_restore_point,
+    SnapshotInfo, StandaloneArchiveListeners, UploaderChannels, extract_snapshot, recovered_restore_point,
     run as run_archive,
 };
-pub use backup_transfer::TransferError;
+pub use backup_transfer::BackupTransferError;
 pub use base_backup::{BaseBackupRequest, CreateBackupError};
 pub use bootstrap::{BootstrapError, DiskBootstrap};
 pub use config::StorageConfig;

@@ -12,7 +12,7 @@ use node_core::wire::Membership;
 use serde::{Deserialize, Serialize};
 
 use crate::disk::{self, FileError, file_error};
-use crate::formats::{self, FormatError, VOLUME_FORMAT};
+use crate::format_versions::{self, FormatError, VOLUME_FORMAT};
 
 const MEMBERSHIP_FILE: &str = "volume.json";
 
@@ -85,8 +85,8 @@ pub(crate) fn load(
 ) -> Result<Option<(Membership, DiskGeneration)>, MembershipError> {
     let path = dir.join(MEMBERSHIP_FILE);
     let Some(bytes) = disk::read_if_exists(&path)? else { return Ok(None) };
-    formats::check_volume(&path, &bytes)?;
-    let damaged = |reason: String| match formats::verify_volume_file(&bytes) {
+    format_versions::check_volume_file_format(&path, &bytes)?;
+    let damaged = |reason: String| match format_versions::verify_volume_file(&bytes) {
         // The checksum is valid, so the file is not damaged. This build just cannot parse it.
         Some(_) => FormatError::Unreadable { path: path.clone(), reason }.into(),
         None => MembershipError::Damaged { path: path.clone(), reason },

@@ -10,7 +10,7 @@ const OVERHEAD_BYTES_MIN: usize = 96 << 20;
 /// Returns the container's memory limit divided by `container_divisor` or the host's memory divided by
 /// `host_divisor`, whichever is less. The host is shared with other nodes. Returns `usize::MAX` if neither is
 /// known.
-pub fn memory_share(container_divisor: usize, host_divisor: usize) -> usize {
+pub fn memory_limit_fraction(container_divisor: usize, host_divisor: usize) -> usize {
     let host = parse_mem_total(&read("/proc/meminfo"));
     let shares =
         [container_limit().map(|bytes| bytes / container_divisor), host.map(|bytes| bytes / host_divisor)];
@@ -60,6 +60,6 @@ mod tests {
     fn host_memory_is_parsed_in_bytes() {
         assert_eq!(parse_mem_total("MemTotal:       24576 kB\nMemFree:  1 kB\n"), Some(24 << 20));
         assert_eq!(parse_mem_total("MemFree:  1 kB\n"), None);
-        assert!(memory_share(2, 16) > 1 << 20, "this machine has some");
+        assert!(memory_limit_fraction(2, 16) > 1 << 20, "this machine has some");
     }
 }

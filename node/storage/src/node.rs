@@ -16,23 +16,23 @@ use node_core::ids::{StorageId, VersionVector};
 use node_core::membership::{DiskGeneration, lost};
 use node_core::quorum::{ClusterMode, Quorum, QuorumError};
 use node_core::state_machine::{self, DiskIdentity, StorageLimits, StorageStateMachine};
-use node_core::wire::{DecodeError, FeedItem, Membership, Wire, WireReader};
+use node_core::wire::{ChangeFeedItem, DecodeError, Membership, Wire, WireReader};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::accept_log::{AcceptLog, LogError};
+use crate::accept_log::{AcceptLog, AcceptLogError};
 use crate::base_backup::{self, BaseBackupRequest, RestoreBackupError};
 use crate::bootstrap;
 use crate::bulk_payloads::{BulkPayloadError, BulkPayloadStore};
 use crate::config::StorageConfig;
 use crate::driver::{AcceptorRows, DriverError, StorageDriver};
-use crate::formats::{self, FormatError};
+use crate::format_versions::{self, FormatError};
 use crate::membership::{self, MembershipError, NodeIdentity};
+use crate::node_context::StorageContext;
 use crate::reads::{READERS, error_chain};
 use crate::rows::{RowStore, RowStoreError, RowStoreHandle, RowWriter};
-use crate::shared::StorageContext;
 use crate::status::StorageStatus;
 use crate::transport;
 use crate::{applier, damage, disk, memory, peers, scrub, server, topology};
@@ -57,7 +57,7 @@ pub enum StorageError {
     #[error("failed to read or write the storage node's cluster membership file")]
     Membership(#[from] MembershipError),
     #[error("failed to open the write-ahead log")]
-    Log(#[from] LogError),
+    Log(#[from] AcceptLogError),
     #[error("the write-ahead log holds an unreadable record")]
     Record(#[from] DecodeError),
     #[error("failed to open the data files of large transactions")]
@@ -238,10 +238,10 @@ pub(crate) fn random_id() -> u64 {
     std::collections::hash_map::RandomState::new().build_hasher().finish()
 }
 
-type OpenedNode = (File, Arc<StorageContext>, StorageDriver, RowWriter, RowStoreHandle);
+type RecoveredStorageNode = (File, Arc<StorageContext>, StorageDriver, RowWriter, RowStoreHandle);
 
 /// Opens the data directory and recovers the acceptor's state from it.
-fn open(config: StorageConfig, stop: CancellationToken) -> Result<OpenedNode, StorageError> {
+fn open(config: StorageConfig, stop: CancellationToken) -> Result<RecoveredStorageNode, StorageError> {
     let nodes = config.peers.len();
     let quorum = Quorum::new(nodes, config.mode)?;
     if usize::from(config.id.0) >= nodes {
@@ -250,35 +250,35 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<OpenedNode, St
     }
     let dir = config.data_dir.clone();
     // Check formats first, because opening any part of the disk may write to it.
-    formats::check_data_dir(&dir)?;
+    format_versions::check_data_dir(&dir)?;
     let unusable = |error| StorageError::DataDir(dir.clone(), error);
     std::fs::create_dir_all(&dir).map_err(unusable)?;
     // Any lease granted by a previous process on this disk started before the directory lock was acquired.
     let (dir_lock, started) = (disk::lock_dir(&dir).map_err(unusable)?, Instant::now());
     let identity = NodeIdentity { cluster: config.cluster.clone(), id: config.id, nodes, mode: config.mode };
     let (mut membership, generation) = load_membership(&dir, &identity)?;
-    let damage = damage::read_marker(&dir).map_err(unusable)?;
+    let damage = damage::read_damage_marker(&dir).map_err(unusable)?;
     if let Some(reason) = &damage {
         tracing::error!(%reason, "this storage node's data files are damaged and will be rebuilt from the other storage nodes");
         membership = lost(membership);
     }
-    let backup_vector = base_backup::restore_bootstrap_backup(&dir, membership)?;
-    let (store, mut writer) = open_rows(&dir, damage.is_some())?;
+    let backup_version_vector = base_backup::restore_bootstrap_backup(&dir, membership)?;
+    let (store, mut writer) = open_row_store(&dir, damage.is_some())?;
     let handle = RowStoreHandle::new(store);
     let mut acceptor = Acceptor::new(quorum);
-    let claims_max = (config.mode == ClusterMode::MultiMaster).then(|| memory::memory_share(2, 16));
+    let claims_max = (config.mode == ClusterMode::MultiMaster).then(|| memory::memory_limit_fraction(2, 16));
     let records = Arc::new(BulkPayloadStore::open(&dir.join("records"), claims_max)?);
     let mut rows = AcceptorRows::new(handle.clone(), records.clone());
     let applied_before = writer.reached().clone();
     let mut unapplied = UnappliedTransactions::default();
-    let bootstrapped = backup_vector.is_some();
-    if let Some(at) = backup_vector {
+    let bootstrapped = backup_version_vector.is_some();
+    if let Some(at) = backup_version_vector {
         init_from_base_backup(at, &dir, &mut acceptor, &mut rows, &mut writer)?;
     }
     let member = matches!(membership, Membership::Member(_));
     let mut log = match membership {
         Membership::Lost(_) => None,
-        _ => open_log(&dir, member, &mut acceptor, &mut rows, &mut writer, &records, &mut unapplied)?,
+        _ => open_accept_log(&dir, member, &mut acceptor, &mut rows, &mut writer, &records, &mut unapplied)?,
     };
     if member
         && log.is_some()
@@ -299,11 +299,11 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<OpenedNode, St
     }
     if bootstrapped
         && membership == Membership::Empty
-        && let Some(volume) = bootstrap::founded_volume(&dir).map_err(unusable)?
+        && let Some(volume) = bootstrap::backtrack_volume_id(&dir).map_err(unusable)?
     {
         membership = Membership::Member(volume);
         membership::store(&dir, &identity, membership, generation)?;
-        bootstrap::remove_founder_file(&dir)
+        bootstrap::remove_backtrack_volume_file(&dir)
             .and_then(|()| base_backup::remove_bootstrap_backup(&dir))
             .map_err(unusable)?;
     }
@@ -383,7 +383,7 @@ fn load_membership(
 
 /// Opens the row store. If it is damaged, writes the damage marker. If it was already marked and cannot be
 /// opened, quarantines it and creates an empty one.
-fn open_rows(dir: &Path, marked: bool) -> Result<(RowStore, RowWriter), StorageError> {
+fn open_row_store(dir: &Path, marked: bool) -> Result<(RowStore, RowWriter), StorageError> {
     let path = dir.join("rows");
     let reason = match RowStore::open(&path) {
         Err(error) if error.is_corruption() => error_chain(&error),
@@ -391,7 +391,7 @@ fn open_rows(dir: &Path, marked: bool) -> Result<(RowStore, RowWriter), StorageE
     };
     let failed = |error| StorageError::DataDir(dir.to_owned(), error);
     if !marked {
-        damage::write_marker(dir, &reason).map_err(failed)?;
+        damage::write_damage_marker(dir, &reason).map_err(failed)?;
         return Err(StorageError::RowsDamaged(path, reason));
     }
     let aside = damage::quarantine_row_store(dir).map_err(failed)?;
@@ -402,7 +402,7 @@ fn open_rows(dir: &Path, marked: bool) -> Result<(RowStore, RowWriter), StorageE
 /// Decided transactions that are not yet applied to the row store when the node starts voting.
 #[derive(Default)]
 struct UnappliedTransactions {
-    items: Vec<FeedItem>,
+    items: Vec<ChangeFeedItem>,
     /// Whether a full disk prevented applying the transactions.
     disk_full: bool,
 }
@@ -410,7 +410,7 @@ struct UnappliedTransactions {
 /// Opens and replays the accept log, then starts a new segment. Transactions that cannot be applied now are
 /// left in `unapplied`. Returns `None` if the log has lost records, in which case the node must rejoin the
 /// volume as a new disk.
-fn open_log(
+fn open_accept_log(
     dir: &Path,
     member: bool,
     acceptor: &mut Acceptor,
@@ -420,7 +420,7 @@ fn open_log(
     unapplied: &mut UnappliedTransactions,
 ) -> Result<Option<AcceptLog>, StorageError> {
     let initial_applied = writer.applied().clone();
-    let mut replay = LogReplay {
+    let mut replay = AcceptLogReplay {
         dir,
         acceptor,
         rows,
@@ -446,7 +446,7 @@ fn open_log(
             );
             return Ok(None);
         }
-        Err(error @ LogError::Damaged { .. }) => {
+        Err(error @ AcceptLogError::Damaged { .. }) => {
             tracing::error!(error = %error_chain(&error), "the write-ahead log is damaged; this storage node accepts no writes until it has been rebuilt from the other storage nodes");
             return Ok(None);
         }
@@ -458,7 +458,7 @@ fn open_log(
     };
     let checkpoint: Vec<Bytes> = acceptor.checkpoint_records().iter().map(Wire::to_bytes).collect();
     match log.start_segment(&checkpoint) {
-        Ok(generation) if persisted => log.drop_before(generation)?,
+        Ok(generation) if persisted => log.delete_segments_before(generation)?,
         // Older segments are dropped later, once the rows are durable.
         Ok(_) => {}
         // The disk is full. The node serves reads and starts the segment once there is space.
@@ -471,13 +471,13 @@ fn open_log(
 }
 
 /// Rebuilds the acceptor and the row store from the accept log.
-struct LogReplay<'a> {
+struct AcceptLogReplay<'a> {
     dir: &'a Path,
     acceptor: &'a mut Acceptor,
     rows: &'a mut AcceptorRows,
     writer: &'a mut RowWriter,
     records: &'a BulkPayloadStore,
-    items: Vec<FeedItem>,
+    items: Vec<ChangeFeedItem>,
     /// The transactions whose replay is deferred: the first one that is huge or did not fit on the disk, and
     /// all later ones.
     unapplied: &'a mut UnappliedTransactions,
@@ -486,7 +486,7 @@ struct LogReplay<'a> {
     first: bool,
 }
 
-impl LogReplay<'_> {
+impl AcceptLogReplay<'_> {
     fn replay_record(&mut self, record: Bytes) -> Result<(), StorageError> {
         let record = LogRecord::get(&mut WireReader::new(record))?;
         if let (true, LogRecord::Checkpoint(checkpoint)) = (std::mem::take(&mut self.first), &record)
@@ -498,7 +498,7 @@ impl LogReplay<'_> {
                 "the stored rows end at position {}, but the write-ahead log starts at {}: the transactions in between are lost on this node",
                 self.initial_applied, checkpoint.ordered
             );
-            damage::write_marker(self.dir, &reason)
+            damage::write_damage_marker(self.dir, &reason)
                 .map_err(|error| StorageError::DataDir(self.dir.to_owned(), error))?;
             return Err(StorageError::RowsDamaged(self.dir.join("rows"), reason));
         }
@@ -517,12 +517,13 @@ impl LogReplay<'_> {
     }
     fn apply_pending(&mut self) -> Result<(), StorageError> {
         let items = std::mem::take(&mut self.items);
-        let missing = |item: &&FeedItem| {
+        let missing = |item: &&ChangeFeedItem| {
             let (writer_slot, to) = item.end_position();
             self.writer.applied().get(writer_slot) < to
         };
         // Defer a huge transaction, so that the node can vote while it is written.
-        if !self.unapplied.items.is_empty() || items.iter().filter(missing).any(applier::is_huge) {
+        if !self.unapplied.items.is_empty() || items.iter().filter(missing).any(applier::is_huge_transaction)
+        {
             self.unapplied.items.extend(items);
             return Ok(());
         }

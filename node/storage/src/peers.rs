@@ -7,8 +7,8 @@ use std::time::Duration;
 use node_core::ids::StorageId;
 use node_core::wire::{Membership, PeerIdentity, Reply, Request};
 
+use crate::node_context::{StorageContext, StorageThreadMessage};
 use crate::reads::error_chain;
-use crate::shared::{StorageContext, StorageInput};
 use crate::transport::{self, Receiver, Sender, TransportError};
 
 const STATUS_INTERVAL: Duration = Duration::from_millis(200);
@@ -31,7 +31,7 @@ pub(crate) async fn maintain_connection(shared: Arc<StorageContext>, peer: Stora
                 retry = RETRY_FIRST;
                 let end = exchange_status(&shared, peer, sender, receiver).await;
                 *shared.peers[peer.0 as usize].lock() = None;
-                shared.inbox.push(StorageInput::PeerDown(peer));
+                shared.inbox.push(StorageThreadMessage::PeerDown(peer));
                 let refusal = match &end {
                     Ok(refusal) => refusal.clone(),
                     Err(error) => error.incompatibility_reason(),
@@ -107,7 +107,7 @@ async fn exchange_status(
                         (last_received, status_changed) = (Some(status.clone()), true);
                     }
                     shared.scrub.route_digest_replies(peer, &mut replies);
-                    shared.inbox.push(StorageInput::Replies { peer, replies });
+                    shared.inbox.push(StorageThreadMessage::Replies { peer, replies });
                 }
             }
         }

@@ -8,7 +8,7 @@ use node_core::membership::DiskGeneration;
 use node_core::readmission::Readmission;
 use node_core::wire::Membership;
 
-use crate::accept_log::{AcceptLog, LogError};
+use crate::accept_log::{AcceptLog, AcceptLogError};
 use crate::applier::ApplyTask;
 use crate::damage;
 use crate::driver::{DriverError, StorageDriver};
@@ -53,7 +53,7 @@ impl StorageDriver {
         generation: DiskGeneration,
     ) -> Result<(), DriverError> {
         let dir = &self.shared.config.data_dir;
-        let begin = || -> Result<_, LogError> {
+        let begin = || -> Result<_, AcceptLogError> {
             AcceptLog::discard(&dir.join("log"))?;
             let mut log = AcceptLog::open(&dir.join("log"), &mut |_| {})?;
             let segment = log.start_segment(&self.state_machine.segment_header())?;
@@ -61,7 +61,7 @@ impl StorageDriver {
         };
         let (log, segment) = begin().map_err(DriverError::Readmission)?;
         membership::store(dir, &self.identity, membership, generation).map_err(DriverError::Membership)?;
-        if let Err(error) = damage::clear_marker(dir) {
+        if let Err(error) = damage::clear_damage_marker(dir) {
             // Only log the failure: if the damage marker file remains, the next start copies the rows again.
             tracing::error!(error = %error_chain(&error), "failed to remove the file that marks this storage node's data as damaged");
         }

@@ -8,15 +8,15 @@ use std::time::{Duration, Instant};
 use node_core::feed::txn_bytes;
 use node_core::ids::{BulkPayloadId, Key, TxnId, TxnOutcome, VersionVector};
 use node_core::purge::MIN_WIRE_VERSION;
-use node_core::wire::{BlockRequest, FeedItem, Reply};
+use node_core::wire::{BlockRequest, ChangeFeedItem, Reply};
 use node_locks::{Condvar, Mutex};
 use tokio::sync::oneshot;
 
 use crate::bulk_payloads::BulkPayloadStore;
 use crate::connection::Connection;
 use crate::damage;
+use crate::node_context::StorageContext;
 use crate::rows::{RowStoreError, RowStoreHandle};
-use crate::shared::StorageContext;
 use crate::status::add_to_counter;
 
 /// Number of reader threads.
@@ -58,7 +58,7 @@ struct ReadQueue {
 
 impl ReadQueue {
     /// Moves the waiting reads that satisfy `ready` to the job queue.
-    fn release_ready(&mut self, ready: impl Fn(&BlockRequest) -> bool) {
+    fn unblock_ready_reads(&mut self, ready: impl Fn(&BlockRequest) -> bool) {
         let ready = self.waiting.extract_if(.., |waiting| ready(&waiting.request));
         self.jobs.extend(
             ready.map(|WaitingRead { connection, request, .. }| ReadJob::Block { connection, request }),
@@ -130,24 +130,28 @@ impl ReaderPool {
         if queue.waiting.is_empty() {
             return;
         }
-        queue.release_ready(|request| applied.covers(&request.at_least));
+        queue.unblock_ready_reads(|request| applied.covers(&request.at_least));
         drop(queue);
         self.changed.notify_all();
     }
     /// Unblocks waiting reads while a huge transaction is being applied. `done` holds the transactions
     /// applied so far and `missing` returns those still to apply. A read can proceed if none of the latter
     /// touches its key range.
-    pub(crate) fn release_unaffected(&self, done: &[FeedItem], missing: impl FnOnce() -> Vec<FeedItem>) {
+    pub(crate) fn unblock_unaffected_reads(
+        &self,
+        done: &[ChangeFeedItem],
+        missing: impl FnOnce() -> Vec<ChangeFeedItem>,
+    ) {
         if !self.has_waiting_reads() {
             return;
         }
         let missing = missing();
         let mut queue = self.queue.lock();
         let mut reach = queue.applied.clone();
-        for (writer_slot, to) in done.iter().chain(&missing).map(FeedItem::end_position) {
+        for (writer_slot, to) in done.iter().chain(&missing).map(ChangeFeedItem::end_position) {
             reach.advance(writer_slot, to);
         }
-        queue.release_ready(|request| {
+        queue.unblock_ready_reads(|request| {
             reach.covers(&request.at_least) && !missing.iter().any(|item| affects_read(item, request))
         });
         drop(queue);
@@ -226,8 +230,8 @@ impl ReaderPool {
 }
 
 /// Returns whether a decided transaction may change a row in the read's key range.
-fn affects_read(item: &FeedItem, BlockRequest { start, end, .. }: &BlockRequest) -> bool {
-    let FeedItem::Commit(txn) = item else { return false };
+fn affects_read(item: &ChangeFeedItem, BlockRequest { start, end, .. }: &BlockRequest) -> bool {
+    let ChangeFeedItem::Commit(txn) = item else { return false };
     let before_end = |key: &Key| end.as_ref().is_none_or(|end| key < end);
     match &txn.bulk {
         Some(bulk) => bulk.ranges.iter().any(|range| range.last >= *start && before_end(&range.first)),
@@ -259,7 +263,7 @@ fn read_block(
         }
         Ok(mut block) => {
             // The rows are also valid at `at_least`, because the read was allowed to run only if no unapplied
-            // transaction up to there touches them. See [`ReaderPool::release_unaffected`].
+            // transaction up to there touches them. See [`ReaderPool::unblock_unaffected_reads`].
             block.at.join(&request.at_least);
             let _ = connection.sender.send_bulk(&Reply::Block(block));
         }
@@ -364,7 +368,7 @@ mod tests {
         let large = Txn { writes: Vec::new(), bulk: Some(Arc::new(bulk)), ..small.clone() };
         let touched = |txn: &Txn, start: &str, end: Option<&str>| {
             let request = BlockRequest { start: key(start), end: end.map(key), ..BlockRequest::default() };
-            affects_read(&FeedItem::Commit(Arc::new(txn.clone())), &request)
+            affects_read(&ChangeFeedItem::Commit(Arc::new(txn.clone())), &request)
         };
         for txn in [&small, &large] {
             assert!(

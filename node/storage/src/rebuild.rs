@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use node_archive::{Archive, ArchiveError, ChunkEntry, RestorePoint, RestoreSource, TimeIndexEntry};
 use node_base_backup::{BaseBackup, BaseBackupError};
-use node_core::wire::{BlockRequest, FeedItem};
+use node_core::wire::{BlockRequest, ChangeFeedItem};
 
 use crate::applier;
 use crate::base_backup;
 use crate::bulk_payloads::{BulkPayloadError, BulkPayloadStore};
 use crate::disk::ignore_not_found;
-use crate::formats::{self, FormatError, ROWS_FORMAT};
+use crate::format_versions::{self, FormatError, ROWS_FORMAT};
 use crate::rows::{RowStore, RowStoreError};
 
 /// Block size for reading the rows of a base backup.
@@ -56,7 +56,11 @@ pub fn rebuild(
 
 fn replay_change_log(source: &RestoreSource, work: &Path, into: &Path) -> Result<(), RebuildError> {
     let (manifest, low) = (source.base_backup.manifest(), &source.time_entry.at);
-    formats::check_supported(source.base_backup.dir(), u64::from(manifest.rows_format), ROWS_FORMAT)?;
+    format_versions::check_format_supported(
+        source.base_backup.dir(),
+        u64::from(manifest.rows_format),
+        ROWS_FORMAT,
+    )?;
     let unusable = |error| RebuildError::Dir(work.to_owned(), error);
     ignore_not_found(std::fs::remove_dir_all(work)).map_err(unusable)?;
     source.base_backup.restore_files(work)?;
@@ -75,8 +79,8 @@ fn replay_change_log(source: &RestoreSource, work: &Path, into: &Path) -> Result
             writer.flush_if_due()?;
         }
     }
-    let end: Vec<FeedItem> =
-        low.iter().map(|(writer_slot, to)| FeedItem::Advance { writer_slot, to }).collect();
+    let end: Vec<ChangeFeedItem> =
+        low.iter().map(|(writer_slot, to)| ChangeFeedItem::Advance { writer_slot, to }).collect();
     writer.apply(&end, low);
     let files = writer.capture_files()?;
     let manifest = base_backup::new_manifest(
@@ -99,7 +103,11 @@ pub fn read_rows(
         ignore_not_found(std::fs::remove_dir_all(work))
             .map_err(|error| RebuildError::Dir(work.to_owned(), error))
     };
-    formats::check_supported(backup.dir(), u64::from(backup.manifest().rows_format), ROWS_FORMAT)?;
+    format_versions::check_format_supported(
+        backup.dir(),
+        u64::from(backup.manifest().rows_format),
+        ROWS_FORMAT,
+    )?;
     backup.verify()?;
     clear()?;
     let mut read = || -> Result<(), RebuildError> {

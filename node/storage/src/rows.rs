@@ -24,14 +24,15 @@ use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable};
 use node_core::ids::{Key, KeyVersion, StreamPosition, TxnId, VersionVector, WriterSlot};
 use node_core::purge::{PurgeStage, is_purgeable};
 use node_core::storable;
-use node_core::txn::{SharedTxn, changes_bytes};
+use node_core::txn::{SharedTxn, estimated_encoded_size};
 use node_core::wire::{
-    BlockRequest, DecodeError, FeedItem, RowBlock, RowVersion, RowVersions, Wire, WireReader, WireWriter,
+    BlockRequest, ChangeFeedItem, DecodeError, RowBlock, RowVersion, RowVersions, Wire, WireReader,
+    WireWriter,
 };
 
 use crate::bulk_payloads::BulkPayloadError;
 use crate::disk;
-use crate::formats::{self, FormatError, ROWS_FORMAT, UNPURGED_ROWS_FORMAT};
+use crate::format_versions::{self, FormatError, ROWS_FORMAT, UNPURGED_ROWS_FORMAT};
 
 mod backup_files;
 mod compaction;
@@ -56,7 +57,7 @@ pub(crate) use digest::{RangeDigest, digest};
 pub use export::{ExportError, ExportFilter, export};
 pub(crate) use handle::RowStoreHandle;
 pub(crate) use quarantine::{Quarantine, QuarantinedWrite};
-pub(crate) use writer::{DirectWriteProgress, FLUSH_BYTES, RowRepair, RowWriter};
+pub(crate) use writer::{FLUSH_BYTES, RowRepair, RowWriter, SstableWriteProgress};
 
 use compaction_filter::PurgeState;
 use memtable::{Memtable, MemtableLookup};
@@ -178,15 +179,18 @@ pub(crate) struct RowStore {
 
 /// A batch of decided transactions for a subscriber that is behind, read from disk or memory in an order in
 /// which they can be applied, and the subscriber's position after that batch.
-pub(crate) type Backlog = (Vec<FeedItem>, VersionVector);
+pub(crate) type Backlog = (Vec<ChangeFeedItem>, VersionVector);
 
 impl RowStore {
     /// Opens the row store in `path`, creating it if necessary.
     pub(crate) fn open(path: &Path) -> Result<(RowStore, RowWriter), RowStoreError> {
-        RowStore::open_with(path, None)
+        RowStore::open_with_memtable(path, None)
     }
     /// Like [`RowStore::open`], but keeps an existing memtable.
-    fn open_with(path: &Path, memory: Option<Memtable>) -> Result<(RowStore, RowWriter), RowStoreError> {
+    fn open_with_memtable(
+        path: &Path,
+        memory: Option<Memtable>,
+    ) -> Result<(RowStore, RowWriter), RowStoreError> {
         journal::trim_through_last_clear(path).map_err(|error| store_error("open", path)(error.into()))?;
         let purged = Arc::new(PurgeState::default());
         let filtered = purged.clone();
@@ -221,7 +225,7 @@ impl RowStore {
         if memory.is_none() {
             let complete_from = store.read_meta(META_COMPLETE_FROM, "vector of complete versions")?;
             let retained_from = store.read_meta(META_RETAINED_FROM, "retention")?;
-            store.memtable.reset(store.stored_vector()?, complete_from, retained_from);
+            store.memtable.reset(store.durable_version_vector()?, complete_from, retained_from);
             store.memtable.quarantine().reset(store.read_meta(META_QUARANTINE, "quarantine list")?);
         }
         store.load_purge_state(format)?;
@@ -233,12 +237,12 @@ impl RowStore {
     fn check_format(&self) -> Result<u32, RowStoreError> {
         // A row store from before format versions has no entry, which reads as 0.
         let found: u32 = self.read_meta(META_FORMAT, "format")?;
-        formats::check_supported(&self.path, u64::from(found), ROWS_FORMAT)?;
+        format_versions::check_format_supported(&self.path, u64::from(found), ROWS_FORMAT)?;
         let format = found.max(UNPURGED_ROWS_FORMAT);
         if found != format {
             self.meta.insert(META_FORMAT, &encode(&format)[..]).map_err(self.store_error("change"))?;
         }
-        formats::write_rows_format(&self.path, format)?;
+        format_versions::write_rows_format(&self.path, format)?;
         Ok(format)
     }
     #[cfg(test)]
@@ -292,8 +296,8 @@ impl RowStore {
         let applied = self.memtable.applied();
         let backlog = self.read_backlog(known, bytes_max)?.filter(|(_, reached)| reached.covers(&applied));
         let record = |item| match item {
-            FeedItem::Commit(txn) => Some(txn),
-            FeedItem::Advance { .. } => None,
+            ChangeFeedItem::Commit(txn) => Some(txn),
+            ChangeFeedItem::Advance { .. } => None,
         };
         Ok(backlog.map(|(items, _)| items.into_iter().filter_map(record).collect()))
     }
@@ -385,7 +389,7 @@ impl RowStore {
             let (stored, newest) = (snapshot.range(&self.txns, range), newest.into_iter().peekable());
             streams.push(WriterSlotBacklog { writer_slot, to, stored, newest, next: None });
         }
-        let mut backlog = BacklogMerge { at: from.clone(), items: Vec::new(), bytes: 0 };
+        let mut backlog = MergedFeedBacklog { at: from.clone(), items: Vec::new(), bytes: 0 };
         for stream in &mut streams {
             stream.load_next_record(self, &mut backlog.at)?;
         }
@@ -398,7 +402,7 @@ impl RowStore {
                 break;
             }
         }
-        let reached = |(writer_slot, _): (WriterSlot, StreamPosition)| FeedItem::Advance {
+        let reached = |(writer_slot, _): (WriterSlot, StreamPosition)| ChangeFeedItem::Advance {
             writer_slot,
             to: backlog.at.get(writer_slot),
         };
@@ -443,7 +447,7 @@ impl RowStore {
     }
 
     /// Returns the version vector of the transactions that have been applied and flushed to disk.
-    fn stored_vector(&self) -> Result<VersionVector, RowStoreError> {
+    fn durable_version_vector(&self) -> Result<VersionVector, RowStoreError> {
         self.read_meta(META_APPLIED, "applied vector")
     }
 
@@ -452,9 +456,9 @@ impl RowStore {
     }
 }
 
-struct BacklogMerge {
+struct MergedFeedBacklog {
     at: VersionVector,
-    items: Vec<FeedItem>,
+    items: Vec<ChangeFeedItem>,
     bytes: usize,
 }
 
@@ -481,7 +485,7 @@ impl WriterSlotBacklog {
                 Some((txn, value.len()))
             }
             None => self.newest.next().map(|txn| {
-                let bytes = changes_bytes(&txn.writes, &txn.checks);
+                let bytes = estimated_encoded_size(&txn.writes, &txn.checks);
                 (txn, bytes)
             }),
         };
@@ -497,11 +501,15 @@ impl WriterSlotBacklog {
     }
     /// Moves the next transaction to `merge` if all transactions that it depends on are already there.
     /// Returns whether it was moved.
-    fn emit_if_ready(&mut self, store: &RowStore, merge: &mut BacklogMerge) -> Result<bool, RowStoreError> {
+    fn emit_if_ready(
+        &mut self,
+        store: &RowStore,
+        merge: &mut MergedFeedBacklog,
+    ) -> Result<bool, RowStoreError> {
         let ready = self.next.as_ref().is_some_and(|(txn, _)| merge.at.covers(&txn.deps));
         let Some((txn, bytes)) = self.next.take_if(|_| ready) else { return Ok(false) };
         merge.at.advance(self.writer_slot, txn.id.position());
-        merge.items.push(FeedItem::Commit(txn));
+        merge.items.push(ChangeFeedItem::Commit(txn));
         merge.bytes += bytes;
         self.load_next_record(store, &mut merge.at)?;
         Ok(true)

@@ -23,7 +23,7 @@ use node_core::wire::Reply;
 use node_locks::Mutex;
 use tokio::sync::mpsc;
 
-use crate::shared::StorageContext;
+use crate::node_context::StorageContext;
 use crate::status::add_to_counter;
 
 pub(crate) mod compare;

@@ -8,10 +8,10 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use node_core::connected_instances::{HeartbeatInfo, HeartbeatOutcome};
-use node_core::feed::{self, FeedSubscriber, NextDelivery};
+use node_core::feed::{self, ChangeFeedSubscriber, NextFeedDelivery};
 use node_core::ids::{ConnectionId, VersionVector};
 use node_core::purge::{MIN_WIRE_VERSION, PurgeStage};
-use node_core::wire::{EncodeOnce, PeerIdentity, Reply, Request};
+use node_core::wire::{CachedEncoding, PeerIdentity, Reply, Request};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::{Notify, watch};
 use tokio_util::task::AbortOnDropHandle;
@@ -20,10 +20,10 @@ use crate::base_backup;
 use crate::bulk_payloads::{BulkPayloadError, PayloadFragment};
 use crate::certificates::NodeRole;
 use crate::connection::Connection;
+use crate::node_context::{StorageContext, StorageThreadMessage};
 use crate::reads::{RELEASE_TOO_OLD, error_chain, refuse_read, send_payload_fragment};
 use crate::rows::{Backlog, RowStoreHandle};
 use crate::scrub::compare;
-use crate::shared::{StorageContext, StorageInput};
 use crate::transport::{IncomingConnection, TransportError};
 
 /// How long a new connection may take to send `Hello`.
@@ -176,13 +176,17 @@ async fn receive_requests(
             // expedites its log write.
             if matches!(request, Request::Read(_)) && !rest.is_empty() {
                 let requests = std::mem::take(&mut rest);
-                shared.inbox.push(StorageInput::Requests { connection: connection.clone(), requests });
+                shared
+                    .inbox
+                    .push(StorageThreadMessage::Requests { connection: connection.clone(), requests });
                 shared.inbox.wait_for_space().await;
             }
             rest.extend(dispatch_request(shared, connection, request, subscription));
         }
         if !rest.is_empty() {
-            shared.inbox.push(StorageInput::Requests { connection: connection.clone(), requests: rest });
+            shared
+                .inbox
+                .push(StorageThreadMessage::Requests { connection: connection.clone(), requests: rest });
             shared.inbox.wait_for_space().await;
         }
         requests = match receiver.recv().await? {
@@ -218,7 +222,7 @@ fn dispatch_request(
             let PeerIdentity::Instance { incarnation: run, .. } = connection.peer else { return None };
             let others = shared.instances.lock().record_applied(connection, &applied);
             let notification = Reply::Applied { incarnation: run, applied };
-            let mut notification = EncodeOnce::new(&notification);
+            let mut notification = CachedEncoding::new(&notification);
             for other in others {
                 let _ =
                     other.sender.send_encoded(other.version, &notification.encode_for_version(other.version));
@@ -241,7 +245,7 @@ fn dispatch_request(
                 );
             } else if shared.reads.submit_block_read(connection.clone(), read, Instant::now()) {
                 shared.apply_queue.expedite();
-                shared.inbox.push(StorageInput::ReadWaiting);
+                shared.inbox.push(StorageThreadMessage::ReadWaiting);
             }
         }
         digest_request @ (Request::Digest { .. } | Request::LiveDigest { .. }) => {
@@ -288,7 +292,7 @@ fn dispatch_request(
 fn handle_time_index_request(shared: &Arc<StorageContext>, connection: &Arc<Connection>, id: u64) {
     shared.archive.lock().record_contact(Instant::now());
     let (own, connection) = (shared.clone(), connection.clone());
-    shared.inbox.push(StorageInput::Checkpoint(Box::new(move |checkpoint| {
+    shared.inbox.push(StorageThreadMessage::Checkpoint(Box::new(move |checkpoint| {
         if checkpoint.is_ok() {
             let at = own.applied.lock().clone();
             let _ = connection.sender.send(&Reply::TimeIndexed { id, at });
@@ -341,7 +345,7 @@ async fn serve_subscriptions(
         // Use a clone, because `subscription` itself must still see the change in the next iteration.
         let mut newer = subscription.clone();
         let fed = tokio::select! {
-            fed = stream_feed(&shared, &connection, number, from) => fed,
+            fed = stream_change_feed(&shared, &connection, number, from) => fed,
             _ = newer.changed() => continue,
         };
         if let Err(error) = fed {
@@ -351,17 +355,17 @@ async fn serve_subscriptions(
     }
 }
 
-type FeedError = Box<dyn std::error::Error + Send + Sync>;
+type ChangeFeedError = Box<dyn std::error::Error + Send + Sync>;
 
-async fn stream_feed(
+async fn stream_change_feed(
     shared: &StorageContext,
     connection: &Connection,
     number: u64,
     at: VersionVector,
-) -> Result<(), FeedError> {
+) -> Result<(), ChangeFeedError> {
     connection.sender.send_bulk(&Reply::Subscribed { number })?;
     let mut changed = shared.feed.watch();
-    let mut subscriber = FeedSubscriber::new(at);
+    let mut subscriber = ChangeFeedSubscriber::new(at);
     let is_archive = matches!(connection.peer, PeerIdentity::Archive { .. });
     if is_archive {
         let mut archive = shared.archive.lock();
@@ -381,29 +385,29 @@ async fn stream_feed(
         let now = shared.to_millis(Instant::now());
         let next = subscriber.next_for_writer(&changed.borrow_and_update(), own, now);
         match next {
-            NextDelivery::Chunk(chunk) if is_archive => {
+            NextFeedDelivery::Chunk(chunk) if is_archive => {
                 connection.sender.wait_for_bulk_capacity().await?;
                 let gathered = subscriber.coalesce_chunks(&chunk, &changed.borrow(), ARCHIVE_MESSAGE_BYTES);
                 connection.sender.send_bulk(&gathered)?;
             }
-            NextDelivery::Chunk(chunk) => {
+            NextFeedDelivery::Chunk(chunk) => {
                 connection.sender.wait_for_bulk_capacity().await?;
                 let version = connection.version;
                 connection.sender.send_encoded_bulk(version, chunk.encoded(subscriber.at(), version))?;
                 subscriber.mark_sent(&chunk);
             }
-            NextDelivery::Coalesced(reply) => {
+            NextFeedDelivery::Coalesced(reply) => {
                 connection.sender.wait_for_bulk_capacity().await?;
                 connection.sender.send_bulk(&reply)?;
             }
-            NextDelivery::WaitUntil(due) => {
+            NextFeedDelivery::WaitUntil(due) => {
                 let due = shared.to_instant(due).into();
                 if let Ok(Err(_)) = tokio::time::timeout_at(due, changed.changed()).await {
                     return Ok(());
                 }
             }
-            NextDelivery::Reset(at) => connection.sender.send_bulk(&Reply::FeedReset { at })?,
-            NextDelivery::FromRowStore(from) => match read_stored_feed(shared, from).await? {
+            NextFeedDelivery::Reset(at) => connection.sender.send_bulk(&Reply::FeedReset { at })?,
+            NextFeedDelivery::FromRowStore(from) => match read_stored_feed(shared, from).await? {
                 Some((items, to)) => {
                     connection.sender.wait_for_bulk_capacity().await?;
                     let low = shared.low.lock().clone();
@@ -412,7 +416,7 @@ async fn stream_feed(
                 }
                 None => subscriber.history_lost(),
             },
-            NextDelivery::Wait => {
+            NextFeedDelivery::Wait => {
                 if changed.changed().await.is_err() {
                     return Ok(());
                 }
@@ -428,7 +432,7 @@ async fn stream_feed(
 async fn read_stored_feed(
     shared: &StorageContext,
     from: VersionVector,
-) -> Result<Option<Backlog>, FeedError> {
+) -> Result<Option<Backlog>, ChangeFeedError> {
     let read =
         move |rows: &RowStoreHandle| rows.read_when_open(|store| store.read_backlog(&from, BACKLOG_BYTES));
     match shared.reads.execute(read).await.ok_or("the node is stopping")?? {

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use node_core::wire::EncodeOnce;
+use node_core::wire::CachedEncoding;
 
-use crate::shared::StorageContext;
+use crate::node_context::StorageContext;
 
 /// How often connected instances are checked for missed heartbeats. The shorter interval applies while one is
 /// unresponsive.
@@ -36,11 +36,11 @@ pub(crate) async fn run_topology_loop(shared: Arc<StorageContext>) {
         tick = if silence { UNRESPONSIVE_CHECK_INTERVAL } else { CHECK_INTERVAL };
         let low = shared.reads.limit_low_water_mark(&low);
         if *shared.low.lock() != low {
-            shared.feed.set_low(&low);
+            shared.feed.set_low_water_mark(&low);
             *shared.low.lock() = low;
         }
         if let Some(topology) = topology {
-            let mut message = EncodeOnce::new(&topology);
+            let mut message = CachedEncoding::new(&topology);
             for connection in connections {
                 let version = connection.version;
                 let _ = connection.sender.send_encoded(version, &message.encode_for_version(version));

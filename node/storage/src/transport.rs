@@ -168,7 +168,7 @@ impl OutboxState {
         self.write_buffer.len() + self.frames.len() + self.bulk_bytes
     }
     /// Moves the next part of the queued bulk (low-priority) messages into a frame.
-    fn frame_next_bulk(&mut self) {
+    fn frame_next_bulk_chunk(&mut self) {
         let Some((version, first)) = self.bulk.front().cloned() else { return };
         if first.len() <= PART_BYTES {
             return put_frame(&mut self.frames, version, |frame| {
@@ -261,7 +261,7 @@ impl Outbox {
                     break;
                 }
                 if queued.frames.is_empty() {
-                    queued.frame_next_bulk();
+                    queued.frame_next_bulk_chunk();
                 }
                 if queued.frames.is_empty() {
                     break;

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use consistency_checker::bank::{self, FinalBalances, Transfer};
-use consistency_checker::unique_inserts::LedgerEntry;
+use consistency_checker::unique_inserts::InsertAttempt;
 use consistency_checker::{ClientOutcome, Micros};
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
@@ -28,7 +28,7 @@ fn now() -> Micros {
 }
 
 /// A transfer and its start time.
-type TimedTransfer = (Micros, LedgerEntry);
+type TimedTransfer = (Micros, InsertAttempt);
 
 /// Transfers money until `stop` is set.
 fn transfer(address: OptsBuilder, client: u32, stop: &AtomicBool) -> Vec<TimedTransfer> {
@@ -48,7 +48,7 @@ fn transfer(address: OptsBuilder, client: u32, stop: &AtomicBool) -> Vec<TimedTr
                 ClientOutcome::Unknown
             }
         };
-        attempts.push((began, LedgerEntry { id, client, ended: now(), outcome }));
+        attempts.push((began, InsertAttempt { id, client, ended: now(), outcome }));
         thread::park_timeout(Duration::from_millis(3));
     }
     attempts
@@ -93,7 +93,7 @@ fn assert_matches_history(end: &FinalBalances, attempts: &[TimedTransfer], mark:
             _ if *began > answered => ClientOutcome::Refused,
             _ => ClientOutcome::Unknown,
         };
-        Transfer { entry: LedgerEntry { outcome, ..entry.clone() } }
+        Transfer { entry: InsertAttempt { outcome, ..entry.clone() } }
     };
     let transfers: Vec<Transfer> = attempts.iter().map(then).collect();
     let anomalies = bank::check_bank_history(INITIAL, &transfers, &[], end);

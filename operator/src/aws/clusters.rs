@@ -28,16 +28,18 @@ use serde_json::{Value, json};
 use tokio::runtime::Handle;
 use tracing::warn;
 
+use super::cluster_descriptions::{self, RdsDescribeState};
 use super::instance_map::{ANNOTATION_INSTANCES, InstanceMap};
 use super::snapshots::{check_deletable, enable_archive_patch};
-use super::view::{self, RdsViewState};
 use super::{endpoints, parameters};
-use crate::children::{GuardedCluster, ObservedPod, cluster_selector, observe_pod, pod_selector};
+use crate::child_cache::{
+    DeserializeGuardedCluster, ObservedPod, cluster_selector, observe_pod, pod_selector,
+};
 use crate::controller::build::{
     self, GeneratedCredentials, OwnerCluster, credentials_secret_name, read_secret_value,
 };
 use crate::controller::join_spec_errors;
-use crate::requests::unused_request_value;
+use crate::requests::unique_request_annotation_value;
 
 /// Maximum number of attempts for a patch. Conflicts are common, because the operator updates the status
 /// frequently.
@@ -54,12 +56,12 @@ pub(super) struct KubernetesPlatform {
     /// Default spec for new clusters.
     template: AuroraClusterSpec,
     runtime: Handle,
-    cache: Mutex<PlatformCache>,
+    cache: Mutex<RdsPlatformCache>,
 }
 
 #[derive(Default)]
-struct PlatformCache {
-    view_state: RdsViewState,
+struct RdsPlatformCache {
+    view_state: RdsDescribeState,
     /// The last successful listing, used while the API server is unavailable.
     last_clusters: Vec<DbCluster>,
     /// Pod IP addresses, by the DNS name of each pod's Service.
@@ -92,8 +94,8 @@ pub(super) fn annotation_patch(name: &str, value: impl Into<Value>) -> Value {
 
 /// Returns a patch that sets a one-shot request annotation, such as a failover request. The request takes
 /// effect even if a manifest has made the same request before.
-pub(super) fn request_patch(current: &AuroraCluster, annotation: &str, target: &str) -> Value {
-    annotation_patch(annotation, unused_request_value(current, annotation, target))
+pub(super) fn request_annotation_patch(current: &AuroraCluster, annotation: &str, target: &str) -> Value {
+    annotation_patch(annotation, unique_request_annotation_value(current, annotation, target))
 }
 
 impl KubernetesPlatform {
@@ -126,7 +128,7 @@ impl KubernetesPlatform {
 
     /// Lists all clusters and their pods, and updates the cache.
     pub(super) async fn list_clusters(&self) -> Result<Vec<DbCluster>, kube::Error> {
-        let (resources, pods) = (self.api::<GuardedCluster>(), self.api::<Pod>());
+        let (resources, pods) = (self.api::<DeserializeGuardedCluster>(), self.api::<Pod>());
         let (all_objects, cluster_pods) =
             (ListParams::default(), ListParams::default().labels(&pod_selector()));
         let (resources, pods) = tokio::try_join!(resources.list(&all_objects), pods.list(&cluster_pods))?;
@@ -143,7 +145,12 @@ impl KubernetesPlatform {
         let exists = |name: &String| resources.iter().any(|resource| resource.name_any() == *name);
         let has_pods = |name: &String| pods.values().any(|pod| pod.labels.get(LABEL_INSTANCE) == Some(name));
         cache.terminating.retain(|name, _| has_pods(name) && !exists(name));
-        let mut clusters = view::describe_clusters(&resources, &pods, &self.namespace, &mut cache.view_state);
+        let mut clusters = cluster_descriptions::describe_clusters(
+            &resources,
+            &pods,
+            &self.namespace,
+            &mut cache.view_state,
+        );
         clusters.extend(cache.terminating.values().cloned());
         cache.last_clusters.clone_from(&clusters);
         Ok(clusters)
@@ -175,7 +182,7 @@ impl KubernetesPlatform {
 
     /// Lists all `AuroraCluster` resources that this build can deserialize.
     pub(super) fn list_resources(&self) -> PlatformResult<Vec<AuroraCluster>> {
-        let all = self.block_on(self.api::<GuardedCluster>().list(&ListParams::default()))?;
+        let all = self.block_on(self.api::<DeserializeGuardedCluster>().list(&ListParams::default()))?;
         Ok(all.items.into_iter().filter_map(|one| one.0.ok()).collect())
     }
 
@@ -465,7 +472,7 @@ impl Platform for KubernetesPlatform {
                 ));
             }
             let to = to.map(|to| instance_map.pod_of_instance(to)).transpose()?;
-            Ok(request_patch(current, ANNOTATION_FAILOVER_TO, &to.unwrap_or_default()))
+            Ok(request_annotation_patch(current, ANNOTATION_FAILOVER_TO, &to.unwrap_or_default()))
         };
         self.patch_with_retry(cluster, build_patch).map(drop)
     }
@@ -478,7 +485,7 @@ impl Platform for KubernetesPlatform {
             match earliest {
                 Some(earliest) if earliest <= to => {
                     let to = format_unix_ms(u64::try_from(to.as_millisecond()).unwrap_or_default());
-                    Ok(request_patch(current, ANNOTATION_BACKTRACK_TO, &to))
+                    Ok(request_annotation_patch(current, ANNOTATION_BACKTRACK_TO, &to))
                 }
                 Some(earliest) => Err(PlatformError::TimeNotRestorable(format!(
                     "the earliest backtrack time is {earliest}"

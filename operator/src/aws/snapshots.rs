@@ -13,7 +13,7 @@ use kube::ResourceExt;
 use node_aws::platform::{AUTOMATED_SNAPSHOT_PREFIX, DbSnapshot, PlatformError, PlatformResult};
 use serde_json::{Value, json};
 
-use super::clusters::{KubernetesPlatform, annotation_patch, instance_map_of, request_patch};
+use super::clusters::{KubernetesPlatform, annotation_patch, instance_map_of, request_annotation_patch};
 use crate::requests::pending_request;
 
 /// Backtrack window that is set when a snapshot needs an archive and the cluster has none. It matches the
@@ -36,7 +36,7 @@ fn rds_identifier(cluster: &str, name: &str) -> String {
     }
 }
 
-fn requested_name<'a>(resource: &'a AuroraCluster, annotation: &str) -> Option<&'a str> {
+fn requested_snapshot_name<'a>(resource: &'a AuroraCluster, annotation: &str) -> Option<&'a str> {
     pending_request(resource, annotation).filter(|name| !name.is_empty())
 }
 
@@ -51,7 +51,7 @@ fn has_snapshot(resource: &AuroraCluster, name: &str) -> bool {
 /// Returns the requested snapshot that the operator has not created yet.
 fn pending_snapshot(resource: &AuroraCluster) -> Option<&str> {
     let possible = |name: &&str| is_valid_name(name) && scheduled_at(name).is_none();
-    requested_name(resource, ANNOTATION_SNAPSHOT)
+    requested_snapshot_name(resource, ANNOTATION_SNAPSHOT)
         .filter(possible)
         .filter(|name| created_snapshot(resource) != Some(*name) && !has_snapshot(resource, name))
 }
@@ -78,7 +78,7 @@ fn list_snapshots(resource: &AuroraCluster) -> Vec<(String, DbSnapshot)> {
         };
         (name.to_owned(), described)
     };
-    let deleting = requested_name(resource, ANNOTATION_DELETE_SNAPSHOT);
+    let deleting = requested_snapshot_name(resource, ANNOTATION_DELETE_SNAPSHOT);
     let existing = resource.status.iter().flat_map(|status| &status.snapshots);
     let existing = existing.filter(|one| deleting != Some(one.name.as_str()));
     let existing = existing.map(|one| snapshot(&one.name, Some(one.time.parse().unwrap_or_default())));
@@ -172,7 +172,7 @@ impl KubernetesPlatform {
         let is_free = |current: &AuroraCluster| {
             created_snapshot(current) != Some(name)
                 && !has_snapshot(current, name)
-                && requested_name(current, ANNOTATION_DELETE_SNAPSHOT) != Some(name)
+                && requested_snapshot_name(current, ANNOTATION_DELETE_SNAPSHOT) != Some(name)
         };
         self.wait_until(cluster, is_free)?;
         let build_patch = |current: &AuroraCluster| {
@@ -213,9 +213,11 @@ impl KubernetesPlatform {
         check_no_dependents(&self.list_resources()?, &cluster, Some(&name))?;
         // All snapshot deletions are requested through one annotation, so wait until the operator has handled
         // the previous deletion.
-        self.wait_until(&cluster, |current| requested_name(current, ANNOTATION_DELETE_SNAPSHOT).is_none())?;
+        self.wait_until(&cluster, |current| {
+            requested_snapshot_name(current, ANNOTATION_DELETE_SNAPSHOT).is_none()
+        })?;
         self.patch_with_retry(&cluster, |current| {
-            Ok(request_patch(current, ANNOTATION_DELETE_SNAPSHOT, &name))
+            Ok(request_annotation_patch(current, ANNOTATION_DELETE_SNAPSHOT, &name))
         })
         .map(drop)
     }

@@ -17,7 +17,7 @@ use kube::api::{
     ApiResource, DeleteParams, DynamicObject, EvictParams, Patch, PatchParams, PostParams, Preconditions,
 };
 use kube::runtime::events::EventType;
-use node_api::client::{ClientError, NodeClient, Progress, TlsTrust};
+use node_api::client::{ClientError, NodeClient, OperationProgress, TlsVerifyConfig};
 use node_api::{InstanceSettings, SnapshotRequest, StepDownRequest};
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -28,10 +28,10 @@ use super::observe::{ObserveError, ObservedCluster};
 use super::ownership::is_owned;
 use super::plan::backtrack::rejection_event;
 use super::plan::rollout::RolloutProgress;
-use super::plan::{PlanStep, ReconcilePlan};
+use super::plan::{ReconcilePlan, ReconcileStep};
 use super::status::ClusterEvent;
 use super::volume_snapshots;
-use crate::children::{ChildKind, ChildRef, ClusterRef, ObjectVersion};
+use crate::child_cache::{ChildKind, ChildRef, ClusterRef, ObjectVersion};
 use crate::context::{AppliedObjects, Context, FIELD_MANAGER};
 use crate::zones::LABEL_ZONE;
 
@@ -88,7 +88,7 @@ impl ReconcileOutcome {
 
     /// Skips the rest of the plan because a request annotation could not be marked as handled. If the
     /// annotation requested a failover, that failover has not started and is dropped.
-    fn stop_on_ack_failure(&mut self, annotation: &str) {
+    fn abort_on_unacknowledged_request(&mut self, annotation: &str) {
         self.stopped_early = true;
         if annotation == ANNOTATION_FAILOVER_TO {
             self.requested_failover = None;
@@ -148,95 +148,95 @@ pub(crate) async fn apply(
 async fn apply_step(
     context: &Context,
     at: &ClusterRef,
-    step: PlanStep,
+    step: ReconcileStep,
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     outcome: &mut ReconcileOutcome,
 ) -> Result<(), ApplyError> {
     match step {
-        PlanStep::SetRoleLabel { pod, role } => {
+        ReconcileStep::SetRoleLabel { pod, role } => {
             outcome.defer_error(set_pod_label(context, at, &pod, (LABEL_ROLE, role)).await);
         }
-        PlanStep::SetZoneLabel { pod, zone } => {
+        ReconcileStep::SetZoneLabel { pod, zone } => {
             outcome.defer_error(set_pod_label(context, at, &pod, (LABEL_ZONE, Some(&zone))).await);
         }
-        PlanStep::Apply(object) => apply_object(context, at, object, outcome).await?,
-        PlanStep::ApplyBestEffort(object) => {
+        ReconcileStep::Apply(object) => apply_object(context, at, object, outcome).await?,
+        ReconcileStep::ApplyBestEffort(object) => {
             let applied = apply_object(context, at, object, outcome).await;
             outcome.defer_error(applied);
         }
-        PlanStep::Create(object) => create_if_absent(context, at, &object).await?,
-        PlanStep::Delete(child) => {
+        ReconcileStep::Create(object) => create_if_absent(context, at, &object).await?,
+        ReconcileStep::Delete(child) => {
             delete_if_owned(context, at, &child, DeleteParams::background()).await?;
             outcome.applied.remove(&child);
         }
-        PlanStep::RemoveAnnotation(annotation) => {
+        ReconcileStep::RemoveAnnotation(annotation) => {
             let removal = json!({ "metadata": { "annotations": { annotation: null } } });
             if !patch_cluster(context, at, &mut outcome.version, removal).await? {
-                outcome.stop_on_ack_failure(annotation);
+                outcome.abort_on_unacknowledged_request(annotation);
             }
         }
-        PlanStep::RecordHandled { annotation, values } => {
+        ReconcileStep::RecordHandled { annotation, values } => {
             let recorded =
                 record_handled_values(context, at, &mut outcome.version, annotation, &values).await;
             if outcome.defer_error(recorded) != Some(true) {
-                outcome.stop_on_ack_failure(annotation);
+                outcome.abort_on_unacknowledged_request(annotation);
             }
         }
-        PlanStep::PrepareRestorePoint { archive, target_time } => {
+        ReconcileStep::PrepareRestorePoint { archive, target_time } => {
             prepare_restore_point(archive, target_time, observed, outcome).await;
         }
-        PlanStep::CreateSnapshot { archive, name } => {
+        ReconcileStep::CreateSnapshot { archive, name } => {
             let request = SnapshotRequest { name, remove: false };
             let finished = send_snapshot_request(context, at, archive, &request, desired).await;
             outcome.record_snapshot_result(finished);
         }
-        PlanStep::DeleteSnapshot { archive, name, volume_snapshot } => {
+        ReconcileStep::DeleteSnapshot { archive, name, volume_snapshot } => {
             let finished = delete_snapshot(context, at, (archive, name), volume_snapshot, desired).await;
             outcome.record_snapshot_result(finished);
         }
-        PlanStep::CreateVolumeSnapshot(object) => {
+        ReconcileStep::CreateVolumeSnapshot(object) => {
             let created = create_if_absent(context, at, &object).await;
             outcome.record_snapshot_result(created.map(|()| true).map_err(NodeRequestError::VolumeSnapshot));
         }
-        PlanStep::SendSettings { instance, settings } => {
+        ReconcileStep::SendSettings { instance, settings } => {
             outcome.awaiting_nodes = true;
             if let Err(error) = send_settings(context, at, instance, &settings, desired).await {
                 warn!(cluster = at.name, namespace = at.namespace, %instance, %error, "failed to send settings to an instance");
             }
         }
-        PlanStep::PatchSpec(spec) => {
+        ReconcileStep::PatchSpec(spec) => {
             let patched = patch_cluster(context, at, &mut outcome.version, json!({ "spec": spec })).await;
             outcome.stopped_early = outcome.defer_error(patched) == Some(false);
         }
-        PlanStep::EvictPod { pod, uid } => {
+        ReconcileStep::EvictPod { pod, uid } => {
             let evicted = outcome.defer_error(evict_pod(context, at, &pod, uid).await);
             if let (Some(false), Some(rollout)) = (evicted, &mut outcome.rollout) {
                 rollout.message = format!("the PodDisruptionBudget does not currently allow evicting {pod}");
             }
         }
-        PlanStep::StepDown { writer, epoch, others, to } => {
+        ReconcileStep::StepDown { writer, epoch, others, to } => {
             let request = StepDownRequest { to, epoch: Some(epoch) };
             if let Err(error) = request_step_down(context, at, (writer, &others), &request, desired).await {
                 outcome.record_refused_step_down(&error);
             }
         }
-        PlanStep::RefreshPod { pod } => {
+        ReconcileStep::RefreshPod { pod } => {
             outcome.awaiting_nodes = true;
             outcome.defer_error(trigger_pod_resync(context, at, &pod, observed).await);
         }
         // All PVCs share one StorageClass, so if one expansion is rejected, all will be.
-        PlanStep::ExpandClaim { .. } if outcome.expansion_error.is_some() => {}
-        PlanStep::ExpandClaim { claim, to } => {
+        ReconcileStep::ExpandClaim { .. } if outcome.expansion_error.is_some() => {}
+        ReconcileStep::ExpandClaim { claim, to } => {
             outcome.expansion_error = expand_claim(context, at, &claim, &to).await?;
         }
-        PlanStep::AnnotateClaim { claim, annotations } => {
+        ReconcileStep::AnnotateClaim { claim, annotations } => {
             outcome.defer_error(annotate_claim(context, at, &claim, annotations).await);
         }
-        PlanStep::DeleteOrphaning(child) => {
+        ReconcileStep::DeleteOrphaning(child) => {
             delete_if_owned(context, at, &child, DeleteParams::orphan()).await?
         }
-        PlanStep::EmitEvent(event) => outcome.events.push(event),
+        ReconcileStep::EmitEvent(event) => outcome.events.push(event),
     }
     Ok(())
 }
@@ -496,12 +496,12 @@ async fn prepare_restore_point(
 ) {
     let Some(request) = &mut outcome.requested_backtrack else { return };
     match NodeClient::for_pod(archive).prepare_restore_point(target_time).await {
-        Ok(Progress::Complete) => {
+        Ok(OperationProgress::Complete) => {
             (request.stage, request.since) = (BacktrackStage::Stopping, observed.now.to_string());
         }
-        Ok(Progress::Pending) => {}
+        Ok(OperationProgress::Pending) => {}
         Err(ClientError::Rejected { body, .. }) => {
-            if let PlanStep::EmitEvent(event) = rejection_event(body) {
+            if let ReconcileStep::EmitEvent(event) = rejection_event(body) {
                 outcome.events.push(event);
             }
             outcome.requested_backtrack = None;
@@ -543,7 +543,7 @@ async fn send_snapshot_request(
     let (authorization, trust) =
         (admin_authorization(context, at, desired).await?, load_trust(context, at, desired).await?);
     let result = NodeClient::for_pod(archive).with_tls(trust).manage_snapshot(request, &authorization).await;
-    result.map(|progress| progress == Progress::Complete).map_err(|error| match error {
+    result.map(|progress| progress == OperationProgress::Complete).map_err(|error| match error {
         ClientError::Rejected { body, .. } => {
             NodeRequestError::Snapshot { name: request.name.clone(), message: body }
         }
@@ -572,7 +572,7 @@ async fn load_trust(
     context: &Context,
     at: &ClusterRef,
     desired: &ValidatedCluster,
-) -> Result<Option<TlsTrust>, NodeRequestError> {
+) -> Result<Option<TlsVerifyConfig>, NodeRequestError> {
     super::node_tls::load_tls_trust(context, at, desired).await.map_err(NodeRequestError::Certificates)
 }
 

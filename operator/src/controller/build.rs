@@ -28,7 +28,7 @@ use crds::status::BacktrackStage;
 use crds::validate::ValidatedCluster;
 use serde_json::{Value, json};
 
-use crate::children::{ChildKind, ChildRef};
+use crate::child_cache::{ChildKind, ChildRef};
 use crate::context::OperatorSettings;
 
 pub(crate) use base_templates::BaseTemplates;
@@ -150,8 +150,8 @@ pub(crate) fn desired_objects(
         service::instance_headless_service(desired, owner),
         workload::storage_stateful_set(desired, owner, settings, pinned),
         workload::instance_stateful_set(desired, owner, settings, pinned),
-        disruption_budget::storage_budget(desired, owner),
-        disruption_budget::instance_budget(desired, owner),
+        disruption_budget::storage_disruption_budget(desired, owner),
+        disruption_budget::instance_disruption_budget(desired, owner),
     ];
     if desired.mode == ClusterMode::SingleMaster {
         objects.push(service::selectorless_service(desired, owner, desired.name.cluster_endpoint()));

@@ -10,14 +10,14 @@ use crds::validate::ValidatedCluster;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt};
-use node_api::client::TlsTrust;
+use node_api::client::TlsVerifyConfig;
 
 use super::build::node_tls::{
     ANNOTATION_RENEW, AUTHORITIES_KEY, PeerCertificates, TRUST_BUNDLE_KEY, ca_secret_name,
     certificates_secret_name,
 };
 use super::observe::{ExistingTlsSecrets, ObserveError, ObservedCluster};
-use crate::children::{ClusterRef, owner_uid};
+use crate::child_cache::{ClusterRef, owner_uid};
 use crate::context::Context;
 
 /// How long to wait before checking valid certificates again.
@@ -86,7 +86,7 @@ pub(super) async fn load_tls_trust(
     context: &Context,
     at: &ClusterRef,
     desired: &ValidatedCluster,
-) -> Result<Option<TlsTrust>, ObserveError> {
+) -> Result<Option<TlsVerifyConfig>, ObserveError> {
     let mode = desired.between_nodes.unwrap_or_default();
     if mode == NodeTlsMode::Disabled {
         return Ok(None);
@@ -97,7 +97,7 @@ pub(super) async fn load_tls_trust(
     let secret = secret.map_err(|source| ObserveError::Secret { name, source: Box::new(source) })?;
     let trust_bundle = secret.data.unwrap_or_default().remove(TRUST_BUNDLE_KEY).unwrap_or_default();
     let required = mode == NodeTlsMode::Required;
-    Ok(Some(TlsTrust {
+    Ok(Some(TlsVerifyConfig {
         trust_bundle: trust_bundle.0,
         server_name: peer_name(&at.name, Component::Instance),
         required,

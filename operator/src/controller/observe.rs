@@ -21,16 +21,16 @@ use node_api::{ArchiveStatus, InstanceState, InstanceStatus, NodeStatus, Role, S
 
 use super::build::node_tls::PeerCertificates;
 use super::build::{ExistingWorkloads, GeneratedCredentials, OwnerCluster};
-use super::claims::{self, ObservedClaim};
 use super::resolve::uses_node_tls;
+use super::volume_claims::{self, ObservedVolumeClaim};
 use super::volume_snapshots::{self, ObservedVolumeSnapshots, SourceVolumeSnapshot};
 use super::volumes::{self, ObservedVolumes};
 use super::{node_tls, source_cluster};
-use crate::children::{ChildRef, ClusterRef, ObservedChild, ObservedPod};
+use crate::child_cache::{ChildRef, ClusterRef, ObservedChild, ObservedPod};
 use crate::context::{AppliedObjects, Context, ReconcileCache};
 use crate::deletion_protection::ProtectionPolicyState;
 use crate::node_status::ObservedNode;
-use crate::requests::{ManifestAnnotations, pending_request};
+use crate::requests::{ManifestRequestAnnotations, pending_request};
 use credentials::SecretState;
 
 #[derive(Debug, thiserror::Error)]
@@ -83,7 +83,7 @@ pub(crate) struct ObservedCluster {
     pub(crate) status: AuroraClusterStatus,
     /// The one-shot request annotations, such as a failover request, that were set by a manifest rather than
     /// by a command.
-    pub(crate) manifest: ManifestAnnotations,
+    pub(crate) manifest: ManifestRequestAnnotations,
     /// The target of a failover request that has not been handled.
     pub(crate) failover_to: Option<String>,
     /// The source cluster, until this cluster has bootstrapped from it.
@@ -124,7 +124,7 @@ pub(crate) struct ObservedCluster {
     /// The storage volumes, unless they are known to match the spec.
     pub(crate) volumes: Option<ObservedVolumes>,
     /// The PVCs that the cluster's pods use, if they were listed in this reconciliation.
-    pub(crate) claims: Option<Vec<ObservedClaim>>,
+    pub(crate) claims: Option<Vec<ObservedVolumeClaim>>,
     /// The state of the deletion protection policy, if the spec requests protection.
     pub(crate) protection: Option<ProtectionPolicyState>,
     /// The cache to carry over to the next reconciliation.
@@ -284,7 +284,7 @@ pub(super) async fn observe(
     source_cluster::observe(context, at, spec, &mut observed).await?;
     volume_snapshots::observe_source(context, at, spec, &mut observed).await?;
     volume_snapshots::observe(context, at, spec, &mut observed).await;
-    claims::observe(context, at, spec, &mut observed).await?;
+    volume_claims::observe(context, at, spec, &mut observed).await?;
     Ok(Some(observed))
 }
 
@@ -327,7 +327,7 @@ pub(super) async fn observe_running_state(
         generation: cluster.metadata.generation.unwrap_or_default(),
         version: cluster.metadata.resource_version.clone(),
         status: cluster.status.clone().unwrap_or_default(),
-        manifest: ManifestAnnotations::from_cluster(cluster),
+        manifest: ManifestRequestAnnotations::from_cluster(cluster),
         failover_to: pending_request(cluster, ANNOTATION_FAILOVER_TO).map(str::to_owned),
         source_cluster: None,
         source_volume_snapshot: None,

@@ -9,8 +9,8 @@ use kube::ResourceExt;
 
 use super::apply::dynamic_api;
 use super::observe::{ObserveError, ObservedCluster};
-use super::plan::{PlanStep, ReconcilePlan};
-use crate::children::{ChildKind, ChildRef, ClusterRef, owner_uid};
+use super::plan::{ReconcilePlan, ReconcileStep};
+use crate::child_cache::{ChildKind, ChildRef, ClusterRef, owner_uid};
 use crate::context::Context;
 
 /// Returns whether an object belongs to the named cluster: the cluster controls it, or it has the cluster's
@@ -27,7 +27,7 @@ pub(crate) fn is_owned(object: &impl ResourceExt, cluster: &str) -> bool {
 /// # Errors
 ///
 /// If the API server does not say whether an object exists.
-pub(super) async fn restrict_to_owned(
+pub(super) async fn restrict_plan_to_owned_objects(
     context: &Context,
     at: &ClusterRef,
     desired: &ValidatedCluster,
@@ -42,20 +42,20 @@ pub(super) async fn restrict_to_owned(
         Err(error) => Err(ObserveError::Owner { name: child.name, source: Box::new(error) }),
     };
     let foreign =
-        try_join_all(targets_not_known_owned(desired, observed, plan).into_iter().map(look_up)).await?;
+        try_join_all(targets_with_unverified_owner(desired, observed, plan).into_iter().map(look_up)).await?;
     Ok(drop_conflicting_steps(desired, observed, plan, foreign.into_iter().flatten().collect()))
 }
 
 /// Returns the objects that a step writes or affects. An EndpointSlice affects the Service of the same name,
 /// to which it adds its addresses.
-fn step_targets(step: &PlanStep) -> Vec<ChildRef> {
-    let (PlanStep::Apply(object) | PlanStep::ApplyBestEffort(object)) = step else { return vec![] };
+fn step_targets(step: &ReconcileStep) -> Vec<ChildRef> {
+    let (ReconcileStep::Apply(object) | ReconcileStep::ApplyBestEffort(object)) = step else { return vec![] };
     let child = object.child.clone();
     let service = ChildRef { kind: ChildKind::Service, name: child.name.clone() };
     if child.kind == ChildKind::EndpointSlice { vec![child, service] } else { vec![child] }
 }
 
-fn targets_not_known_owned(
+fn targets_with_unverified_owner(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     plan: &ReconcilePlan,
@@ -87,8 +87,8 @@ fn drop_conflicting_steps(
     };
     for set in plan.steps.iter().flat_map(step_targets).filter(is_new_set) {
         let claims = observed.claims.iter().flatten();
-        for claim in
-            claims.filter(|claim| claim.belongs_to_set(&set.name) && !claim.is_usable_by(&desired.name))
+        for claim in claims
+            .filter(|claim| claim.belongs_to_stateful_set(&set.name) && !claim.is_usable_by(&desired.name))
         {
             foreign.push(ChildRef { kind: ChildKind::PersistentVolumeClaim, name: claim.name.clone() });
             blocked.push(set.clone());
@@ -102,7 +102,7 @@ fn drop_conflicting_steps(
     // Certificates are useless without their CA, so a conflict on one TLS Secret blocks both.
     let blocks_secrets = blocked.iter().any(|child| child.kind == ChildKind::Secret);
     plan.steps.retain(|step| match step {
-        PlanStep::Create(object) | PlanStep::ApplyBestEffort(object)
+        ReconcileStep::Create(object) | ReconcileStep::ApplyBestEffort(object)
             if blocks_secrets && object.child.kind == ChildKind::Secret =>
         {
             object.child.name == desired.secret_name
@@ -118,14 +118,14 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::children::ObservedChild;
+    use crate::child_cache::ObservedChild;
     use crate::controller::apply::ReconcileOutcome;
     use crate::controller::build::tests::{owner, settings};
     use crate::controller::build::{self, ExistingWorkloads};
-    use crate::controller::claims::ObservedClaim;
     use crate::controller::plan::plan;
     use crate::controller::plan::tests::{default_spec, observed_cluster};
     use crate::controller::status::{next_status, transition_events};
+    use crate::controller::volume_claims::ObservedVolumeClaim;
 
     fn full_plan(observed: &ObservedCluster) -> ReconcilePlan {
         plan(
@@ -169,7 +169,8 @@ mod tests {
             ObservedCluster { workloads: ExistingWorkloads::default(), ..observed_cluster("---") };
         let mut plan = full_plan(&observed);
         assert!(
-            targets_not_known_owned(&default_spec(), &observed, &plan).contains(&service("shop-storage"))
+            targets_with_unverified_owner(&default_spec(), &observed, &plan)
+                .contains(&service("shop-storage"))
         );
         let conflicts =
             drop_conflicting_steps(&default_spec(), &observed, &mut plan, vec![service("shop-storage")]);
@@ -207,15 +208,18 @@ mod tests {
         ];
         for (labels, usable) in cases {
             let labels = serde_json::from_value(labels).expect("labels");
-            let claim =
-                ObservedClaim { name: "data-shop-storage-0".to_owned(), labels, ..ObservedClaim::default() };
+            let claim = ObservedVolumeClaim {
+                name: "data-shop-storage-0".to_owned(),
+                labels,
+                ..ObservedVolumeClaim::default()
+            };
             let observed = ObservedCluster {
                 workloads: ExistingWorkloads::default(),
                 claims: Some(vec![claim.clone()]),
                 ..observed_cluster("---")
             };
             let mut plan = full_plan(&observed);
-            let protects = |step: &PlanStep| matches!(step, PlanStep::AnnotateClaim { annotations, .. } if annotations.to_string().contains("Prune=false"));
+            let protects = |step: &ReconcileStep| matches!(step, ReconcileStep::AnnotateClaim { annotations, .. } if annotations.to_string().contains("Prune=false"));
             assert_eq!(plan.steps.iter().any(protects), usable, "{claim:?}");
             let conflicts = drop_conflicting_steps(&default_spec(), &observed, &mut plan, vec![]);
             assert_eq!((conflicts.is_empty(), plan.steps.is_empty()), (usable, !usable), "{claim:?}");
@@ -227,6 +231,6 @@ mod tests {
         let mut observed = observed_cluster("Wrr");
         // `kubectl expose service shop-0 --name shop-public` copies the labels.
         observed.children.insert(service("shop-public"), ObservedChild::default());
-        assert!(!full_plan(&observed).steps.iter().any(|step| matches!(step, PlanStep::Delete(_))));
+        assert!(!full_plan(&observed).steps.iter().any(|step| matches!(step, ReconcileStep::Delete(_))));
     }
 }

@@ -1,7 +1,7 @@
 //! Computes the reconciliation plan from the desired and observed state. It uses no client and no clock, so
 //! equal inputs give equal plans.
 //!
-//! The cluster endpoint is not planned here: every operator replica updates it (`crate::publisher`).
+//! The cluster endpoint is not planned here: every operator replica updates it (`crate::endpoint_publisher`).
 //!
 //! Invariants:
 //! - No other EndpointSlice is written between the loss of a writer and the switch of the cluster endpoint,
@@ -34,13 +34,13 @@ use super::build::{self, DesiredObject};
 use super::observe::ObservedCluster;
 use super::resolve::DesiredCluster;
 use super::status::ClusterEvent;
-use crate::children::{ChildKind, ChildRef};
+use crate::child_cache::{ChildKind, ChildRef};
 use crate::context::OperatorSettings;
 use rollout::RolloutProgress;
 
 /// One step of a reconciliation plan.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum PlanStep {
+pub(crate) enum ReconcileStep {
     /// Sets or removes a pod's role label.
     SetRoleLabel { pod: String, role: Option<&'static str> },
     /// Sets a pod's zone label.
@@ -93,7 +93,7 @@ pub(crate) enum PlanStep {
 /// The ordered steps of one reconciliation, and the next state of the operations in progress.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ReconcilePlan {
-    pub(crate) steps: Vec<PlanStep>,
+    pub(crate) steps: Vec<ReconcileStep>,
     pub(crate) requested_failover: Option<RequestedFailover>,
     /// The next state of the requested backtrack.
     pub(crate) requested_backtrack: Option<RequestedBacktrack>,
@@ -113,7 +113,7 @@ pub(super) fn choose_plan(
         return plan_endpoints_only(spec, observed);
     }
     let reduced = backtrack::resume_backtrack(spec, observed)
-        .or_else(|| desired.bootstrap.override_plan(spec, observed));
+        .or_else(|| desired.bootstrap.replacement_plan(spec, observed));
     reduced.unwrap_or_else(|| {
         let mut startup_spec = spec.clone();
         startup_spec.parameters = settings::accepted_parameters(spec, observed);
@@ -135,8 +135,8 @@ pub(crate) fn plan(
     steps.extend(image::steps(desired, observed));
     steps.extend(node_tls::steps(desired, observed));
     if let Some(credentials) = &observed.new_credentials {
-        steps.push(PlanStep::Create(build::credentials_secret(desired, &observed.owner, credentials)));
-        steps.push(PlanStep::EmitEvent(ClusterEvent {
+        steps.push(ReconcileStep::Create(build::credentials_secret(desired, &observed.owner, credentials)));
+        steps.push(ReconcileStep::EmitEvent(ClusterEvent {
             kind: EventType::Normal,
             reason: EventReason::CredentialsCreated,
             message: format!("created Secret {} with a random administrator password", desired.secret_name),
@@ -146,18 +146,23 @@ pub(crate) fn plan(
         let secrets = build::node_tls::secrets(desired, &observed.owner, certificates);
         let existing = [existing.authorities, existing.certificates];
         steps.extend(secrets.into_iter().zip(existing).map(|(secret, existing)| match existing {
-            true => PlanStep::ApplyBestEffort(secret),
-            false => PlanStep::Create(secret),
+            true => ReconcileStep::ApplyBestEffort(secret),
+            false => ReconcileStep::Create(secret),
         }));
     }
     // Annotate the PVCs first, so that they record a backtrack before any disk's data is replaced.
-    steps.extend(super::claims::steps(desired, observed));
+    steps.extend(super::volume_claims::steps(desired, observed));
     let orphans = find_obsolete_children(observed, &objects, desired);
-    steps.extend(objects.into_iter().filter(|object| needs_apply(observed, object)).map(PlanStep::Apply));
-    steps.extend(orphans.into_iter().map(PlanStep::Delete));
+    steps
+        .extend(objects.into_iter().filter(|object| needs_apply(observed, object)).map(ReconcileStep::Apply));
+    steps.extend(orphans.into_iter().map(ReconcileStep::Delete));
     steps.extend(volumes::steps(desired, observed));
     steps.extend(
-        observed.missing_zone_labels.iter().cloned().map(|(pod, zone)| PlanStep::SetZoneLabel { pod, zone }),
+        observed
+            .missing_zone_labels
+            .iter()
+            .cloned()
+            .map(|(pod, zone)| ReconcileStep::SetZoneLabel { pod, zone }),
     );
     steps.extend(secret::steps(observed));
     steps.extend(settings::steps(desired, observed));

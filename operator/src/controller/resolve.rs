@@ -37,7 +37,7 @@ pub(crate) fn resolve(
         workloads: observed.workloads.clone(),
         backtrack_stage,
         bootstrap: backtrack::disk_bootstrap(&spec, observed).or(initial_disks),
-        storage_fence: backtrack::storage_fence_label(&spec, observed),
+        storage_fence: backtrack::backtrack_selector_label(&spec, observed),
         restoring: bootstrap.is_restoring(&spec),
         snapshot: match &observed.source_volume_snapshot {
             Some(SourceVolumeSnapshot::Restored(snapshot)) => snapshot.clone(),
@@ -65,7 +65,7 @@ fn with_defaults(
     let mut resolved = spec.clone();
     resolved.image = Some(image::choose_image(spec, observed, operator_image));
     // The TLS mode depends on the chosen image.
-    resolved.between_nodes = Some(node_tls::choose_mode(&resolved, observed, operator_image));
+    resolved.between_nodes = Some(node_tls::choose_tls_mode(&resolved, observed, operator_image));
     resolved
 }
 

@@ -8,7 +8,7 @@ use node_api::NodeStatus;
 
 use super::observe::{ObserveError, ObservedCluster, ObservedSourceCluster};
 use super::status;
-use crate::children::ClusterRef;
+use crate::child_cache::ClusterRef;
 use crate::context::Context;
 
 /// Reads the source cluster and its archive's status, until the bootstrap has completed.

@@ -4,8 +4,8 @@
 mod backtrack;
 mod backup;
 pub(crate) mod bootstrap;
-mod conflicts;
 mod hibernation;
+mod name_conflicts;
 mod parameters;
 mod protection;
 mod snapshots;
@@ -38,7 +38,7 @@ use super::plan::rollout::RolloutProgress;
 use super::plan::settings::rejected_parameters;
 use super::plan::snapshots::created_snapshot;
 use super::volumes::ObservedVolumes;
-use crate::children::ClusterRef;
+use crate::child_cache::ClusterRef;
 use crate::context::{Context, FIELD_MANAGER};
 use crate::node_status::round_up_lag;
 
@@ -80,7 +80,7 @@ pub(crate) fn next_status(
     if desired.hibernated {
         conditions = hibernation::conditions(&health, observed);
     }
-    conflicts::override_conditions(&mut conditions, observed, &outcome.conflicts);
+    name_conflicts::override_conditions(&mut conditions, observed, &outcome.conflicts);
     let updating = if observed.paused {
         paused_condition()
     } else {
@@ -510,7 +510,7 @@ pub(crate) fn transition_events(old: &AuroraClusterStatus, new: &AuroraClusterSt
     }
     emit_rollout_events(old, new, &mut emit);
     volumes::emit_events(old, new, &mut emit);
-    conflicts::emit_events(old, new, &mut emit);
+    name_conflicts::emit_events(old, new, &mut emit);
     parameters::emit_events(old, new, &mut emit);
     protection::emit_events(old, new, &mut emit);
     if let (false, true) = changed(ConditionType::Ready) {
@@ -601,7 +601,7 @@ pub(crate) async fn patch_status(
 ) -> Result<bool, kube::Error> {
     let namespace = cluster.namespace().unwrap_or_default();
     let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &namespace);
-    // Only `PlanStep::RecordHandled` writes `handled_annotations`.
+    // Only `ReconcileStep::RecordHandled` writes `handled_annotations`.
     let status = AuroraClusterStatus { handled_annotations: BTreeMap::new(), ..status.clone() };
     let mut body = json!({ "apiVersion": API_VERSION, "kind": KIND, "status": status });
     if let Some(version) = version {

@@ -16,7 +16,7 @@ use super::build::volume_snapshots::ANNOTATION_OWNER;
 use super::observe::{ObserveError, ObservedCluster};
 use super::plan::snapshots::archived_snapshots;
 use super::status::bootstrap::is_bootstrapped;
-use crate::children::ClusterRef;
+use crate::child_cache::ClusterRef;
 use crate::context::Context;
 
 pub(crate) const GROUP: &str = "snapshot.storage.k8s.io";

@@ -14,7 +14,7 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 
 use super::ownership::is_owned;
-use crate::children::ClusterRef;
+use crate::child_cache::ClusterRef;
 use crate::context::Context;
 
 /// The storage size in the spec and the size in the StatefulSet's volume claim template, as of the last time
@@ -36,14 +36,14 @@ impl CachedVolumeSizes {
 pub(crate) struct ObservedVolumes {
     /// Size in the StatefulSet's volume claim template.
     pub(crate) template_size: String,
-    pub(crate) claims: Vec<ClaimSize>,
+    pub(crate) claims: Vec<VolumeClaimSize>,
     /// The error message if the PVCs could not be listed.
     pub(crate) read_error: Option<String>,
 }
 
 /// The requested and actual size of a storage node's PVC.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ClaimSize {
+pub(crate) struct VolumeClaimSize {
     pub(crate) name: String,
     /// The size in the PVC's storage request.
     pub(crate) requested: String,
@@ -58,7 +58,7 @@ pub(crate) fn is_smaller(size: &str, than: &str) -> bool {
     parse_quantity(size) < parse_quantity(than)
 }
 
-impl ClaimSize {
+impl VolumeClaimSize {
     /// Returns whether the named storage pod mounts this PVC.
     pub(crate) fn belongs_to_pod(&self, pod: &str) -> bool {
         self.name.strip_prefix("data-") == Some(pod)
@@ -70,14 +70,14 @@ impl ClaimSize {
         !is_smaller(self.capacity.as_ref().unwrap_or(&self.requested), &desired.storage_size)
     }
 
-    fn from_pvc(claim: &PersistentVolumeClaim) -> ClaimSize {
+    fn from_pvc(claim: &PersistentVolumeClaim) -> VolumeClaimSize {
         let size = |Quantity(text): &Quantity| text.clone();
         let spec =
             claim.spec.as_ref().and_then(|spec| spec.resources.as_ref()?.requests.as_ref()?.get("storage"));
         let status = claim.status.as_ref();
         let waits = status.and_then(|status| status.conditions.as_ref()).into_iter().flatten();
         let waits = waits.filter(|one| one.type_ == "FileSystemResizePending" && one.status == "True");
-        ClaimSize {
+        VolumeClaimSize {
             name: claim.name_any(),
             requested: spec.map(size).unwrap_or_default(),
             capacity: status.and_then(|status| status.capacity.as_ref()?.get("storage")).map(size),
@@ -97,7 +97,7 @@ impl ObservedVolumes {
     pub(crate) fn claims_to_expand<'a>(
         &'a self,
         desired: &'a ValidatedCluster,
-    ) -> impl Iterator<Item = &'a ClaimSize> {
+    ) -> impl Iterator<Item = &'a VolumeClaimSize> {
         self.claims.iter().filter(|claim| {
             !claim.is_large_enough(desired) && is_smaller(&claim.requested, &desired.storage_size)
         })
@@ -142,7 +142,7 @@ pub(crate) async fn observe_volumes(
     let Some(set) = set.filter(|set| is_owned(set, &at.name)) else { return Ok(None) };
     let templates = set.spec.volume_claim_templates.unwrap_or_default();
     let template_size =
-        templates.first().map(|claim| ClaimSize::from_pvc(claim).requested).unwrap_or_default();
+        templates.first().map(|claim| VolumeClaimSize::from_pvc(claim).requested).unwrap_or_default();
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &at.namespace);
     let labels = desired.name.selector(Component::Storage);
     let labels = labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",");
@@ -152,9 +152,9 @@ pub(crate) async fn observe_volumes(
         Err(kube::Error::Api(status)) if status.code == 403 => (vec![], Some(status.message.clone())),
         Err(error) => return Err(error),
     };
-    let of_nodes = |claim: &ClaimSize| {
+    let of_nodes = |claim: &VolumeClaimSize| {
         (0..desired.storage_nodes).any(|id| claim.belongs_to_pod(&desired.name.storage_node(id)))
     };
-    let claims = claims.iter().map(ClaimSize::from_pvc).filter(of_nodes).collect();
+    let claims = claims.iter().map(VolumeClaimSize::from_pvc).filter(of_nodes).collect();
     Ok(Some(ObservedVolumes { template_size, claims, read_error }))
 }

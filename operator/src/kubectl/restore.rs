@@ -17,7 +17,7 @@ use serde_json::json;
 use super::client::{Kubectl, cluster_name, print_line, spawn_error};
 use super::error::PluginError;
 use super::status::{list_events, sleep};
-use crate::requests::unused_request_value;
+use crate::requests::unique_request_annotation_value;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to wait for the operator to start the backtrack.
@@ -32,7 +32,7 @@ pub(super) fn backtrack(
     let cluster = kubectl.resolve_cluster(selected, None)?;
     let name = cluster_name(&cluster);
     let (started_at, earlier_events) = (Instant::now(), list_events(kubectl, name, &["BacktrackRefused"])?);
-    let value = unused_request_value(&cluster, ANNOTATION_BACKTRACK_TO, to);
+    let value = unique_request_annotation_value(&cluster, ANNOTATION_BACKTRACK_TO, to);
     let request = format!("{ANNOTATION_BACKTRACK_TO}={value}");
     kubectl.run(&["annotate", "--overwrite", "auroraclusters.borealis.dev", name, &request])?;
     print_line(&format!(

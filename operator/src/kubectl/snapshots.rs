@@ -10,7 +10,7 @@ use super::args::OutputFormat;
 use super::client::{Kubectl, cluster_name, print_json, print_line};
 use super::error::PluginError;
 use super::status::{format_table, sleep};
-use crate::requests::unused_request_value;
+use crate::requests::unique_request_annotation_value;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to wait for the operator to start handling a snapshot request, or to recover from a transient
@@ -110,7 +110,7 @@ pub(super) fn delete(kubectl: &Kubectl, selected: Option<&str>, name: &str) -> R
     if existing.status.as_ref().is_none_or(|status| find_snapshot(status, name).is_none()) {
         return Err(PluginError::NoSnapshot { cluster: cluster.to_owned(), name: name.to_owned() });
     }
-    let value = unused_request_value(&existing, ANNOTATION_DELETE_SNAPSHOT, name);
+    let value = unique_request_annotation_value(&existing, ANNOTATION_DELETE_SNAPSHOT, name);
     annotate(kubectl, cluster, &format!("{ANNOTATION_DELETE_SNAPSHOT}={value}"))?;
     wait_for_status(kubectl, cluster, |status| find_snapshot(status, name).is_none().then_some(()))?;
     print_line(&format!("Deleted snapshot {name}"));

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::args::OutputFormat;
 use super::client::{Kubectl, cluster_name, list_items, print_json, print_line};
 use super::error::PluginError;
-use crate::requests::unused_request_value;
+use crate::requests::unique_request_annotation_value;
 
 /// How long to wait for a new writer. This timeout exceeds the operator's own failover timeout.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -151,7 +151,7 @@ pub(super) fn fail_over(
         let (instance, cluster) = (to.to_owned(), name.to_owned());
         return Err(PluginError::NoInstance { instance, cluster, available: existing.join(", ") });
     }
-    let value = unused_request_value(&cluster, ANNOTATION_FAILOVER_TO, to.unwrap_or_default());
+    let value = unique_request_annotation_value(&cluster, ANNOTATION_FAILOVER_TO, to.unwrap_or_default());
     let request = format!("{ANNOTATION_FAILOVER_TO}={value}");
     let earlier_events = list_events(kubectl, name, &FAILOVER_FAILURE_REASONS)?;
     let resource = ["auroraclusters.borealis.dev", name];

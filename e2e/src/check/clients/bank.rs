@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use consistency_checker::ClientOutcome;
 use consistency_checker::bank::{BalanceRead, Transfer};
-use consistency_checker::unique_inserts::LedgerEntry;
+use consistency_checker::unique_inserts::InsertAttempt;
 
 use super::super::connect::{ClientConnection, Connector, StatementError};
 use super::super::context::RunContext;
@@ -36,11 +36,11 @@ pub(crate) fn run(
     let mut history = BankHistory::default();
     let mut next = u64::from(client) * TRANSFERS_PER_CLIENT;
     while !context.wait(pace) {
-        if random.percent(1) {
+        if random.percent_chance(1) {
             connector.switch_endpoint();
         }
         let Some(link) = connector.connection() else { continue };
-        if only_reads || random.percent(40) {
+        if only_reads || random.percent_chance(40) {
             let began = context.now();
             let (method, read) = read_balances(link, &mut random, only_reads);
             let outcome = if read.is_ok() { ClientOutcome::Committed } else { ClientOutcome::Refused };
@@ -67,7 +67,7 @@ pub(crate) fn run(
             link.roll_back();
         }
         context.record_outcome(client, outcome);
-        let entry = LedgerEntry { id: next, client, ended: context.now(), outcome };
+        let entry = InsertAttempt { id: next, client, ended: context.now(), outcome };
         history.transfers.push(Transfer { entry });
     }
     history
@@ -107,7 +107,7 @@ fn transfer(link: &mut ClientConnection<'_>, random: &mut Random, id: u64) -> Cl
     let from = random.index(ACCOUNTS);
     let to = (from + 1 + random.index(ACCOUNTS - 1)) % ACCOUNTS;
     let amount = i64::try_from(random.between(1, AMOUNT_MAX)).expect("small");
-    let atomic = random.percent(30);
+    let atomic = random.percent_chance(30);
     let moved = link
         .set_snapshot_isolation(atomic)
         .and_then(|()| move_money(link, random, (from, to, amount, id), atomic));
@@ -128,7 +128,7 @@ fn move_money(
     atomic: bool,
 ) -> Result<bool, StatementError> {
     link.run("BEGIN")?;
-    if random.percent(50) {
+    if random.percent_chance(50) {
         // With snapshot isolation, FOR UPDATE is not needed: writing the balance back fails if another
         // transaction has changed it since the read.
         let lock = if atomic { "" } else { " FOR UPDATE" };
@@ -153,5 +153,5 @@ fn move_money(
     }
     link.run(&format!("INSERT INTO check_transfers VALUES ({id}, {from}, {to}, {amount})"))?;
     // Roll back some transactions, to check that they leave no trace.
-    Ok(!random.percent(5))
+    Ok(!random.percent_chance(5))
 }

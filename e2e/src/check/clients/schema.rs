@@ -27,7 +27,7 @@ const CHECK_TABLES_SQL: &str =
     "CHECK TABLE check_lists, check_elements, check_accounts, check_transfers, check_ledger";
 
 /// A result row of CHECK TABLE: table, operation, message type and message text.
-type CheckRow = (String, String, String, String);
+type CheckTableRow = (String, String, String, String);
 
 /// Runs schema changes until the run ends. Returns how many succeeded.
 pub(crate) fn run(client: u32, mut connector: Connector<'_>, context: &RunContext) -> u64 {
@@ -48,11 +48,11 @@ pub(crate) fn run(client: u32, mut connector: Connector<'_>, context: &RunContex
 }
 
 /// Returns the errors that CHECK TABLE reports for the workload tables.
-pub(crate) fn check_all(conn: &mut Conn) -> mysql::Result<Vec<String>> {
+pub(crate) fn check_all_tables(conn: &mut Conn) -> mysql::Result<Vec<String>> {
     Ok(check_table_errors(conn.query(CHECK_TABLES_SQL)?).collect())
 }
 
-fn check_table_errors(rows: Vec<CheckRow>) -> impl Iterator<Item = String> {
+fn check_table_errors(rows: Vec<CheckTableRow>) -> impl Iterator<Item = String> {
     rows.into_iter()
         .filter(|row| row.3 != "OK")
         .map(|(table, _, _, message)| format!("CHECK TABLE {table}: {message}"))

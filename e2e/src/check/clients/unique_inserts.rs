@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use consistency_checker::ClientOutcome;
-use consistency_checker::unique_inserts::LedgerEntry;
+use consistency_checker::unique_inserts::InsertAttempt;
 
 use super::super::connect::{Connector, StatementError};
 use super::super::context::RunContext;
@@ -18,17 +18,17 @@ pub(crate) fn run(
     mut connector: Connector<'_>,
     context: &RunContext,
     pace: Duration,
-) -> Vec<LedgerEntry> {
+) -> Vec<InsertAttempt> {
     let mut random = Random::new(context.seed, client.into());
     let mut entries = Vec::new();
     let mut next = u64::from(client) * ROWS_PER_CLIENT;
     let mut acknowledged = None;
     while !context.wait(pace) {
-        if random.percent(1) {
+        if random.percent_chance(1) {
             connector.switch_endpoint();
         }
         let Some(link) = connector.connection() else { continue };
-        if let Some(existing_id) = acknowledged.filter(|_| random.percent(5)) {
+        if let Some(existing_id) = acknowledged.filter(|_| random.percent_chance(5)) {
             // Inserting an existing row again must fail.
             if link.run(&format!("INSERT INTO check_ledger VALUES ({existing_id}, {client})")).is_ok() {
                 context
@@ -36,12 +36,12 @@ pub(crate) fn run(
             }
             continue;
         }
-        let count = if random.percent(30) { random.between(2, 4) } else { 1 };
+        let count = if random.percent_chance(30) { random.between(2, 4) } else { 1 };
         let ids: Vec<u64> = (next..next + count).collect();
         next += count;
         let values: Vec<String> = ids.iter().map(|id| format!("({id}, {client})")).collect();
         let insert = format!("INSERT INTO check_ledger VALUES {}", values.join(", "));
-        let outcome = match (count > 1 && random.percent(50), random.percent(10)) {
+        let outcome = match (count > 1 && random.percent_chance(50), random.percent_chance(10)) {
             (true, roll_back) => {
                 let outcome = insert_in_transaction(link, &insert, roll_back);
                 if outcome == ClientOutcome::Refused {
@@ -58,7 +58,7 @@ pub(crate) fn run(
             acknowledged = ids.first().copied();
         }
         let ended = context.now();
-        entries.extend(ids.into_iter().map(|id| LedgerEntry { id, client, ended, outcome }));
+        entries.extend(ids.into_iter().map(|id| InsertAttempt { id, client, ended, outcome }));
     }
     entries
 }

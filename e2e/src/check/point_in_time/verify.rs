@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::ops::Range;
 
 use consistency_checker::bank::{self, FinalBalances, Transfer};
-use consistency_checker::unique_inserts::LedgerEntry;
+use consistency_checker::unique_inserts::InsertAttempt;
 use consistency_checker::{Anomaly, ClientOutcome, Micros};
 
 use crate::check::clients::bank::INITIAL_BALANCE;
@@ -19,7 +19,7 @@ pub(super) const TIME_INDEX_LAG_MAX: Micros = 4 * SECOND;
 const TIME_INDEX_LEAD_MAX: Micros = 2 * SECOND;
 
 /// The clients' transfers before, during and after a backtrack.
-pub(super) struct BacktrackWorkload {
+pub(super) struct TransfersAroundBacktrack {
     /// Time from the backtrack request to its response.
     pub(super) during: Range<Micros>,
     pub(super) transfers: Vec<Vec<Transfer>>,
@@ -30,7 +30,7 @@ fn rows(state: &FinalBalances) -> HashSet<u64> {
 }
 
 fn with_outcome(outcome: ClientOutcome, transfer: &Transfer) -> Transfer {
-    Transfer { entry: LedgerEntry { outcome, ..transfer.entry.clone() } }
+    Transfer { entry: InsertAttempt { outcome, ..transfer.entry.clone() } }
 }
 
 /// Returns the transfers, each with the outcome that is expected in a cluster restored to the target time:
@@ -84,7 +84,7 @@ pub(super) fn check_restored(outcomes_at: &[Transfer], state: &FinalBalances) ->
 pub(super) fn check_backtracked(
     outcomes_at: &[Transfer],
     check_restored: &FinalBalances,
-    later: &BacktrackWorkload,
+    later: &TransfersAroundBacktrack,
     state: &FinalBalances,
 ) -> Vec<Anomaly> {
     let (copied, rows) = (rows(check_restored), rows(state));
@@ -114,7 +114,8 @@ mod tests {
 
     /// Returns one committed transfer per second, each moving 1 from the first account to the second.
     fn committed_transfers(ids: Range<u64>) -> Vec<Transfer> {
-        let entry = |id| LedgerEntry { id, client: 0, ended: id * SECOND, outcome: ClientOutcome::Committed };
+        let entry =
+            |id| InsertAttempt { id, client: 0, ended: id * SECOND, outcome: ClientOutcome::Committed };
         ids.map(|id| Transfer { entry: entry(id) }).collect()
     }
 
@@ -141,7 +142,7 @@ mod tests {
 
     #[test]
     fn backtracked_cluster_has_restored_rows_and_later_writes() {
-        let later = BacktrackWorkload {
+        let later = TransfersAroundBacktrack {
             during: 53 * SECOND + 1..56 * SECOND + 1,
             transfers: vec![committed_transfers(50..60)],
         };

@@ -28,7 +28,7 @@ const EXPLANATION_BYTES_MAX: usize = 700;
 
 /// The settings for verifying a node's TLS certificate.
 #[derive(Clone, Debug)]
-pub struct TlsTrust {
+pub struct TlsVerifyConfig {
     /// The trusted CA certificates, in PEM format.
     pub trust_bundle: Vec<u8>,
     /// The DNS name that the certificate must contain.
@@ -38,7 +38,7 @@ pub struct TlsTrust {
     pub required: bool,
 }
 
-impl TlsTrust {
+impl TlsVerifyConfig {
     async fn handshake(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let mut roots = RootCertStore::empty();
         for certificate in CertificateDer::pem_slice_iter(&self.trust_bundle) {

@@ -85,7 +85,7 @@ async fn commands_use_the_released_routes_and_bodies() {
     assert_request(&node.await.unwrap(), "POST", "/v1/seed", false, r#"{"into":"a"}"#);
 
     let (client, node) = mock_node(response("202 Accepted", "")).await;
-    assert_eq!(client.prepare_restore_point(7).await.unwrap(), Progress::Pending);
+    assert_eq!(client.prepare_restore_point(7).await.unwrap(), OperationProgress::Pending);
     assert_request(
         &node.await.unwrap(),
         "POST",
@@ -96,7 +96,7 @@ async fn commands_use_the_released_routes_and_bodies() {
 
     let (client, node) = mock_node(response("201 Created", "")).await;
     let request = SnapshotRequest { name: "a".into(), remove: true };
-    assert_eq!(client.manage_snapshot(&request, "Basic abc").await.unwrap(), Progress::Complete);
+    assert_eq!(client.manage_snapshot(&request, "Basic abc").await.unwrap(), OperationProgress::Complete);
     assert_request(&node.await.unwrap(), "POST", "/v1/snapshot", true, r#"{"name":"a","remove":true}"#);
 }
 
@@ -205,7 +205,7 @@ async fn watch_limits_each_line_but_not_the_stream() {
 }
 
 /// Returns an acceptor with a new self-signed certificate, and the settings that trust that certificate.
-fn tls_identity() -> (TlsAcceptor, TlsTrust) {
+fn tls_identity() -> (TlsAcceptor, TlsVerifyConfig) {
     let identity = rcgen::generate_simple_self_signed(["instance.shop".to_owned()]).unwrap();
     let key = PrivatePkcs8KeyDer::from(identity.signing_key.serialize_der());
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
@@ -215,7 +215,10 @@ fn tls_identity() -> (TlsAcceptor, TlsTrust) {
         .with_single_cert(vec![identity.cert.der().clone()], key.into())
         .unwrap();
     let trust_bundle = identity.cert.pem().into_bytes();
-    (Arc::new(config).into(), TlsTrust { trust_bundle, server_name: "instance.shop".into(), required: true })
+    (
+        Arc::new(config).into(),
+        TlsVerifyConfig { trust_bundle, server_name: "instance.shop".into(), required: true },
+    )
 }
 
 #[tokio::test]
@@ -230,7 +233,7 @@ async fn tls_verifies_the_issuer_and_the_name() {
         }
     });
     assert_eq!(client.clone().with_tls(Some(trust.clone())).metrics().await.unwrap(), "up 1");
-    for wrong in [tls_identity().1, TlsTrust { server_name: "instance.other".into(), ..trust }] {
+    for wrong in [tls_identity().1, TlsVerifyConfig { server_name: "instance.other".into(), ..trust }] {
         assert!(matches!(client.clone().with_tls(Some(wrong)).metrics().await, Err(ClientError::Tls(_))));
     }
 }
@@ -247,5 +250,8 @@ async fn node_without_tls_is_reached_only_if_tls_is_optional() {
     });
     let (_, trust) = tls_identity();
     assert!(matches!(client.clone().with_tls(Some(trust.clone())).metrics().await, Err(ClientError::Tls(_))));
-    assert_eq!(client.with_tls(Some(TlsTrust { required: false, ..trust })).metrics().await.unwrap(), "up 1");
+    assert_eq!(
+        client.with_tls(Some(TlsVerifyConfig { required: false, ..trust })).metrics().await.unwrap(),
+        "up 1"
+    );
 }

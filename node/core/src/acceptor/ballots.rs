@@ -1,10 +1,10 @@
 //! The storage node's side of classic Paxos ballots, which decide a transaction that the fast vote has left
 //! undecided (RFC 1, sections 5 and 7).
 
-use super::{Acceptor, AcceptorAction, LogRecord, RowLookup, closure_aborts};
+use super::{Acceptor, AcceptorAction, AcceptorRowReader, LogRecord, is_aborted_by_closure};
 use crate::ids::{Ballot, TxnId, TxnOutcome};
 use crate::txn::SharedTxn;
-use crate::wire::{Promise, Reply, SettledOutcome, Vote};
+use crate::wire::{Promise, RecordedTxnOutcome, Reply, Vote};
 
 impl Acceptor {
     /// Returns the highest ballot promised for the transaction, either directly or by a fence of its epoch.
@@ -23,7 +23,7 @@ impl Acceptor {
         let closed = writer_slot
             .into_iter()
             .flat_map(|writer_slot| &writer_slot.closures)
-            .filter(|closure| closure_aborts(closure, txn));
+            .filter(|closure| is_aborted_by_closure(closure, txn));
         own.into_iter().chain(closed.map(|closure| (closure.ballot, TxnOutcome::Abort))).max()
     }
 
@@ -33,12 +33,12 @@ impl Acceptor {
         ballot: Ballot,
         value: TxnOutcome,
         body: Option<SharedTxn>,
-        rows: &mut dyn RowLookup,
+        rows: &mut dyn AcceptorRowReader,
         out: &mut Vec<AcceptorAction>,
     ) {
         let body = self.attach_or_fetch_payload(body, rows);
         if let Some(settled) = self.known_outcome(txn) {
-            if let (SettledOutcome::Decided(TxnOutcome::Commit), Some(body)) = (settled, body) {
+            if let (RecordedTxnOutcome::Decided(TxnOutcome::Commit), Some(body)) = (settled, body) {
                 self.decide(txn, TxnOutcome::Commit, Some(body), out);
             }
             return out.push(AcceptorAction::Reply(Reply::Settled { txn, settled }));
@@ -53,8 +53,8 @@ impl Acceptor {
             // its bulk payload has not arrived yet.
             let Some(body) = &body else { return };
             if self.is_multi_master() {
-                self.learn_bases(body, rows, out);
-                if self.has_stale_base(body, true, rows) {
+                self.mark_base_writers_committed(body, rows, out);
+                if self.has_stale_base_version(body, true, rows) {
                     return out.push(AcceptorAction::Reply(Reply::StaleSlot(txn, ballot)));
                 }
                 let by = self.txn_bodies(self.write_intents.find_conflicts(body, true));

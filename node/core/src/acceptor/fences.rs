@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Acceptor, AcceptorAction, LogRecord, RowLookup, TxnState};
-use crate::ids::{Ballot, Epoch, Incarnation, Seq, StreamId, TxnId, TxnOutcome, WriterSlot};
-use crate::ordering::{OVER, StreamState};
+use super::{Acceptor, AcceptorAction, AcceptorRowReader, LogRecord, TxnState};
+use crate::apply_order::{OVER, TxnStreamState};
+use crate::ids::{Ballot, Epoch, Incarnation, Seq, TxnId, TxnOutcome, TxnStreamId, WriterSlot};
 use crate::txn::SharedTxn;
 use crate::wire::{EpochClosure, FencedTxn, Promise, Reply};
 
@@ -98,7 +98,7 @@ impl Acceptor {
     pub(super) fn accept_epoch_closure(
         &mut self,
         closure: EpochClosure,
-        rows: &mut dyn RowLookup,
+        rows: &mut dyn AcceptorRowReader,
         out: &mut Vec<AcceptorAction>,
     ) {
         let (writer_slot, epoch, ballot) = (closure.writer_slot, closure.epoch, closure.ballot);
@@ -113,22 +113,25 @@ impl Acceptor {
             return;
         }
         let (fence, stale) = (state.ballot, state.refuses(epoch, closure.incarnation, ballot));
-        let single =
-            self.older_epoch_txns(writer_slot, epoch).filter(|(txn, _)| closure_aborts(&closure, *txn));
+        let single = self
+            .older_epoch_txns(writer_slot, epoch)
+            .filter(|(txn, _)| is_aborted_by_closure(&closure, *txn));
         let single = single.map(|(_, state)| state.promised).max().unwrap_or_default();
         let commits = self.ordering.ahead().filter(|(_, outcome, _)| *outcome == TxnOutcome::Commit);
-        let committed = commits.map(|(txn, ..)| txn).any(|txn| closure_aborts(&closure, txn));
+        let committed = commits.map(|(txn, ..)| txn).any(|txn| is_aborted_by_closure(&closure, txn));
         // Reject the epoch closure if it would abort a transaction that may have committed here. The quorum
         // that the new writer consulted may not have known the decision, or even the transaction, if a reader
         // recovered it. So check every transaction decided here, not only the last.
-        let beyond = |(id, stream): (StreamId, &StreamState)| {
-            let from = settled_in_closure(&closure, id.epoch);
+        let beyond = |(id, stream): (TxnStreamId, &TxnStreamState)| {
+            let from = settled_seq_in_closure(&closure, id.epoch);
             (from.0.saturating_add(1)..=stream.settled.0).map(Seq).any(|seq| {
                 let txn = TxnId { writer_slot, epoch: id.epoch, seq };
-                (seq <= stream.forgotten || !stream.aborted.contains(&seq)) && closure_aborts(&closure, txn)
+                (seq <= stream.forgotten || !stream.aborted.contains(&seq))
+                    && is_aborted_by_closure(&closure, txn)
             })
         };
-        let older = |(id, _): &(StreamId, &StreamState)| id.writer_slot == writer_slot && id.epoch < epoch;
+        let older =
+            |(id, _): &(TxnStreamId, &TxnStreamState)| id.writer_slot == writer_slot && id.epoch < epoch;
         let settled_beyond = self.ordering.streams().filter(older).any(beyond);
         if stale || single > ballot || committed || settled_beyond {
             let promised = fence.max(single);
@@ -147,7 +150,7 @@ impl Acceptor {
     pub(super) fn record_epoch_closure(
         &mut self,
         closure: EpochClosure,
-        rows: &mut dyn RowLookup,
+        rows: &mut dyn AcceptorRowReader,
         out: &mut Vec<AcceptorAction>,
     ) {
         self.decide_listed_txns(&closure, rows, out);
@@ -159,7 +162,7 @@ impl Acceptor {
     fn decide_listed_txns(
         &mut self,
         closure: &EpochClosure,
-        rows: &mut dyn RowLookup,
+        rows: &mut dyn AcceptorRowReader,
         out: &mut Vec<AcceptorAction>,
     ) {
         let bodies: BTreeMap<TxnId, &SharedTxn> = closure.bodies.iter().map(|body| (body.id, body)).collect();
@@ -173,7 +176,7 @@ impl Acceptor {
     pub(super) fn on_epoch_activated(
         &mut self,
         closure: EpochClosure,
-        rows: &mut dyn RowLookup,
+        rows: &mut dyn AcceptorRowReader,
         out: &mut Vec<AcceptorAction>,
     ) {
         let (writer_slot, epoch) = (closure.writer_slot, closure.epoch);
@@ -196,7 +199,7 @@ impl Acceptor {
         self.decide_listed_txns(&closure, rows, out);
         self.abort_unlisted_txns(&closure, out);
         self.retain_accepted_aborts(&dropped, &closure);
-        self.ordering.open_epoch(writer_slot, epoch, &stream_ends(&closure));
+        self.ordering.open_epoch(writer_slot, epoch, &last_seq_per_closed_epoch(&closure));
         out.push(AcceptorAction::WriterSlotsChanged);
     }
 
@@ -205,12 +208,14 @@ impl Acceptor {
     /// from being applied.
     pub(super) fn abort_unlisted_txns(&mut self, closure: &EpochClosure, out: &mut Vec<AcceptorAction>) {
         let known = self.older_epoch_txns(closure.writer_slot, closure.epoch).map(|(txn, _)| txn);
-        let mut unlisted: Vec<TxnId> = known.filter(|txn| closure_aborts(closure, *txn)).collect();
-        for (epoch, last) in stream_ends(closure) {
-            let between = (settled_in_closure(closure, epoch).0.saturating_add(1)..last.0).map(Seq);
+        let mut unlisted: Vec<TxnId> = known.filter(|txn| is_aborted_by_closure(closure, *txn)).collect();
+        for (epoch, last) in last_seq_per_closed_epoch(closure) {
+            let between = (settled_seq_in_closure(closure, epoch).0.saturating_add(1)..last.0).map(Seq);
             let txns = between.map(|seq| TxnId { writer_slot: closure.writer_slot, epoch, seq });
             unlisted.extend(
-                txns.filter(|txn| closure_aborts(closure, *txn) && self.ordering.outcome(*txn).is_none()),
+                txns.filter(|txn| {
+                    is_aborted_by_closure(closure, *txn) && self.ordering.outcome(*txn).is_none()
+                }),
             );
         }
         for txn in unlisted {
@@ -226,13 +231,13 @@ impl Acceptor {
         for other in dropped {
             let older = |(of, settled): &(Epoch, Seq)| *of < other.epoch && *settled != OVER;
             for (epoch, settled) in closure.settled.iter().copied().filter(older) {
-                let here = self.ordering.settled(StreamId { writer_slot, epoch });
-                let from = settled_in_closure(other, epoch).max(here).0;
+                let here = self.ordering.settled(TxnStreamId { writer_slot, epoch });
+                let from = settled_seq_in_closure(other, epoch).max(here).0;
                 for seq in (from..settled.0).take(UNSETTLED_MAX as usize).map(|before| before + 1) {
                     let txn = TxnId { writer_slot, epoch, seq: Seq(seq) };
                     let own = self.txns.get(&txn).and_then(|state| state.accepted);
                     let newer = own.is_none_or(|(ballot, _)| ballot < other.ballot);
-                    if newer && closure_aborts(other, txn) && self.ordering.outcome(txn).is_none() {
+                    if newer && is_aborted_by_closure(other, txn) && self.ordering.outcome(txn).is_none() {
                         self.set_accepted(txn, other.ballot, TxnOutcome::Abort, None);
                     }
                 }
@@ -243,17 +248,17 @@ impl Acceptor {
 
 /// Returns whether the epoch closure, once chosen, aborts the transaction: it belongs to an older epoch of
 /// the writer slot, is beyond the settled position, and is not listed.
-pub(crate) fn closure_aborts(closure: &EpochClosure, txn: TxnId) -> bool {
+pub(crate) fn is_aborted_by_closure(closure: &EpochClosure, txn: TxnId) -> bool {
     if txn.writer_slot != closure.writer_slot || txn.epoch >= closure.epoch {
         return false;
     }
-    txn.seq > settled_in_closure(closure, txn.epoch)
+    txn.seq > settled_seq_in_closure(closure, txn.epoch)
         && closure.listed.binary_search_by_key(&txn, |(listed, _)| *listed).is_err()
 }
 
 /// Returns the sequence number up to which `closure` records the transactions of `epoch` as already decided.
 /// Its first entry may be `OVER` (completely finished), which also applies to all earlier epochs.
-fn settled_in_closure(closure: &EpochClosure, epoch: Epoch) -> Seq {
+fn settled_seq_in_closure(closure: &EpochClosure, epoch: Epoch) -> Seq {
     let next = closure.settled.get(closure.settled.partition_point(|(of, _)| *of < epoch));
     next.filter(|(of, seq)| *of == epoch || *seq == OVER).map_or(Seq(0), |(_, seq)| *seq)
 }
@@ -261,23 +266,23 @@ fn settled_in_closure(closure: &EpochClosure, epoch: Epoch) -> Seq {
 /// Returns whether the epoch closure implicitly aborts no more transactions than can be in flight. The bound
 /// matters because those transactions are processed one by one.
 pub(crate) fn is_plausible_closure(closure: &EpochClosure) -> bool {
-    stream_ends(closure)
-        .iter()
-        .all(|(epoch, last)| last.0.saturating_sub(settled_in_closure(closure, *epoch).0) <= UNSETTLED_MAX)
+    last_seq_per_closed_epoch(closure).iter().all(|(epoch, last)| {
+        last.0.saturating_sub(settled_seq_in_closure(closure, *epoch).0) <= UNSETTLED_MAX
+    })
 }
 
 /// Returns the last sequence number of each epoch that the epoch closure ends.
-fn stream_ends(closure: &EpochClosure) -> Vec<(Epoch, Seq)> {
-    let mut stream_ends: BTreeMap<Epoch, Seq> =
+fn last_seq_per_closed_epoch(closure: &EpochClosure) -> Vec<(Epoch, Seq)> {
+    let mut last_seq_per_closed_epoch: BTreeMap<Epoch, Seq> =
         closure.settled.iter().copied().filter(|(_, settled)| *settled != OVER).collect();
     for (txn, _) in &closure.listed {
-        let end = stream_ends.entry(txn.epoch).or_default();
+        let end = last_seq_per_closed_epoch.entry(txn.epoch).or_default();
         *end = (*end).max(txn.seq);
     }
-    stream_ends.into_iter().collect()
+    last_seq_per_closed_epoch.into_iter().collect()
 }
 
 /// Returns the writer slot and epoch that this epoch closure starts.
-pub(crate) fn opened_stream(closure: &EpochClosure) -> StreamId {
-    StreamId { writer_slot: closure.writer_slot, epoch: closure.epoch }
+pub(crate) fn opened_stream(closure: &EpochClosure) -> TxnStreamId {
+    TxnStreamId { writer_slot: closure.writer_slot, epoch: closure.epoch }
 }

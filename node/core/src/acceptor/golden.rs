@@ -7,8 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::*;
-use crate::ids::{Ballot, StreamId, StreamPosition};
-use crate::ordering::StreamState;
+use crate::apply_order::TxnStreamState;
+use crate::ids::{Ballot, StreamPosition, TxnStreamId};
 use crate::txn::{BulkPayloadRef, KeyRange, ReadCheck, Write};
 use crate::wire::{Wire, WireReader};
 
@@ -68,8 +68,8 @@ pub(crate) fn checkpoint() -> AcceptorCheckpoint {
     let mut ordered = VersionVector::new();
     ordered.advance(WriterSlot(1), id(4).position());
     let (settled, aborted) = (Seq(4), BTreeSet::from([Seq(2), Seq(3)]));
-    let stream = StreamState { settled, aborted, forgotten: Seq(1), last: Some(Seq(6)) };
-    let streams = vec![(StreamId { writer_slot: WriterSlot(1), epoch: Epoch(2) }, stream)];
+    let stream = TxnStreamState { settled, aborted, forgotten: Seq(1), last: Some(Seq(6)) };
+    let streams = vec![(TxnStreamId { writer_slot: WriterSlot(1), epoch: Epoch(2) }, stream)];
     let ahead = vec![(id(6), TxnOutcome::Abort, None), (id(7), TxnOutcome::Commit, Some(txn(7)))];
     let of = |seq, vote, accepted, body| (id(seq), TxnState { vote, promised: ballot(), accepted, body });
     let txns = vec![

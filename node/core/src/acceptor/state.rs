@@ -1,15 +1,15 @@
 //! The acceptor's durable state: accept log records, and the checkpoint at the start of each log segment.
 
+use crate::apply_order::{OVER, TxnApplyOrder, TxnStreamState};
 use crate::ids::{
-    Ballot, Epoch, Incarnation, Key, KeyVersion, StreamId, TxnId, TxnOutcome, VersionVector, WriterSlot,
+    Ballot, Epoch, Incarnation, Key, KeyVersion, TxnId, TxnOutcome, TxnStreamId, VersionVector, WriterSlot,
 };
 use crate::membership::{DiskGenerations, JoinReport};
-use crate::ordering::{ApplyOrder, OVER, StreamState};
-use crate::readmission::CopyStart;
+use crate::readmission::FullCopyStartState;
 use crate::txn::SharedTxn;
 use crate::wire::{EpochClosure, Vote, wire_enum, wire_struct};
 
-use super::{Acceptor, AcceptorAction, RowLookup};
+use super::{Acceptor, AcceptorAction, AcceptorRowReader};
 
 /// One record of the accept log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,7 +112,7 @@ pub struct AcceptorCheckpoint {
     /// All transactions up to this version vector were passed to the row store.
     pub ordered: VersionVector,
     pub(super) writer_slots: Vec<(WriterSlot, WriterSlotState)>,
-    pub(super) streams: Vec<(StreamId, StreamState)>,
+    pub(super) streams: Vec<(TxnStreamId, TxnStreamState)>,
     /// Transactions that are decided but cannot be applied yet.
     pub(super) ahead: Vec<(TxnId, TxnOutcome, Option<SharedTxn>)>,
     pub txns: Vec<(TxnId, TxnState)>,
@@ -127,7 +127,8 @@ impl AcceptorCheckpoint {
     /// `at` (`docs/rfcs/0012-base-backups.md`). Every stream has ended, no writer slot is held, and nothing is
     /// promised. Each writer slot's next epoch is above all epochs in the rows.
     pub fn for_base_backup(at: &VersionVector) -> AcceptorCheckpoint {
-        let over = StreamState { settled: OVER, forgotten: OVER, last: Some(OVER), ..StreamState::default() };
+        let over =
+            TxnStreamState { settled: OVER, forgotten: OVER, last: Some(OVER), ..TxnStreamState::default() };
         let writer_slot =
             |epoch| WriterSlotState { granted: epoch, active: epoch, ..WriterSlotState::default() };
         AcceptorCheckpoint {
@@ -135,7 +136,7 @@ impl AcceptorCheckpoint {
             writer_slots: at.iter().map(|(of, end)| (of, writer_slot(end.epoch))).collect(),
             streams: at
                 .iter()
-                .map(|(of, end)| (StreamId { writer_slot: of, epoch: end.epoch }, over.clone()))
+                .map(|(of, end)| (TxnStreamId { writer_slot: of, epoch: end.epoch }, over.clone()))
                 .collect(),
             ..AcceptorCheckpoint::default()
         }
@@ -184,8 +185,8 @@ impl Acceptor {
     /// every writer slot promise that the other storage nodes reported.
     pub(crate) fn install_peer_checkpoint(
         &mut self,
-        start: CopyStart,
-        rows: &mut dyn RowLookup,
+        start: FullCopyStartState,
+        rows: &mut dyn AcceptorRowReader,
         out: &mut Vec<AcceptorAction>,
     ) {
         self.restore(AcceptorCheckpoint { txns: Vec::new(), ..start.checkpoint }, rows, out);
@@ -208,13 +209,13 @@ impl Acceptor {
     pub(super) fn restore(
         &mut self,
         checkpoint: AcceptorCheckpoint,
-        rows: &mut dyn RowLookup,
+        rows: &mut dyn AcceptorRowReader,
         out: &mut Vec<AcceptorAction>,
     ) {
         let AcceptorCheckpoint { ordered, writer_slots, streams, ahead, txns, newer } = checkpoint;
         *self = Acceptor { generations: self.generations, ..Acceptor::new(self.quorum) };
         let opened = writer_slots.iter().map(|(writer_slot, state)| (*writer_slot, state.active)).collect();
-        self.ordering = ApplyOrder::restore(streams, opened, ordered);
+        self.ordering = TxnApplyOrder::restore(streams, opened, ordered);
         self.newer_versions = newer.into_iter().collect();
         self.writer_slots = writer_slots.into_iter().collect();
         for (txn, outcome, body) in ahead {
@@ -227,7 +228,7 @@ impl Acceptor {
                 // A vote or an accepted COMMIT proves that the row versions on which the transaction is based
                 // are committed, so record them again. A promise alone does not prove that.
                 if state.vote.is_some() || matches!(state.accepted, Some((_, TxnOutcome::Commit))) {
-                    self.learn_bases(body, rows, out);
+                    self.mark_base_writers_committed(body, rows, out);
                 }
                 if self.is_multi_master() && state.has_write_intent() {
                     self.write_intents.add(body);

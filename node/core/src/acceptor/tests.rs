@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::*;
 use crate::fixtures::{EmptyNode, quorum, txn as id};
 use crate::ids::{Ballot, StreamPosition};
-use crate::readmission::CopyStart;
+use crate::readmission::FullCopyStartState;
 use crate::txn::{ReadCheck, Write};
 
 fn ver(height: u64, txn: TxnId) -> KeyVersion {
@@ -121,7 +121,7 @@ fn a_lagging_node_learns_from_a_proposal_and_accepts_it() {
     // The second proposal certifies that the first one committed, which this node did not know.
     assert_eq!(node.vote(&txn(id(1, 1), &[("x", Some(ver(1, id(0, 1))))], &[])), Vote::Accept);
     let known = node.acceptor.ordering().outcome(id(0, 1));
-    assert_eq!(known, Some(SettledOutcome::Decided(TxnOutcome::Commit)));
+    assert_eq!(known, Some(RecordedTxnOutcome::Decided(TxnOutcome::Commit)));
 }
 
 #[test]
@@ -267,8 +267,12 @@ fn new_disk_inherits_writer_slot_promises_from_reports() {
     }
     let mut new = TestAcceptor::new();
     let (checkpoint, generations) = (member.acceptor.checkpoint_for_join(), member.acceptor.generations());
-    let begin =
-        CopyStart { from: StorageId(0), checkpoint, writer_slots: joiner.writer_slots(), generations };
+    let begin = FullCopyStartState {
+        from: StorageId(0),
+        checkpoint,
+        writer_slots: joiner.writer_slots(),
+        generations,
+    };
     new.acceptor.install_peer_checkpoint(begin, &mut EmptyNode, &mut Vec::new());
     let old = txn(id(0, 7), &[("x", None)], &[]);
     assert_eq!(new.request(Request::Propose(old)), vec![Reply::Fenced(id(0, 7), epoch)]);
@@ -345,7 +349,7 @@ fn chosen_closure_aborts_transactions_unknown_to_all_nodes() {
     let mut node = TestAcceptor::new();
     node.request(Request::Activated(closure(1, 2, &[], &[])));
     node.request(Request::Activated(closure(2, 3, &[(1, 0)], &[(id(0, 2), TxnOutcome::Abort)])));
-    let aborted = Some(SettledOutcome::Decided(TxnOutcome::Abort));
+    let aborted = Some(RecordedTxnOutcome::Decided(TxnOutcome::Abort));
     assert_eq!(node.acceptor.ordering().outcome(id(0, 1)), aborted);
     let begin = StreamPosition { epoch: Epoch(2), seq: Seq(0) };
     assert_eq!(node.acceptor.ordering().ordered().get(WriterSlot(0)), begin, "the next epoch has begun");
@@ -396,7 +400,7 @@ proptest::proptest! {
             let checks: Vec<_> = chosen(checked).map(|(_, name)| (*name, base)).collect();
             txn(id(1, seq), &writes, &checks)
         };
-        let (mut small, mut mixed) = (ClaimTable::default(), ClaimTable::default());
+        let (mut small, mut mixed) = (KeyAccessIndex::default(), KeyAccessIndex::default());
         for (seq, of) in (1..).zip(&txns) {
             let txn = make(seq, *of);
             small.add(&txn);
@@ -408,7 +412,7 @@ proptest::proptest! {
             mixed.remove(&*if of.3 { into_large(&txn) } else { txn });
         }
         let question = make(100, asked);
-        let found = |claims: &ClaimTable, txn: &Txn| claims.find_conflicts(txn, writes_only).into_iter().collect::<BTreeSet<_>>();
+        let found = |claims: &KeyAccessIndex, txn: &Txn| claims.find_conflicts(txn, writes_only).into_iter().collect::<BTreeSet<_>>();
         let expected = found(&small, &question);
         proptest::prop_assert_eq!(&found(&mixed, &question), &expected);
         proptest::prop_assert_eq!(&found(&mixed, &into_large(&question)), &expected);

@@ -1,7 +1,7 @@
 //! The parts of a vote that search the commits which a proposal has not seen: seals (RFC 9) and read ranges
 //! (RFC 18). If some of those commits are unavailable, the node rejects the proposal.
 
-use super::{Acceptor, RowLookup, claims};
+use super::{Acceptor, AcceptorRowReader, conflict_detection};
 use crate::ids::TxnOutcome;
 use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::read_ranges::{ReadRanges, is_phantom_for};
@@ -14,18 +14,18 @@ const RECORDS_BYTES_MAX: u64 = 4 << 20;
 impl Acceptor {
     /// Returns whether a committed transaction that `txn` has not seen may have checked a key that `txn`
     /// seals.
-    pub(super) fn violates_seal(&self, txn: &Txn, rows: &mut dyn RowLookup) -> bool {
-        if !claims::seals_any_key(txn) || is_injected(InjectedBug::SealIgnored) {
+    pub(super) fn violates_seal(&self, txn: &Txn, rows: &mut dyn AcceptorRowReader) -> bool {
+        if !conflict_detection::seals_any_key(txn) || is_injected(InjectedBug::SealIgnored) {
             return false;
         }
-        let orphan = |child: &SharedTxn| claims::breaks_seal(child, txn);
+        let orphan = |child: &SharedTxn| conflict_detection::breaks_seal(child, txn);
         self.has_unapplied_commit(orphan)
             || rows.applied_since(&txn.deps).is_none_or(|recent| recent.iter().any(orphan))
     }
 
     /// Returns whether a committed transaction that `txn` has not seen may have written into one of the read
     /// ranges of `txn`.
-    pub(super) fn has_stale_range(&self, txn: &Txn, rows: &mut dyn RowLookup) -> bool {
+    pub(super) fn has_stale_range(&self, txn: &Txn, rows: &mut dyn AcceptorRowReader) -> bool {
         if ReadRanges::of(&txn.checks).is_empty() || is_injected(InjectedBug::RangeIgnoresCommits) {
             return false;
         }

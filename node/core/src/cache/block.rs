@@ -51,7 +51,7 @@ impl CachedRow {
             }
         }
     }
-    fn spilled_bytes(&self) -> usize {
+    fn spilled_version_bytes(&self) -> usize {
         match self.versions.spilled() {
             true => self.versions.capacity() * std::mem::size_of::<RowVersion>() + 16,
             false => 0,
@@ -102,8 +102,9 @@ impl CachedBlock {
             values.filter(|value| value.len() < UNSHARED_VALUE_MIN_BYTES).for_each(&mut relocate);
         }
         rows.shrink_to_fit();
-        let own = |row: &CachedRow| values(row).map(|value| unshared_bytes(&buffer, value)).sum::<usize>();
-        let extra_bytes = rows.iter().map(|row| row.spilled_bytes() + own(row)).sum();
+        let own =
+            |row: &CachedRow| values(row).map(|value| bytes_outside_buffer(&buffer, value)).sum::<usize>();
+        let extra_bytes = rows.iter().map(|row| row.spilled_version_bytes() + own(row)).sum();
         CachedBlock { end, rows, referenced: AtomicBool::new(true), buffer, dead_bytes: 0, extra_bytes }
     }
 
@@ -123,7 +124,7 @@ impl CachedBlock {
     }
 
     /// Returns whether the block extends up to the exclusive `bound` (`None` means unbounded).
-    pub(super) fn covers_below(&self, bound: Option<&[u8]>) -> bool {
+    pub(super) fn extends_to_bound(&self, bound: Option<&[u8]>) -> bool {
         self.end.as_ref().is_none_or(|end| bound.is_some_and(|bound| &end[..] >= bound))
     }
 
@@ -162,8 +163,8 @@ impl CachedBlock {
             None => {
                 let key = Bytes::copy_from_slice(key);
                 let version = copy_version(version);
-                self.extra_bytes +=
-                    unshared_bytes(&self.buffer, &key) + unshared_value_bytes(&self.buffer, &version);
+                self.extra_bytes += bytes_outside_buffer(&self.buffer, &key)
+                    + value_bytes_outside_buffer(&self.buffer, &version);
                 let mut versions = SmallVec::new();
                 versions.push(version);
                 self.rows.insert(index, CachedRow { key, versions });
@@ -177,19 +178,19 @@ impl CachedBlock {
 
     fn push_version(&mut self, index: usize, version: &RowVersion, horizon: &ActiveSnapshots) {
         let version = copy_version(version);
-        self.extra_bytes += unshared_value_bytes(&self.buffer, &version);
+        self.extra_bytes += value_bytes_outside_buffer(&self.buffer, &version);
         let CachedBlock { rows, buffer, dead_bytes, extra_bytes, .. } = self;
         let row = &mut rows[index];
-        *extra_bytes -= row.spilled_bytes();
+        *extra_bytes -= row.spilled_version_bytes();
         row.versions.insert(0, version);
         prune_versions(&mut row.versions, horizon, |removed| {
             let Some(value) = &removed.value else { return };
-            match unshared_bytes(buffer, value) {
+            match bytes_outside_buffer(buffer, value) {
                 0 => *dead_bytes += value.len(),
                 size => *extra_bytes -= size,
             }
         });
-        *extra_bytes += row.spilled_bytes();
+        *extra_bytes += row.spilled_version_bytes();
     }
 
     /// Returns the transaction that deleted the block's first deleted row.
@@ -205,9 +206,9 @@ impl CachedBlock {
     pub(super) fn purge(&mut self, oldest: &VersionVector) {
         let CachedBlock { rows, buffer, dead_bytes, extra_bytes, .. } = self;
         for row in rows.extract_if(.., |row| is_purgeable(&row.versions[0], oldest)) {
-            *extra_bytes -= row.spilled_bytes();
+            *extra_bytes -= row.spilled_version_bytes();
             for bytes in iter::once(&row.key).chain(values(&row)) {
-                match unshared_bytes(buffer, bytes) {
+                match bytes_outside_buffer(buffer, bytes) {
                     0 => *dead_bytes += bytes.len(),
                     size => *extra_bytes -= size,
                 }
@@ -257,10 +258,11 @@ impl CachedBlock {
 
     /// Recomputes the memory usage from scratch, to verify `bytes`.
     #[cfg(test)]
-    pub(super) fn recount(&self) -> usize {
+    pub(super) fn recompute_bytes(&self) -> usize {
         let of_row = |row: &CachedRow| {
-            let values: usize = row.versions.iter().map(|v| unshared_value_bytes(&self.buffer, v)).sum();
-            unshared_bytes(&self.buffer, &row.key) + values + row.spilled_bytes()
+            let values: usize =
+                row.versions.iter().map(|v| value_bytes_outside_buffer(&self.buffer, v)).sum();
+            bytes_outside_buffer(&self.buffer, &row.key) + values + row.spilled_version_bytes()
         };
         let extra_bytes: usize = self.rows.iter().map(of_row).sum();
         BLOCK_OVERHEAD_BYTES
@@ -275,7 +277,7 @@ pub(super) fn split_into_blocks(rows: &[CachedRow]) -> Vec<Range<usize>> {
     let mut cuts = Vec::new();
     let (mut start, mut bytes) = (0, 0);
     for (index, row) in rows.iter().enumerate() {
-        let size = row_bytes(row) + std::mem::size_of::<CachedRow>() + row.spilled_bytes();
+        let size = row_bytes(row) + std::mem::size_of::<CachedRow>() + row.spilled_version_bytes();
         if index > start && (index - start >= MAX_ROWS * 3 / 4 || bytes + size > MAX_BYTES * 3 / 4) {
             cuts.push(start..index);
             (start, bytes) = (index, 0);
@@ -328,11 +330,11 @@ fn copy_version(version: &RowVersion) -> RowVersion {
 }
 
 /// Returns the memory that `bytes` uses outside the shared buffer.
-fn unshared_bytes(buffer: &Bytes, bytes: &Bytes) -> usize {
+fn bytes_outside_buffer(buffer: &Bytes, bytes: &Bytes) -> usize {
     let inside = buffer.as_ptr_range().contains(&bytes.as_ptr());
     if inside || bytes.is_empty() { 0 } else { bytes.len() + ALLOCATION_OVERHEAD_BYTES }
 }
 
-fn unshared_value_bytes(buffer: &Bytes, version: &RowVersion) -> usize {
-    version.value.as_ref().map_or(0, |value| unshared_bytes(buffer, value))
+fn value_bytes_outside_buffer(buffer: &Bytes, version: &RowVersion) -> usize {
+    version.value.as_ref().map_or(0, |value| bytes_outside_buffer(buffer, value))
 }

@@ -34,7 +34,7 @@ impl TombstoneIndex {
 
 impl Cache {
     /// Returns whether tombstone purging is enabled, so that a key absent from the cache may have existed
-    /// before. If so, proposals must call [`crate::purge::base_on_floor`].
+    /// before. If so, proposals must call [`crate::purge::use_purge_floor_as_base`].
     pub fn is_purging(&self) -> bool {
         self.tombstones.is_some()
     }

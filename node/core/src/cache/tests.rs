@@ -127,7 +127,7 @@ struct CacheHarness {
     fed: usize,
     /// In-flight fetches: id, gap, direction, oldest snapshot, and how many transactions the response must
     /// include.
-    pending: Vec<(FetchId, CacheGap, bool, VersionVector, usize)>,
+    pending: Vec<(BlockFetchId, CacheGap, bool, VersionVector, usize)>,
     open: Vec<Arc<VersionVector>>,
 }
 
@@ -150,7 +150,7 @@ impl CacheHarness {
                 let late: Vec<_> = self.model.history[self.fed.saturating_sub(1)..to].to_vec();
                 for txn in late {
                     let horizon = self.horizon();
-                    self.cache.apply_feed_item(&FeedItem::Commit(txn), &horizon);
+                    self.cache.apply_feed_item(&ChangeFeedItem::Commit(txn), &horizon);
                 }
                 self.fed = to;
             }
@@ -161,7 +161,7 @@ impl CacheHarness {
                 let response = self.model.response(&gap, reverse, &from, count, rows);
                 let horizon = self.horizon();
                 match self.cache.install(id, response, &horizon) {
-                    Ok(()) | Err(InstallError::Invalidated) => {}
+                    Ok(()) | Err(BlockInstallError::Invalidated) => {}
                     Err(error) => panic!("{error}"),
                 }
             }
@@ -194,7 +194,7 @@ impl CacheHarness {
                 CacheLookup::Miss(gap) => gap,
             },
             true => match self.cache.scan(b"", Some(&key(at)), true, ReadView::Newest, &mut |_, _| true) {
-                ScanEnd::Gap(gap) => gap,
+                CacheScanOutcome::Gap(gap) => gap,
                 _ => return,
             },
         };
@@ -223,7 +223,7 @@ impl CacheHarness {
             if reverse {
                 expected.reverse();
             }
-            if let ScanEnd::Gap(gap) = ended {
+            if let CacheScanOutcome::Gap(gap) = ended {
                 assert!(gap.end.as_ref().is_none_or(|end| gap.start < *end));
                 expected.retain(|(key, _)| match reverse {
                     false => *key < gap.start,
@@ -260,7 +260,7 @@ impl CacheHarness {
             assert!(border.is_some_and(|border| border <= start), "blocks overlap");
             assert!(block.end.as_ref().is_none_or(|end| start < end), "a block covers nothing");
             assert!(block.rows.is_sorted_by(|a, b| a.key < b.key));
-            assert_eq!(block.bytes(), block.recount());
+            assert_eq!(block.bytes(), block.recompute_bytes());
             bytes += block.bytes();
             border = block.end.as_ref();
         }
@@ -345,7 +345,10 @@ fn response_that_does_not_match_its_fetch_is_rejected() {
     }
     let id = ask(&mut world.cache);
     assert_eq!(world.cache.install(id, good.clone(), &ActiveSnapshots::default()), Ok(()));
-    assert_eq!(world.cache.install(id, good, &ActiveSnapshots::default()), Err(InstallError::Invalidated));
+    assert_eq!(
+        world.cache.install(id, good, &ActiveSnapshots::default()),
+        Err(BlockInstallError::Invalidated)
+    );
 }
 
 fn rows(cache: &Cache, start: &[u8], end: Option<&[u8]>) -> Option<usize> {
@@ -399,7 +402,7 @@ impl CacheHarness {
             self.cache.purge(&oldest);
         }
         let blocks = || self.cache.blocks.values();
-        assert_eq!(blocks().map(CachedBlock::recount).sum::<usize>(), self.cache.stats.bytes);
+        assert_eq!(blocks().map(CachedBlock::recompute_bytes).sum::<usize>(), self.cache.stats.bytes);
     }
     /// Returns how many rows a full scan visits.
     fn visits(&self, view: ReadView<'_>) -> usize {
@@ -408,7 +411,7 @@ impl CacheHarness {
             visits += 1;
             true
         });
-        assert_eq!(ended, ScanEnd::Exhausted);
+        assert_eq!(ended, CacheScanOutcome::Exhausted);
         visits
     }
 }

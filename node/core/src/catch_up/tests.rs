@@ -22,8 +22,8 @@ fn settled(seq: u64) -> SettledPositions {
 }
 
 /// Returns an ordering with one open stream, settled up to `to`.
-fn ordering(to: u64) -> ApplyOrder {
-    let mut ordering = ApplyOrder::default();
+fn ordering(to: u64) -> TxnApplyOrder {
+    let mut ordering = TxnApplyOrder::default();
     ordering.open_epoch(WriterSlot(0), Epoch(1), &[]);
     for seq in 1..=to {
         ordering.settle(txn(0, seq), TxnOutcome::Commit, Some(body(seq)));
@@ -33,8 +33,8 @@ fn ordering(to: u64) -> ApplyOrder {
 }
 
 /// Returns the state of node 1 of three, after its peers have sent the same status twice.
-fn catch_up(peers: [u64; 3]) -> CatchUp {
-    let mut catch_up = CatchUp::new(StorageId(1), 3);
+fn catch_up(peers: [u64; 3]) -> CatchUpTracker {
+    let mut catch_up = CatchUpTracker::new(StorageId(1), 3);
     for _ in 0..2 {
         for (peer, seq) in [(0, peers[0]), (2, peers[2])] {
             catch_up.on_peer_status(StorageId(peer), VOLUME, settled(seq), VersionVector::new());
@@ -59,7 +59,7 @@ fn missed_transactions_are_fetched_oldest_first() {
 
 #[test]
 fn transactions_in_transit_are_not_fetched() {
-    let mut me = CatchUp::new(StorageId(1), 3);
+    let mut me = CatchUpTracker::new(StorageId(1), 3);
     me.on_peer_status(StorageId(0), VOLUME, settled(5), VersionVector::new());
     assert!(me.next_fetch(&ordering(3), 0).is_none());
     me.on_peer_status(StorageId(0), VOLUME, settled(9), VersionVector::new());
@@ -68,7 +68,7 @@ fn transactions_in_transit_are_not_fetched() {
 
 #[test]
 fn fetches_go_only_to_members() {
-    let mut me = CatchUp::new(StorageId(1), 3);
+    let mut me = CatchUpTracker::new(StorageId(1), 3);
     for _ in 0..2 {
         me.on_peer_status(StorageId(0), Membership::Lost(7), settled(5), VersionVector::new());
     }
@@ -135,7 +135,7 @@ fn stale_response_is_used_but_causes_no_backoff() {
 }
 
 /// Returns a state in which every peer has failed to help since time 0.
-fn with_unhelpful_peers(peers: [u64; 3], ordering: &ApplyOrder) -> CatchUp {
+fn with_unhelpful_peers(peers: [u64; 3], ordering: &TxnApplyOrder) -> CatchUpTracker {
     let mut me = catch_up(peers);
     while let Some(next) = me.next_fetch(ordering, 0) {
         let (peer, id, _) = expect_fetch(Some(next));

@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     Coordinator, CoordinatorAction, LEASED_RETRY_MS, Millis, NodeSet, PROMISE_GRACE_MS, RESEND_MS, iter_nodes,
 };
-use crate::acceptor::{closure_aborts, opened_stream};
+use crate::acceptor::{is_aborted_by_closure, opened_stream};
+use crate::apply_order::OVER;
 use crate::ids::{Ballot, Epoch, Incarnation, Seq, StorageId, TxnId, TxnOutcome, WriterSlot};
-use crate::ordering::OVER;
 use crate::txn::SharedTxn;
 use crate::wire::{EpochClosure, FencedTxn, Promise, Request};
 
@@ -177,7 +177,7 @@ impl Coordinator {
             epoch: fencing.epoch,
             incarnation,
             ballot: fencing.ballot,
-            settled: max_settled(&reports),
+            settled: max_settled_seq_per_epoch(&reports),
             listed: Vec::new(),
             bodies: Vec::new(),
         };
@@ -317,11 +317,11 @@ enum ReportedTxn {
 
 /// Returns, for each older epoch, the highest sequence number up to which any reporting node knows all
 /// decisions. An epoch that one node reports as completely finished is finished on all.
-fn max_settled(reports: &BTreeMap<StorageId, FenceReport>) -> Vec<(Epoch, Seq)> {
+fn max_settled_seq_per_epoch(reports: &BTreeMap<StorageId, FenceReport>) -> Vec<(Epoch, Seq)> {
     let mut settled: BTreeMap<Epoch, Seq> = BTreeMap::new();
     for (epoch, seq) in reports.values().flat_map(|report| &report.settled) {
-        let max_settled = settled.entry(*epoch).or_default();
-        *max_settled = (*max_settled).max(*seq);
+        let max_settled_seq_per_epoch = settled.entry(*epoch).or_default();
+        *max_settled_seq_per_epoch = (*max_settled_seq_per_epoch).max(*seq);
     }
     let over = settled.iter().rev().find(|(_, seq)| **seq == OVER).map(|(epoch, _)| *epoch);
     settled.into_iter().filter(|(epoch, _)| over.is_none_or(|over| *epoch >= over)).collect()
@@ -331,7 +331,7 @@ fn max_settled(reports: &BTreeMap<StorageId, FenceReport>) -> Vec<(Epoch, Seq)> 
 /// position up to which everything is already decided.
 fn listed(reports: &BTreeMap<StorageId, FenceReport>, closure: &EpochClosure) -> Vec<(TxnId, ReportedTxn)> {
     let all = reports.values().flat_map(|report| report.older.keys().copied());
-    let txns: BTreeSet<TxnId> = all.filter(|txn| closure_aborts(closure, *txn)).collect();
+    let txns: BTreeSet<TxnId> = all.filter(|txn| is_aborted_by_closure(closure, *txn)).collect();
     let mut listed = Vec::new();
     for txn in txns {
         let mut promises = BTreeMap::new();
@@ -344,7 +344,7 @@ fn listed(reports: &BTreeMap<StorageId, FenceReport>, closure: &EpochClosure) ->
             let covered = report
                 .closures
                 .iter()
-                .filter(|other| other.epoch <= closure.epoch && closure_aborts(other, txn));
+                .filter(|other| other.epoch <= closure.epoch && is_aborted_by_closure(other, txn));
             let covered = covered.map(|other| (other.ballot, TxnOutcome::Abort)).max();
             let mut promise =
                 own.map_or_else(|| empty_promise(txn, closure.ballot), |older| older.promise.clone());

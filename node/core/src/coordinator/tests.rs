@@ -5,7 +5,7 @@ use crate::fixtures::{quorum, up_to};
 use crate::ids::{BulkPayloadId, WriterSlot};
 use crate::membership::DiskGeneration;
 use crate::round_trip::TIMEOUT_MIN_MS;
-use crate::wire::{FencedTxn, Promise, SettledOutcome, Vote};
+use crate::wire::{FencedTxn, Promise, RecordedTxnOutcome, Vote};
 
 const FIRST: TxnId = TxnId { writer_slot: WriterSlot(0), epoch: Epoch(1), seq: Seq(1) };
 const SECOND: TxnId = TxnId { seq: Seq(2), ..FIRST };
@@ -30,7 +30,7 @@ fn with_one_proposal(mode: ClusterMode, nodes: u8) -> Coordinator {
     );
     coordinator.receive(0..nodes, &Reply::ActivateOk { writer_slot, epoch, ballot }, 0);
     assert!(
-        coordinator.out.contains(&CoordinatorAction::WriterSlotAcquired(StreamId { writer_slot, epoch }))
+        coordinator.out.contains(&CoordinatorAction::WriterSlotAcquired(TxnStreamId { writer_slot, epoch }))
     );
     coordinator.on_feed_applied(&up_to(0, 0));
     coordinator.propose(proposal(7, b"k", up_to(0, 0)));
@@ -186,7 +186,7 @@ fn proposal_passed_over_by_the_feed_is_aborted() {
     let refused = Reply::Nack { txn: FIRST, ballot: ballot(10, 1), promised: ballot(11, 2) };
     coordinator.receive([0], &refused, 3);
     let second = coordinator.open[&SECOND].txn.clone();
-    coordinator.on_own_feed_item(&FeedItem::Commit(second));
+    coordinator.on_own_feed_item(&ChangeFeedItem::Commit(second));
     assert_eq!(coordinator.finished(), [(7, false), (8, true)]);
     assert_eq!(coordinator.in_flight(), 0);
 }
@@ -198,10 +198,10 @@ fn proposal_skipped_by_a_feed_reset_is_recovered_not_aborted() {
     coordinator.on_feed_reset(&up_to(0, 1));
     assert!(!coordinator.recovery_ballots().is_empty());
     let second = coordinator.open[&SECOND].txn.clone();
-    coordinator.on_own_feed_item(&FeedItem::Commit(second));
+    coordinator.on_own_feed_item(&ChangeFeedItem::Commit(second));
     coordinator.on_feed_applied(&up_to(0, 1));
     assert_eq!(coordinator.finished(), []);
-    let settled = SettledOutcome::Decided(TxnOutcome::Commit);
+    let settled = RecordedTxnOutcome::Decided(TxnOutcome::Commit);
     coordinator.receive([0], &Reply::Settled { txn: FIRST, settled }, 4);
     assert_eq!(coordinator.finished(), [(7, true), (8, true)]);
 }
@@ -316,7 +316,7 @@ fn writer_slot_is_acquired_if_a_write_quorum_grants_it() {
     first.receive(0..1, &Reply::ActivateNack { writer_slot, epoch, ballot, promised: ballot }, 2);
     first.receive(1..5, &Reply::ActivateOk { writer_slot, epoch, ballot }, 2);
     assert!(
-        first.out.contains(&CoordinatorAction::WriterSlotAcquired(StreamId { writer_slot, epoch })),
+        first.out.contains(&CoordinatorAction::WriterSlotAcquired(TxnStreamId { writer_slot, epoch })),
         "{:?}",
         first.out
     );

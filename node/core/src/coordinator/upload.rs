@@ -90,7 +90,7 @@ impl PayloadUploads {
         }
     }
     /// Returns the number of transactions that wait for their upload before being proposed.
-    pub(super) fn unproposed(&self) -> usize {
+    pub(super) fn unproposed_count(&self) -> usize {
         self.payloads.values().filter(|upload| upload.proposal.is_some()).count()
     }
     /// Describes each upload's progress for the log.
@@ -166,7 +166,12 @@ impl PayloadUploads {
         }
     }
     /// Sends payload fragments to the node until its limit of unacknowledged fragments is reached.
-    fn fill_window(&mut self, node: StorageId, now: Millis, out: &mut Vec<CoordinatorAction>) {
+    fn send_fragments_up_to_window(
+        &mut self,
+        node: StorageId,
+        now: Millis,
+        out: &mut Vec<CoordinatorAction>,
+    ) {
         let (index, fragment_bytes) = (usize::from(node.0), self.fragment_bytes as u64);
         let in_flight =
             |upload: &PayloadUpload| upload.nodes[index].sent.saturating_sub(upload.nodes[index].acked);
@@ -251,7 +256,7 @@ impl Coordinator {
                 self.uploads.payloads.remove(&record);
             }
         }
-        iter_nodes(up).for_each(|node| self.uploads.fill_window(node, now, &mut self.out));
+        iter_nodes(up).for_each(|node| self.uploads.send_fragments_up_to_window(node, now, &mut self.out));
     }
 
     fn propose_uploaded(&mut self, record: BulkPayloadId) {

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::ids::{Ballot, Epoch, StorageId, TxnId, TxnOutcome};
 use crate::txn::SharedTxn;
-use crate::wire::{FeedItem, SettledOutcome, Vote};
+use crate::wire::{ChangeFeedItem, RecordedTxnOutcome, Vote};
 
 impl Coordinator {
     pub(super) fn on_vote(&mut self, node: StorageId, txn: TxnId, vote: Vote) {
@@ -102,7 +102,7 @@ impl Coordinator {
 
     pub(super) fn on_nack(&mut self, txn: TxnId, ballot: Ballot) {
         if ballot == Ballot::COORDINATOR {
-            self.defer_to_recoverer(txn);
+            self.schedule_delayed_recovery(txn);
         } else {
             self.on_recovery_nack(txn, ballot);
         }
@@ -131,7 +131,7 @@ impl Coordinator {
 
     /// Schedules recovery of a proposal that another node is already recovering. It backs off first, because
     /// a new ballot would only preempt the other recoverer.
-    pub(super) fn defer_to_recoverer(&mut self, txn: TxnId) {
+    pub(super) fn schedule_delayed_recovery(&mut self, txn: TxnId) {
         let Some(since) = self.open.get(&txn).map(|open| open.since) else { return };
         let pause = self.recovery_backoff(0, since);
         self.recover_own_txn(txn, pause);
@@ -154,13 +154,13 @@ impl Coordinator {
         }
     }
 
-    pub(super) fn on_settled(&mut self, txn: TxnId, settled: SettledOutcome) {
+    pub(super) fn on_settled(&mut self, txn: TxnId, settled: RecordedTxnOutcome) {
         match settled {
-            SettledOutcome::Decided(outcome) if self.open.contains_key(&txn) => {
+            RecordedTxnOutcome::Decided(outcome) if self.open.contains_key(&txn) => {
                 self.decide_own_txn(txn, outcome)
             }
-            SettledOutcome::Decided(outcome) => self.finish_recovery(txn, outcome),
-            SettledOutcome::Unknown => {
+            RecordedTxnOutcome::Decided(outcome) => self.finish_recovery(txn, outcome),
+            RecordedTxnOutcome::Unknown => {
                 self.on_outcome_forgotten(txn);
                 // The outcome is no longer known anywhere. Drop the proposal so that later ones do not wait
                 // for it.
@@ -212,7 +212,7 @@ impl Coordinator {
                 TxnOutcome::Abort => hole = Some(txn),
                 TxnOutcome::Commit => {
                     hole = None;
-                    self.out.push(CoordinatorAction::Apply(FeedItem::Commit(open.txn)));
+                    self.out.push(CoordinatorAction::Apply(ChangeFeedItem::Commit(open.txn)));
                     if let Some(ticket) = open.ticket {
                         self.out.push(CoordinatorAction::Finish(ticket, ProposalResult::Committed(txn)));
                     }
@@ -221,7 +221,7 @@ impl Coordinator {
             self.applied.advance(txn.writer_slot, txn.position());
         }
         if let Some(txn) = hole {
-            self.out.push(CoordinatorAction::Apply(FeedItem::Advance {
+            self.out.push(CoordinatorAction::Apply(ChangeFeedItem::Advance {
                 writer_slot: txn.writer_slot,
                 to: txn.position(),
             }));

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{InstanceAction, InstanceStateMachine, LogLevel, ReplyHandles, SLOW_MS, SessionResponse};
+use super::{InstanceAction, InstanceStateMachine, LogLevel, ReplyHandleTypes, SLOW_MS, SessionResponse};
 use crate::coordinator::{Millis, Proposal, ProposalResult};
 use crate::ids::{StorageId, TxnId, VersionVector};
 use crate::quorum::{ClusterMode, Quorum};
@@ -157,7 +157,7 @@ impl NodeRefusals {
     }
 }
 
-impl<A: ReplyHandles> InstanceStateMachine<A> {
+impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     pub(super) fn commit(
         &mut self,
         proposal: Proposal,
@@ -348,7 +348,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
     }
 }
 
-fn respond_to_commit<A: ReplyHandles>(
+fn respond_to_commit<A: ReplyHandleTypes>(
     requester: A::Commit,
     result: Result<TxnId, CommitError>,
     out: &mut Vec<InstanceAction<A>>,

@@ -17,13 +17,13 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use super::{InstanceAction, ReplyHandles};
+use super::{InstanceAction, ReplyHandleTypes};
 use crate::coordinator::Millis;
 use crate::election::RIVAL_RECOVERY_DELAY_MS;
 use crate::ids::{Incarnation, StorageId, TxnId, TxnOutcome, VersionVector, WriterSlot};
 use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::quorum::{ClusterMode, Quorum};
-use crate::wire::{FeedItem, Request};
+use crate::wire::{ChangeFeedItem, Request};
 
 /// The delay in single-master mode. It is short because it adds to the replicas' lag.
 const SINGLE_MASTER_DELAY_MS: Millis = 2;
@@ -89,23 +89,25 @@ impl DecisionOutbox {
         }
     }
     /// Keeps the other writers' commits among the feed's items for forwarding.
-    pub(super) fn on_feed(&mut self, items: &[FeedItem], own: WriterSlot) {
+    pub(super) fn on_feed(&mut self, items: &[ChangeFeedItem], own: WriterSlot) {
         let mut sent = VersionVector::new();
         for item in items.iter().filter(|item| item.end_position().0 != own) {
             match item {
-                FeedItem::Commit(txn) => {
+                ChangeFeedItem::Commit(txn) => {
                     // The transaction's writer sent the decisions of its dependencies ahead of the proposal.
                     sent.join(&txn.deps);
                     self.forwarded.push_back(txn.id);
                 }
-                FeedItem::Advance { writer_slot, to } if is_injected(InjectedBug::AbortForwardedAsCommit) => {
+                ChangeFeedItem::Advance { writer_slot, to }
+                    if is_injected(InjectedBug::AbortForwardedAsCommit) =>
+                {
                     self.forwarded.push_back(TxnId {
                         writer_slot: *writer_slot,
                         epoch: to.epoch,
                         seq: to.seq,
                     });
                 }
-                FeedItem::Advance { .. } => {}
+                ChangeFeedItem::Advance { .. } => {}
             }
         }
         self.forwarded.retain(|txn| !sent.sees(*txn));
@@ -117,7 +119,7 @@ impl DecisionOutbox {
     }
     /// Inserts the unsent decisions ahead of the requests in `out[first..]`, and appends the decisions that
     /// are due.
-    pub(super) fn attach<A: ReplyHandles>(
+    pub(super) fn attach<A: ReplyHandleTypes>(
         &mut self,
         out: &mut Vec<InstanceAction<A>>,
         first: usize,
@@ -153,7 +155,7 @@ impl DecisionOutbox {
             }
         }
     }
-    fn send_delayed<A: ReplyHandles>(&mut self, node: StorageId, out: &mut Vec<InstanceAction<A>>) {
+    fn send_delayed<A: ReplyHandleTypes>(&mut self, node: StorageId, out: &mut Vec<InstanceAction<A>>) {
         let delayed = &mut self.delayed[usize::from(node.0)];
         delayed.deadline = None;
         out.extend(delayed.txns.drain(..).map(|txn| InstanceAction::Send(node, commit_decision(txn))));
@@ -209,7 +211,7 @@ mod tests {
     #[test]
     fn proposal_follows_the_decisions_that_it_depends_on() {
         let mut outbox = DecisionOutbox::new(quorum(3, ClusterMode::MultiMaster));
-        let commit = |id, deps| FeedItem::Commit(Arc::new(Txn { id, deps, ..Txn::default() }));
+        let commit = |id, deps| ChangeFeedItem::Commit(Arc::new(Txn { id, deps, ..Txn::default() }));
         outbox.on_feed(&[commit(txn(1, 1), up_to(1, 0)), commit(txn(2, 1), up_to(1, 1))], WriterSlot(0));
         outbox.queue_commit(txn(0, 1), Duration::ZERO, 10);
         let propose = Request::Propose(Arc::default());

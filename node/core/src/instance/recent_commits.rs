@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 use crate::coordinator::Proposal;
 use crate::feed::txn_bytes;
 use crate::ids::{KeyVersion, WriterSlot};
-use crate::purge::is_floor;
+use crate::purge::is_purge_floor_version;
 use crate::txn::{SharedTxn, Write};
-use crate::wire::FeedItem;
+use crate::wire::ChangeFeedItem;
 
 const COMMITS_MAX: usize = 128;
 const BYTES_MAX: usize = 256 << 10;
@@ -23,9 +23,9 @@ pub(super) struct RecentCommits {
 }
 
 impl RecentCommits {
-    pub(super) fn on_feed(&mut self, items: &[FeedItem], own: WriterSlot) {
+    pub(super) fn on_feed(&mut self, items: &[ChangeFeedItem], own: WriterSlot) {
         for item in items {
-            if let FeedItem::Commit(txn) = item
+            if let ChangeFeedItem::Commit(txn) = item
                 && txn.id.writer_slot != own
             {
                 let bytes = txn_bytes(txn);
@@ -47,8 +47,9 @@ impl RecentCommits {
 }
 
 fn replaces_base(committed: &Write, Proposal { writes, checks, .. }: &Proposal) -> bool {
-    let is_older =
-        |base: Option<KeyVersion>| is_floor(base) || base.is_none_or(|base| base.height < committed.height());
+    let is_older = |base: Option<KeyVersion>| {
+        is_purge_floor_version(base) || base.is_none_or(|base| base.height < committed.height())
+    };
     let write = writes.binary_search_by(|write| write.key.cmp(&committed.key));
     let check = checks.binary_search_by(|check| check.key.cmp(&committed.key));
     write.is_ok_and(|index| is_older(writes[index].base))

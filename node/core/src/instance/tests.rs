@@ -6,7 +6,7 @@ use super::*;
 use crate::election::{FIRST_WAIT_MS, LEASE_MS};
 use crate::fixtures::{Fuzzer, instance, quorum};
 use crate::ids::{Seq, StreamPosition};
-use crate::links::HEARTBEAT_MS;
+use crate::storage_links::HEARTBEAT_MS;
 use crate::txn::{Txn, Write};
 use crate::wire::{Vote, WriterSlotInfo};
 
@@ -16,7 +16,7 @@ const TIMEOUT_MS: Millis = 20_000;
 /// Identifies sessions by number.
 pub(super) struct TestSessions;
 
-impl ReplyHandles for TestSessions {
+impl ReplyHandleTypes for TestSessions {
     type Commit = u32;
     type ReadIndex = u32;
     type BlockRead = u32;
@@ -99,7 +99,7 @@ impl InstanceHarness {
             }),
             Request::Activated(closure) => {
                 let to = StreamPosition { epoch: closure.epoch, seq: Seq(0) };
-                let items = vec![FeedItem::Advance { writer_slot: closure.writer_slot, to }];
+                let items = vec![ChangeFeedItem::Advance { writer_slot: closure.writer_slot, to }];
                 Some(Reply::Feed { items, low: VersionVector::new() })
             }
             Request::Subscribe { number, .. } => Some(Reply::Subscribed { number: *number }),
@@ -282,7 +282,7 @@ fn blocked_commit_is_retried_only_if_the_blocker_leaves_its_rows_unchanged() {
         assert_eq!(volume.outcome(1), None, "the blocker is undecided");
         let id = TxnId { writer_slot: WriterSlot(9), epoch: Epoch(1), seq: Seq(1) };
         let writes = vec![Write { key: Bytes::from_static(written), base: None, value: None }];
-        let items = vec![FeedItem::Commit(Txn { id, writes, ..Txn::default() }.into())];
+        let items = vec![ChangeFeedItem::Commit(Txn { id, writes, ..Txn::default() }.into())];
         let source = volume.machine.links.feed.expect("the instance has subscribed");
         volume.deliver(InstanceEvent::NodeReply(source, Reply::Feed { items, low: VersionVector::new() }));
         volume.advance_time(50);

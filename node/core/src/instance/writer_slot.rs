@@ -7,10 +7,10 @@
 //!    └──────────────── a newer epoch, or a step-down ──┴───────────────────────────────┘
 //! ```
 
-use super::{InstanceAction, InstanceStateMachine, LogLevel, ReplyHandles, SLOW_MS, SessionResponse};
+use super::{InstanceAction, InstanceStateMachine, LogLevel, ReplyHandleTypes, SLOW_MS, SessionResponse};
 use crate::coordinator::Millis;
 use crate::election::{SINGLE_MASTER_SLOT, WriterLossReason};
-use crate::ids::{Epoch, Seq, StreamId, StreamPosition, WriterSlot};
+use crate::ids::{Epoch, Seq, StreamPosition, TxnStreamId, WriterSlot};
 use crate::quorum::ClusterMode;
 
 /// How long to wait for in-flight commits before stepping down anyway.
@@ -36,8 +36,8 @@ pub struct Takeover {
 pub(super) enum WriterSlotPhase {
     #[default]
     NotHeld,
-    Opening(StreamId),
-    Open(StreamId),
+    Opening(TxnStreamId),
+    Open(TxnStreamId),
 }
 
 /// An instance's local state for its writer slot.
@@ -64,7 +64,7 @@ pub(super) struct WriterState {
 }
 
 impl WriterState {
-    pub(super) fn held_stream(&self) -> Option<StreamId> {
+    pub(super) fn held_stream(&self) -> Option<TxnStreamId> {
         match self.phase {
             WriterSlotPhase::NotHeld => None,
             WriterSlotPhase::Opening(stream) | WriterSlotPhase::Open(stream) => Some(stream),
@@ -81,9 +81,9 @@ pub(super) struct PendingStepDown<H> {
     requester: H,
 }
 
-impl<A: ReplyHandles> InstanceStateMachine<A> {
+impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     /// Returns this instance's writer slot and epoch, if it is ready to accept writes.
-    pub fn writer_slot(&self) -> Option<StreamId> {
+    pub fn writer_slot(&self) -> Option<TxnStreamId> {
         match self.writer_state.phase {
             WriterSlotPhase::Open(stream) => Some(stream),
             WriterSlotPhase::NotHeld | WriterSlotPhase::Opening(_) => None,
@@ -193,7 +193,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         }
     }
 
-    pub(super) fn on_writer_slot_acquired(&mut self, stream: StreamId) {
+    pub(super) fn on_writer_slot_acquired(&mut self, stream: TxnStreamId) {
         self.links.on_writer_slot_acquired(stream.epoch);
         self.writer_state.phase = WriterSlotPhase::Opening(stream);
     }
@@ -205,7 +205,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         self.writer_state.acquire_after = self.now + 10 + self.jitter() % 40;
     }
 
-    fn open_writer_slot(&mut self, stream: StreamId, out: &mut Vec<InstanceAction<A>>) {
+    fn open_writer_slot(&mut self, stream: TxnStreamId, out: &mut Vec<InstanceAction<A>>) {
         self.writer_state.phase = WriterSlotPhase::Open(stream);
         self.writer_state.highest_epoch = self.writer_state.highest_epoch.max(stream.epoch);
         if let Some((since, from, reason)) = self.writer_state.previous_writer.take() {
@@ -255,7 +255,7 @@ impl<A: ReplyHandles> InstanceStateMachine<A> {
         let deadline = self.now + STEP_DOWN_TIMEOUT_MS;
         self.step_downs.push(PendingStepDown { deadline, permanent, release_heartbeat: None, requester });
     }
-    pub(super) fn prepare_succession(&mut self, me: bool) {
+    pub(super) fn on_successor_announced(&mut self, me: bool) {
         match me {
             // This instance is the named successor, so it may campaign immediately, even if it stepped down
             // recently.

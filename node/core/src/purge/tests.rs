@@ -3,7 +3,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::*;
-use crate::acceptor::{Acceptor, AcceptorAction, RowLookup};
+use crate::acceptor::{Acceptor, AcceptorAction, AcceptorRowReader};
 use crate::fixtures::{quorum, txn, up_to};
 use crate::ids::{BulkPayloadId, Epoch, Key, Seq, WriterSlot};
 use crate::membership::DiskGeneration;
@@ -17,7 +17,7 @@ struct OneRow {
     purged: VersionVector,
 }
 
-impl RowLookup for OneRow {
+impl AcceptorRowReader for OneRow {
     fn latest_version(&mut self, _: &Key, _: &VersionVector) -> Option<KeyVersion> {
         self.latest
     }
@@ -41,7 +41,7 @@ fn tombstone() -> KeyVersion {
 /// the floor.
 fn writer(writer_slot: u16, observed: u64, base: Option<KeyVersion>) -> Txn {
     let mut writes = vec![Write { key: Bytes::from_static(b"k"), base, value: Some(Bytes::new()) }];
-    base_on_floor(&mut writes, &mut [], &up_to(0, observed));
+    use_purge_floor_as_base(&mut writes, &mut [], &up_to(0, observed));
     Txn { id: txn(writer_slot, 1), deps: up_to(0, observed), writes, ..Txn::default() }
 }
 
@@ -100,7 +100,10 @@ fn the_floor_grows_with_every_transaction_and_every_epoch() {
         deps.advance(WriterSlot(writer_slot), StreamPosition { epoch: Epoch(epoch), seq: Seq(seq) });
         let height = floor(&deps).height;
         assert!(height.0 > before.0 + 1, "{deps}");
-        assert!(is_above_floor(Height(height.0 + 1), &deps) && !is_above_floor(Height(before.0 + 2), &deps));
+        assert!(
+            replaces_purge_floor(Height(height.0 + 1), &deps)
+                && !replaces_purge_floor(Height(before.0 + 2), &deps)
+        );
         before = height;
     }
 }
@@ -108,7 +111,7 @@ fn the_floor_grows_with_every_transaction_and_every_epoch() {
 #[test]
 fn stage_advances_only_when_all_peers_match_under_equal_generations() {
     let status = |stage| PurgeStatus { stage, ..PurgeStatus::default() };
-    let mut peers = PeerStatuses::new(3);
+    let mut peers = PeerPurgeStatuses::new(3);
     peers.set(StorageId(1), Some(status(PurgeStage::Active)));
     assert_eq!(peers.next_stage(&status(PurgeStage::Inactive)), None, "one peer may run an earlier release");
     peers.set(StorageId(2), Some(status(PurgeStage::Inactive)));

@@ -11,8 +11,8 @@ const BEFORE: DiskGeneration = DiskGeneration { number: 4, disk: 1 };
 /// The readmission of node 2 of three, with its context.
 struct JoinHarness {
     join: Readmission,
-    peers: CatchUp,
-    ordering: ApplyOrder,
+    peers: CatchUpTracker,
+    ordering: TxnApplyOrder,
     applied: VersionVector,
     now: Millis,
 }
@@ -25,10 +25,10 @@ impl JoinHarness {
             Incarnation(9),
             BEFORE,
             55,
-            JoinLimits::default(),
+            ReadmissionLimits::default(),
         );
-        let peers = CatchUp::new(OWN, 3);
-        JoinHarness { join, peers, ordering: ApplyOrder::default(), applied: VersionVector::new(), now: 0 }
+        let peers = CatchUpTracker::new(OWN, 3);
+        JoinHarness { join, peers, ordering: TxnApplyOrder::default(), applied: VersionVector::new(), now: 0 }
     }
     fn status(&mut self, peer: u8, settled: u64) {
         let (peer, membership) = (StorageId(peer), Membership::Member(VOLUME));
@@ -39,22 +39,26 @@ impl JoinHarness {
         assert!(rest.is_some() && actions.is_empty(), "a status is not only its business");
         self.peers.on_peer_status(peer, membership, settled, VersionVector::new());
     }
-    fn join<R>(&mut self, act: impl FnOnce(&mut Readmission, JoinContext) -> R) -> (R, Vec<JoinAction>) {
+    fn join<R>(
+        &mut self,
+        act: impl FnOnce(&mut Readmission, ReadmissionContext) -> R,
+    ) -> (R, Vec<ReadmissionAction>) {
         let (now, ordering, peers, applied) = (self.now, &self.ordering, &self.peers, &self.applied);
-        let result = act(&mut self.join, JoinContext { now, ordering, peers, applied, released: true });
+        let result =
+            act(&mut self.join, ReadmissionContext { now, ordering, peers, applied, released: true });
         (result, std::mem::take(&mut self.join.out))
     }
-    fn reply(&mut self, peer: u8, reply: Reply) -> Vec<JoinAction> {
+    fn reply(&mut self, peer: u8, reply: Reply) -> Vec<ReadmissionAction> {
         let (rest, actions) = self.join(|join, context| join.handle_reply(StorageId(peer), reply, context));
         assert!(rest.is_none(), "it was the business of a disk that joins: {rest:?}");
         actions
     }
-    fn tick(&mut self, milliseconds: Millis) -> Vec<JoinAction> {
+    fn tick(&mut self, milliseconds: Millis) -> Vec<ReadmissionAction> {
         self.now += milliseconds;
         self.join(Readmission::tick).1
     }
     /// Disconnects a peer.
-    fn down(&mut self, peer: u8) -> Vec<JoinAction> {
+    fn down(&mut self, peer: u8) -> Vec<ReadmissionAction> {
         self.peers.on_peer_down(StorageId(peer));
         self.join(|join, context| join.peer_down(StorageId(peer), context)).1
     }
@@ -69,7 +73,7 @@ impl JoinHarness {
         );
         generation
     }
-    fn report(&mut self, peer: u8, generation: DiskGeneration, report: JoinReport) -> Vec<JoinAction> {
+    fn report(&mut self, peer: u8, generation: DiskGeneration, report: JoinReport) -> Vec<ReadmissionAction> {
         self.reply(peer, Reply::JoinOk(OWN, generation, report))
     }
     /// Delivers both members' reports. Returns the recipient and id of the checkpoint request.
@@ -85,11 +89,14 @@ impl JoinHarness {
         let actions = self.reply(from, Reply::Base(id, checkpoint()));
         let id = block_request(&actions);
         let actions = self.reply(from, Reply::Block(block(id, Some("m"))));
-        assert!(matches!(actions[0], JoinAction::Node(StorageAction::InsertCopiedRows(..))), "{actions:?}");
+        assert!(
+            matches!(actions[0], ReadmissionAction::Node(StorageAction::InsertCopiedRows(..))),
+            "{actions:?}"
+        );
         let id = block_request(&actions);
         let actions = self.reply(from, Reply::Block(block(id, None)));
         assert!(
-            matches!(actions[..], [JoinAction::Node(StorageAction::InsertCopiedRows(..))]),
+            matches!(actions[..], [ReadmissionAction::Node(StorageAction::InsertCopiedRows(..))]),
             "{actions:?}"
         );
     }
@@ -104,39 +111,39 @@ fn block(id: u64, end: Option<&'static str>) -> RowBlock {
     RowBlock { id, start: Key::new(), end, rows: Vec::new(), at: VersionVector::new(), purged: false }
 }
 
-fn announced(actions: &[JoinAction]) -> DiskGeneration {
+fn announced(actions: &[ReadmissionAction]) -> DiskGeneration {
     match actions {
-        [JoinAction::Node(StorageAction::PersistMembership(Membership::Lost(VOLUME), generation))] => {
+        [ReadmissionAction::Node(StorageAction::PersistMembership(Membership::Lost(VOLUME), generation))] => {
             *generation
         }
         other => panic!("it does not announce itself: {other:?}"),
     }
 }
 
-fn join_recipients(actions: &[JoinAction]) -> Vec<u8> {
-    let to = |action: &JoinAction| match action {
-        JoinAction::Node(StorageAction::SendToPeer(to, Request::Join(OWN, ..))) => to.0,
+fn join_recipients(actions: &[ReadmissionAction]) -> Vec<u8> {
+    let to = |action: &ReadmissionAction| match action {
+        ReadmissionAction::Node(StorageAction::SendToPeer(to, Request::Join(OWN, ..))) => to.0,
         other => panic!("not a question of a disk that joins: {other:?}"),
     };
     actions.iter().map(to).collect()
 }
 
-fn checkpoint_request(actions: &[JoinAction]) -> (u8, u64) {
+fn checkpoint_request(actions: &[ReadmissionAction]) -> (u8, u64) {
     match actions {
-        [.., JoinAction::Node(StorageAction::SendToPeer(to, Request::Base(id)))] => (to.0, *id),
+        [.., ReadmissionAction::Node(StorageAction::SendToPeer(to, Request::Base(id)))] => (to.0, *id),
         other => panic!("no question for a copy: {other:?}"),
     }
 }
 
-fn block_request(actions: &[JoinAction]) -> u64 {
+fn block_request(actions: &[ReadmissionAction]) -> u64 {
     match actions {
-        [.., JoinAction::Node(StorageAction::SendToPeer(_, Request::Read(read)))] => read.id,
+        [.., ReadmissionAction::Node(StorageAction::SendToPeer(_, Request::Read(read)))] => read.id,
         other => panic!("no question for rows: {other:?}"),
     }
 }
 
-fn finishes(actions: &[JoinAction]) -> bool {
-    actions.iter().any(|action| matches!(action, JoinAction::Node(StorageAction::FinishCopy(_))))
+fn finishes(actions: &[ReadmissionAction]) -> bool {
+    actions.iter().any(|action| matches!(action, ReadmissionAction::Node(StorageAction::FinishCopy(_))))
 }
 
 #[test]
@@ -182,10 +189,12 @@ fn first_source_is_the_most_advanced_member_and_retries_rotate() {
     let mut world = JoinHarness::new();
     let (first, _) = world.reported(&[]);
     assert_eq!(first, 1);
-    let actions = world.tick(JoinLimits::default().response_timeout_ms);
+    let actions = world.tick(ReadmissionLimits::default().response_timeout_ms);
     assert!(matches!(
         actions[0],
-        JoinAction::Node(StorageAction::Notice(StorageNotice::CopyRestarted(CopyRetryReason::Timeout)))
+        ReadmissionAction::Node(StorageAction::Notice(StorageLogEvent::CopyRestarted(
+            CopyRetryReason::Timeout
+        )))
     ));
     assert_eq!(checkpoint_request(&actions).0, 0);
 }
@@ -197,14 +206,16 @@ fn lost_source_is_replaced_or_waited_for() {
     let actions = world.down(first);
     assert!(matches!(
         actions[0],
-        JoinAction::Node(StorageAction::Notice(StorageNotice::CopyRestarted(
+        ReadmissionAction::Node(StorageAction::Notice(StorageLogEvent::CopyRestarted(
             CopyRetryReason::PeerDisconnected
         )))
     ));
     assert_eq!(checkpoint_request(&actions).0, 0);
     let actions = world.down(0);
     assert!(
-        !actions.iter().any(|action| matches!(action, JoinAction::Node(StorageAction::SendToPeer(..)))),
+        !actions
+            .iter()
+            .any(|action| matches!(action, ReadmissionAction::Node(StorageAction::SendToPeer(..)))),
         "{actions:?}"
     );
     assert!(world.join.describe().contains("that responded earlier"), "{}", world.join.describe());
@@ -225,12 +236,12 @@ fn copy_installs_checkpoint_then_reported_decisions_then_rows() {
     assert!(
         matches!(
             &actions[..],
-            [JoinAction::StartCopy(_), JoinAction::ApplyDecision(Request::Decide { .. }), JoinAction::Node(StorageAction::SendToPeer(StorageId(1), Request::Read(_)))]
+            [ReadmissionAction::StartCopy(_), ReadmissionAction::ApplyDecision(Request::Decide { .. }), ReadmissionAction::Node(StorageAction::SendToPeer(StorageId(1), Request::Read(_)))]
                 if world.join.is_following()
         ),
         "{actions:?}"
     );
-    let JoinAction::StartCopy(begin) = actions.remove(0) else { panic!("it begins") };
+    let ReadmissionAction::StartCopy(begin) = actions.remove(0) else { panic!("it begins") };
     assert_eq!(begin.generations.get(OWN), generation);
 }
 
@@ -245,7 +256,7 @@ fn rows_that_a_member_refuses_are_copied_from_another_one() {
     assert!(
         matches!(
             &actions[..],
-            [JoinAction::Node(StorageAction::Notice(StorageNotice::CopySourceChanged(
+            [ReadmissionAction::Node(StorageAction::Notice(StorageLogEvent::CopySourceChanged(
                 CopyRetryReason::Refused(_)
             )))]
         ),
@@ -253,7 +264,8 @@ fn rows_that_a_member_refuses_are_copied_from_another_one() {
     );
     assert!(world.tick(TICK_MS).is_empty(), "not at once");
     let actions = world.tick(REFUSED_PAUSE_MS);
-    let [JoinAction::Node(StorageAction::SendToPeer(StorageId(0), Request::Read(read)))] = &actions[..]
+    let [ReadmissionAction::Node(StorageAction::SendToPeer(StorageId(0), Request::Read(read)))] =
+        &actions[..]
     else {
         panic!("{actions:?}")
     };
@@ -266,24 +278,24 @@ fn copy_resumes_after_its_source_disconnects_or_times_out() {
     let (first, id) = world.reported(&[]);
     let id = block_request(&world.reply(first, Reply::Base(id, checkpoint())));
     world.reply(first, Reply::Block(block(id, Some("m"))));
-    let goes_on = |actions: &[JoinAction]| match actions {
+    let goes_on = |actions: &[ReadmissionAction]| match actions {
         [
-            JoinAction::Node(StorageAction::Notice(StorageNotice::CopySourceChanged(_))),
-            JoinAction::Node(StorageAction::SendToPeer(to, Request::Read(read))),
+            ReadmissionAction::Node(StorageAction::Notice(StorageLogEvent::CopySourceChanged(_))),
+            ReadmissionAction::Node(StorageAction::SendToPeer(to, Request::Read(read))),
         ] => {
             assert_eq!(read.start, Key::from_static(b"m"));
             to.0
         }
         other => panic!("it does not go on: {other:?}"),
     };
-    let second = goes_on(&world.tick(JoinLimits::default().response_timeout_ms));
+    let second = goes_on(&world.tick(ReadmissionLimits::default().response_timeout_ms));
     assert_ne!(first, second);
     assert_eq!(goes_on(&world.down(second)), first);
     let actions = world.down(first);
     assert!(
         matches!(
             actions[..],
-            [JoinAction::Node(StorageAction::Notice(StorageNotice::CopySourceChanged(
+            [ReadmissionAction::Node(StorageAction::Notice(StorageLogEvent::CopySourceChanged(
                 CopyRetryReason::PeerDisconnected
             )))]
         ),
@@ -302,7 +314,10 @@ fn the_disk_is_a_member_once_all_rows_are_durable() {
     assert!(world.tick(TICK_MS).is_empty() && !world.join.is_following());
     let (_, actions) = world.join(Readmission::on_rows_durable);
     assert!(
-        matches!(actions[..], [JoinAction::Node(StorageAction::Readmit(Membership::Member(VOLUME), _))]),
+        matches!(
+            actions[..],
+            [ReadmissionAction::Node(StorageAction::Readmit(Membership::Member(VOLUME), _))]
+        ),
         "{actions:?}"
     );
 }
@@ -312,7 +327,7 @@ fn reported_undecided_transactions_are_recovered_before_readmission() {
     let mut world = JoinHarness::new();
     world.copied(&[txn(0, 1)]);
     assert!(!finishes(&world.tick(TICK_MS)));
-    let asks = |action: &JoinAction| matches!(action, JoinAction::Node(StorageAction::SendToPeer(_, Request::Prepare { txn: of, .. })) if *of == txn(0, 1));
+    let asks = |action: &ReadmissionAction| matches!(action, ReadmissionAction::Node(StorageAction::SendToPeer(_, Request::Prepare { txn: of, .. })) if *of == txn(0, 1));
     assert!(!world.tick(RESOLVE_RETRY_MS).iter().any(asks), "its own writer normally decides it");
     assert!(world.tick(RESOLVE_DELAY_MS).iter().any(asks));
     world.ordering.open_epoch(WriterSlot(0), Epoch(1), &[]);
@@ -327,11 +342,13 @@ fn reported_undecided_transactions_are_recovered_before_readmission() {
 fn copy_from_a_stuck_member_is_restarted() {
     let mut world = JoinHarness::new();
     world.copied(&[txn(0, 1)]);
-    let actions = world.tick(JoinLimits::default().settle_timeout_ms);
-    let again = |action: &JoinAction| {
+    let actions = world.tick(ReadmissionLimits::default().settle_timeout_ms);
+    let again = |action: &ReadmissionAction| {
         matches!(
             action,
-            JoinAction::Node(StorageAction::Notice(StorageNotice::CopyRestarted(CopyRetryReason::Undecided)))
+            ReadmissionAction::Node(StorageAction::Notice(StorageLogEvent::CopyRestarted(
+                CopyRetryReason::Undecided
+            )))
         )
     };
     assert!(actions.iter().any(again), "{actions:?}");

@@ -15,7 +15,7 @@ fn run_random_messages(mut machine: StorageStateMachine, fuzzer: &mut Fuzzer) {
         let applied = machine.acceptor().ordering().ordered().clone();
         let durable = if fuzzer.below(2) == 0 { applied.clone() } else { VersionVector::new() };
         machine.begin_batch(
-            BatchContext { now, applied: &applied, durable: &durable, write_error: None },
+            StorageBatchContext { now, applied: &applied, durable: &durable, write_error: None },
             &mut out,
         );
         for _ in 0..fuzzer.below(6) {

@@ -1,12 +1,12 @@
 //! A storage node's interaction with its peers: catch-up, forming a volume, leaving it, and readmission.
 
-use super::{StorageAction, StorageNodeAccess, StorageNotice, StorageStateMachine};
+use super::{StorageAction, StorageLogEvent, StorageNodeAccess, StorageStateMachine};
 use crate::acceptor;
 use crate::catch_up;
 use crate::ids::{BulkPayloadId, StorageId};
 use crate::membership::{self, DiskGeneration};
 use crate::read_index;
-use crate::readmission::{self, CopyStart, JoinContext, Readmission};
+use crate::readmission::{self, FullCopyStartState, Readmission, ReadmissionContext};
 use crate::wire::{Membership, Reply, Request};
 
 impl StorageStateMachine {
@@ -31,7 +31,7 @@ impl StorageStateMachine {
             }
             Reply::StatusIs { membership, settled, durable, closures, writer_slots: _ } => {
                 self.catch_up.on_peer_status(peer, membership, settled, durable);
-                if let Some(everywhere) = self.catch_up.durable_everywhere(&self.durable)
+                if let Some(everywhere) = self.catch_up.durable_on_all_nodes(&self.durable)
                     && self.is_member()
                 {
                     self.acceptor.ordering.forget_old_epochs(&everywhere);
@@ -40,7 +40,7 @@ impl StorageStateMachine {
                     (self.disk.membership, membership)
                     && own != peer_volume
                 {
-                    out.push(StorageAction::Notice(StorageNotice::ForeignVolume(peer)));
+                    out.push(StorageAction::Notice(StorageLogEvent::ForeignVolume(peer)));
                 }
                 if catch_up::accepts_closures_from(self.disk.membership, self.is_following(), membership) {
                     for closure in closures {
@@ -52,10 +52,10 @@ impl StorageStateMachine {
             Reply::Fetched { id, known, bodies } => {
                 let (decisions, unhelpful) = self.catch_up.on_fetched(peer, id, known, bodies, self.now);
                 if unhelpful {
-                    out.push(StorageAction::Notice(StorageNotice::PeerLacksHistory(peer)));
+                    out.push(StorageAction::Notice(StorageLogEvent::PeerLacksHistory(peer)));
                 }
                 if self.is_member() || self.is_following() {
-                    out.push(StorageAction::Notice(StorageNotice::Fetched(decisions.len())));
+                    out.push(StorageAction::Notice(StorageLogEvent::Fetched(decisions.len())));
                     for decision in decisions {
                         self.run_acceptor(None, decision, node, out);
                     }
@@ -75,7 +75,7 @@ impl StorageStateMachine {
             }
             Reply::Unheld { record, .. } => {
                 self.acceptor.record_payload_miss(record);
-                self.catch_up.on_pull_failed(peer);
+                self.catch_up.on_payload_request_failed(peer);
             }
             _ => {}
         }
@@ -126,7 +126,7 @@ impl StorageStateMachine {
         let request = match self.acceptor.missing_payload(node.rows()) {
             // Fetch the payloads of large transactions first, because those transactions cannot be applied
             // without them.
-            Some((record, held)) => self.catch_up.next_pull(record, held, self.now),
+            Some((record, held)) => self.catch_up.next_payload_request(record, held, self.now),
             None => self.catch_up.next_fetch(self.acceptor.ordering(), self.now),
         };
         out.extend(request.map(|(peer, request)| StorageAction::SendToPeer(peer, request)));
@@ -140,7 +140,8 @@ impl StorageStateMachine {
         if let Membership::Member(_) | Membership::Lost(_) = own {
             return None;
         }
-        let (others, alike) = (self.catch_up.memberships(), self.catch_up.peers_start_at(&self.durable));
+        let (others, alike) =
+            (self.catch_up.memberships(), self.catch_up.peers_share_initial_data(&self.durable));
         let next = membership::next_membership(own, self.disk.id, &others, alike, self.disk.random_id)?;
         Some(StorageAction::PersistMembership(next, self.disk.generation))
     }
@@ -202,10 +203,10 @@ impl StorageStateMachine {
         &mut self,
         node: &mut dyn StorageNodeAccess,
         out: &mut Vec<StorageAction>,
-        act: impl FnOnce(&mut Readmission, JoinContext) -> R,
+        act: impl FnOnce(&mut Readmission, ReadmissionContext) -> R,
     ) -> Option<R> {
         let join = self.join.as_mut()?;
-        let context = JoinContext {
+        let context = ReadmissionContext {
             now: self.now,
             ordering: self.acceptor.ordering(),
             peers: &self.catch_up,
@@ -215,9 +216,9 @@ impl StorageStateMachine {
         let result = act(join, context);
         for action in std::mem::take(&mut join.out) {
             match action {
-                readmission::JoinAction::Node(action) => out.push(action),
-                readmission::JoinAction::StartCopy(begin) => self.begin_copy(*begin, node, out),
-                readmission::JoinAction::ApplyDecision(request) => {
+                readmission::ReadmissionAction::Node(action) => out.push(action),
+                readmission::ReadmissionAction::StartCopy(begin) => self.begin_copy(*begin, node, out),
+                readmission::ReadmissionAction::ApplyDecision(request) => {
                     self.run_acceptor(None, request, node, out)
                 }
             }
@@ -226,11 +227,11 @@ impl StorageStateMachine {
     }
     fn begin_copy(
         &mut self,
-        begin: CopyStart,
+        begin: FullCopyStartState,
         node: &mut dyn StorageNodeAccess,
         out: &mut Vec<StorageAction>,
     ) {
-        out.push(StorageAction::Notice(StorageNotice::CopyStarted(begin.from)));
+        out.push(StorageAction::Notice(StorageLogEvent::CopyStarted(begin.from)));
         self.applied = begin.checkpoint.ordered.clone();
         out.push(StorageAction::ResetRows(self.applied.clone()));
         self.discard_pending();

@@ -21,13 +21,13 @@ pub struct DiskSpaceState {
 }
 
 impl StorageStateMachine {
-    pub fn set_space(&mut self, space: DiskSpaceState) {
+    pub fn set_disk_space_state(&mut self, space: DiskSpaceState) {
         self.space = space;
     }
     /// Returns the version vector up to which old transactions may be deleted, because neither a storage node
     /// nor the archive still needs them. It is empty while a storage node is unavailable.
-    pub fn history_delivered(&self) -> VersionVector {
-        let durable = self.catch_up.durable_everywhere(&self.durable).unwrap_or_default();
+    pub fn deletable_history_position(&self) -> VersionVector {
+        let durable = self.catch_up.durable_on_all_nodes(&self.durable).unwrap_or_default();
         match self.purge_peers.archived(self.space.archived.as_ref()) {
             Some(archived) => durable.meet(&archived),
             None => durable,

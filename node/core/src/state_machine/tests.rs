@@ -9,7 +9,7 @@ use crate::wire::{EpochClosure, Vote};
 pub(super) const CLIENT: ConnectionId = ConnectionId(1);
 
 impl StorageNodeAccess for EmptyNode {
-    fn rows(&mut self) -> &mut dyn RowLookup {
+    fn rows(&mut self) -> &mut dyn AcceptorRowReader {
         self
     }
     fn with_instances(&mut self, act: &mut dyn FnMut(&mut ConnectedInstances)) {
@@ -75,7 +75,10 @@ fn run_batch(
     let mut out = Vec::new();
     let rows = up_to(0, durable);
     let applied = machine.acceptor().ordering().ordered().clone();
-    machine.begin_batch(BatchContext { now, applied: &applied, durable: &rows, write_error: None }, &mut out);
+    machine.begin_batch(
+        StorageBatchContext { now, applied: &applied, durable: &rows, write_error: None },
+        &mut out,
+    );
     for request in requests {
         machine.handle_request(CLIENT, request, &mut EmptyNode, &mut out);
     }
@@ -309,11 +312,12 @@ fn checkpoint_timeout_reports_a_reason() {
 fn full_disk_accepts_deletes_and_catalog_writes_within_its_reserve() {
     let votes_on = |key: &'static [u8], value: Option<Bytes>, reserve| {
         let mut machine = member_machine(ClusterMode::SingleMaster, StorageLimits::default());
-        machine.set_space(DiskSpaceState { reserve_available: reserve, ..DiskSpaceState::default() });
+        machine
+            .set_disk_space_state(DiskSpaceState { reserve_available: reserve, ..DiskSpaceState::default() });
         let (mut out, nothing) = (Vec::new(), VersionVector::new());
         let trouble = Some("the disk is full".to_owned());
         machine.begin_batch(
-            BatchContext { now: 0, applied: &nothing, durable: &nothing, write_error: trouble },
+            StorageBatchContext { now: 0, applied: &nothing, durable: &nothing, write_error: trouble },
             &mut out,
         );
         let writes = vec![Write { key: Bytes::from_static(key), base: None, value }];
@@ -335,7 +339,7 @@ fn full_disk_fetches_missed_transactions_within_a_limit() {
     }
     // Returns whether the node asks for transaction `seq`. If so, the peer sends a row with this value.
     let mut fetches = |seq, value: Option<usize>, full: bool, reserve_available| {
-        machine.set_space(DiskSpaceState { reserve_available, ..DiskSpaceState::default() });
+        machine.set_disk_space_state(DiskSpaceState { reserve_available, ..DiskSpaceState::default() });
         machine.write_error = full.then(|| "the disk is full".to_owned());
         let mut out = Vec::new();
         machine.fetch_missed_txns(&mut EmptyNode, &mut out);

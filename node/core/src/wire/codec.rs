@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use crate::apply_order::OVER;
 use crate::ids::{
-    Ballot, BulkPayloadId, Epoch, Height, Incarnation, KeyVersion, Seq, StorageId, StreamId, StreamPosition,
-    TxnId, TxnOutcome, VersionVector, WriterSlot,
+    Ballot, BulkPayloadId, Epoch, Height, Incarnation, KeyVersion, Seq, StorageId, StreamPosition, TxnId,
+    TxnOutcome, TxnStreamId, VersionVector, WriterSlot,
 };
-use crate::ordering::OVER;
 use crate::txn::{BulkPayloadRef, KeyRange, ReadCheck, Txn, Write};
 use crate::wire::{STORED_VERSION, WIRE_OLDEST, WIRE_VERSION};
 
@@ -142,14 +142,14 @@ pub trait Wire: Sized {
 }
 
 /// Caches a message's encoding, so that a broadcast can reuse it for peers with the same wire version.
-pub struct EncodeOnce<'a, M> {
+pub struct CachedEncoding<'a, M> {
     message: &'a M,
     encoded: Option<(u8, Bytes)>,
 }
 
-impl<'a, M: Wire> EncodeOnce<'a, M> {
-    pub fn new(message: &'a M) -> EncodeOnce<'a, M> {
-        EncodeOnce { message, encoded: None }
+impl<'a, M: Wire> CachedEncoding<'a, M> {
+    pub fn new(message: &'a M) -> CachedEncoding<'a, M> {
+        CachedEncoding { message, encoded: None }
     }
     pub fn encode_for_version(&mut self, version: u8) -> Bytes {
         match &self.encoded {
@@ -289,7 +289,7 @@ macro_rules! wire_enum {
 }
 pub(crate) use wire_enum;
 
-wire_struct!(StreamId { writer_slot, epoch });
+wire_struct!(TxnStreamId { writer_slot, epoch });
 wire_struct!(KeyVersion { height, txn });
 
 impl Wire for StreamPosition {

@@ -107,7 +107,8 @@ fn replies() -> Vec<Reply> {
         ..InstanceInfo::default()
     };
     let writer_slots = vec![WriterSlotInfo { writer_slot, epoch, incarnation, active: true }];
-    let items = vec![FeedItem::Commit(txn(5)), FeedItem::Advance { writer_slot, to: id(6).position() }];
+    let items =
+        vec![ChangeFeedItem::Commit(txn(5)), ChangeFeedItem::Advance { writer_slot, to: id(6).position() }];
     let block =
         RowBlock { id: 300, start: key("a"), end: Some(key("b")), rows: rows(), at: up_to(5), purged: false };
     let reason = || "not now".to_owned();
@@ -147,8 +148,8 @@ fn votes() -> Vec<Reply> {
         Reply::InRecovery(id(5), ballot),
         Reply::Fenced(id(5), epoch),
         Reply::Unable { txn: id(5), reason: "the disk is full".to_owned() },
-        Reply::Settled { txn: id(5), settled: SettledOutcome::Decided(TxnOutcome::Commit) },
-        Reply::Settled { txn: id(5), settled: SettledOutcome::Unknown },
+        Reply::Settled { txn: id(5), settled: RecordedTxnOutcome::Decided(TxnOutcome::Commit) },
+        Reply::Settled { txn: id(5), settled: RecordedTxnOutcome::Unknown },
         Reply::Accepted { txn: id(5), ballot, value: TxnOutcome::Commit },
         Reply::Nack { txn: id(5), ballot, promised: ballot },
         Reply::Blocked(id(5), ballot, vec![txn(6)]),

@@ -71,14 +71,14 @@ wire_enum!(Vote { 1 => Accept, 2 => Stale, 3 => Locked { by }, 4 => Reserved { b
 
 /// What a storage node knows about the outcome of a decided transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SettledOutcome {
+pub enum RecordedTxnOutcome {
     /// The node knows the decision.
     Decided(TxnOutcome),
     /// The transaction was decided long ago and its outcome is forgotten here. It must not be treated as
     /// either outcome.
     Unknown,
 }
-wire_enum!(SettledOutcome { 1 => Decided(outcome), 2 => Unknown });
+wire_enum!(RecordedTxnOutcome { 1 => Decided(outcome), 2 => Unknown });
 
 /// The reply to `Prepare`: a node's promise for one transaction, and what it has voted and accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -202,23 +202,23 @@ wire_struct!(RowBlock { id, start, end, rows, at } since 6 { purged });
 
 /// One item of the feed of decided transactions, which is in apply order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum FeedItem {
+pub enum ChangeFeedItem {
     /// A committed transaction.
     Commit(SharedTxn),
     /// All transactions of the writer slot are decided up to this position. Those that were not sent as
     /// commits were aborted.
     Advance { writer_slot: WriterSlot, to: StreamPosition },
 }
-impl FeedItem {
+impl ChangeFeedItem {
     /// Returns the writer slot and position that a subscriber reaches by applying this item.
     pub fn end_position(&self) -> (WriterSlot, StreamPosition) {
         match self {
-            FeedItem::Commit(txn) => (txn.id.writer_slot, txn.id.position()),
-            FeedItem::Advance { writer_slot, to } => (*writer_slot, *to),
+            ChangeFeedItem::Commit(txn) => (txn.id.writer_slot, txn.id.position()),
+            ChangeFeedItem::Advance { writer_slot, to } => (*writer_slot, *to),
         }
     }
 }
-wire_enum!(FeedItem { 1 => Commit(txn), 2 => Advance { writer_slot, to } });
+wire_enum!(ChangeFeedItem { 1 => Commit(txn), 2 => Advance { writer_slot, to } });
 
 /// An instance as a storage node sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -410,7 +410,7 @@ pub enum Reply {
     /// or it is overloaded.
     Unable { txn: TxnId, reason: String },
     /// The transaction has already been decided.
-    Settled { txn: TxnId, settled: SettledOutcome },
+    Settled { txn: TxnId, settled: RecordedTxnOutcome },
     /// The node accepted this outcome for the transaction at this Paxos ballot.
     Accepted { txn: TxnId, ballot: Ballot, value: TxnOutcome },
     /// The ballot is refused: a higher one was promised.
@@ -475,7 +475,7 @@ pub enum Reply {
     /// The changes that the node sends from now on belong to the subscription with this number.
     Subscribed { number: u64 },
     /// The next decided transactions, in apply order, and the oldest snapshot that any instance uses (`low`).
-    Feed { items: Vec<FeedItem>, low: VersionVector },
+    Feed { items: Vec<ChangeFeedItem>, low: VersionVector },
     /// The requested transactions are no longer available. The subscriber must drop its cache and continue
     /// from this version vector.
     FeedReset { at: VersionVector },

@@ -11,6 +11,6 @@ mod message;
 #[cfg(test)]
 mod tests;
 
-pub use codec::{DecodeError, EncodeOnce, Wire, WireReader, WireWriter, read_write_header};
+pub use codec::{CachedEncoding, DecodeError, Wire, WireReader, WireWriter, read_write_header};
 pub(crate) use codec::{wire_enum, wire_struct};
 pub use message::*;

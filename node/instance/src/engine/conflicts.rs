@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use node_core::cache::{CacheLookup, ReadView};
 use node_core::ids::{Height, Key, WriterSlot};
-use node_core::purge::is_floor;
+use node_core::purge::is_purge_floor_version;
 use node_core::txn::Write;
 use node_locks::Mutex;
 use node_sql::cluster_locks::is_lock_key;
@@ -21,12 +21,12 @@ const CONFLICTS_MAX: usize = 50;
 const KEYS_MAX: usize = 16;
 
 /// The keys that a transaction wrote, each with the version number that it replaced.
-pub(super) type BaseHeights = Vec<(Key, Height)>;
+pub(super) type BaseVersionNumbers = Vec<(Key, Height)>;
 
 #[derive(Debug)]
 struct ConflictEntry {
     at: SystemTime,
-    bases: BaseHeights,
+    bases: BaseVersionNumbers,
     single_statement: bool,
 }
 
@@ -48,8 +48,9 @@ pub struct WriteConflict {
 
 /// Returns the written keys and the version numbers that they replace, to be logged if the transaction loses
 /// a conflict.
-pub(super) fn base_heights(writes: &[Write]) -> BaseHeights {
-    let before = |write: &Write| Height(if is_floor(write.base) { 0 } else { write.height().0 - 1 });
+pub(super) fn base_heights(writes: &[Write]) -> BaseVersionNumbers {
+    let before =
+        |write: &Write| Height(if is_purge_floor_version(write.base) { 0 } else { write.height().0 - 1 });
     writes.iter().take(KEYS_MAX).map(|write| (write.key.clone(), before(write))).collect()
 }
 
@@ -61,7 +62,7 @@ fn is_auto_increment_key(key: &[u8]) -> bool {
 impl ConflictLog {
     /// Logs a conflict. Catalog keys, lock rows and AUTO_INCREMENT records are omitted, because they are not
     /// user-visible rows.
-    pub(super) fn record(&self, mut bases: BaseHeights, single_statement: bool) {
+    pub(super) fn record(&self, mut bases: BaseVersionNumbers, single_statement: bool) {
         bases.retain(|(key, _)| !is_catalog_key(key) && !is_lock_key(key) && !is_auto_increment_key(key));
         if bases.is_empty() {
             return;

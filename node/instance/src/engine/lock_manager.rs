@@ -33,7 +33,7 @@ const RELEASE_BATCH_LOCKS: usize = 256;
 
 /// Another transaction's committed write of a locked key.
 #[derive(Debug)]
-pub(super) struct KeyChange {
+pub(super) struct LockedKeyChange {
     pub(super) key: Key,
     /// The key's new version number.
     pub(super) height: Height,
@@ -42,9 +42,9 @@ pub(super) struct KeyChange {
 }
 
 #[derive(Debug, Default)]
-struct InboxState {
+struct TxnInboxState {
     granted: bool,
-    changes: Vec<KeyChange>,
+    changes: Vec<LockedKeyChange>,
     checked: Vec<Key>,
     any_checked: bool,
     phantom: bool,
@@ -59,7 +59,7 @@ pub(super) struct TxnNotifications {
     /// The notification flags. `FENCED` and `RESET` are never cleared.
     pub(super) flags: u8,
     /// Locked keys that another commit overwrote, in commit order. Each change is reported once.
-    pub(super) changes: Vec<KeyChange>,
+    pub(super) changes: Vec<LockedKeyChange>,
     /// Keys that this transaction has sealed against new references, and on which another committed
     /// transaction has a read check. Each is reported once.
     pub(super) checked: Vec<Key>,
@@ -80,7 +80,7 @@ pub(super) struct TxnInbox {
     /// When the transaction first requested a lock.
     begun: Option<Instant>,
     flags: AtomicU8,
-    state: Mutex<InboxState>,
+    state: Mutex<TxnInboxState>,
     wake: Condvar,
     snapshots: Arc<SnapshotRegistry>,
 }
@@ -92,7 +92,7 @@ impl Drop for TxnInbox {
 }
 
 impl TxnInbox {
-    fn notify(&self, flag: u8, update: impl FnOnce(&mut InboxState)) {
+    fn notify(&self, flag: u8, update: impl FnOnce(&mut TxnInboxState)) {
         let mut state = self.state.lock();
         update(&mut state);
         // A commit is reported before it becomes visible, so this snapshot does not include the commit.
@@ -301,7 +301,7 @@ impl LockManager {
     pub(super) fn release(&self, owner: LockOwner) {
         let mut inner = self.inner.lock();
         loop {
-            let (woken, more) = inner.table.release_some(owner, RELEASE_BATCH_LOCKS);
+            let (woken, more) = inner.table.release_up_to(owner, RELEASE_BATCH_LOCKS);
             inner.wake(&woken);
             if !more {
                 break;
@@ -328,7 +328,7 @@ impl LockManager {
                 if let Some(inbox) = inner.inboxes.get(&owner) {
                     let sealed = txn.checks.binary_search_by(|check| check.key.cmp(&write.key)).is_ok();
                     let update = (write.value.is_some() && !sealed).then(|| write.version(txn.id));
-                    let change = KeyChange { key: write.key.clone(), height: write.height(), update };
+                    let change = LockedKeyChange { key: write.key.clone(), height: write.height(), update };
                     inbox.notify(CHANGED, |state| state.changes.push(change));
                 }
             }
@@ -341,7 +341,7 @@ impl LockManager {
         let inner = self.inner.lock();
         for (key, owner) in inner.table.holders_within(ranges) {
             if let Some(inbox) = inner.inboxes.get(&owner) {
-                let change = KeyChange { key: key.clone(), height: Height(u64::MAX), update: None };
+                let change = LockedKeyChange { key: key.clone(), height: Height(u64::MAX), update: None };
                 inbox.notify(CHANGED, |state| state.changes.push(change));
             }
         }

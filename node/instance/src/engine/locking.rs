@@ -17,7 +17,7 @@ use node_core::wire::RowVersion;
 use node_sql::row_store::{Isolation, StoreError};
 
 use super::is_catalog_key;
-use super::lock_manager::{FENCED, KeyChange, LockWaitResult, RESET, TxnInbox, TxnNotifications};
+use super::lock_manager::{FENCED, LockWaitResult, LockedKeyChange, RESET, TxnInbox, TxnNotifications};
 use super::reads::next_key;
 use super::txn::{EngineTxn, live_version};
 
@@ -79,7 +79,7 @@ impl EngineTxn {
                 .doom("another instance may have committed a row that refers to a deleted one".into());
         }
         let mut overtaken = None;
-        for KeyChange { key, height, update } in changes {
+        for LockedKeyChange { key, height, update } in changes {
             if let Some(version) = update {
                 self.follow_parent_update(&key, version);
             }
@@ -365,7 +365,7 @@ impl EngineTxn {
     /// The size of a write is the key and value bytes of its rows and index entries, as a client would
     /// measure it. The size of a key that is only locked is the memory that the lock uses.
     pub(super) fn enforce_size_limits(&mut self, more: usize) -> Result<(), StoreError> {
-        let (changed, changed_bytes) = self.write_set.key_stats();
+        let (changed, changed_bytes) = self.write_set.key_count_and_bytes();
         // Changed keys are locked too, so subtract them to count the keys that are only locked.
         let locked = (self.locked.len() - changed + self.gap_lock_count) * LOCK_BYTES + self.locked_key_bytes
             - changed_bytes;

@@ -8,43 +8,43 @@
 //! of these is held across a fetch, a row lock wait or a call to the volume. The lock on the table of
 //! prepared transactions may be held across those, and is taken before all the others.
 
+mod auto_increment;
+mod cache_miss_fetch;
 mod conflicts;
-mod doom;
-mod fetches;
+mod doomed_txns;
 mod lock_manager;
 mod locking;
-mod overlay;
 mod parent_locks;
-mod prepared;
 mod read_validation;
 mod reads;
 mod row_estimates;
-mod sequences;
 mod snapshots;
 mod store;
 mod txn;
+mod write_set;
+mod xa_transactions;
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use node_core::cache::{ApplyOutcome, Cache, CacheStats};
+use node_core::cache::{Cache, CacheApplyOutcome, CacheStats};
 use node_core::ids::{Key, VersionVector, WriterSlot};
 use node_core::quorum::ClusterMode;
 use node_core::txn::Txn;
-use node_core::wire::FeedItem;
-use node_locks::{Condvar, Mutex, RwLock, large};
+use node_core::wire::ChangeFeedItem;
+use node_locks::{Condvar, Mutex, RwLock, memory_budget};
 use node_sql::cluster_locks::LockRowWatches;
 
+use self::auto_increment::AutoIncrementCounters;
+use self::cache_miss_fetch::InFlightFetches;
 use self::conflicts::ConflictLog;
 pub use self::conflicts::WriteConflict;
-use self::fetches::InFlightFetches;
 use self::lock_manager::{FENCED, LockManager, RESET};
-use self::prepared::PreparedTxns;
 use self::row_estimates::RangeSampleCache;
-use self::sequences::AutoIncrementCounters;
 use self::snapshots::SnapshotRegistry;
+use self::xa_transactions::PreparedTxns;
 
 pub use self::store::EngineStore;
 
@@ -179,7 +179,7 @@ impl Engine {
 
     /// Applies decided transactions to the cache in order, including this instance's own commits. Those that
     /// were already applied are skipped.
-    pub fn apply(&self, items: &[FeedItem]) {
+    pub fn apply(&self, items: &[ChangeFeedItem]) {
         let _one = self.applying.lock();
         for batch in items.chunks(APPLY_BATCH_TXNS) {
             self.apply_batch(batch);
@@ -202,10 +202,10 @@ impl Engine {
 
     /// Returns how much memory the cache may use now.
     fn cache_budget(&self) -> usize {
-        self.cache_budget_with(large::reserved_bytes())
+        self.cache_budget_given_large_values(memory_budget::reserved_bytes())
     }
 
-    fn cache_budget_with(&self, large_values: usize) -> usize {
+    fn cache_budget_given_large_values(&self, large_values: usize) -> usize {
         let others = self.transaction_memory().saturating_add(large_values);
         self.config.cache_bytes.min(self.config.memory_bytes.saturating_sub(others))
     }
@@ -215,7 +215,7 @@ impl Engine {
     fn reserve_transaction_memory(&self, by: usize) -> bool {
         let all = self.transactions_bytes.fetch_add(by, Ordering::Relaxed) + by;
         self.shrink_cache(self.cache_budget());
-        let values = large::reserved_bytes();
+        let values = memory_budget::reserved_bytes();
         let beside = || self.transaction_memory().saturating_add(values) <= self.config.memory_bytes;
         all <= self.config.transactions_bytes && (values == 0 || beside())
     }
@@ -226,7 +226,7 @@ impl Engine {
         // Leave an eighth of the memory for the cache.
         let budget = (self.config.memory_bytes / 8 * 7).saturating_sub(self.transaction_memory());
         if needed <= budget {
-            self.shrink_cache(self.cache_budget_with(needed));
+            self.shrink_cache(self.cache_budget_given_large_values(needed));
         }
         budget
     }
@@ -237,12 +237,12 @@ impl Engine {
         }
     }
 
-    fn apply_batch(&self, batch: &[FeedItem]) {
+    fn apply_batch(&self, batch: &[ChangeFeedItem]) {
         let horizon = self.snapshots.horizon();
         let mut new = Vec::with_capacity(batch.len());
         let applied = self.update_cache(|cache| {
             for item in batch {
-                if let (ApplyOutcome::Applied, FeedItem::Commit(txn)) =
+                if let (CacheApplyOutcome::Applied, ChangeFeedItem::Commit(txn)) =
                     (cache.apply_feed_item(item, &horizon), item)
                 {
                     new.push(txn);

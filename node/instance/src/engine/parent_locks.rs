@@ -16,15 +16,15 @@ use node_core::locks::LockMode;
 use node_core::txn::BULK_BYTES_MIN;
 use node_sql::row_store::{ReadMode, StoreError, StoreTxn};
 
-use super::overlay::WriteSet;
 use super::txn::EngineTxn;
+use super::write_set::WriteSet;
 
 /// How often a rejected update of a parent row is proposed again if no parent lock explains the rejection.
 const UPDATE_RETRIES_MAX: u32 = 16;
 
 /// The rows that a transaction has locked only as parents, and the state of its commit retries.
 #[derive(Debug, Default)]
-pub(super) struct ParentLocks {
+pub(super) struct ParentRowLocks {
     /// A key leaves this set when the transaction locks the row for any other purpose.
     pub(super) keys: HashSet<Key>,
     /// How often a read check has moved to a newer version.

@@ -4,14 +4,14 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use node_core::cache::{Cache, CacheGap, CacheLookup, ReadView, ScanEnd};
+use node_core::cache::{Cache, CacheGap, CacheLookup, CacheScanOutcome, ReadView};
 use node_core::ids::Key;
 use node_core::quorum::ClusterMode;
 use node_core::wire::RowVersion;
 use node_sql::row_store::StoreError;
 
 use super::Engine;
-use super::fetches::{FetchOutcome, ReadContext};
+use super::cache_miss_fetch::{FetchOutcome, ReadContext};
 
 /// Approximate fetch size when a point read misses the cache.
 const POINT_BYTES: u32 = 8 << 10;
@@ -52,7 +52,7 @@ struct ScanCursor<'a> {
 }
 
 impl ScanCursor<'_> {
-    fn scan_cached_rows(&mut self, cache: &Cache) -> ScanEnd {
+    fn scan_cached_rows(&mut self, cache: &Cache) -> CacheScanOutcome {
         let ScanCursor { request, start, end, rows } = self;
         let full = request.limit.min(rows.len() + BATCH_ROWS);
         let mut visits = 0;
@@ -69,10 +69,10 @@ impl ScanCursor<'_> {
             false
         });
         match (&ended, last) {
-            (ScanEnd::Stopped, Some(key)) if request.reverse => *end = Some(key),
-            (ScanEnd::Stopped, Some(key)) => *start = next_key(&key),
-            (ScanEnd::Gap(gap), _) if request.reverse => *end = gap.end.clone(),
-            (ScanEnd::Gap(gap), _) => *start = gap.start.clone(),
+            (CacheScanOutcome::Stopped, Some(key)) if request.reverse => *end = Some(key),
+            (CacheScanOutcome::Stopped, Some(key)) => *start = next_key(&key),
+            (CacheScanOutcome::Gap(gap), _) if request.reverse => *end = gap.end.clone(),
+            (CacheScanOutcome::Gap(gap), _) => *start = gap.start.clone(),
             _ => {}
         }
         ended
@@ -124,7 +124,7 @@ impl Engine {
         let mut waited = false;
         loop {
             let mut ended = cursor.scan_cached_rows(&self.cache.read());
-            while let ScanEnd::Gap(mut gap) = ended {
+            while let CacheScanOutcome::Gap(mut gap) = ended {
                 clip_to_table(&mut gap, request.start, request.reverse);
                 let bytes = (*prefetch).min(max_bytes).max(POINT_BYTES);
                 let mut next = None;
@@ -133,10 +133,10 @@ impl Engine {
                 })?;
                 *prefetch = (*prefetch * 2).min(SCAN_BYTES_MAX);
                 waited &= fetched == FetchOutcome::Retry;
-                ended = next.unwrap_or(ScanEnd::Stopped);
+                ended = next.unwrap_or(CacheScanOutcome::Stopped);
             }
-            if ended == ScanEnd::Exhausted || cursor.rows.len() >= request.limit {
-                let exhausted = ended == ScanEnd::Exhausted;
+            if ended == CacheScanOutcome::Exhausted || cursor.rows.len() >= request.limit {
+                let exhausted = ended == CacheScanOutcome::Exhausted;
                 return Ok(ScanResult { rows: cursor.rows, exhausted, changes });
             }
         }

@@ -17,16 +17,16 @@ use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX, is_key_storable};
 use node_core::txn::{ReadCheck, Write};
 use node_core::wire::RowVersion;
 use node_sql::row_store::{
-    Freshness, Isolation, KeyRange, LockWait, ReadMode, Savepoint, StoreError, StoreTxn, TxnOptions,
+    Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, Savepoint, StoreError, StoreTxn, TxnOptions,
 };
 
+use super::cache_miss_fetch::{HISTORY_GONE, ReadContext};
 use super::conflicts::base_heights;
-use super::fetches::{HISTORY_GONE, ReadContext};
 use super::lock_manager::TxnInbox;
-use super::overlay::{WriteSet, write_bytes};
-use super::parent_locks::ParentLocks;
+use super::parent_locks::ParentRowLocks;
 use super::reads::{SCAN_BYTES, ScanRequest, ScanResult, next_key};
 use super::snapshots::OpenSnapshot;
+use super::write_set::{WriteSet, write_bytes};
 use super::{Engine, is_catalog_key};
 use crate::volume_api::{CommitError, Proposal, Volume};
 
@@ -47,7 +47,7 @@ pub(super) struct EngineTxn {
     pub(super) locked: KeyMap<LockedKey>,
     /// New version numbers reported for keys that are locked but not yet recorded in `locked`.
     pub(super) notified_heights: HashMap<Key, Height>,
-    pub(super) parents: ParentLocks,
+    pub(super) parents: ParentRowLocks,
     pub(super) owner: Option<(LockOwner, Arc<TxnInbox>)>,
     /// The log positions of the transactions that wrote the row versions read so far. They may be ahead of
     /// what this instance has applied.
@@ -74,13 +74,13 @@ pub(super) struct EngineTxn {
 }
 
 /// A scanned row: either this transaction's uncommitted value or a committed version.
-enum RowSource {
+enum ScannedRowValue {
     Uncommitted(Bytes),
     Committed(RowVersion),
 }
 
 struct ScanBatch {
-    rows: Vec<(Key, RowSource)>,
+    rows: Vec<(Key, ScannedRowValue)>,
     /// Where the scan continues: its new start, or its new end if reversed. `None` if the range is exhausted.
     next: Option<Key>,
     /// The cache's change counter when the scan started.
@@ -100,7 +100,7 @@ impl EngineTxn {
             write_set: WriteSet::default(),
             locked: KeyMap::default(),
             notified_heights: HashMap::new(),
-            parents: ParentLocks::default(),
+            parents: ParentRowLocks::default(),
             owner: None,
             observed: VersionVector::new(),
             catalog_reads: HashMap::new(),
@@ -177,7 +177,7 @@ impl EngineTxn {
         if self.fresh {
             return Ok(());
         }
-        if self.options.freshness == Freshness::Global {
+        if self.options.freshness == ReadFreshness::Global {
             self.volume.read_index(&self.options.killed)?;
         }
         self.fresh = true;
@@ -282,14 +282,14 @@ impl EngineTxn {
             Some((last, _)) if !exhausted => Some(if reverse { last.clone() } else { next_key(last) }),
             _ => None,
         };
-        let committed = rows.into_iter().map(|(key, version)| (key, RowSource::Committed(version)));
+        let committed = rows.into_iter().map(|(key, version)| (key, ScannedRowValue::Committed(version)));
         if self.write_set.is_empty() {
             return Ok(ScanBatch { rows: committed.collect(), next, changes });
         }
         // Merge uncommitted writes only within the range that the committed rows cover.
         let (from, to) = scanned_span((start, end), reverse, next.as_ref());
         let own = self.write_set.range(from, to.map(|to| &to[..]));
-        let own = own.map(|(key, value)| (key.clone(), value.clone().map(RowSource::Uncommitted)));
+        let own = own.map(|(key, value)| (key.clone(), value.clone().map(ScannedRowValue::Uncommitted)));
         let rows = match reverse {
             false => merge_uncommitted(committed, own, |a, b| a < b),
             true => merge_uncommitted(committed, own.rev(), |a, b| a > b),
@@ -327,7 +327,7 @@ impl EngineTxn {
     fn resolve_scanned_row(
         &mut self,
         key: &Key,
-        source: RowSource,
+        source: ScannedRowValue,
         mode: ReadMode,
         changes: u64,
     ) -> Result<Option<Bytes>, StoreError> {
@@ -337,13 +337,13 @@ impl EngineTxn {
             _ => None,
         };
         let version = match source {
-            RowSource::Uncommitted(value) => {
+            ScannedRowValue::Uncommitted(value) => {
                 if let Some(lock) = lock {
                     self.lock_and_read(key, lock, true, self.options.lock_wait, None)?;
                 }
                 return Ok(Some(value));
             }
-            RowSource::Committed(version) => version,
+            ScannedRowValue::Committed(version) => version,
         };
         match (lock, mode) {
             (Some(lock), _) => {
@@ -428,7 +428,7 @@ impl EngineTxn {
         let (mut writes, mut checks) =
             locked_keys::build_write_set(&mut self.locked, self.write_set.take(), mode);
         if self.engine.cache.read().is_purging() {
-            purge::base_on_floor(&mut writes, &mut checks, &deps);
+            purge::use_purge_floor_as_base(&mut writes, &mut checks, &deps);
         }
         checks.extend(read_ranges);
         Proposal { ticket: 0, deps, writes, checks, bulk: None }
@@ -513,10 +513,10 @@ fn scanned_span<'a>((start, end): KeySpan<'a>, reverse: bool, next: Option<&'a K
 
 /// Merges committed rows with uncommitted writes, which replace or delete them.
 fn merge_uncommitted(
-    committed: impl Iterator<Item = (Key, RowSource)>,
-    own: impl Iterator<Item = (Key, Option<RowSource>)>,
+    committed: impl Iterator<Item = (Key, ScannedRowValue)>,
+    own: impl Iterator<Item = (Key, Option<ScannedRowValue>)>,
     before: impl Fn(&Key, &Key) -> bool,
-) -> Vec<(Key, RowSource)> {
+) -> Vec<(Key, ScannedRowValue)> {
     let mut committed = committed.peekable();
     let mut rows = Vec::new();
     for (key, value) in own {

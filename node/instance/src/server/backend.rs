@@ -61,8 +61,8 @@ impl SqlBackend {
 
     /// Executes an internal statement in a new session.
     pub(super) fn execute_internal(&self, sql: &str) -> SqlResult<()> {
-        struct DiscardResults;
-        impl ResultSink for DiscardResults {
+        struct DiscardingResultSink;
+        impl ResultSink for DiscardingResultSink {
             fn columns(&mut self, _columns: &[ColumnMeta]) -> SqlResult<()> {
                 Ok(())
             }
@@ -74,7 +74,7 @@ impl SqlBackend {
             }
         }
         let mut session = self.sessions.open_internal()?;
-        session.query(sql, false, &mut DiscardResults)
+        session.query(sql, false, &mut DiscardingResultSink)
     }
 }
 
@@ -94,7 +94,7 @@ impl Backend for SqlBackend {
             return secret.as_deref().map(account);
         }
         let account = self.sessions.account(user, host)?;
-        let blocked = self.instance.usage.blocked_message(&account.name, &account.policy);
+        let blocked = self.instance.usage.login_lockout_message(&account.name, &account.policy);
         let closed = if let Some(reason) = blocked {
             let text = format!("Access denied for user '{user}'@'{host}'. {reason}");
             Some(MysqlError::new(3955, "HY000", text))

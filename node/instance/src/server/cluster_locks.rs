@@ -10,10 +10,10 @@ use node_sql::cluster_locks::{
 use node_sql::row_store::RowStore;
 
 use super::backend::SqlBackend;
-use super::host::ServerHost;
+use super::sql_host::InstanceSqlHost;
 
 /// Detects failed instances from the heartbeats that the storage nodes report.
-struct HeartbeatFailureDetector(Arc<ServerHost>);
+struct HeartbeatFailureDetector(Arc<InstanceSqlHost>);
 
 impl FailureDetector for HeartbeatFailureDetector {
     fn is_unreachable(&self, incarnation: u64) -> bool {
@@ -27,7 +27,7 @@ impl FailureDetector for HeartbeatFailureDetector {
 /// Enables cluster locks for an instance's sessions, and starts the instance's agent.
 pub(super) fn start(
     ordinal: u16,
-    host: &Arc<ServerHost>,
+    host: &Arc<InstanceSqlHost>,
     store: Arc<dyn RowStore>,
     backend: &SqlBackend,
 ) -> io::Result<ClusterLockAgent> {

@@ -16,7 +16,7 @@ use node_mysql::{
 };
 use node_sql::context::KillSignal;
 use node_sql::error::{SqlError, SqlResult};
-use node_sql::forward::{ForwardRequestError, Forwarder, ForwardingEndpoint};
+use node_sql::forward::{ForwardRequestError, WriteForwarder, WriteForwardingEndpoint};
 use node_sql::session::{ForwardedStatementHandler, SessionInterrupt, SessionManager};
 use node_storage::certificates::{Certificates, NodeRole};
 
@@ -43,7 +43,7 @@ impl ForwardingConnections {
     pub(super) fn new(certificates: Option<Arc<Certificates>>) -> ForwardingConnections {
         ForwardingConnections { next: AtomicU64::default(), open: Mutex::default(), certificates }
     }
-    fn connect(&self, endpoint: &ForwardingEndpoint) -> Result<PeerConnection, PeerError> {
+    fn connect(&self, endpoint: &WriteForwardingEndpoint) -> Result<PeerConnection, PeerError> {
         let connect = |tls| {
             PeerConnection::connect(
                 &endpoint.address,
@@ -68,7 +68,10 @@ impl ForwardingConnections {
             connected => connected,
         }
     }
-    pub(super) fn open(self: &Arc<Self>, endpoint: &ForwardingEndpoint) -> SqlResult<ForwardingConnection> {
+    pub(super) fn open(
+        self: &Arc<Self>,
+        endpoint: &WriteForwardingEndpoint,
+    ) -> SqlResult<ForwardingConnection> {
         let peer = self.connect(endpoint).map_err(refused)?;
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let breaker = peer.shutdown_handle().map_err(|error| refused(error.into()))?;
@@ -101,7 +104,7 @@ pub(super) struct ForwardingConnection {
     peer: PeerConnection,
     number: u64,
     connections: Arc<ForwardingConnections>,
-    endpoint: ForwardingEndpoint,
+    endpoint: WriteForwardingEndpoint,
     last_used: Instant,
 }
 
@@ -125,7 +128,7 @@ impl From<PeerError> for ResponseStreamError {
 
 impl ForwardingConnection {
     /// Asks the writer to interrupt this session's statement, over a separate connection.
-    fn interrupt(connections: &ForwardingConnections, endpoint: &ForwardingEndpoint, number: u32) {
+    fn interrupt(connections: &ForwardingConnections, endpoint: &WriteForwardingEndpoint, number: u32) {
         let command = [INTERRUPT_COMMAND, number.to_string().as_bytes()].concat();
         let result = connections
             .connect(endpoint)
@@ -136,7 +139,7 @@ impl ForwardingConnection {
     }
 }
 
-impl Forwarder for ForwardingConnection {
+impl WriteForwarder for ForwardingConnection {
     fn send_request(
         &mut self,
         request: &[u8],
@@ -194,7 +197,7 @@ impl Interrupt for DeferredInterrupt {
             session.interrupt();
         }
     }
-    fn rearm(&self) {
+    fn clear_interrupt(&self) {
         if let Some(session) = &*self.0.lock() {
             session.clear();
         }

@@ -28,10 +28,10 @@ pub(super) struct SqlHandler {
     info: ConnectionInfo,
     multi_statements: bool,
     /// Prepared statements, by protocol statement id.
-    statements: HashMap<u32, PreparedHandle>,
+    statements: HashMap<u32, PreparedStatementHandle>,
 }
 
-struct PreparedHandle {
+struct PreparedStatementHandle {
     handle: u64,
     columns: Vec<ColumnMeta>,
 }
@@ -43,7 +43,7 @@ impl Interrupt for CurrentSessionInterrupt {
     fn interrupt(&self) {
         self.0.lock().interrupt();
     }
-    fn rearm(&self) {
+    fn clear_interrupt(&self) {
         self.0.lock().clear();
     }
 }
@@ -247,7 +247,7 @@ impl Handler for SqlHandler {
         let too_many =
             |_| MysqlError::new(1390, "HY000", "Prepared statement contains too many placeholders");
         let parameters = u16::try_from(prepared.parameters).map_err(too_many)?;
-        let statement = PreparedHandle { handle: prepared.handle, columns: prepared.columns };
+        let statement = PreparedStatementHandle { handle: prepared.handle, columns: prepared.columns };
         self.statements.insert(id, statement);
         let collation = self.session.results_collation();
         let columns = &self.statements[&id].columns;

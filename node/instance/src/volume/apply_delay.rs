@@ -24,12 +24,12 @@ pub(super) struct DelayedReply {
 }
 
 #[derive(Default)]
-pub(super) struct DelayQueue {
+pub(super) struct DelayedReplyQueue {
     delayed: VecDeque<DelayedReply>,
     bytes: usize,
 }
 
-impl DelayQueue {
+impl DelayedReplyQueue {
     /// Queues a reply that carries committed transactions or a storage node's latest positions. Any other
     /// reply is returned for immediate delivery.
     pub(super) fn delay(
@@ -60,7 +60,7 @@ impl DelayQueue {
         Some(delayed)
     }
     /// Returns the time until the next reply is due.
-    pub(super) fn time_to_next(&self, lag: Duration, now: Instant) -> Option<Duration> {
+    pub(super) fn time_until_next_due(&self, lag: Duration, now: Instant) -> Option<Duration> {
         Some(lag.saturating_sub(now.saturating_duration_since(self.delayed.front()?.received)))
     }
 }
@@ -73,7 +73,8 @@ mod tests {
 
     #[test]
     fn feed_is_delayed_in_order_and_other_replies_are_not() {
-        let (mut queue, begin, lag) = (DelayQueue::default(), Instant::now(), Duration::from_millis(50));
+        let (mut queue, begin, lag) =
+            (DelayedReplyQueue::default(), Instant::now(), Duration::from_millis(50));
         let beat = Reply::Beat { beat: 1, lease: 0 };
         assert_eq!(queue.delay(StorageId(0), 1, beat.clone(), begin), Some(beat));
         assert!(queue.is_empty());
@@ -81,7 +82,7 @@ mod tests {
             let at = begin + Duration::from_millis(10) * number;
             assert_eq!(queue.delay(StorageId(0), 1, Reply::Subscribed { number: number.into() }, at), None);
         }
-        assert_eq!(queue.time_to_next(lag, begin), Some(lag));
+        assert_eq!(queue.time_until_next_due(lag, begin), Some(lag));
         assert!(queue.pop_due(lag, begin + Duration::from_millis(49)).is_none());
         let mut received = Vec::new();
         while let Some(delayed) = queue.pop_due(lag, begin + Duration::from_millis(60)) {
@@ -99,14 +100,14 @@ mod tests {
         use bytes::Bytes;
         use node_core::ids::{Epoch, Seq, TxnId, WriterSlot};
         use node_core::txn::{Txn, Write};
-        use node_core::wire::FeedItem;
-        let (mut queue, now) = (DelayQueue::default(), Instant::now());
+        use node_core::wire::ChangeFeedItem;
+        let (mut queue, now) = (DelayedReplyQueue::default(), Instant::now());
         let value = Some(Bytes::from(vec![0; BYTES_MAX / 2 + 1]));
         for seq in 1..=2 {
             let id = TxnId { writer_slot: WriterSlot(0), epoch: Epoch(1), seq: Seq(seq) };
             let writes = vec![Write { key: Bytes::from_static(b"k"), base: None, value: value.clone() }];
             let txn = Txn { id, deps: VersionVector::new(), writes, checks: vec![], bulk: None };
-            let items = vec![FeedItem::Commit(txn.into())];
+            let items = vec![ChangeFeedItem::Commit(txn.into())];
             assert_eq!(
                 queue.delay(StorageId(0), 1, Reply::Feed { items, low: VersionVector::new() }, now),
                 None

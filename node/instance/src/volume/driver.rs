@@ -16,20 +16,20 @@ use node_core::instance::{
     self, CommitError, InstanceAction, InstanceEvent, InstanceStateMachine, LogLevel, SessionRequest,
 };
 use node_core::quorum::{ClusterMode, Quorum};
-use node_core::wire::{EncodeOnce, FeedItem, PeerIdentity, Reply, Request, Vote, Wire, WireWriter};
-use node_sql::faults::ReplicaFault;
+use node_core::wire::{CachedEncoding, ChangeFeedItem, PeerIdentity, Reply, Request, Vote, Wire, WireWriter};
+use node_sql::fault_injection::ReplicaFault;
 use node_sql::format_versions;
 use node_storage::transport::Sender;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::apply_delay::{DelayQueue, DelayedReply};
+use super::apply_delay::{DelayedReply, DelayedReplyQueue};
 use super::faults::{DiskFaults, ReplicaFaults};
 use super::group_commit::GroupCommit;
-use super::links::{EVENTS_MAX, LinkConfig, LinkEvent, maintain_link};
-use super::quorum_log::QuorumLossLogger;
-use super::write_trace::{TraceRegistry, WriteTracer};
+use super::links::{EVENTS_MAX, StorageLinkConfig, StorageLinkEvent, maintain_link};
+use super::quorum_loss_logger::QuorumLossLogger;
+use super::write_trace::{WriteTraceRegistry, WriteTracer};
 use super::{COMMIT_TIMEOUT, READ_TIMEOUT, SessionChannels, VolumeCounters, VolumeHandle, VolumeSharedState};
 use crate::engine::Engine;
 use crate::role::InstanceConfig;
@@ -68,7 +68,7 @@ struct VolumeDriver {
     /// Reusable buffer for the state machine's actions.
     actions: Vec<InstanceAction<SessionChannels>>,
     replica_faults: ReplicaFaults,
-    delayed: DelayQueue,
+    delayed: DelayedReplyQueue,
     tracer: WriteTracer,
     quorum_log: QuorumLossLogger,
 }
@@ -86,7 +86,7 @@ pub fn start(
     let (status, status_out) = watch::channel(instance::VolumeStatus::default());
     let shared = Arc::new(VolumeSharedState {
         counters: VolumeCounters::default(),
-        traces: TraceRegistry::default(),
+        traces: WriteTraceRegistry::default(),
         started: Instant::now(),
         reads_until: AtomicU64::new(u64::MAX),
         read_lease_until: AtomicU64::new(0),
@@ -116,7 +116,7 @@ pub fn start(
         connections: config.storage.iter().map(|_| None).collect(),
         actions: Vec::new(),
         replica_faults: ReplicaFaults::default(),
-        delayed: DelayQueue::default(),
+        delayed: DelayedReplyQueue::default(),
         tracer: WriteTracer::default(),
         quorum_log: QuorumLossLogger::new(quorum),
         name: config.name.clone(),
@@ -142,9 +142,9 @@ fn peer(config: &InstanceConfig, incarnation: Incarnation) -> PeerIdentity {
     }
 }
 
-fn links(config: &InstanceConfig, incarnation: Incarnation, disks: &DiskFaults) -> Vec<LinkConfig> {
+fn links(config: &InstanceConfig, incarnation: Incarnation, disks: &DiskFaults) -> Vec<StorageLinkConfig> {
     let peer = peer(config, incarnation);
-    let link = |(node, address): (u8, &String)| LinkConfig {
+    let link = |(node, address): (u8, &String)| StorageLinkConfig {
         node: StorageId(node),
         address: address.clone(),
         peer: peer.clone(),
@@ -156,7 +156,7 @@ fn links(config: &InstanceConfig, incarnation: Incarnation, disks: &DiskFaults) 
 }
 
 impl VolumeDriver {
-    async fn run_loop(mut self, configs: Vec<LinkConfig>) {
+    async fn run_loop(mut self, configs: Vec<StorageLinkConfig>) {
         let (events_in, mut events) = mpsc::channel(EVENTS_MAX);
         let stop = self.stop.clone();
         let links = tokio_util::task::TaskTracker::new();
@@ -239,9 +239,9 @@ impl VolumeDriver {
         links.wait().await;
     }
 
-    fn handle_link_event(&mut self, event: LinkEvent) {
+    fn handle_link_event(&mut self, event: StorageLinkEvent) {
         match event {
-            LinkEvent::Up { node, generation, sender, zone } => {
+            StorageLinkEvent::Up { node, generation, sender, zone } => {
                 let near = self.zone.as_ref() == Some(&zone);
                 self.connections[usize::from(node.0)] = Some(StorageConnection {
                     generation,
@@ -252,7 +252,7 @@ impl VolumeDriver {
                 self.perform_action(InstanceAction::Send(node, self.attributes_request()));
                 self.handle_event(InstanceEvent::NodeUp { node, near });
             }
-            LinkEvent::Down { node, generation, connection } => {
+            StorageLinkEvent::Down { node, generation, connection } => {
                 if self.is_current_connection(node, generation) {
                     self.handle_event(InstanceEvent::NodeDown(node));
                 }
@@ -260,7 +260,7 @@ impl VolumeDriver {
                 // closing makes the storage node release this instance's lease.
                 drop(connection);
             }
-            LinkEvent::Replies { node, generation, replies } => {
+            StorageLinkEvent::Replies { node, generation, replies } => {
                 if self.is_current_connection(node, generation) {
                     let at_once = self.delayed.is_empty() && self.simulated_lag().is_zero();
                     for reply in replies {
@@ -297,7 +297,7 @@ impl VolumeDriver {
         if self.delayed.is_empty() {
             None
         } else {
-            self.delayed.time_to_next(self.simulated_lag(), Instant::now())
+            self.delayed.time_until_next_due(self.simulated_lag(), Instant::now())
         }
     }
 
@@ -343,7 +343,7 @@ impl VolumeDriver {
                 if let Request::Propose(txn) = &request {
                     self.tracer.on_proposed(&self.shared.traces, txn);
                 }
-                let mut request = EncodeOnce::new(&request);
+                let mut request = CachedEncoding::new(&request);
                 for connection in self.connections.iter_mut().flatten() {
                     connection.out.extend_from_slice(&request.encode_for_version(connection.version));
                 }
@@ -400,10 +400,10 @@ impl VolumeDriver {
     }
 
     /// Activates a simulated replica fault if the catalog changes contain one for this instance.
-    fn detect_replica_fault(&mut self, items: &[FeedItem]) {
+    fn detect_replica_fault(&mut self, items: &[ChangeFeedItem]) {
         let transactions = items.iter().filter_map(|item| match item {
-            FeedItem::Commit(txn) => Some(txn),
-            FeedItem::Advance { .. } => None,
+            ChangeFeedItem::Commit(txn) => Some(txn),
+            ChangeFeedItem::Advance { .. } => None,
         });
         let writes = transactions.flat_map(|txn| &txn.writes);
         let fault =

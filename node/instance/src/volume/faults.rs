@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use node_core::ids::StorageId;
 use node_locks::Mutex;
-use node_sql::faults::{DiskFault, ReplicaFault};
+use node_sql::fault_injection::{DiskFault, ReplicaFault};
 
 const DISK_SLICE: Duration = Duration::from_millis(100);
 const REPLICA_SLICE: Duration = Duration::from_secs(1);

@@ -15,7 +15,7 @@ use super::faults::{DiskFaultEffect, DiskFaults};
 
 /// An event on the connection to a storage node. `generation` distinguishes successive connections to one
 /// node.
-pub(super) enum LinkEvent {
+pub(super) enum StorageLinkEvent {
     /// The node is connected, is a voting member, and accepts requests.
     Up { node: StorageId, generation: u64, sender: Sender<Request>, zone: String },
     /// The node has sent a frame of replies.
@@ -26,7 +26,7 @@ pub(super) enum LinkEvent {
 
 /// The reason why a storage node is currently unusable.
 #[derive(Debug, thiserror::Error)]
-enum LinkError {
+enum StorageLinkError {
     #[error(transparent)]
     Connect(#[from] TransportError),
     #[error(transparent)]
@@ -60,7 +60,7 @@ enum LinkError {
 pub(super) const EVENTS_MAX: usize = 256;
 
 #[derive(Clone)]
-pub(super) struct LinkConfig {
+pub(super) struct StorageLinkConfig {
     pub(super) node: StorageId,
     pub(super) address: String,
     pub(super) peer: PeerIdentity,
@@ -74,8 +74,8 @@ const RETRY_MAX: Duration = Duration::from_millis(500);
 
 /// Keeps one storage node connected until `stop` is cancelled.
 pub(super) async fn maintain_link(
-    config: LinkConfig,
-    events: mpsc::Sender<LinkEvent>,
+    config: StorageLinkConfig,
+    events: mpsc::Sender<StorageLinkEvent>,
     stop: CancellationToken,
 ) {
     let mut generation = 0;
@@ -121,12 +121,12 @@ pub(super) async fn maintain_link(
 /// Performs the handshake and forwards replies until the connection ends. Returns an error if the node is
 /// currently unusable.
 async fn run_connection(
-    config: &LinkConfig,
+    config: &StorageLinkConfig,
     generation: u64,
     sender: Sender<Request>,
     mut receiver: Receiver<Reply>,
-    events: &mpsc::Sender<LinkEvent>,
-) -> Result<(), LinkError> {
+    events: &mpsc::Sender<StorageLinkEvent>,
+) -> Result<(), StorageLinkError> {
     let node = config.node;
     let hello = Request::Hello { peer: config.peer.clone(), cluster: config.cluster.clone() };
     sender.send(&hello)?;
@@ -136,14 +136,14 @@ async fn run_connection(
             Ok(Some(replies)) => replies,
             Ok(None) => break,
             Err(error) => match error.incompatibility_reason() {
-                Some(reason) if !welcomed => return Err(LinkError::Incompatible(reason)),
+                Some(reason) if !welcomed => return Err(StorageLinkError::Incompatible(reason)),
                 Some(_) | None => break,
             },
         };
         match config.disk_faults.current_effect(node) {
             Some(DiskFaultEffect::Fails) if welcomed => break,
             Some(DiskFaultEffect::Fails) => {
-                return Err(LinkError::SimulatedDiskFailure);
+                return Err(StorageLinkError::SimulatedDiskFailure);
             }
             Some(DiskFaultEffect::Delayed(time)) => tokio::time::sleep(time).await,
             None => {}
@@ -155,39 +155,39 @@ async fn run_connection(
             debug!(node = node.0, "storage node connected");
             let sender = sender.clone();
             events
-                .send(LinkEvent::Up { node, generation, sender, zone })
+                .send(StorageLinkEvent::Up { node, generation, sender, zone })
                 .await
-                .map_err(|_| LinkError::Stopping)?;
+                .map_err(|_| StorageLinkError::Stopping)?;
         }
         if !replies.is_empty() {
             events
-                .send(LinkEvent::Replies { node, generation, replies })
+                .send(StorageLinkEvent::Replies { node, generation, replies })
                 .await
-                .map_err(|_| LinkError::Stopping)?;
+                .map_err(|_| StorageLinkError::Stopping)?;
         }
     }
     if welcomed {
         events
-            .send(LinkEvent::Down { node, generation, connection: Box::new(receiver) })
+            .send(StorageLinkEvent::Down { node, generation, connection: Box::new(receiver) })
             .await
-            .map_err(|_| LinkError::Stopping)?;
+            .map_err(|_| StorageLinkError::Stopping)?;
         return Ok(());
     }
-    Err(LinkError::ClosedDuringHandshake)
+    Err(StorageLinkError::ClosedDuringHandshake)
 }
 
-fn check_handshake_reply(expected: StorageId, reply: Option<&Reply>) -> Result<String, LinkError> {
+fn check_handshake_reply(expected: StorageId, reply: Option<&Reply>) -> Result<String, StorageLinkError> {
     match reply {
         Some(Reply::Welcome { id, .. }) if *id != expected => {
-            Err(LinkError::WrongNode { found: *id, expected })
+            Err(StorageLinkError::WrongNode { found: *id, expected })
         }
         Some(Reply::Welcome { membership: Membership::Member(_), zone, .. }) => Ok(zone.clone()),
-        Some(Reply::Welcome { membership: Membership::Lost(_), .. }) => Err(LinkError::DiskLost),
+        Some(Reply::Welcome { membership: Membership::Lost(_), .. }) => Err(StorageLinkError::DiskLost),
         Some(Reply::Welcome { membership: Membership::Empty | Membership::Forming(_), .. }) => {
-            Err(LinkError::VolumeNotFormed)
+            Err(StorageLinkError::VolumeNotFormed)
         }
-        Some(Reply::Refused { reason }) => Err(LinkError::Refused(reason.clone())),
-        Some(_) | None => Err(LinkError::UnexpectedReply),
+        Some(Reply::Refused { reason }) => Err(StorageLinkError::Refused(reason.clone())),
+        Some(_) | None => Err(StorageLinkError::UnexpectedReply),
     }
 }
 
@@ -202,7 +202,7 @@ mod tests {
     fn listening(
         listener: TcpListener,
         stop: &CancellationToken,
-    ) -> (LinkConfig, mpsc::UnboundedReceiver<transport::IncomingConnection>) {
+    ) -> (StorageLinkConfig, mpsc::UnboundedReceiver<transport::IncomingConnection>) {
         let address = listener.local_addr().expect("it is bound").to_string();
         let (accepted_in, accepted) = mpsc::unbounded_channel();
         tokio::spawn(transport::serve(listener, None, move |one| drop(accepted_in.send(one)), stop.clone()));
@@ -213,7 +213,7 @@ mod tests {
             incarnation: Incarnation(1),
         };
         (
-            LinkConfig {
+            StorageLinkConfig {
                 node: StorageId(0),
                 address,
                 peer,
@@ -246,9 +246,11 @@ mod tests {
             send_welcome(&server);
             drop(server);
             let up = events.recv().await;
-            assert!(matches!(up, Some(LinkEvent::Up { generation, .. }) if generation == expected));
+            assert!(matches!(up, Some(StorageLinkEvent::Up { generation, .. }) if generation == expected));
             let down = tokio::time::timeout(Duration::from_secs(5), events.recv()).await;
-            assert!(matches!(down, Ok(Some(LinkEvent::Down { generation, .. })) if generation == expected));
+            assert!(
+                matches!(down, Ok(Some(StorageLinkEvent::Down { generation, .. })) if generation == expected)
+            );
         }
         stop.cancel();
         link.await.expect("no panic");

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use node_core::ids::{StorageId, StreamPosition, TxnId, WriterSlot};
 use node_core::txn::Txn;
-use node_core::wire::FeedItem;
+use node_core::wire::ChangeFeedItem;
 use tokio::sync::oneshot;
 
 /// A new trace may replace a running one whose write has neither committed nor aborted within this time.
@@ -34,13 +34,13 @@ pub struct WriteTrace {
 /// The subscribers waiting for a write trace, and the times at which recent transactions were applied. Shared
 /// with the volume thread.
 #[derive(Debug, Default)]
-pub(super) struct TraceRegistry {
+pub(super) struct WriteTraceRegistry {
     requested: AtomicBool,
     waiting: Mutex<Vec<oneshot::Sender<WriteTrace>>>,
     apply_times: Mutex<VecDeque<(SystemTime, WriterSlot, StreamPosition)>>,
 }
 
-impl TraceRegistry {
+impl WriteTraceRegistry {
     /// Returns a receiver for the trace of this instance's next write.
     pub(super) fn subscribe(&self) -> oneshot::Receiver<WriteTrace> {
         let (sender, receiver) = oneshot::channel();
@@ -61,8 +61,8 @@ impl TraceRegistry {
         (first > 0).then(|| apply_times[first].0)
     }
 
-    pub(super) fn record_applied(&self, items: &[FeedItem]) {
-        let Some((writer_slot, to)) = items.last().map(FeedItem::end_position) else { return };
+    pub(super) fn record_applied(&self, items: &[ChangeFeedItem]) {
+        let Some((writer_slot, to)) = items.last().map(ChangeFeedItem::end_position) else { return };
         let mut apply_times = self.apply_times.lock().unwrap_or_else(PoisonError::into_inner);
         if apply_times.len() == APPLY_TIMES_MAX {
             apply_times.pop_front();
@@ -88,7 +88,7 @@ pub(super) struct WriteTracer {
 
 impl WriteTracer {
     /// Starts tracing a proposal if a trace was requested and none is running.
-    pub(super) fn on_proposed(&mut self, registry: &TraceRegistry, txn: &Txn) {
+    pub(super) fn on_proposed(&mut self, registry: &WriteTraceRegistry, txn: &Txn) {
         if !registry.requested.load(Ordering::Relaxed)
             || self.current.as_ref().is_some_and(|(begun, _)| begun.elapsed() < TRACE_TIMEOUT)
         {
@@ -117,7 +117,7 @@ impl WriteTracer {
     }
 
     /// Publishes the trace. Votes that arrive after the decision are not included.
-    pub(super) fn on_decided(&mut self, registry: &TraceRegistry, txn: TxnId, committed: bool) {
+    pub(super) fn on_decided(&mut self, registry: &WriteTraceRegistry, txn: TxnId, committed: bool) {
         if let Some((begun, mut trace)) = self.current.take_if(|(_, trace)| trace.txn == txn) {
             (trace.decided_after, trace.committed) = (begun.elapsed(), committed);
             registry.publish(&trace);

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use node_core::ids::Key;
 use node_core::quorum::ClusterMode;
-use node_sql::row_store::{Freshness, Isolation, KeyRange, LockWait, ReadMode, StoreError, StoreTxn};
+use node_sql::row_store::{Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, StoreError, StoreTxn};
 
 use crate::fake_volume::{FakeVolume, TestInstance, key, value};
 use crate::locks::wait_for_lock_waiters;
@@ -130,7 +130,7 @@ fn stale_base_is_rejected_before_the_feed_arrives() {
     txn.put(key(1), Bytes::from_static(b"mine")).expect("it is free");
     a.put(&key(1), "new");
     assert!(is_conflict(txn.commit()));
-    let mut txn = b.begin_with(|options| options.freshness = Freshness::Global);
+    let mut txn = b.begin_with(|options| options.freshness = ReadFreshness::Global);
     assert_eq!(txn.get(&key(1), ReadMode::Snapshot), Ok(value("new")));
 }
 
@@ -300,7 +300,7 @@ fn increment(instance: &TestInstance, other: &TestInstance, rounds: usize, barri
     for _ in 0..rounds {
         barrier.wait();
         let attempt = || {
-            let mut txn = instance.begin_with(|options| options.freshness = Freshness::Global);
+            let mut txn = instance.begin_with(|options| options.freshness = ReadFreshness::Global);
             txn.begin_statement()?;
             let now = txn.get(&key(1), ReadMode::Update)?.unwrap_or_else(|| Bytes::from_static(b"0"));
             let now: u64 = String::from_utf8_lossy(&now).parse().expect("a number");
@@ -329,7 +329,7 @@ fn contended_counter_equals_the_acknowledged_increments() {
     let acknowledged = increment(&a, &b, 1000, &barrier) + second.join().expect("no panic");
     assert!(acknowledged >= 1000, "of two at once one wins: {acknowledged}");
     for instance in [a, b] {
-        let mut txn = instance.begin_with(|options| options.freshness = Freshness::Global);
+        let mut txn = instance.begin_with(|options| options.freshness = ReadFreshness::Global);
         assert_eq!(txn.get(&key(1), ReadMode::Snapshot), Ok(value(&acknowledged.to_string())));
     }
 }

@@ -11,11 +11,11 @@ use bytes::Bytes;
 use node_core::ids::{BulkPayloadId, Epoch, Incarnation, Key, Seq, TxnId, VersionVector, WriterSlot};
 use node_core::quorum::ClusterMode;
 use node_core::txn::{BulkPayload, BulkPayloadRef, SharedTxn, Txn};
-use node_core::wire::{BlockRequest, FeedItem, RowBlock, RowVersion, RowVersions};
+use node_core::wire::{BlockRequest, ChangeFeedItem, RowBlock, RowVersion, RowVersions};
 use node_instance::engine::{Engine, EngineConfig, EngineStore};
 use node_instance::volume_api::{CommitError, Proposal, Volume};
 use node_locks::{Condvar, Mutex, MutexGuard};
-use node_sql::row_store::{RowStore, StoreError, StoreTxn, TransactionLimit, TxnOptions};
+use node_sql::row_store::{RowStore, StoreError, StoreTxn, TransactionSizeLimit, TxnOptions};
 
 /// The committed data that all test instances share.
 #[derive(Default)]
@@ -71,8 +71,8 @@ impl FakeVolumeClient {
     /// Delivers all decided transactions to the engine.
     pub(crate) fn deliver(&self) {
         let mut delivered = self.delivered.lock();
-        let items: Vec<FeedItem> =
-            self.shared.state.lock().log[*delivered..].iter().cloned().map(FeedItem::Commit).collect();
+        let items: Vec<ChangeFeedItem> =
+            self.shared.state.lock().log[*delivered..].iter().cloned().map(ChangeFeedItem::Commit).collect();
         *delivered += items.len();
         self.engine.get().expect("the engine is attached").apply(&items);
     }
@@ -277,7 +277,7 @@ impl TestInstance {
 pub(crate) fn options() -> TxnOptions {
     TxnOptions {
         lock_wait: Duration::from_secs(20),
-        limit: TransactionLimit::new(1 << 30),
+        limit: TransactionSizeLimit::new(1 << 30),
         ..TxnOptions::default()
     }
 }

@@ -8,7 +8,8 @@ use node_core::ids::Key;
 use node_core::quorum::ClusterMode;
 use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX};
 use node_sql::row_store::{
-    Freshness, Isolation, KeyRange, LockWait, ReadMode, RowStore, StoreError, StoreTxn, TransactionLimit,
+    Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, RowStore, StoreError, StoreTxn,
+    TransactionSizeLimit,
 };
 
 use crate::fake_volume::{FakeVolume, TRANSACTIONS_BYTES, key, value};
@@ -151,7 +152,7 @@ fn oversized_row_fails_only_the_statement() {
 #[test]
 fn a_write_set_has_a_limit_and_can_be_undone_after_hitting_it() {
     let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
-    let limit = TransactionLimit::new(1 << 20);
+    let limit = TransactionSizeLimit::new(1 << 20);
     let mut txn = instance.begin_with(|options| options.limit = limit.clone());
     let mark = txn.savepoint();
     let error = (0..).find_map(|n| txn.put(key(n), Bytes::from(vec![1; 10_000])).err());
@@ -190,7 +191,7 @@ fn cache_shrinks_for_open_transactions() {
 fn transaction_size_counts_exact_key_and_value_bytes() {
     let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     // Each write has a 12-byte key and an 8-byte value. The limit leaves space for one more lock.
-    let limit = TransactionLimit::new(20 * 5_000 + 400);
+    let limit = TransactionSizeLimit::new(20 * 5_000 + 400);
     let mut txn = instance.begin_with(|options| options.limit = limit);
     let refused = (0..).find(|n| txn.put(key(*n), Bytes::from_static(b"12345678")).is_err());
     assert!((5_000..5_020).contains(&refused.expect("there is a limit")), "{refused:?}");
@@ -235,7 +236,7 @@ fn locked_rows_count_toward_the_size_limit_in_both_modes() {
         (0..1_000).for_each(|n| txn.put(key(n), Bytes::from_static(b"x")).expect("it may write"));
         txn.commit().expect("no conflict");
         let all = KeyRange { start: key(0), end: None };
-        let limit = TransactionLimit::new(100_000);
+        let limit = TransactionSizeLimit::new(100_000);
         let mut txn = instance.begin_with(|options| options.limit = limit.clone());
         let error = txn.scan(&all, false, 1_000, ReadMode::Update).err();
         assert_eq!(error, Some(StoreError::TooLarge { limit: 100_000 }));
@@ -307,11 +308,11 @@ fn global_freshness_sees_remote_commits_and_local_does_not() {
         let mut local = b.begin();
         let seen = local.get(&key(n), ReadMode::Snapshot).expect("it reads");
         assert_eq!(seen, None);
-        let mut global = b.begin_with(|options| options.freshness = Freshness::Global);
+        let mut global = b.begin_with(|options| options.freshness = ReadFreshness::Global);
         assert_eq!(global.get(&key(n), ReadMode::Snapshot), Ok(value("x")));
     }
     // Within a transaction the snapshot stays fixed, while current reads advance with every statement.
-    let mut txn = b.begin_with(|options| options.freshness = Freshness::Global);
+    let mut txn = b.begin_with(|options| options.freshness = ReadFreshness::Global);
     assert_eq!(txn.get(&key(1), ReadMode::Snapshot), Ok(value("x")));
     a.put(&key(1), "y");
     txn.begin_statement().expect("it goes on");

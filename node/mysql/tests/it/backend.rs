@@ -128,7 +128,7 @@ impl Interrupt for InterruptFlag {
         *self.flag.lock().expect("no panic in a test thread") = true;
         self.changed.notify_all();
     }
-    fn rearm(&self) {
+    fn clear_interrupt(&self) {
         *self.flag.lock().expect("no panic in a test thread") = false;
     }
 }

@@ -111,7 +111,7 @@ impl BackupFixture {
                 txn.bulk = Some(Arc::new(BulkPayloadRef { record, bytes: bytes.len() as u64, ranges }));
             }
             let asked = recorded.at(seq);
-            recorded.writer.append_items(vec![FeedItem::Commit(Arc::new(txn))]).expect("written");
+            recorded.writer.append_items(vec![ChangeFeedItem::Commit(Arc::new(txn))]).expect("written");
             if seq == SECOND_BACKUP {
                 rebuild(&root, recorded.at(seq - 1), &new_seed).expect("built");
             }

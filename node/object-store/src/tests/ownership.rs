@@ -24,7 +24,8 @@ fn conflict(copied: Result<(), ObjectStoreError>) -> OwnershipConflict {
 /// Makes the owner appear to run on another host and to have claimed the prefix long ago.
 async fn make_owner_remote(store: &Arc<InMemory>) {
     let owner = bucket(store).read_owner().await.expect("read").expect("there is one");
-    let owner = owner::PrefixOwner { archive: "/on/another/machine".into(), claimed_at_ms: 0, ..owner };
+    let owner =
+        crate::ownership::PrefixOwner { archive: "/on/another/machine".into(), claimed_at_ms: 0, ..owner };
     bucket(store).set_owner(&owner).await.expect("written");
 }
 

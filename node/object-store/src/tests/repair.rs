@@ -162,8 +162,8 @@ async fn history_beyond_the_retention_is_not_uploaded_again() {
     let (known, held) = (&running.indexes["0000000000000007"], &running.folders["0000000000000007"].listing);
     assert_eq!((known.backups.len(), held.backups.len()), (2, 1));
     assert_eq!(
-        planner::plan_uploads(known, held, running.retention_start(), false),
-        planner::UploadPlan::default()
+        upload_planner::plan_uploads(known, held, running.retention_start(), false),
+        upload_planner::UploadPlan::default()
     );
 }
 

@@ -12,7 +12,7 @@ use super::runner::{ClusterJob, ClusterRunner, FallibleTask};
 use crate::PlaygroundError;
 use crate::args::UpArgs;
 use crate::commands::system_error;
-use crate::container::ParameterCheck;
+use crate::container::ParameterValidator;
 use crate::control::ControlRequest;
 use crate::data_dir::DataDir;
 use crate::manifest;
@@ -30,7 +30,7 @@ pub(super) enum ClusterNotification {
 pub(super) struct PlaygroundPlatform {
     pub(super) root: DataDir,
     pub(super) api_dir: DataDir,
-    pub(super) parameter_check: ParameterCheck,
+    pub(super) parameter_check: ParameterValidator,
     /// Whether the RDS API serves the single cluster of a container, whose clients are on other hosts.
     pub(super) adopted: bool,
     notifications: mpsc::Sender<ClusterNotification>,
@@ -57,7 +57,7 @@ impl PlaygroundPlatform {
     pub(super) fn open(
         args: &UpArgs,
         root: DataDir,
-        check: ParameterCheck,
+        check: ParameterValidator,
         notifications: mpsc::Sender<ClusterNotification>,
     ) -> Result<PlaygroundPlatform, PlaygroundError> {
         let mut arguments = vec!["--iam".to_owned(), "--wait".to_owned(), args.wait.to_string()];
@@ -91,7 +91,7 @@ impl PlaygroundPlatform {
     pub(super) fn attach_to_cluster(
         root: DataDir,
         cluster: &str,
-        check: ParameterCheck,
+        check: ParameterValidator,
         notifications: mpsc::Sender<ClusterNotification>,
     ) -> Result<PlaygroundPlatform, PlaygroundError> {
         let (api_dir, arguments, all) = (root.aws_api_dir(), Vec::new(), Arc::default());
@@ -167,7 +167,7 @@ impl PlaygroundPlatform {
         let names: Vec<String> = self.lock_runners().keys().cloned().collect();
         for name in names {
             let from_manifest = named.as_ref().filter(|(from_manifest, _)| *from_manifest == name);
-            if from_manifest.is_some() || !self.stopped_marker(&name).exists() {
+            if from_manifest.is_some() || !self.stopped_marker_path(&name).exists() {
                 let runner = self.runner(&name).map_err(rejected)?;
                 // The directory may not exist yet.
                 drop(runner.layout.create_and_lock()?);
@@ -190,7 +190,7 @@ impl PlaygroundPlatform {
 
     /// Returns the path of a file that marks a cluster as stopped by the user, so that it is not started
     /// automatically.
-    pub(super) fn stopped_marker(&self, cluster: &str) -> PathBuf {
+    pub(super) fn stopped_marker_path(&self, cluster: &str) -> PathBuf {
         self.api_dir.root().join(format!("{cluster}.stopped"))
     }
 

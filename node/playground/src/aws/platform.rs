@@ -127,7 +127,7 @@ impl Platform for PlaygroundPlatform {
         let runner = self.runner(cluster)?;
         runner.observed().state = ResourceState::Deleting;
         let (name, layout, all) = (cluster.to_owned(), runner.layout.clone(), self.shared_runners());
-        let files = [self.api_dir.root().join(format!("{cluster}.json")), self.stopped_marker(cluster)];
+        let files = [self.api_dir.root().join(format!("{cluster}.json")), self.stopped_marker_path(cluster)];
         let remove = Box::new(move || {
             let removed = remove(&layout, &files);
             all.lock().unwrap_or_else(std::sync::PoisonError::into_inner).remove(&name);
@@ -138,14 +138,14 @@ impl Platform for PlaygroundPlatform {
     }
 
     fn start(&self, cluster: &str) -> PlatformResult {
-        let _ = fs::remove_file(self.stopped_marker(cluster));
+        let _ = fs::remove_file(self.stopped_marker_path(cluster));
         self.enqueue_start(cluster, Vec::new(), Box::new(|| Ok(())))
     }
 
     fn stop(&self, cluster: &str) -> PlatformResult {
         self.reject_in_container("stop the container")?;
         let runner = self.runner(cluster)?;
-        fs::write(self.stopped_marker(cluster), "").map_err(PlatformError::backend)?;
+        fs::write(self.stopped_marker_path(cluster), "").map_err(PlatformError::backend)?;
         runner.observed().state = ResourceState::Stopping;
         runner.enqueue(ClusterJob::Stop);
         Ok(())
@@ -156,7 +156,7 @@ impl Platform for PlaygroundPlatform {
         let runner = self.runner(cluster)?;
         let mut observed = runner.observed();
         let instance_count = observed.report.as_ref().map_or(0, |report| report.instances.len());
-        let max = usize::from(crate::roster::INSTANCES_MAX);
+        let max = usize::from(crate::instance_list::INSTANCES_MAX);
         if instance_count + observed.adding.len() >= max {
             return Err(PlatformError::TooManyInstances { max });
         }
@@ -319,7 +319,7 @@ fn record_settings_while_stopped(
     for instance in record.roster.iter_mut().flatten() {
         instance.tier = tiers.get(&instance.name).copied().unwrap_or(instance.tier);
     }
-    layout.write_record(&record)
+    layout.write_metadata(&record)
 }
 
 fn remove(layout: &DataDir, files: &[PathBuf]) -> PlatformResult {

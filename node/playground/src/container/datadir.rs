@@ -16,10 +16,10 @@ pub(super) fn choose_data_dir(
     let default_dir = DataDir::at(default_dir)?;
     let Some(requested) = requested else { return Ok((default_dir, None)) };
     let requested = DataDir::at(Path::new(requested))?;
-    if requested.root() == default_dir.root() || requested.has_record() {
+    if requested.root() == default_dir.root() || requested.has_metadata_file() {
         return Ok((requested, None));
     }
-    let reason = match default_dir.has_record() {
+    let reason = match default_dir.has_metadata_file() {
         true => {
             "that directory already holds a cluster; to move it, stop the container and move all its files"
                 .to_owned()

@@ -16,12 +16,12 @@ use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
 use node_api::Role;
 
-use super::settings::{InitSettings, RootPassword};
+use super::settings::{ContainerInitSettings, RootPassword};
 use super::{ContainerError, INTERNAL_USER, InstanceAddress};
 use crate::PlaygroundError;
 use crate::control::{self, ControlError, ControlRequest, ControlResponse};
 use crate::data_dir::{DataDirError, random_password};
-use crate::start::UnopenedEndpoints;
+use crate::startup::UnopenedEndpoints;
 use crate::status::StatusReport;
 
 /// Interval between checks of whether the supervisor accepts control requests.
@@ -46,7 +46,7 @@ docker_process_sql() {
 pub(super) type InitResult = Result<Option<JoinHandle<()>>, PlaygroundError>;
 
 /// Initializes the cluster after its processes start and before its endpoints open.
-pub(super) struct Initializer {
+pub(super) struct ContainerInitializer {
     /// The supervisor's control socket.
     pub(super) socket: PathBuf,
     /// Password of the internal account.
@@ -57,12 +57,12 @@ pub(super) struct Initializer {
     pub(super) in_progress_marker: PathBuf,
 }
 
-impl Initializer {
+impl ContainerInitializer {
     /// Waits for the cluster, initializes it on the first start, opens the endpoints and sends the result to
     /// `outcome`. Shuts the cluster down on failure.
     pub(super) fn run(
         self,
-        first: Option<InitSettings>,
+        first: Option<ContainerInitSettings>,
         pending_endpoints: UnopenedEndpoints,
         outcome: &Sender<InitResult>,
     ) {
@@ -78,7 +78,7 @@ impl Initializer {
 
     fn initialize_and_open_endpoints(
         &self,
-        first: Option<InitSettings>,
+        first: Option<ContainerInitSettings>,
         pending_endpoints: UnopenedEndpoints,
     ) -> InitResult {
         let Some(report) = self.wait_until_ready(&pending_endpoints)? else { return Ok(None) };

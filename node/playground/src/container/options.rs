@@ -15,7 +15,7 @@ pub enum ParameterError {
 }
 
 /// Checks that a parameter exists and accepts the value.
-pub type ParameterCheck = fn(name: &str, value: &str) -> Result<(), ParameterError>;
+pub type ParameterValidator = fn(name: &str, value: &str) -> Result<(), ParameterError>;
 
 /// MySQL options that set addresses, paths and the operating system user. The container controls these
 /// itself, so only `datadir` and `port` have an effect.
@@ -115,7 +115,7 @@ impl ServerOptions {
     /// Validates raw options. Later options override earlier ones.
     pub(crate) fn from_raw(
         all: Vec<RawOption>,
-        check: ParameterCheck,
+        check: ParameterValidator,
     ) -> Result<ServerOptions, ContainerError> {
         let mut options = ServerOptions::default();
         let effective = [port(&all).map(|_| "port"), last_value(&all, "datadir").map(|_| "datadir")];

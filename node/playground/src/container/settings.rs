@@ -32,7 +32,7 @@ pub(crate) enum RootPassword {
 
 /// The accounts and database to create at the first start.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct InitSettings {
+pub(crate) struct ContainerInitSettings {
     pub(crate) root_password: RootPassword,
     /// Host pattern from which root may connect, in addition to localhost.
     pub(crate) root_host: String,
@@ -59,8 +59,8 @@ pub(crate) fn value(name: &str, environment: EnvLookup<'_>) -> Result<Option<Str
     }
 }
 
-impl InitSettings {
-    pub(crate) fn from_env(environment: EnvLookup<'_>) -> Result<InitSettings, SettingError> {
+impl ContainerInitSettings {
+    pub(crate) fn from_env(environment: EnvLookup<'_>) -> Result<ContainerInitSettings, SettingError> {
         let get = |name| value(name, environment);
         let root_password = match (get("MYSQL_RANDOM_ROOT_PASSWORD")?, get("MYSQL_ROOT_PASSWORD")?) {
             (Some(_), _) => RootPassword::Random,
@@ -74,7 +74,7 @@ impl InitSettings {
         if user.as_deref() == Some("root") {
             return Err(SettingError::UserIsRoot);
         }
-        Ok(InitSettings {
+        Ok(ContainerInitSettings {
             root_password,
             root_host: get("MYSQL_ROOT_HOST")?.unwrap_or_else(|| "%".to_owned()),
             expire_root_password: get("MYSQL_ONETIME_PASSWORD")?.is_some(),
@@ -123,8 +123,8 @@ fn quote_string(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn first_start(set: &[(&str, &str)]) -> Result<InitSettings, SettingError> {
-        InitSettings::from_env(&|name| {
+    fn first_start(set: &[(&str, &str)]) -> Result<ContainerInitSettings, SettingError> {
+        ContainerInitSettings::from_env(&|name| {
             set.iter().find(|(of, _)| *of == name).map(|(_, value)| (*value).to_owned())
         })
     }

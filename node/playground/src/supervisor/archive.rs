@@ -21,12 +21,12 @@ use tokio::time;
 use tracing::{error, info, warn};
 
 use super::{Supervisor, SupervisorEvent, restore};
-use crate::control::{ControlResponse, ProcessAction, ReplyTo};
+use crate::control::{ControlReplyTarget, ControlResponse, ProcessAction};
 use crate::error_chain;
 use crate::object_store;
 use crate::ports::loopback;
 use crate::process;
-use crate::setup::ClusterSetup;
+use crate::process_config::ClusterSetup;
 use crate::snapshots::SnapshotDir;
 use crate::status::{ArchiveReport, ProcessState};
 use crate::status_watch::watch_node_status;
@@ -58,7 +58,7 @@ pub(super) struct ArchiverProcess {
     stopped_by_command: bool,
     paused: bool,
     base_backup_in_progress: bool,
-    exit_waiters: Vec<ReplyTo>,
+    exit_waiters: Vec<ControlReplyTarget>,
 }
 
 impl ArchiverProcess {
@@ -197,7 +197,7 @@ impl Supervisor {
         let written = self.setup.layout.record().and_then(|record| {
             let Some(mut record) = record else { return Ok(()) };
             record.spec.backtrack_window.clone_from(&manifest.spec.backtrack_window);
-            self.setup.layout.write_record(&record)
+            self.setup.layout.write_metadata(&record)
         });
         if let Err(error) = written {
             return ControlResponse::Rejected(error.to_string());
@@ -297,7 +297,7 @@ impl Supervisor {
     }
 
     /// Starts, stops, kills, pauses or resumes the archive process.
-    pub(super) fn apply_action_to_archiver(&mut self, action: ProcessAction, reply_to: ReplyTo) {
+    pub(super) fn apply_action_to_archiver(&mut self, action: ProcessAction, reply_to: ControlReplyTarget) {
         let Some(archiver) = &mut self.archiver else { return };
         let name = archiver.name.clone();
         let was_running = archiver.is_running();

@@ -10,7 +10,7 @@ use tokio::time::{self, Instant};
 
 use super::Supervisor;
 use super::reconfigure::SettingsRequest;
-use crate::control::{ControlResponse, ReplyTo};
+use crate::control::{ControlReplyTarget, ControlResponse};
 use crate::data_dir::DataDirError;
 
 /// How long to wait for a starting instance to accept settings.
@@ -20,7 +20,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 impl Supervisor {
     /// Applies the `realism` settings given as command-line arguments in `words`. Without arguments, reports
     /// the current settings.
-    pub(super) fn set_realism(&mut self, words: &[String], reply_to: ReplyTo) {
+    pub(super) fn set_realism(&mut self, words: &[String], reply_to: ControlReplyTarget) {
         let mut manifest =
             manifest::parse(&self.setup.manifest).expect("the manifest was validated at startup");
         if words.is_empty() {
@@ -74,7 +74,7 @@ impl Supervisor {
         let realism = manifest.spec.realism.clone();
         if let Some(mut record) = self.setup.layout.record()? {
             record.spec.realism.clone_from(&realism);
-            self.setup.layout.write_record(&record)?;
+            self.setup.layout.write_metadata(&record)?;
         }
         let to_parameters =
             |realism: Option<&RealismSpec>| realism.map(RealismSpec::parameters).unwrap_or_default();

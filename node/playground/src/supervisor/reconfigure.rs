@@ -10,14 +10,14 @@ use node_api::client::{ClientError, NodeClient};
 use node_api::{InstanceSettings, SettingsStatus, basic_authorization};
 
 use super::Supervisor;
-use crate::control::{ControlResponse, ReplyTo};
+use crate::control::{ControlReplyTarget, ControlResponse};
 use crate::custom_endpoints::{CustomEndpointSpec, MAX_CUSTOM_ENDPOINTS};
 use crate::data_dir::{DataDirError, PlaygroundMetadata};
 use crate::error_chain;
+use crate::instance_list::{INSTANCES_MAX, InstanceListEntry};
 use crate::managed_process::{LifecycleState, NodeProcess, StopReason};
 use crate::manifest;
 use crate::ports;
-use crate::roster::{INSTANCES_MAX, InstanceListEntry};
 use crate::status::{Credentials, ProcessState};
 
 /// Last octet of the first custom endpoint's address. That address follows the addresses of all possible
@@ -156,7 +156,7 @@ impl Supervisor {
                 .iter()
                 .filter(|(name, value)| realism_parameters.get(*name) != Some(value));
             spec.parameters = manifest::to_spec_parameters(explicit_parameters);
-            self.setup.layout.write_record(&PlaygroundMetadata { roster: Some(roster), spec, ..record })
+            self.setup.layout.write_metadata(&PlaygroundMetadata { roster: Some(roster), spec, ..record })
         });
         written.map_or_else(
             |error| ControlResponse::Rejected(error.to_string()),
@@ -168,7 +168,7 @@ impl Supervisor {
         &mut self,
         parameters: Option<(BTreeMap<String, String>, BTreeSet<String>)>,
         tiers: &BTreeMap<String, u8>,
-        reply_to: ReplyTo,
+        reply_to: ControlReplyTarget,
     ) {
         if let Some((mut parameters, at_restart)) = parameters {
             if self.setup.from_snapshot {

@@ -17,7 +17,7 @@ use tokio::task::JoinError;
 use tracing::warn;
 
 use super::{Supervisor, SupervisorEvent};
-use crate::control::{ControlRequest, ControlResponse, ProcessAction, ReplyTo};
+use crate::control::{ControlReplyTarget, ControlRequest, ControlResponse, ProcessAction};
 use crate::data_dir::DataDir;
 use crate::error_chain;
 use crate::managed_process::LifecycleState;
@@ -80,7 +80,7 @@ fn to_response(result: Result<String, impl std::error::Error>) -> ControlRespons
 
 /// The inputs needed to create a snapshot.
 #[derive(Clone)]
-pub(super) struct SnapshotSource {
+pub(super) struct SnapshotInputs {
     pub(super) layout: DataDir,
     /// The cluster's manifest, which is stored in the snapshot.
     manifest: String,
@@ -91,16 +91,16 @@ pub(super) struct SnapshotSource {
     refusal: Option<String>,
 }
 
-impl SnapshotSource {
+impl SnapshotInputs {
     /// Returns whether any storage node is ready to create a snapshot.
-    pub(super) fn has_ready_node(&self) -> bool {
+    pub(super) fn has_ready_storage_node(&self) -> bool {
         !self.nodes.is_empty()
     }
 }
 
 impl Supervisor {
     /// Collects the inputs for a snapshot from the cluster's current state.
-    pub(super) fn snapshot_source(&self) -> SnapshotSource {
+    pub(super) fn snapshot_source(&self) -> SnapshotInputs {
         let storage =
             self.setup.processes.iter().filter(|node_process| node_process.component == Component::Storage);
         let refusal = storage.clone().find_map(|node_process| match &node_process.running()?.status {
@@ -108,7 +108,7 @@ impl Supervisor {
             _ => None,
         });
         let ready = storage.filter(|node_process| node_process.process_state() == ProcessState::Ready);
-        SnapshotSource {
+        SnapshotInputs {
             layout: self.setup.layout.clone(),
             manifest: self.setup.manifest.clone(),
             refusal,
@@ -118,7 +118,7 @@ impl Supervisor {
         }
     }
 
-    pub(super) fn snapshot(&mut self, name: Option<String>, hidden: bool, reply_to: ReplyTo) {
+    pub(super) fn snapshot(&mut self, name: Option<String>, hidden: bool, reply_to: ControlReplyTarget) {
         let source = self.snapshot_source();
         self.response_tasks.spawn(async move {
             let default_prefix = if hidden { ".clone" } else { "snapshot" };
@@ -127,7 +127,7 @@ impl Supervisor {
         });
     }
 
-    pub(super) fn restore(&mut self, name: String, label: String, force: bool, reply_to: ReplyTo) {
+    pub(super) fn restore(&mut self, name: String, label: String, force: bool, reply_to: ControlReplyTarget) {
         self.restoring = true;
         let processes = &self.setup.processes;
         let names =
@@ -155,7 +155,7 @@ impl Supervisor {
 
 /// Tries the storage nodes in turn until one creates a snapshot that passes verification. Returns its name.
 pub(super) async fn create_snapshot(
-    source: &SnapshotSource,
+    source: &SnapshotInputs,
     name: Option<&str>,
     default_prefix: &str,
 ) -> Result<String, CreateSnapshotError> {
@@ -173,7 +173,7 @@ pub(super) async fn create_snapshot(
 }
 
 async fn create_staged_snapshot(
-    source: &SnapshotSource,
+    source: &SnapshotInputs,
     snapshot_dir: &SnapshotDir,
     hidden: &str,
 ) -> Result<(), CreateSnapshotError> {
@@ -226,7 +226,7 @@ async fn create_snapshot_on_node(
 
 /// An in-place restore from a snapshot.
 struct RestoreJob {
-    source: SnapshotSource,
+    source: SnapshotInputs,
     instances: Vec<String>,
     storage: Vec<String>,
     /// The name of the archive process, if it is running.
@@ -324,8 +324,9 @@ impl RestoreJob {
     /// or dropped.
     fn send_request(&self, request: ControlRequest) -> impl Future<Output = ()> + use<> {
         let (reply, response) = oneshot::channel();
-        let _ =
-            self.events.send(SupervisorEvent::InternalRequest { request, reply_to: ReplyTo::Channel(reply) });
+        let _ = self
+            .events
+            .send(SupervisorEvent::InternalRequest { request, reply_to: ControlReplyTarget::Channel(reply) });
         async { drop(response.await) }
     }
 

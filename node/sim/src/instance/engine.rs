@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use node_core::cache::{ActiveSnapshots, ApplyOutcome, Cache, FetchId, InstallError};
+use node_core::cache::{ActiveSnapshots, BlockFetchId, BlockInstallError, Cache, CacheApplyOutcome};
 use node_core::ids::{Height, Key, VersionVector, WriterSlot};
 use node_core::locks::{LockOwner, LockTable};
 use node_core::quorum::ClusterMode;
 use node_core::txn::Txn;
-use node_core::wire::{FeedItem, RowBlock};
+use node_core::wire::{ChangeFeedItem, RowBlock};
 
 /// Number of decided transactions from storage that are applied per batch.
 const APPLY_BATCH_ITEMS: usize = 32;
@@ -90,7 +90,11 @@ impl SimEngine {
     fn snapshot_horizon(&self) -> ActiveSnapshots {
         ActiveSnapshots::new(self.open_snapshots().collect())
     }
-    pub(super) fn install_block(&mut self, id: FetchId, block: RowBlock) -> Result<(), InstallError> {
+    pub(super) fn install_block(
+        &mut self,
+        id: BlockFetchId,
+        block: RowBlock,
+    ) -> Result<(), BlockInstallError> {
         let horizon = self.snapshot_horizon();
         self.cache.install(id, block, &horizon)
     }
@@ -105,13 +109,13 @@ impl SimEngine {
     }
 
     /// Applies decided transactions. Returns the sessions that have new notifications.
-    pub(super) fn apply(&mut self, items: &[FeedItem]) -> Vec<usize> {
+    pub(super) fn apply(&mut self, items: &[ChangeFeedItem]) -> Vec<usize> {
         let mut woken = Vec::new();
         for batch in items.chunks(APPLY_BATCH_ITEMS) {
             let horizon = self.snapshot_horizon();
             let mut new = Vec::new();
             for item in batch {
-                if let (ApplyOutcome::Applied, FeedItem::Commit(txn)) =
+                if let (CacheApplyOutcome::Applied, ChangeFeedItem::Commit(txn)) =
                     (self.cache.apply_feed_item(item, &horizon), item)
                 {
                     new.push(txn);
@@ -216,7 +220,7 @@ impl SimEngine {
         sessions
     }
     /// Asserts that no finished transaction holds a lock.
-    pub(super) fn check_locks(&self, keys: &[Key]) {
+    pub(super) fn assert_no_leaked_locks(&self, keys: &[Key]) {
         for key in keys {
             for (owner, _) in self.locks.holders(key) {
                 assert!(self.inboxes.contains_key(&owner), "a finished transaction holds a lock on {key:?}");

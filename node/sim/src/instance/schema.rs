@@ -13,7 +13,7 @@ use node_core::cache::ReadView;
 use node_core::ids::{Height, Key};
 use node_core::instance::SessionRequest;
 use node_core::locks::LockMode;
-use node_core::purge::is_floor;
+use node_core::purge::is_purge_floor_version;
 use node_core::quorum::ClusterMode;
 use node_core::txn::SharedTxn;
 
@@ -71,7 +71,7 @@ pub(super) fn keys() -> impl Iterator<Item = Key> {
 
 /// Progress of a statement, which is restarted from the beginning after every wait.
 #[derive(Default)]
-pub(super) struct SchemaProgress {
+pub(super) struct SchemaStatementProgress {
     /// Whether the session has asked to wait for in-flight commits (the schema change barrier). It continues
     /// only once that request has succeeded.
     barrier_requested: bool,
@@ -168,7 +168,7 @@ pub(crate) fn check_indexes<'t>(committed: impl Iterator<Item = &'t SharedTxn> +
         let Some(check) = txn.checks.iter().find(|check| check.key == definition) else { continue };
         // A floor is a placeholder base version for a key that was not found. The table definition is never
         // deleted, so here it means that the definition had not been written yet.
-        let definition_height = if is_floor(check.base) { Height(0) } else { check.height() };
+        let definition_height = if is_purge_floor_version(check.base) { Height(0) } else { check.height() };
         for write in &txn.writes {
             rows.entry(&write.key).or_default().insert(write.height(), (definition_height, &write.value));
         }

@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use consistency_checker::ClientOutcome;
-use consistency_checker::lists::{Isolation, ListAction, Operation, Transaction};
-use node_core::cache::{ReadView, ScanEnd};
+use consistency_checker::list_append::{Isolation, ListAction, Operation, Transaction};
+use node_core::cache::{CacheScanOutcome, ReadView};
 use node_core::coordinator::Proposal;
 use node_core::ids::{Key, KeyMap, TxnId, VersionVector};
 use node_core::instance::{CommitError, SessionRequest};
@@ -22,14 +22,14 @@ use node_core::locked_keys::{self, LockedKey};
 use node_core::locks::{AcquireResult, LockMode, LockOwner};
 use node_core::purge;
 use node_core::quorum::ClusterMode;
-use node_core::txn::{BulkPayload, changes_bytes};
+use node_core::txn::{BulkPayload, estimated_encoded_size};
 use node_core::wire::RowVersion;
 
 use super::SimInstance;
-use super::schema::{SchemaOp, SchemaProgress};
+use super::schema::{SchemaOp, SchemaStatementProgress};
 use super::workload::{
-    CHILDREN, TxnScript, WorkloadOp, append_element, child_key, decode_list, invalid_key, list_key,
-    list_number, padding_key, table_end, table_start,
+    CHILDREN, TxnScript, WorkloadOp, append_element, child_key, decode_list, invalid_key, list_number,
+    list_row_key, padding_row_key, table_end_key, table_start_key,
 };
 use crate::context::SimContext;
 use crate::net::{MS, Micros, SimEvent};
@@ -111,7 +111,7 @@ pub(super) struct SimTxn {
     found: Vec<bool>,
     partial_scan: Option<(Key, Vec<(Key, RowVersion)>)>,
     waiting_lease: Option<Micros>,
-    pub(super) schema: SchemaProgress,
+    pub(super) schema: SchemaStatementProgress,
     ranges: ranges::RangeReads,
 }
 
@@ -177,7 +177,7 @@ impl SimInstance {
                         | SessionWait::Lease(until)
                         | SessionWait::Thinking(until) = state
                         {
-                            self.wake_at(session.number, until, context);
+                            self.schedule_session_wakeup(session.number, until, context);
                         }
                         return;
                     }
@@ -189,14 +189,14 @@ impl SimInstance {
         }
     }
 
-    fn wake_at(&self, session: usize, at: Micros, context: &mut SimContext) {
-        context.net.schedule(at, SimEvent::Session { instance: self.address(), session });
+    fn schedule_session_wakeup(&self, session: usize, at: Micros, context: &mut SimContext) {
+        context.net.schedule(at, SimEvent::Session { instance: self.incarnation_id(), session });
     }
 
     pub(super) fn wake_all(&mut self, sessions: Vec<usize>, context: &mut SimContext) {
         for session in sessions {
             let at = context.now + context.random.below(300);
-            self.wake_at(session, at, context);
+            self.schedule_session_wakeup(session, at, context);
         }
     }
 
@@ -246,7 +246,7 @@ impl SimInstance {
             txn.snapshot = None;
         }
         session.state = SessionWait::Thinking(context.now + pause);
-        self.wake_at(session.number, context.now + pause, context);
+        self.schedule_session_wakeup(session.number, context.now + pause, context);
     }
 
     /// Ends the transaction and starts the client's think time.
@@ -290,7 +290,7 @@ impl SimInstance {
             // still in flight.
             session.next_script = Some(TxnScript::schema(SchemaOp::Finish(*change), txn.script.global));
             session.state = SessionWait::Thinking(context.now + 1);
-            return self.wake_at(session.number, context.now + 1, context);
+            return self.schedule_session_wakeup(session.number, context.now + 1, context);
         }
         let lost = matches!(result, Err(TxnFailure::Conflict | TxnFailure::Deadlock));
         if lost && txn.script.autocommit && session.retries < RETRIES_MAX {
@@ -299,7 +299,7 @@ impl SimInstance {
         }
         let until = context.now + 1 + context.random.below(context.oracle.workload.pause);
         session.state = SessionWait::Thinking(until);
-        self.wake_at(session.number, until, context);
+        self.schedule_session_wakeup(session.number, until, context);
     }
 
     fn release_resources(&mut self, txn: &mut SimTxn, context: &mut SimContext) {
@@ -308,7 +308,7 @@ impl SimInstance {
             let woken = self.engine.release_locks(owner);
             self.wake_all(woken, context);
         }
-        self.engine.check_locks(&context.oracle.keys);
+        self.engine.assert_no_leaked_locks(&context.oracle.keys);
     }
 
     /// Records the outcomes after a crash: unknown for proposed transactions, and rejected for all others.
@@ -346,9 +346,9 @@ impl SimInstance {
             WorkloadOp::Append(key) => self.append(txn, key, context),
             WorkloadOp::WritePadding(row, size) => {
                 let value = Some(Bytes::from(vec![context.random.below(256) as u8; size + 1]));
-                self.write(txn, padding_key(row), |_| value, context)
+                self.write(txn, padding_row_key(row), |_| value, context)
             }
-            WorkloadOp::InsertChild(row, number) => self.add_child(txn, (row, number), context),
+            WorkloadOp::InsertChild(row, number) => self.insert_child_row(txn, (row, number), context),
             WorkloadOp::DeletePadding(row) => self.delete_padding_row(txn, row, context),
             WorkloadOp::Schema(op) => self.run_schema_statement(txn, op, context),
             WorkloadOp::WriteInvalidKey => {
@@ -408,7 +408,7 @@ impl SimInstance {
             Some(txn) if reached && session.state == SessionWait::ReadIndex => {
                 txn.fresh = true;
                 session.state = SessionWait::Running;
-                instance.wake_at(number, context.now + 10, context);
+                instance.schedule_session_wakeup(number, context.now + 10, context);
             }
             _ if session.state == SessionWait::ReadIndex => {
                 instance.end_transaction(session, Err(TxnFailure::Unavailable), context);
@@ -482,7 +482,7 @@ impl SimInstance {
             // Take the snapshot even if this read does not need it, so that later reads see the same point in
             // time.
             let snapshot = self.snapshot(txn, context)?;
-            let key = list_key(number);
+            let key = list_row_key(number);
             let value = match txn.overlay.get(&key) {
                 Some(own) => own.clone(),
                 None => {
@@ -501,15 +501,15 @@ impl SimInstance {
 
     fn scan(&mut self, txn: &mut SimTxn, context: &mut SimContext) -> StepResult {
         let snapshot = self.snapshot(txn, context)?;
-        let (mut start, mut rows) = txn.partial_scan.take().unwrap_or((table_start(), Vec::new()));
-        let end = table_end();
+        let (mut start, mut rows) = txn.partial_scan.take().unwrap_or((table_start_key(), Vec::new()));
+        let end = table_end_key();
         loop {
             let view = ReadView::Snapshot(&snapshot);
             let ended = self.engine.cache.scan(&start, Some(&end), false, view, &mut |key, version| {
                 rows.push((key.clone(), version.clone()));
                 true
             });
-            let ScanEnd::Gap(gap) = ended else { break };
+            let CacheScanOutcome::Gap(gap) = ended else { break };
             start = gap.start.clone();
             if let Err(wait) = self.fetch(txn.session, gap, SCAN_BYTES, context) {
                 txn.partial_scan = Some((start, rows));
@@ -538,7 +538,7 @@ impl SimInstance {
         mode: LockMode,
         context: &mut SimContext,
     ) -> StepResult {
-        let value = self.lock_and_read(txn, &list_key(number), mode, true, context)?;
+        let value = self.lock_and_read(txn, &list_row_key(number), mode, true, context)?;
         let (list, elements) = (number as u32, decode_list(value.as_ref()));
         Self::record(txn, ListAction::Read { list, elements, locking: true }, context);
         Ok(())
@@ -546,20 +546,25 @@ impl SimInstance {
 
     fn append(&mut self, txn: &mut SimTxn, number: u64, context: &mut SimContext) -> StepResult {
         let element = context.oracle.next_element();
-        self.write(txn, list_key(number), |value| Some(append_element(value.as_ref(), element)), context)?;
+        self.write(
+            txn,
+            list_row_key(number),
+            |value| Some(append_element(value.as_ref(), element)),
+            context,
+        )?;
         Self::record(txn, ListAction::Append { list: number as u32, element }, context);
         Ok(())
     }
 
     /// Inserts a child row if its parent exists, like `check_parents` in `node_sql`.
-    fn add_child(
+    fn insert_child_row(
         &mut self,
         txn: &mut SimTxn,
         (row, number): (u64, u64),
         context: &mut SimContext,
     ) -> StepResult {
         if txn.found.is_empty() {
-            let parent = self.lock_and_read(txn, &padding_key(row), LockMode::Shared, true, context)?;
+            let parent = self.lock_and_read(txn, &padding_row_key(row), LockMode::Shared, true, context)?;
             txn.found.push(parent.is_some());
         }
         match txn.found[0] {
@@ -572,7 +577,7 @@ impl SimInstance {
     /// looked up without locks.
     fn delete_padding_row(&mut self, txn: &mut SimTxn, row: u64, context: &mut SimContext) -> StepResult {
         if txn.found.is_empty() {
-            let key = padding_key(row);
+            let key = padding_row_key(row);
             self.write(txn, key.clone(), |_| None, context)?;
             if let (Some(held), Some(owner)) = (txn.held.get_mut(&key), txn.owner) {
                 held.sealed = true;
@@ -692,7 +697,7 @@ impl SimInstance {
         let changes = std::mem::take(&mut txn.overlay);
         let (mut writes, mut checks) = locked_keys::build_write_set(&mut txn.held, changes, self.engine.mode);
         if self.engine.cache.is_purging() {
-            purge::base_on_floor(&mut writes, &mut checks, self.engine.applied());
+            purge::use_purge_floor_as_base(&mut writes, &mut checks, self.engine.applied());
         }
         if writes.is_empty() {
             self.validate_reads(txn, context)?;
@@ -704,8 +709,11 @@ impl SimInstance {
         }
         checks.extend(self.read_ranges(txn, context));
         txn.snapshot = None;
-        let large =
-            context.oracle.workload.bulk_bytes.is_some_and(|(min, _)| changes_bytes(&writes, &checks) > min);
+        let large = context
+            .oracle
+            .workload
+            .bulk_bytes
+            .is_some_and(|(min, _)| estimated_encoded_size(&writes, &checks) > min);
         let deps = self.engine.applied().clone();
         let proposal = match large {
             true => {

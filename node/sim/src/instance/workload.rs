@@ -114,8 +114,8 @@ impl Workload {
         let children =
             (0..self.padding_rows).flat_map(|pad| (0..CHILDREN).map(move |number| child_key(pad, number)));
         (0..self.lists)
-            .map(list_key)
-            .chain((0..self.padding_rows).map(padding_key))
+            .map(list_row_key)
+            .chain((0..self.padding_rows).map(padding_row_key))
             .chain(children)
             .chain(schema::keys())
             .collect()
@@ -146,7 +146,9 @@ impl Workload {
         if random.chance(2) && writes && !autocommit {
             // A large transaction that writes every row, in key order so that deadlocks stay rare.
             ops = (0..self.lists).map(WorkloadOp::Append).collect();
-            ops.extend((0..self.padding_rows).map(|padding_key| WorkloadOp::WritePadding(padding_key, 200)));
+            ops.extend(
+                (0..self.padding_rows).map(|padding_row_key| WorkloadOp::WritePadding(padding_row_key, 200)),
+            );
         }
         if self.invalid_keys && writes && !autocommit && random.chance(5) {
             ops.push(WorkloadOp::WriteInvalidKey);
@@ -194,10 +196,10 @@ pub(super) fn key(kind: u8, number: u64) -> Key {
     key.push(number as u8);
     Bytes::from(key)
 }
-pub(crate) fn list_key(number: u64) -> Key {
+pub(crate) fn list_row_key(number: u64) -> Key {
     key(b'l', number)
 }
-pub(super) fn padding_key(number: u64) -> Key {
+pub(super) fn padding_row_key(number: u64) -> Key {
     key(b'p', number)
 }
 /// Returns a key that the row store rejects. The key is normally too long. If the workload uploads
@@ -207,22 +209,22 @@ pub(super) fn invalid_key(large: bool) -> Key {
 }
 /// Maximum number of children of a padding row.
 pub(super) const CHILDREN: u64 = 2;
-pub(super) fn child_key(padding_key: u64, number: u64) -> Key {
-    key(b'c', padding_key * CHILDREN + number)
+pub(super) fn child_key(padding_row_key: u64, number: u64) -> Key {
+    key(b'c', padding_row_key * CHILDREN + number)
 }
 /// Returns the key of a child row's parent, or `None` for other rows.
 pub(crate) fn parent_key(key: &Key) -> Option<Key> {
-    (key.get(4) == Some(&b'c')).then(|| padding_key(u64::from(key[5]) / CHILDREN))
+    (key.get(4) == Some(&b'c')).then(|| padding_row_key(u64::from(key[5]) / CHILDREN))
 }
 /// Returns the number of the list that is stored under this key.
 pub(crate) fn list_number(key: &Key) -> Option<u32> {
     (key.get(4) == Some(&b'l')).then(|| u32::from(key[5]))
 }
 /// Returns the first key after the table.
-pub(super) fn table_end() -> Key {
+pub(super) fn table_end_key() -> Key {
     Bytes::copy_from_slice(&(TABLE + 1).to_be_bytes())
 }
-pub(super) fn table_start() -> Key {
+pub(super) fn table_start_key() -> Key {
     Bytes::copy_from_slice(&TABLE.to_be_bytes())
 }
 /// Decodes the elements of a list.
@@ -232,12 +234,12 @@ pub(crate) fn decode_list(value: Option<&Bytes>) -> Vec<u32> {
 }
 /// Returns the list value with one element appended.
 pub(super) fn append_element(value: Option<&Bytes>, element: u32) -> Bytes {
-    let mut list_key = value.map_or(Vec::new(), |value| value.to_vec());
-    list_key.extend_from_slice(&element.to_be_bytes());
-    Bytes::from(list_key)
+    let mut list_row_key = value.map_or(Vec::new(), |value| value.to_vec());
+    list_row_key.extend_from_slice(&element.to_be_bytes());
+    Bytes::from(list_row_key)
 }
 /// Decodes all lists among the rows.
-pub(crate) fn list_elements(rows: &BTreeMap<Key, RowVersion>) -> BTreeMap<u32, Vec<u32>> {
+pub(crate) fn decode_all_lists(rows: &BTreeMap<Key, RowVersion>) -> BTreeMap<u32, Vec<u32>> {
     let lists = rows.iter().filter_map(|(key, version)| Some((list_number(key)?, version)));
     lists.map(|(number, version)| (number, decode_list(version.value.as_ref()))).collect()
 }

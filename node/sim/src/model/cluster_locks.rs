@@ -9,8 +9,8 @@ use std::time::Instant;
 
 use stateright::{Model, Property};
 
+use super::injected_bugs::{InjectedProtocolBug, ProtocolRules};
 use super::properties::TIME_LEFT;
-use super::rules::{ModelBug, ProtocolRules};
 
 /// L1: if the rival's write commits at all, the new holder saw it when it acquired the lock.
 pub(crate) const LOCK_EXCLUDES: &str = "L1 a lock excludes unseen commits";
@@ -92,9 +92,9 @@ pub(crate) struct ClusterLockModel {
 impl ClusterLockModel {
     /// Returns whether a row that the rival's commit checks has changed since the rival read it.
     fn fails_read_check(&self, state: &ClusterLockState, seen: LockRows, as_participant: bool) -> bool {
-        let fenced =
-            state.committed_rows.fenced != seen.fenced && !self.rules.has(ModelBug::LockTakeoverWithoutFence);
-        let checks_lock_row = !self.rules.has(ModelBug::LockCommitWithoutCheck);
+        let fenced = state.committed_rows.fenced != seen.fenced
+            && !self.rules.has(InjectedProtocolBug::LockTakeoverWithoutFence);
+        let checks_lock_row = !self.rules.has(InjectedProtocolBug::LockCommitWithoutCheck);
         match self.rival {
             LockRival::Holder => fenced && checks_lock_row,
             // Every write checks its table's definition. A non-participant also checks the table lock queue.
@@ -120,11 +120,11 @@ impl Model for ClusterLockModel {
         let rows = state.committed_rows;
         let must_fence = state.participant_applied && !rows.fenced;
         let is_written = if self.rival == LockRival::Holder { rows.fenced } else { rows.granted };
-        let may_propose =
-            state.rival_rows == LockRows::default() || self.rules.has(ModelBug::LockCommitIgnoresLockRows);
+        let may_propose = state.rival_rows == LockRows::default()
+            || self.rules.has(InjectedProtocolBug::LockCommitIgnoresLockRows);
         let may_acquire = is_written
-            && (state.passed_barrier || self.rules.has(ModelBug::LockTakeoverWithoutBarrier))
-            && (!must_fence || self.rules.has(ModelBug::LockIgnoresNewParticipants));
+            && (state.passed_barrier || self.rules.has(InjectedProtocolBug::LockTakeoverWithoutBarrier))
+            && (!must_fence || self.rules.has(InjectedProtocolBug::LockIgnoresNewParticipants));
         let all = [
             (state.rival_rows != rows, ClusterLockStep::RivalAppliesRows),
             // The participant row commits only if the rival has seen the current table lock queue.

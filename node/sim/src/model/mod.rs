@@ -16,17 +16,17 @@
 //! - [`catalogue`]: the cases to check.
 //! - [`run`]: runs a case.
 
-mod barrier;
-pub mod catalogue;
+pub mod check_cases;
 mod cluster_locks;
+mod injected_bugs;
 mod node;
 mod properties;
 mod purge;
-mod reads;
+mod read_lease;
 mod recovery;
-mod rules;
 pub mod run;
+mod schema_barrier;
 mod setup;
 mod state;
-mod streams;
+mod txn_ordering;
 mod voting;

@@ -3,7 +3,7 @@
 
 use node_core::ids::TxnOutcome;
 
-use super::rules::ModelBug;
+use super::injected_bugs::InjectedProtocolBug;
 use super::setup::{Ballot, FIRST_PROPOSER, KEYS, Proposer, TxnRelations, TxnSet};
 use super::state::{AcceptorState, FastVote, ModelEpochClosure, NodeTxnState, SentPromise, VotingState};
 use super::voting::VotingModel;
@@ -48,10 +48,12 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
 
     /// Lets the node learn that the versions which a transaction builds on (its bases) are committed, as any
     /// proposal or accept request implies. If the node never received the transaction that wrote a base, it
-    /// learns only the versions of the keys concerned. Models `Acceptor::learn_bases`.
-    fn learn_bases(&self, node: &mut AcceptorState<T>, txn: usize) {
+    /// learns only the versions of the keys concerned. Models `Acceptor::mark_base_writers_committed`.
+    fn mark_base_writers_committed(&self, node: &mut AcceptorState<T>, txn: usize) {
         for base in self.relations[txn].bases.iter() {
-            if self.rules.has(ModelBug::BasesOfChecksNotLearned) && !self.writes_same_key(txn, base) {
+            if self.rules.has(InjectedProtocolBug::BasesOfChecksNotLearned)
+                && !self.writes_same_key(txn, base)
+            {
                 continue;
             }
             if node.txns[base].decided.is_none() {
@@ -83,12 +85,12 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         let holds = |other: &usize| {
             let at = &node.txns[*other];
             at.has_intent()
-                || self.rules.has(ModelBug::ChecksHeldUntilQuorumKnows)
+                || self.rules.has(InjectedProtocolBug::ChecksHeldUntilQuorumKnows)
                     && at.decided == Some(TxnOutcome::Commit)
                     && !at.known_by_quorum
                     && !self.relations[txn].stale_after.contains(*other)
         };
-        let ignored = match self.rules.has(ModelBug::WriteIgnoresRanges) {
+        let ignored = match self.rules.has(InjectedProtocolBug::WriteIgnoresRanges) {
             true => self.relations[txn].range_readers,
             false => TxnSet::NONE,
         };
@@ -96,7 +98,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
     }
 
     /// Returns whether another transaction has already committed a key version that this transaction writes.
-    /// Models the test of writes in `Acceptor::has_stale_base`.
+    /// Models the test of writes in `Acceptor::has_stale_base_version`.
     fn has_stale_writes(&self, node: &AcceptorState<T>, txn: usize) -> bool {
         let height = &self.relations[txn].height;
         (0..KEYS).any(|key| height[key] != 0 && node.latest[key] >= height[key])
@@ -104,8 +106,9 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
 
     fn has_stale_read_checks(&self, node: &AcceptorState<T>, txn: usize) -> bool {
         let checked = &self.relations[txn].checked;
-        let in_range =
-            |key: usize| self.setup.txns[txn].range[key] && !self.rules.has(ModelBug::RangeIgnoresCommits);
+        let in_range = |key: usize| {
+            self.setup.txns[txn].range[key] && !self.rules.has(InjectedProtocolBug::RangeIgnoresCommits)
+        };
         (0..KEYS).any(|key| {
             checked[key] != 0 && node.latest[key] >= checked[key] || in_range(key) && node.latest[key] > 0
         })
@@ -114,7 +117,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
     /// Returns whether the transaction deletes (seals) a row that is referenced by a committed transaction
     /// which it has not seen. Models `Acceptor::violates_seal`.
     fn violates_seal(&self, node: &AcceptorState<T>, txn: usize) -> bool {
-        !self.rules.has(ModelBug::SealedAlthoughChecked)
+        !self.rules.has(InjectedProtocolBug::SealedAlthoughChecked)
             && self.seal_conflicts(txn).iter().any(|other| node.txns[other].checks_known)
     }
 
@@ -122,7 +125,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
     /// read check on) a row that this one deletes (seals).
     fn seal_conflicts(&self, txn: usize) -> TxnSet {
         let TxnRelations { checkers, conflicts_of_writes, .. } = self.relations[txn];
-        match self.rules.has(ModelBug::SealOfOneVersion) {
+        match self.rules.has(InjectedProtocolBug::SealOfOneVersion) {
             true => checkers.and(conflicts_of_writes),
             false => checkers,
         }
@@ -132,33 +135,33 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
     /// the keys that it writes, and conflicts between a row's deletion and a reference to that row.
     pub(crate) fn conflicts_in_every_round(&self, txn: usize) -> TxnSet {
         let by_seals = |other: &usize| {
-            let seen = self.rules.has(ModelBug::SeenChecksMeetSeals)
+            let seen = self.rules.has(InjectedProtocolBug::SeenChecksMeetSeals)
                 && self.relations[*other].seen_checkers.contains(txn);
             seen || self.seal_conflicts(*other).contains(txn)
         };
-        let sealed = match self.rules.has(ModelBug::SecondRoundIgnoresSeals) {
+        let sealed = match self.rules.has(InjectedProtocolBug::SecondRoundIgnoresSeals) {
             true => TxnSet::NONE,
             false => TxnSet::of((0..T).filter(by_seals)),
         };
         self.relations[txn].conflicts_of_writes.or(self.seal_conflicts(txn)).or(sealed)
     }
 
-    fn is_behind(&self, node: &AcceptorState<T>, txn: usize) -> bool {
+    fn lacks_base_versions(&self, node: &AcceptorState<T>, txn: usize) -> bool {
         (0..KEYS).any(|key| node.latest[key] + 1 < self.relations[txn].height[key])
     }
 
     /// Returns whether the node casts a first-round (fast) vote when the proposal arrives.
     pub(crate) fn may_vote(&self, at: &NodeTxnState) -> bool {
-        let promised = at.promised > 0 && !self.rules.has(ModelBug::FastVoteAfterPromise);
+        let promised = at.promised > 0 && !self.rules.has(InjectedProtocolBug::FastVoteAfterPromise);
         at.vote == FastVote::None && !promised && at.decided.is_none()
     }
 
     /// Casts the node's first-round vote on a proposal. Models `Acceptor::propose` and
     /// `Acceptor::compute_vote`.
     pub(crate) fn vote(&self, node: &mut AcceptorState<T>, txn: usize) {
-        let reject_unknown = self.rules.has(ModelBug::UnknownBasesRejected);
+        let reject_unknown = self.rules.has(InjectedProtocolBug::UnknownBasesRejected);
         if !reject_unknown {
-            self.learn_bases(node, txn);
+            self.mark_base_writers_committed(node, txn);
         }
         let conflicts = self.relations[txn].conflicts.or(self.conflicts_in_every_round(txn));
         let reserved = |other: usize| {
@@ -168,9 +171,9 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         let rejected = self.has_stale_writes(node, txn)
             || self.has_stale_read_checks(node, txn)
             || self.violates_seal(node, txn)
-            || reject_unknown && self.is_behind(node, txn)
+            || reject_unknown && self.lacks_base_versions(node, txn)
             || !self.intent_holders(node, txn, conflicts).is_empty()
-            || !self.rules.has(ModelBug::NothingReserved) && conflicts.iter().any(reserved);
+            || !self.rules.has(InjectedProtocolBug::NothingReserved) && conflicts.iter().any(reserved);
         let at = &mut node.txns[txn];
         at.record = true;
         if rejected {
@@ -183,14 +186,14 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
     /// Returns whether the node may accept COMMIT in a classic Paxos ballot (rule LOCK2 of the commit
     /// protocol). The node must already have learned the versions that the transaction builds on.
     pub(crate) fn may_accept_commit(&self, node: &AcceptorState<T>, txn: usize) -> bool {
-        if self.rules.has(ModelBug::SecondRoundTestsNothing) {
+        if self.rules.has(InjectedProtocolBug::SecondRoundTestsNothing) {
             return true;
         }
-        let checks_too = self.rules.has(ModelBug::SecondRoundTestsChecks);
+        let checks_too = self.rules.has(InjectedProtocolBug::SecondRoundTestsChecks);
         let lasting = self.conflicts_in_every_round(txn);
         let tested = if checks_too { self.relations[txn].conflicts } else { lasting };
         let stale = self.has_stale_writes(node, txn) || checks_too && self.has_stale_read_checks(node, txn);
-        let stale = stale && !self.rules.has(ModelBug::SecondRoundFindsNoVersion);
+        let stale = stale && !self.rules.has(InjectedProtocolBug::SecondRoundFindsNoVersion);
         !stale && self.intent_holders(node, txn, tested).is_empty()
     }
 
@@ -198,7 +201,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
     /// to accept COMMIT is evaluated against that state.
     pub(crate) fn with_bases_learned(&self, node: &AcceptorState<T>, txn: usize) -> AcceptorState<T> {
         let mut node = *node;
-        self.learn_bases(&mut node, txn);
+        self.mark_base_writers_committed(&mut node, txn);
         node
     }
 
@@ -258,7 +261,8 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         else {
             return false;
         };
-        epoch > granted || epoch == granted && (run == to || self.rules.has(ModelBug::EpochGrantedToSeveral))
+        epoch > granted
+            || epoch == granted && (run == to || self.rules.has(InjectedProtocolBug::EpochGrantedToSeveral))
     }
 
     /// Returns whether the node grants a `fence` request.
@@ -277,7 +281,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         let before = state.nodes[index];
         for txn in self.older[proposer].iter() {
             let mut report = self.promise(&before, txn);
-            if self.rules.has(ModelBug::FenceReportsOwnRecordsOnly) {
+            if self.rules.has(InjectedProtocolBug::FenceReportsOwnRecordsOnly) {
                 report.accepted =
                     report.accepted.filter(|(at, _)| !self.is_accepted_via_closure(state, txn, *at));
             }
@@ -333,17 +337,18 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
     ) -> bool {
         let ballot = ballot_of(proposer);
         let omitted_by_closure = self.omitted_by_closure(closure, proposer);
-        let promises = self.rules.has(ModelBug::ClosureIgnoresPromises)
+        let promises = self.rules.has(InjectedProtocolBug::ClosureIgnoresPromises)
             || omitted_by_closure.iter().all(|txn| node.txns[txn].promised <= ballot);
         let committed = |txn: usize| node.txns[txn].decided == Some(TxnOutcome::Commit);
-        let commits = if self.rules.has(ModelBug::ClosureTestsLastSettledOnly) {
+        let commits = if self.rules.has(InjectedProtocolBug::ClosureTestsLastSettledOnly) {
             let settled = self.settled(|txn| node.txns[txn].decided.is_some(), self.older[proposer]);
             let is_last =
                 |txn: &usize| !settled.iter().any(|other| self.relations[other].earlier.contains(*txn));
             !settled.iter().filter(is_last).any(|txn| omitted_by_closure.contains(txn))
                 && !omitted_by_closure.minus(settled).iter().any(committed)
         } else {
-            self.rules.has(ModelBug::ClosureIgnoresCommits) || !omitted_by_closure.iter().any(committed)
+            self.rules.has(InjectedProtocolBug::ClosureIgnoresCommits)
+                || !omitted_by_closure.iter().any(committed)
         };
         let granted = node.fence == ballot || self.grants_epoch(node, proposer);
         closure.sent

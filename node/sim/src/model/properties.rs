@@ -6,7 +6,7 @@ use std::time::Instant;
 use node_core::ids::TxnOutcome;
 use stateright::Property;
 
-use super::rules::ModelBug;
+use super::injected_bugs::InjectedProtocolBug;
 use super::setup::{Proposer, TxnSet};
 use super::state::{AcceptorState, ChosenOutcomes, FastVote, VotingState};
 use super::voting::VotingModel;
@@ -76,17 +76,19 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
             Property::<Self>::always(AGREEMENT, |_, state| {
                 state.chosen.iter().all(|chosen| !(chosen.commit && chosen.abort))
             }),
-            Property::<Self>::always(EXCLUSIVITY, |model, state| !violates_exclusivity(model, &state.chosen)),
+            Property::<Self>::always(EXCLUSIVITY, |model, state| {
+                !commits_conflicting_txns(model, &state.chosen)
+            }),
             Property::<Self>::always(ORDER, |_, state| state.out_of_order.is_empty()),
             Property::<Self>::always(READ_QUORUM_SEES_COMMIT, are_commits_readable),
             Property::<Self>::always(RECOVERY, |model, state| find_recovery_failure(model, state).is_none()),
-            Property::<Self>::always(NO_ORPHAN, |model, state| !has_orphan(model, &state.chosen)),
+            Property::<Self>::always(NO_ORPHAN, |model, state| !commits_orphan_row(model, &state.chosen)),
             Property::<Self>::always(NO_REJECT, |_, state| {
                 state.nodes.iter().all(|node| !node.txns[T - 1].sent_reject)
             }),
             Property::<Self>::always(ONE_OWNER, |model, state| {
                 let open: Vec<Proposer> = (0..model.setup.proposers.len())
-                    .filter(|proposer| model.is_activated(state, *proposer))
+                    .filter(|proposer| model.has_completed_takeover(state, *proposer))
                     .map(|proposer| model.setup.proposers[proposer])
                     .collect();
                 open.iter().all(|one| !open.iter().any(|other| claim_same_epoch(*one, *other)))
@@ -123,7 +125,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
             }),
             Property::<Self>::sometimes(TAKEN_OVER, |model, state| {
                 let taken = |proposer: usize| {
-                    model.is_activated(state, proposer)
+                    model.has_completed_takeover(state, proposer)
                         && model.older[proposer].iter().any(|txn| state.chosen[txn].commit)
                 };
                 (0..model.setup.proposers.len()).any(taken)
@@ -143,7 +145,7 @@ fn claim_same_epoch(one: Proposer, other: Proposer) -> bool {
     }
 }
 
-fn violates_exclusivity<const N: usize, const T: usize>(
+fn commits_conflicting_txns<const N: usize, const T: usize>(
     model: &VotingModel<N, T>,
     chosen: &[ChosenOutcomes; T],
 ) -> bool {
@@ -151,7 +153,7 @@ fn violates_exclusivity<const N: usize, const T: usize>(
     (0..T).any(|txn| committed(txn) && model.relations[txn].excludes.iter().any(committed))
 }
 
-fn has_orphan<const N: usize, const T: usize>(
+fn commits_orphan_row<const N: usize, const T: usize>(
     model: &VotingModel<N, T>,
     chosen: &[ChosenOutcomes; T],
 ) -> bool {
@@ -211,7 +213,7 @@ fn recover_all<const N: usize, const T: usize>(
         let undecided =
             |node: &AcceptorState<T>| node.txns[txn].decided.is_none() && node.txns[txn].is_known();
         let blocks_writers = |node: &AcceptorState<T>| {
-            model.rules.has(ModelBug::ChecksHeldUntilQuorumKnows)
+            model.rules.has(InjectedProtocolBug::ChecksHeldUntilQuorumKnows)
                 && node.txns[txn].decided == Some(TxnOutcome::Commit)
         };
         if nodes.iter().any(|node| undecided(node) || blocks_writers(node)) {
@@ -246,10 +248,10 @@ fn check_recovered_history<const N: usize, const T: usize>(
     state: &VotingState<N, T>,
     chosen: &[ChosenOutcomes; T],
 ) -> Result<(), &'static str> {
-    if violates_exclusivity(model, chosen) {
+    if commits_conflicting_txns(model, chosen) {
         return Err("two commits in one version slot");
     }
-    if has_orphan(model, chosen) {
+    if commits_orphan_row(model, chosen) {
         return Err("a child without its parent");
     }
     let new = |txn: &usize| chosen[*txn].commit && !state.chosen[*txn].commit;
@@ -286,7 +288,7 @@ fn recover<const N: usize, const T: usize>(
         return None;
     }
     let accepting = |node: &&AcceptorState<T>| {
-        model.rules.has(ModelBug::SecondRoundTestsNothing) || {
+        model.rules.has(InjectedProtocolBug::SecondRoundTestsNothing) || {
             let node = model.with_bases_learned(node, txn);
             node.txns[txn].decided.is_some() || model.may_accept_commit(&node, txn)
         }

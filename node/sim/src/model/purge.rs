@@ -9,8 +9,8 @@ use std::time::Instant;
 
 use stateright::{Model, Property};
 
+use super::injected_bugs::{InjectedProtocolBug, ProtocolRules};
 use super::properties::TIME_LEFT;
-use super::rules::{ModelBug, ProtocolRules};
 
 const NODES: usize = 3;
 const WRITERS: usize = 2;
@@ -32,7 +32,7 @@ fn is_live(version: u8) -> bool {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct PurgeProposal {
+pub(crate) struct PurgeModelProposal {
     deps: u8,
     /// The version number (height) of the version that the proposal replaces.
     base: u8,
@@ -43,7 +43,7 @@ pub(crate) struct PurgeProposal {
 
 /// Progress of the full copy to a replacement disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-enum CopyProgress {
+enum FullCopyProgress {
     #[default]
     Member,
     Begun,
@@ -53,31 +53,31 @@ enum CopyProgress {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-struct PurgeNode {
+struct PurgeModelNode {
     applied: u8,
     /// The row version that the node stores.
     row: Option<u8>,
     /// Tombstones up to this version may have been purged.
     purged: u8,
-    copying: CopyProgress,
+    copying: FullCopyProgress,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct PurgeState {
+pub(crate) struct PurgeModelState {
     committed: u8,
     /// The height (the version number that the protocol stores) of each version of the key. Index 0 means
     /// "never written".
     heights: [u8; VERSIONS_MAX + 1],
-    nodes: [PurgeNode; NODES],
-    proposals: [Option<PurgeProposal>; WRITERS],
+    nodes: [PurgeModelNode; NODES],
+    proposals: [Option<PurgeModelProposal>; WRITERS],
     stale_commit: bool,
     disk_replaced: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PurgeStep {
+pub(crate) enum PurgeModelStep {
     /// A first node accepts a proposal.
-    Propose(PurgeProposal),
+    Propose(PurgeModelProposal),
     /// A second node accepts the proposal, which commits it.
     Commit {
         writer: usize,
@@ -98,7 +98,7 @@ pub(crate) struct TombstonePurgeModel {
     pub(crate) deadline: Instant,
 }
 
-impl PurgeState {
+impl PurgeModelState {
     fn height(&self, version: Option<u8>) -> u8 {
         self.heights[usize::from(version.unwrap_or(0))]
     }
@@ -112,58 +112,59 @@ impl PurgeState {
         self.nodes[node].applied += 1;
         self.store(node, Some(self.nodes[node].applied));
     }
-    fn holders(&self, node: usize) -> impl Iterator<Item = &PurgeProposal> {
+    fn proposals_held_by(&self, node: usize) -> impl Iterator<Item = &PurgeModelProposal> {
         self.proposals.iter().flatten().filter(move |proposal| proposal.holder == node)
     }
 }
 
 impl TombstonePurgeModel {
-    /// Builds a proposal to write the key, choosing its base version as `purge::base_on_floor` does. `purged`
+    /// Builds a proposal to write the key, choosing its base version as `purge::use_purge_floor_as_base` does. `purged`
     /// means that the writer found no version of the key.
-    fn propose(&self, state: &PurgeState, deps: u8, purged: bool, holder: usize) -> PurgeProposal {
-        let floor = purged && !self.rules.has(ModelBug::HeightsRestart);
+    fn propose(&self, state: &PurgeModelState, deps: u8, purged: bool, holder: usize) -> PurgeModelProposal {
+        let floor = purged && !self.rules.has(InjectedProtocolBug::HeightsRestart);
         let base = match purged {
             true if floor => 2 * deps,
             true => 0,
             false => state.height(Some(deps)),
         };
-        PurgeProposal { deps, base, floor, holder }
+        PurgeModelProposal { deps, base, floor, holder }
     }
 
     /// Returns whether a storage node accepts the proposal. Models `Acceptor::compute_vote`, and the conflict
-    /// rules of `KeyClaim` in `acceptor::claims`.
-    fn accepts(&self, state: &PurgeState, node: usize, proposal: &PurgeProposal) -> bool {
-        let PurgeNode { row, purged, .. } = state.nodes[node];
-        let overtaken = match proposal.floor && !self.rules.has(ModelBug::FloorOvertakenByHeight) {
+    /// rules of `KeyAccess` in `acceptor::claims`.
+    fn accepts(&self, state: &PurgeModelState, node: usize, proposal: &PurgeModelProposal) -> bool {
+        let PurgeModelNode { row, purged, .. } = state.nodes[node];
+        let overtaken = match proposal.floor && !self.rules.has(InjectedProtocolBug::FloorOvertakenByHeight) {
             true => row.is_some_and(|version| version > proposal.deps),
             false => state.height(row) > proposal.base,
         };
-        let too_old = proposal.deps < purged && !self.rules.has(ModelBug::PurgedHistoryIgnored);
+        let too_old = proposal.deps < purged && !self.rules.has(InjectedProtocolBug::PurgedHistoryIgnored);
         // A write to a possibly purged key (one based on a floor) conflicts with every other undecided write
         // to that key, because neither transaction has seen the other.
-        let floors = !self.rules.has(ModelBug::FloorHeldByHeight);
-        let rival =
-            |other: &PurgeProposal| other.base == proposal.base || floors && (other.floor || proposal.floor);
-        !overtaken && !too_old && !state.holders(node).any(rival)
+        let floors = !self.rules.has(InjectedProtocolBug::FloorHeldByHeight);
+        let rival = |other: &PurgeModelProposal| {
+            other.base == proposal.base || floors && (other.floor || proposal.floor)
+        };
+        !overtaken && !too_old && !state.proposals_held_by(node).any(rival)
     }
 }
 
 impl Model for TombstonePurgeModel {
-    type State = PurgeState;
-    type Action = PurgeStep;
+    type State = PurgeModelState;
+    type Action = PurgeModelStep;
 
-    fn init_states(&self) -> Vec<PurgeState> {
-        vec![PurgeState::default()]
+    fn init_states(&self) -> Vec<PurgeModelState> {
+        vec![PurgeModelState::default()]
     }
 
-    fn actions(&self, state: &PurgeState, steps: &mut Vec<PurgeStep>) {
+    fn actions(&self, state: &PurgeModelState, steps: &mut Vec<PurgeModelStep>) {
         let mut offer = |possible: bool, step| steps.extend(possible.then_some(step));
-        let members = || (0..NODES).filter(|node| state.nodes[*node].copying == CopyProgress::Member);
+        let members = || (0..NODES).filter(|node| state.nodes[*node].copying == FullCopyProgress::Member);
         for (writer, proposal) in state.proposals.iter().enumerate() {
             match proposal {
                 Some(proposal) => {
                     for node in members().filter(|node| *node != proposal.holder) {
-                        offer(self.accepts(state, node, proposal), PurgeStep::Commit { writer, node });
+                        offer(self.accepts(state, node, proposal), PurgeModelStep::Commit { writer, node });
                     }
                 }
                 // The writers are interchangeable and idle ones are sorted first, so only the first writer
@@ -175,40 +176,43 @@ impl Model for TombstonePurgeModel {
                     {
                         for purged in [false, true].into_iter().filter(|purged| !purged || !is_live(deps)) {
                             let proposal = self.propose(state, deps, purged, node);
-                            offer(self.accepts(state, node, &proposal), PurgeStep::Propose(proposal));
+                            offer(self.accepts(state, node, &proposal), PurgeModelStep::Propose(proposal));
                         }
                     }
                 }
             }
         }
         for (index, node) in state.nodes.iter().enumerate() {
-            let may_purge =
-                node.copying == CopyProgress::Member || self.rules.has(ModelBug::PurgedWhileCopying);
-            offer(node.applied < state.committed, PurgeStep::Apply(index));
-            offer(may_purge && node.purged < node.applied, PurgeStep::Purge(index));
+            let may_purge = node.copying == FullCopyProgress::Member
+                || self.rules.has(InjectedProtocolBug::PurgedWhileCopying);
+            offer(node.applied < state.committed, PurgeModelStep::Apply(index));
+            offer(may_purge && node.purged < node.applied, PurgeModelStep::Purge(index));
         }
         let first = state.nodes[0];
         for peer in 1..NODES {
             // Transactions accepted by the lost disk are decided before its replacement votes (RFC 5).
-            offer(!state.disk_replaced && state.holders(0).next().is_none(), PurgeStep::BeginCopy(peer));
+            offer(
+                !state.disk_replaced && state.proposals_held_by(0).next().is_none(),
+                PurgeModelStep::BeginCopy(peer),
+            );
             let level = state.nodes[peer].applied >= first.applied;
-            offer(first.copying == CopyProgress::Begun && level, PurgeStep::SendRow(peer));
+            offer(first.copying == FullCopyProgress::Begun && level, PurgeModelStep::SendRow(peer));
         }
-        offer(matches!(first.copying, CopyProgress::Sent(_)), PurgeStep::ReceiveRow);
+        offer(matches!(first.copying, FullCopyProgress::Sent(_)), PurgeModelStep::ReceiveRow);
         offer(
-            first.copying == CopyProgress::Received && first.applied == state.committed,
-            PurgeStep::EndCopy,
+            first.copying == FullCopyProgress::Received && first.applied == state.committed,
+            PurgeModelStep::EndCopy,
         );
     }
 
-    fn next_state(&self, last: &PurgeState, step: PurgeStep) -> Option<PurgeState> {
+    fn next_state(&self, last: &PurgeModelState, step: PurgeModelStep) -> Option<PurgeModelState> {
         let mut state = *last;
         match step {
-            PurgeStep::Propose(proposal) => state.proposals[0] = Some(proposal),
-            PurgeStep::Commit { writer, node } => {
+            PurgeModelStep::Propose(proposal) => state.proposals[0] = Some(proposal),
+            PurgeModelStep::Commit { writer, node } => {
                 let proposal = state.proposals[writer].take()?;
                 if proposal.deps != state.committed {
-                    return Some(PurgeState { stale_commit: true, ..*last });
+                    return Some(PurgeModelState { stale_commit: true, ..*last });
                 }
                 state.committed += 1;
                 *state.heights.get_mut(usize::from(state.committed))? = proposal.base + 1;
@@ -218,26 +222,29 @@ impl Model for TombstonePurgeModel {
                     }
                 }
             }
-            PurgeStep::Apply(node) => state.apply(node),
-            PurgeStep::Purge(node) => {
+            PurgeModelStep::Apply(node) => state.apply(node),
+            PurgeModelStep::Purge(node) => {
                 let node = &mut state.nodes[node];
                 node.purged = node.applied;
                 node.row = node.row.filter(|version| is_live(*version) || *version > node.purged);
             }
-            PurgeStep::BeginCopy(peer) => {
+            PurgeModelStep::BeginCopy(peer) => {
                 let applied = state.nodes[peer].applied;
-                state.nodes[0] = PurgeNode { applied, copying: CopyProgress::Begun, ..PurgeNode::default() };
+                state.nodes[0] =
+                    PurgeModelNode { applied, copying: FullCopyProgress::Begun, ..PurgeModelNode::default() };
                 state.disk_replaced = true;
             }
-            PurgeStep::SendRow(peer) => state.nodes[0].copying = CopyProgress::Sent(state.nodes[peer].row),
-            PurgeStep::ReceiveRow => {
-                let CopyProgress::Sent(row) = state.nodes[0].copying else { return None };
-                state.store(0, row);
-                state.nodes[0].copying = CopyProgress::Received;
+            PurgeModelStep::SendRow(peer) => {
+                state.nodes[0].copying = FullCopyProgress::Sent(state.nodes[peer].row)
             }
-            PurgeStep::EndCopy => {
-                state.nodes[0].copying = CopyProgress::Member;
-                if !self.rules.has(ModelBug::CopyCountsAsUnpurged) {
+            PurgeModelStep::ReceiveRow => {
+                let FullCopyProgress::Sent(row) = state.nodes[0].copying else { return None };
+                state.store(0, row);
+                state.nodes[0].copying = FullCopyProgress::Received;
+            }
+            PurgeModelStep::EndCopy => {
+                state.nodes[0].copying = FullCopyProgress::Member;
+                if !self.rules.has(InjectedProtocolBug::CopyCountsAsUnpurged) {
                     state.nodes[0].purged = state.nodes[0].applied;
                 }
             }
@@ -251,13 +258,13 @@ impl Model for TombstonePurgeModel {
             Property::<Self>::always(TIME_LEFT, |model, _| Instant::now() < model.deadline),
             Property::<Self>::always(NO_STALE_WRITE, |_, state| !state.stale_commit),
             Property::<Self>::always(ROWS_MATCH_HISTORY, |_, state| {
-                let right = |node: &PurgeNode| {
+                let right = |node: &PurgeModelNode| {
                     node.row.filter(|row| is_live(*row)) == Some(node.applied).filter(|row| is_live(*row))
                 };
-                state.nodes.iter().filter(|node| node.copying == CopyProgress::Member).all(right)
+                state.nodes.iter().filter(|node| node.copying == FullCopyProgress::Member).all(right)
             }),
             Property::<Self>::sometimes(PURGED_KEY_REWRITTEN, |_, state| {
-                let kept = |node: &PurgeNode| node.purged == 0 && node.row == Some(3);
+                let kept = |node: &PurgeModelNode| node.purged == 0 && node.row == Some(3);
                 state.heights[3] > state.heights[2] + 1 && state.nodes.iter().any(kept)
             }),
         ]

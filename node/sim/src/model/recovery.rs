@@ -4,8 +4,8 @@
 
 use node_core::ids::TxnOutcome;
 
+use super::injected_bugs::InjectedProtocolBug;
 use super::node::ballot_of;
-use super::rules::ModelBug;
 use super::setup::{Ballot, TxnSet};
 use super::state::{FastVote, ModelEpochClosure, SentPromise, VotingState};
 use super::voting::{VotingModel, VotingStep};
@@ -57,7 +57,9 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         let values = match highest {
             Some((_, value)) => vec![value],
             None if must_commit => vec![TxnOutcome::Commit],
-            None if self.rules.has(ModelBug::UnforcedCommit) => vec![TxnOutcome::Abort, TxnOutcome::Commit],
+            None if self.rules.has(InjectedProtocolBug::UnforcedCommit) => {
+                vec![TxnOutcome::Abort, TxnOutcome::Commit]
+            }
             None => vec![TxnOutcome::Abort],
         };
         PromiseEvaluation { values, counted: highest.is_none(), holders, all_have_record }
@@ -75,7 +77,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         evaluation.counted && value == TxnOutcome::Commit && evaluation.holders.iter().any(undecided)
     }
 
-    pub(crate) fn recoverer_steps(
+    pub(crate) fn add_recovery_steps(
         &self,
         state: &VotingState<N, T>,
         txn: usize,
@@ -98,7 +100,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
 
     /// Adds the steps of a process that takes over a writer slot: it decides the transactions that the
     /// promises report, and then closes the old epochs. Models `evaluate_fence_reports`.
-    pub(crate) fn fencer_steps(
+    pub(crate) fn add_takeover_steps(
         &self,
         state: &VotingState<N, T>,
         proposer: usize,
@@ -140,13 +142,13 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
             let of = |node: usize| report(node, txn);
             let listed = nodes().any(|node| of(node).record || of(node).decided.is_some());
             let proposed = state.proposed[txn][usize::from(ballot)].is_some();
-            let remembered = proposed && !self.rules.has(ModelBug::ClosureFromSecondView);
+            let remembered = proposed && !self.rules.has(InjectedProtocolBug::ClosureFromSecondView);
             if !listed && !remembered {
                 continue;
             }
             match state.chosen[txn].outcome() {
                 Some(TxnOutcome::Commit) => closure.commits = closure.commits.with(txn),
-                Some(TxnOutcome::Abort) if self.rules.has(ModelBug::ClosureListsCommitsOnly) => {}
+                Some(TxnOutcome::Abort) if self.rules.has(InjectedProtocolBug::ClosureListsCommitsOnly) => {}
                 Some(TxnOutcome::Abort) => closure.aborts = closure.aborts.with(txn),
                 None => {
                     resolved = false;
@@ -174,7 +176,8 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         for value in &evaluation.values {
             let lacks_record =
                 evaluation.counted && *value == TxnOutcome::Commit && !evaluation.all_have_record;
-            let asks_again = lacks_record && !self.rules.has(ModelBug::PromisesWithoutRecordCounted);
+            let asks_again =
+                lacks_record && !self.rules.has(InjectedProtocolBug::PromisesWithoutRecordCounted);
             let step = VotingStep::Propose { txn, ballot, value: *value };
             if !asks_again
                 && !self.must_wait_for_conflicts(state, evaluation, *value)

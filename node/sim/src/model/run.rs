@@ -6,21 +6,21 @@ use std::time::{Duration, Instant};
 
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
-use super::barrier::SchemaBarrierModel;
 use super::cluster_locks::{ClusterLockModel, LockRival};
+use super::injected_bugs::ProtocolRules;
 use super::properties::{RECOVERY, TIME_LEFT, find_recovery_failure};
 use super::purge::TombstonePurgeModel;
-use super::reads::ReadLeaseModel;
-use super::rules::ProtocolRules;
-use super::setup::ModelSetup;
-use super::streams::TxnOrderingModel;
+use super::read_lease::ReadLeaseModel;
+use super::schema_barrier::SchemaBarrierModel;
+use super::setup::VotingModelSetup;
+use super::txn_ordering::TxnOrderingModel;
 use super::voting::VotingModel;
 
 /// The model that a case checks.
 #[derive(Clone, Debug)]
 pub(crate) enum ModelKind {
     /// The model of voting, Paxos ballots and the fencing of old writers.
-    Voting(ModelSetup),
+    Voting(VotingModelSetup),
     Streams,
     /// Linearizable reads under a lease.
     Reads,
@@ -31,15 +31,15 @@ pub(crate) enum ModelKind {
     Purging,
 }
 
-impl From<ModelSetup> for ModelKind {
-    fn from(setup: ModelSetup) -> ModelKind {
+impl From<VotingModelSetup> for ModelKind {
+    fn from(setup: VotingModelSetup) -> ModelKind {
         ModelKind::Voting(setup)
     }
 }
 
 /// How much of the state space is explored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SearchBound {
+pub(crate) enum StateSpaceBound {
     /// Every reachable state.
     Exhaustive,
     /// Every state reachable within this many steps.
@@ -70,18 +70,18 @@ pub enum ModelTestTier {
 
 /// A model configuration and its expected result.
 #[derive(Clone, Debug)]
-pub struct ModelCase {
+pub struct ModelCheckCase {
     pub name: &'static str,
     pub tier: ModelTestTier,
     pub(crate) subject: ModelKind,
     pub(crate) rules: ProtocolRules,
-    pub(crate) bound: SearchBound,
+    pub(crate) bound: StateSpaceBound,
     pub(crate) expect: ExpectedResult,
 }
 
 /// The result of checking one case.
 #[derive(Clone, Debug)]
-pub struct ModelReport {
+pub struct ModelCheckReport {
     pub name: &'static str,
     pub line: String,
     pub witnessed: BTreeSet<&'static str>,
@@ -93,10 +93,10 @@ pub struct ModelReport {
 
 /// Runs the model checking case, which fails if it does not finish within `timeout`. Panics if the model is
 /// not compiled for the case's numbers of nodes and transactions.
-pub fn run(case: &ModelCase, timeout: Duration) -> ModelReport {
+pub fn run(case: &ModelCheckCase, timeout: Duration) -> ModelCheckReport {
     let limit = match case.bound {
-        SearchBound::Seconds(seconds) => timeout.min(Duration::from_secs(seconds)),
-        SearchBound::Exhaustive | SearchBound::Depth(_) => timeout,
+        StateSpaceBound::Seconds(seconds) => timeout.min(Duration::from_secs(seconds)),
+        StateSpaceBound::Exhaustive | StateSpaceBound::Depth(_) => timeout,
     };
     let (rules, deadline) = (case.rules, Instant::now() + limit);
     match &case.subject {
@@ -123,10 +123,10 @@ pub fn run(case: &ModelCase, timeout: Duration) -> ModelReport {
 }
 
 fn check_voting_model<const N: usize, const T: usize>(
-    case: &ModelCase,
-    setup: &ModelSetup,
+    case: &ModelCheckCase,
+    setup: &VotingModelSetup,
     deadline: Instant,
-) -> ModelReport {
+) -> ModelCheckReport {
     let model = VotingModel::<N, T>::new(setup.clone(), case.rules, deadline);
     check(case, model, |model, state| find_recovery_failure(model, state).map(|(_, what)| what))
 }
@@ -134,10 +134,10 @@ fn check_voting_model<const N: usize, const T: usize>(
 /// Runs the model checker. If the recovery property (P4) is violated, `explain` describes why, given the last
 /// state of the trace.
 fn check<M>(
-    case: &ModelCase,
+    case: &ModelCheckCase,
     model: M,
     explain: impl Fn(&M, &M::State) -> Option<&'static str>,
-) -> ModelReport
+) -> ModelCheckReport
 where
     M: Model + Send + Sync + 'static,
     M::State: fmt::Debug + std::hash::Hash + Send + Sync + Clone + PartialEq,
@@ -154,8 +154,8 @@ where
     // Use one thread, so that every run explores the same number of states before it finds a violation.
     let builder = model.checker().threads(1).finish_when(HasDiscoveries::AnyFailures);
     let builder = match case.bound {
-        SearchBound::Exhaustive | SearchBound::Seconds(_) => builder,
-        SearchBound::Depth(depth) => builder.target_max_depth(depth),
+        StateSpaceBound::Exhaustive | StateSpaceBound::Seconds(_) => builder,
+        StateSpaceBound::Depth(depth) => builder.target_max_depth(depth),
     };
     let checker = builder.spawn_bfs().join();
     let seconds = begin.elapsed().as_secs_f64();
@@ -185,16 +185,16 @@ where
             }
         }
     }
-    let timed_out = time_over && violated.is_empty() && !matches!(case.bound, SearchBound::Seconds(_));
+    let timed_out = time_over && violated.is_empty() && !matches!(case.bound, StateSpaceBound::Seconds(_));
     let complaint = describe_failure(case.expect, &violated, &witnessed)
         .or_else(|| timed_out.then(|| format!("timed out after {seconds:.0} s")));
     let (states, depth) = (checker.unique_state_count(), checker.max_depth());
     let bound = match case.bound {
         _ if !violated.is_empty() => format!("depth {depth}"),
         _ if timed_out => format!("stopped at depth {depth}"),
-        SearchBound::Exhaustive => "exhaustive".to_owned(),
-        SearchBound::Depth(depth) => format!("depth {depth}"),
-        SearchBound::Seconds(seconds) => format!("{seconds} s, depth {depth}"),
+        StateSpaceBound::Exhaustive => "exhaustive".to_owned(),
+        StateSpaceBound::Depth(depth) => format!("depth {depth}"),
+        StateSpaceBound::Seconds(seconds) => format!("{seconds} s, depth {depth}"),
     };
     let result = match violated.is_empty() {
         true => "holds".to_owned(),
@@ -205,7 +205,7 @@ where
     let name = case.name;
     let line =
         format!("{name:<58} {bound:<16} {states:>10} states {seconds:>6.1} s  {result}{explanation}{failed}");
-    ModelReport { name, line, witnessed, trace, describe_failure: complaint }
+    ModelCheckReport { name, line, witnessed, trace, describe_failure: complaint }
 }
 
 fn describe_failure(

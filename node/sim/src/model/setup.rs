@@ -93,7 +93,7 @@ pub(crate) enum BaseVersion {
 
 /// A transaction of the model.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TxnSpec {
+pub(crate) struct ModelTxnSpec {
     /// For each key that the transaction writes, the version that it replaces.
     pub(crate) writes: [Option<BaseVersion>; KEYS],
     /// For each key that the transaction only reads, the version that must still be current at commit (a read
@@ -118,49 +118,49 @@ pub(crate) struct TxnSpec {
     pub(crate) coordinator: bool,
 }
 
-impl TxnSpec {
-    pub(crate) fn write(self, key: usize) -> TxnSpec {
-        self.write_on(key, BaseVersion::Initial)
+impl ModelTxnSpec {
+    pub(crate) fn write(self, key: usize) -> ModelTxnSpec {
+        self.write_with_base(key, BaseVersion::Initial)
     }
-    pub(crate) fn write_on(mut self, key: usize, base: BaseVersion) -> TxnSpec {
+    pub(crate) fn write_with_base(mut self, key: usize, base: BaseVersion) -> ModelTxnSpec {
         self.writes[key] = Some(base);
         self
     }
-    pub(crate) fn check(self, key: usize) -> TxnSpec {
-        self.check_on(key, BaseVersion::Initial)
+    pub(crate) fn check(self, key: usize) -> ModelTxnSpec {
+        self.read_check_with_base(key, BaseVersion::Initial)
     }
-    pub(crate) fn check_on(mut self, key: usize, base: BaseVersion) -> TxnSpec {
+    pub(crate) fn read_check_with_base(mut self, key: usize, base: BaseVersion) -> ModelTxnSpec {
         self.checks[key] = Some(base);
         self
     }
-    pub(crate) fn range(mut self, keys: &[usize]) -> TxnSpec {
+    pub(crate) fn range(mut self, keys: &[usize]) -> ModelTxnSpec {
         self.range = std::array::from_fn(|key| keys.contains(&key));
         self
     }
     /// Makes the transaction delete a row that other transactions may reference. It has seen only the
     /// references of the transactions in `after_chosen`.
-    pub(crate) fn seal_on(self, key: usize, base: BaseVersion) -> TxnSpec {
-        self.write_on(key, base).check_on(key, base)
+    pub(crate) fn seal_with_base(self, key: usize, base: BaseVersion) -> ModelTxnSpec {
+        self.write_with_base(key, base).read_check_with_base(key, base)
     }
-    pub(crate) fn stream(mut self, writer_slot: u8, epoch: u8) -> TxnSpec {
+    pub(crate) fn stream(mut self, writer_slot: u8, epoch: u8) -> ModelTxnSpec {
         (self.writer_slot, self.epoch) = (writer_slot, epoch);
         self
     }
     /// Makes the transaction wait until one of these proposers has taken over its writer slot.
-    pub(crate) fn after_takeover_by(mut self, proposers: Vec<usize>) -> TxnSpec {
+    pub(crate) fn after_takeover_by(mut self, proposers: Vec<usize>) -> ModelTxnSpec {
         self.owners = proposers;
         self
     }
-    pub(crate) fn after_abort(mut self, txns: TxnSet) -> TxnSpec {
+    pub(crate) fn after_abort(mut self, txns: TxnSet) -> ModelTxnSpec {
         self.after_abort = txns;
         self
     }
-    pub(crate) fn after_chosen(mut self, txns: TxnSet) -> TxnSpec {
+    pub(crate) fn after_chosen(mut self, txns: TxnSet) -> ModelTxnSpec {
         self.after_chosen = txns;
         self
     }
     /// Lets the transaction's writer run a second voting round.
-    pub(crate) fn with_second_round(mut self) -> TxnSpec {
+    pub(crate) fn with_second_round(mut self) -> ModelTxnSpec {
         self.coordinator = true;
         self
     }
@@ -190,9 +190,9 @@ pub(crate) enum Proposer {
 
 /// The configuration of one run of the voting model.
 #[derive(Clone, Debug)]
-pub(crate) struct ModelSetup {
+pub(crate) struct VotingModelSetup {
     pub(crate) sizes: QuorumSizes,
-    pub(crate) txns: Vec<TxnSpec>,
+    pub(crate) txns: Vec<ModelTxnSpec>,
     /// The processes that own ballots 2, 3 and so on.
     pub(crate) proposers: Vec<Proposer>,
     /// Initial first-round votes. Each string is one initial state, with one word per node and one letter per
@@ -208,11 +208,11 @@ pub(crate) struct ModelSetup {
     pub(crate) last_never_rejected: bool,
 }
 
-impl ModelSetup {
+impl VotingModelSetup {
     /// Creates a setup with one recoverer per transaction.
-    pub(crate) fn new(sizes: QuorumSizes, txns: Vec<TxnSpec>) -> ModelSetup {
+    pub(crate) fn new(sizes: QuorumSizes, txns: Vec<ModelTxnSpec>) -> VotingModelSetup {
         let each = vec![1; txns.len()];
-        let setup = ModelSetup {
+        let setup = VotingModelSetup {
             sizes,
             txns,
             proposers: Vec::new(),
@@ -224,36 +224,36 @@ impl ModelSetup {
         setup.recoverers(&each)
     }
     /// Sets the number of competing recoverers for each transaction.
-    pub(crate) fn recoverers(mut self, each: &[usize]) -> ModelSetup {
+    pub(crate) fn recoverers(mut self, each: &[usize]) -> VotingModelSetup {
         let with = |round: usize| (0..each.len()).filter(move |txn| each[*txn] > round);
         let rounds = 0..each.iter().copied().max().unwrap_or(0);
         self.proposers = rounds.map(|round| Proposer::Recoverers(TxnSet::of(with(round)))).collect();
         self
     }
     /// Sets the proposers, in ballot order.
-    pub(crate) fn proposers(mut self, proposers: &[Proposer]) -> ModelSetup {
+    pub(crate) fn proposers(mut self, proposers: &[Proposer]) -> VotingModelSetup {
         self.proposers = proposers.to_vec();
         self
     }
     /// Sets the first-round votes that exist in the initial states.
-    pub(crate) fn starting_from(mut self, starts: &'static [&'static str]) -> ModelSetup {
+    pub(crate) fn with_initial_votes(mut self, starts: &'static [&'static str]) -> VotingModelSetup {
         self.starts = starts;
         self
     }
     /// Lets the writer of every transaction run a second voting round.
-    pub(crate) fn with_second_round(mut self) -> ModelSetup {
+    pub(crate) fn with_second_round(mut self) -> VotingModelSetup {
         self.txns.iter_mut().for_each(|txn| txn.coordinator = true);
         self
     }
-    pub(crate) fn with_unknown_txn_recovery(mut self) -> ModelSetup {
+    pub(crate) fn with_unknown_txn_recovery(mut self) -> VotingModelSetup {
         self.recover_unknown = true;
         self
     }
-    pub(crate) fn without_recovery(mut self) -> ModelSetup {
+    pub(crate) fn without_recovery(mut self) -> VotingModelSetup {
         self.without_recovery = true;
         self
     }
-    pub(crate) fn last_never_rejected(mut self) -> ModelSetup {
+    pub(crate) fn last_never_rejected(mut self) -> VotingModelSetup {
         self.last_never_rejected = true;
         self
     }
@@ -288,7 +288,7 @@ pub(crate) struct TxnRelations {
 }
 
 impl TxnRelations {
-    pub(crate) fn compute(txns: &[TxnSpec]) -> Vec<TxnRelations> {
+    pub(crate) fn compute(txns: &[ModelTxnSpec]) -> Vec<TxnRelations> {
         let mut all: Vec<TxnRelations> = Vec::new();
         for (index, txn) in txns.iter().enumerate() {
             let above = |base: &Option<BaseVersion>, key: usize| match base {
@@ -360,10 +360,10 @@ mod tests {
     #[test]
     fn read_check_conflicts_with_next_write_but_not_other_checks() {
         let txns = [
-            TxnSpec::default().check(0).write(1),
-            TxnSpec::default().write(0),
-            TxnSpec::default().check(0).write(2),
-            TxnSpec::default().write_on(0, BaseVersion::Of(1)),
+            ModelTxnSpec::default().check(0).write(1),
+            ModelTxnSpec::default().write(0),
+            ModelTxnSpec::default().check(0).write(2),
+            ModelTxnSpec::default().write_with_base(0, BaseVersion::Of(1)),
         ];
         let relations = TxnRelations::compute(&txns);
         assert_eq!(relations[0].conflicts, TxnSet::of([1]));
@@ -378,10 +378,10 @@ mod tests {
     #[test]
     fn seal_conflicts_with_unseen_checks_of_older_versions() {
         let txns = [
-            TxnSpec::default().check(0).write(1),
-            TxnSpec::default().write(0),
-            TxnSpec::default().check(0).write(2),
-            TxnSpec::default().seal_on(0, BaseVersion::Of(1)).after_chosen(TxnSet::of([2])),
+            ModelTxnSpec::default().check(0).write(1),
+            ModelTxnSpec::default().write(0),
+            ModelTxnSpec::default().check(0).write(2),
+            ModelTxnSpec::default().seal_with_base(0, BaseVersion::Of(1)).after_chosen(TxnSet::of([2])),
         ];
         let relations = TxnRelations::compute(&txns)[3];
         assert_eq!((relations.checkers, relations.seen_checkers), (TxnSet::of([0]), TxnSet::of([2])));
@@ -389,7 +389,7 @@ mod tests {
 
     #[test]
     fn write_skew_transactions_are_mutually_exclusive() {
-        let txns = [TxnSpec::default().check(0).write(1), TxnSpec::default().check(1).write(0)];
+        let txns = [ModelTxnSpec::default().check(0).write(1), ModelTxnSpec::default().check(1).write(0)];
         assert_eq!(TxnRelations::compute(&txns)[0].excludes, TxnSet::of([1]));
     }
 }

@@ -6,9 +6,11 @@ use std::time::Instant;
 use node_core::ids::TxnOutcome;
 use stateright::{Model, Property};
 
+use super::injected_bugs::{InjectedProtocolBug, ProtocolRules};
 use super::node::{ballot_of, proposer_of};
-use super::rules::{ModelBug, ProtocolRules};
-use super::setup::{BALLOTS, Ballot, FIRST_PROPOSER, ModelSetup, PROPOSERS, Proposer, TxnRelations, TxnSet};
+use super::setup::{
+    BALLOTS, Ballot, FIRST_PROPOSER, PROPOSERS, Proposer, TxnRelations, TxnSet, VotingModelSetup,
+};
 use super::state::{FastVote, ModelEpochClosure, NodeTxnState, VotingState};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,24 +31,24 @@ pub(crate) enum VotingStep {
     Close { proposer: usize, closure: ModelEpochClosure },
     /// A new writer's final list of the old epochs' transactions reaches the node, which accepts it.
     Activate { node: usize, proposer: usize },
-    /// The node forgets the transaction ([`ModelBug::ForgottenOnceDecided`],
-    /// [`ModelBug::ForgottenOnceAllKnow`]).
+    /// The node forgets the transaction ([`InjectedProtocolBug::ForgottenOnceDecided`],
+    /// [`InjectedProtocolBug::ForgottenOnceAllKnow`]).
     Forget { node: usize, txn: usize },
-    /// The node treats a transaction that it never received as aborted ([`ModelBug::GapAbortedOnSilence`]).
+    /// The node treats a transaction that it never received as aborted ([`InjectedProtocolBug::GapAbortedOnSilence`]).
     Fold { node: usize, txn: usize },
     /// The node learns of a commit from a peer without applying its writes
-    /// ([`ModelBug::AdoptedWithoutApplying`]).
+    /// ([`InjectedProtocolBug::AdoptedWithoutApplying`]).
     Adopt { node: usize, txn: usize },
     /// The node learns that the proposer's epoch closure is chosen, and forgets older closures
-    /// ([`ModelBug::OlderClosuresDropped`]).
+    /// ([`InjectedProtocolBug::OlderClosuresDropped`]).
     LearnClosureChosen { node: usize, proposer: usize },
-    /// The node learns that a write quorum knows the decision ([`ModelBug::ChecksHeldUntilQuorumKnows`]).
+    /// The node learns that a write quorum knows the decision ([`InjectedProtocolBug::ChecksHeldUntilQuorumKnows`]).
     LearnQuorumKnows { node: usize, txn: usize },
 }
 
 /// The voting model for one setup and one set of rules.
 pub(crate) struct VotingModel<const N: usize, const T: usize> {
-    pub(crate) setup: ModelSetup,
+    pub(crate) setup: VotingModelSetup,
     pub(crate) rules: ProtocolRules,
     pub(crate) relations: [TxnRelations; T],
     /// For each proposer that takes over a writer slot, the transactions of that slot's older epochs.
@@ -63,7 +65,7 @@ pub(crate) struct VotingModel<const N: usize, const T: usize> {
 }
 
 impl<const N: usize, const T: usize> VotingModel<N, T> {
-    pub(crate) fn new(setup: ModelSetup, rules: ProtocolRules, deadline: Instant) -> VotingModel<N, T> {
+    pub(crate) fn new(setup: VotingModelSetup, rules: ProtocolRules, deadline: Instant) -> VotingModel<N, T> {
         assert_eq!(
             (setup.sizes.nodes, setup.txns.len()),
             (N, T),
@@ -95,9 +97,9 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
     /// Returns the conflicting transactions that a recoverer must decide before it may commit this
     /// transaction.
     pub(crate) fn conflicts_to_resolve_first(&self, txn: usize) -> TxnSet {
-        if self.rules.has(ModelBug::NoConflictsFirst) {
+        if self.rules.has(InjectedProtocolBug::NoConflictsFirst) {
             TxnSet::NONE
-        } else if self.rules.has(ModelBug::ConflictsOfChecksFirst) {
+        } else if self.rules.has(InjectedProtocolBug::ConflictsOfChecksFirst) {
             self.relations[txn].conflicts
         } else {
             self.conflicts_in_every_round(txn)
@@ -106,7 +108,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
 
     /// Returns whether the proposer has completed its takeover: a write quorum has accepted its closure of
     /// the old epochs.
-    pub(crate) fn is_activated(&self, state: &VotingState<N, T>, proposer: usize) -> bool {
+    pub(crate) fn has_completed_takeover(&self, state: &VotingState<N, T>, proposer: usize) -> bool {
         state.closures[proposer].sent
             && state.count(|node| node.closures >> proposer & 1 == 1) >= self.setup.sizes.write
     }
@@ -126,9 +128,9 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
     /// complete, and only on top of commits that it knows.
     fn may_new_writer_propose(&self, state: &VotingState<N, T>, owner: usize, txn: usize) -> bool {
         let closure = &state.closures[owner];
-        let open = match self.rules.has(ModelBug::WritesBeforeClosed) {
+        let open = match self.rules.has(InjectedProtocolBug::WritesBeforeClosed) {
             true => closure.sent,
-            false => self.is_activated(state, owner),
+            false => self.has_completed_takeover(state, owner),
         };
         let filled = |other: usize| {
             closure.commits.contains(other) || closure.settled.contains(other) && state.chosen[other].commit
@@ -142,7 +144,7 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         node > 0 && state.nodes[node] == state.nodes[node - 1]
     }
 
-    fn node_steps(&self, state: &VotingState<N, T>, node: usize, steps: &mut Vec<VotingStep>) {
+    fn add_storage_node_steps(&self, state: &VotingState<N, T>, node: usize, steps: &mut Vec<VotingStep>) {
         for txn in 0..T {
             let at = &state.nodes[node].txns[txn];
             if self.may_vote(at) && self.is_proposed(state, txn) {
@@ -158,9 +160,9 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
                 steps.push(VotingStep::Learn { node, txn });
             }
             if at.decided.is_none() {
-                self.ballot_steps(state, node, txn, steps);
+                self.add_ballot_steps(state, node, txn, steps);
             }
-            self.bug_steps(state, node, txn, steps);
+            self.add_injected_bug_steps(state, node, txn, steps);
         }
         for (proposer, kind) in self.setup.proposers.iter().enumerate() {
             if matches!(kind, Proposer::Fencer { .. }) {
@@ -170,14 +172,22 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
                 if self.may_accept_epoch_closure(&state.nodes[node], &state.closures[proposer], proposer) {
                     steps.push(VotingStep::Activate { node, proposer });
                 }
-                if self.rules.has(ModelBug::OlderClosuresDropped) && self.is_activated(state, proposer) {
+                if self.rules.has(InjectedProtocolBug::OlderClosuresDropped)
+                    && self.has_completed_takeover(state, proposer)
+                {
                     steps.push(VotingStep::LearnClosureChosen { node, proposer });
                 }
             }
         }
     }
 
-    fn ballot_steps(&self, state: &VotingState<N, T>, node: usize, txn: usize, steps: &mut Vec<VotingStep>) {
+    fn add_ballot_steps(
+        &self,
+        state: &VotingState<N, T>,
+        node: usize,
+        txn: usize,
+        steps: &mut Vec<VotingStep>,
+    ) {
         let at = &state.nodes[node].txns[txn];
         // Recovery of a transaction can start once some node knows the transaction.
         let known = |at: &NodeTxnState| at.vote != FastVote::None || at.record;
@@ -202,28 +212,35 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
     }
 
     /// Adds the steps that exist only with an injected bug.
-    fn bug_steps(&self, state: &VotingState<N, T>, node: usize, txn: usize, steps: &mut Vec<VotingStep>) {
+    fn add_injected_bug_steps(
+        &self,
+        state: &VotingState<N, T>,
+        node: usize,
+        txn: usize,
+        steps: &mut Vec<VotingStep>,
+    ) {
         let at = &state.nodes[node].txns[txn];
-        let may_forget = self.rules.has(ModelBug::ForgottenOnceDecided)
-            || self.rules.has(ModelBug::ForgottenOnceAllKnow) && state.decided_everywhere.contains(txn);
+        let may_forget = self.rules.has(InjectedProtocolBug::ForgottenOnceDecided)
+            || self.rules.has(InjectedProtocolBug::ForgottenOnceAllKnow)
+                && state.decided_everywhere.contains(txn);
         if may_forget && at.decided.is_some() {
             steps.push(VotingStep::Forget { node, txn });
         }
         let silent = |at: &NodeTxnState| !at.is_known() && at.decided.is_none();
-        if self.rules.has(ModelBug::GapAbortedOnSilence)
+        if self.rules.has(InjectedProtocolBug::GapAbortedOnSilence)
             && silent(at)
             && state.count(|node| silent(&node.txns[txn])) >= self.setup.sizes.write
         {
             steps.push(VotingStep::Fold { node, txn });
         }
         let committed = |at: &NodeTxnState| at.decided == Some(TxnOutcome::Commit);
-        if self.rules.has(ModelBug::AdoptedWithoutApplying)
+        if self.rules.has(InjectedProtocolBug::AdoptedWithoutApplying)
             && at.decided.is_none()
             && state.nodes.iter().any(|node| committed(&node.txns[txn]))
         {
             steps.push(VotingStep::Adopt { node, txn });
         }
-        if self.rules.has(ModelBug::ChecksHeldUntilQuorumKnows)
+        if self.rules.has(InjectedProtocolBug::ChecksHeldUntilQuorumKnows)
             && at.decided.is_some()
             && !at.known_by_quorum
             && state.chosen[txn].commit
@@ -235,14 +252,14 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
 
     /// Adds the steps of the writer's second voting round, as in `tally_votes`. The model counts all votes
     /// sent, because votes that the writer has not received yet do not change what it may do.
-    fn writer_steps(&self, state: &VotingState<N, T>, txn: usize, steps: &mut Vec<VotingStep>) {
+    fn add_writer_steps(&self, state: &VotingState<N, T>, txn: usize, steps: &mut Vec<VotingStep>) {
         if !self.setup.txns[txn].coordinator || state.proposed[txn][1].is_some() {
             return;
         }
         let sizes = self.setup.sizes;
         let accepts = state.count(|node| node.txns[txn].sent_accept);
         let rejects = state.count(|node| node.txns[txn].sent_reject);
-        let guess = self.rules.has(ModelBug::OwnBallotGuessed) && accepts + rejects > 0;
+        let guess = self.rules.has(InjectedProtocolBug::OwnBallotGuessed) && accepts + rejects > 0;
         if accepts >= sizes.write && sizes.fast > sizes.write || guess {
             steps.push(VotingStep::Propose { txn, ballot: 1, value: TxnOutcome::Commit });
         }
@@ -256,14 +273,14 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
     fn normalize(&self, state: &mut VotingState<N, T>) {
         let before = state.chosen;
         for txn in 0..T {
-            if self.rules.has(ModelBug::ForgottenOnceAllKnow)
+            if self.rules.has(InjectedProtocolBug::ForgottenOnceAllKnow)
                 && state.nodes.iter().all(|node| node.txns[txn].decided.is_some())
             {
                 state.decided_everywhere = state.decided_everywhere.with(txn);
             }
-            self.count_fast_votes(state, txn);
+            self.tally_fast_votes(state, txn);
             for ballot in 1..BALLOTS as Ballot {
-                self.count_accepted(state, txn, ballot);
+                self.tally_accepted_outcomes(state, txn, ballot);
             }
         }
         for txn in (0..T).filter(|txn| state.chosen[*txn].commit && !before[*txn].commit) {
@@ -280,26 +297,26 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
         }
     }
 
-    fn count_fast_votes(&self, state: &mut VotingState<N, T>, txn: usize) {
+    fn tally_fast_votes(&self, state: &mut VotingState<N, T>, txn: usize) {
         let sizes = self.setup.sizes;
         if state.count(|node| node.txns[txn].sent_accept) >= sizes.fast {
             state.chosen[txn].commit = true;
         }
-        let missing = usize::from(self.rules.has(ModelBug::FastAbortOneTooFew));
+        let missing = usize::from(self.rules.has(InjectedProtocolBug::FastAbortOneTooFew));
         let rejects = state.count(|node| node.txns[txn].sent_reject);
         if sizes.fast_abort.is_some_and(|enough| rejects + missing >= enough) {
             state.chosen[txn].abort = true;
         }
     }
 
-    fn count_accepted(&self, state: &mut VotingState<N, T>, txn: usize, ballot: Ballot) {
+    fn tally_accepted_outcomes(&self, state: &mut VotingState<N, T>, txn: usize, ballot: Ballot) {
         let proposed = state.proposed[txn][usize::from(ballot)];
         let closure = ballot
             .checked_sub(FIRST_PROPOSER)
             .map(usize::from)
             .filter(|proposer| state.closures[*proposer].sent && self.older[*proposer].contains(txn));
         let Some(value) = proposed.or(closure.map(|_| TxnOutcome::Abort)) else { return };
-        let by_one = self.rules.has(ModelBug::ClosedByOneNode) && proposed.is_none();
+        let by_one = self.rules.has(InjectedProtocolBug::ClosedByOneNode) && proposed.is_none();
         let need = if by_one { 1 } else { self.setup.sizes.write };
         if state.count(|node| node.txns[txn].sent_accepted >> ballot & 1 == 1) >= need {
             state.chosen[txn].add(value);
@@ -348,19 +365,19 @@ impl<const N: usize, const T: usize> Model for VotingModel<N, T> {
 
     fn actions(&self, state: &VotingState<N, T>, steps: &mut Vec<VotingStep>) {
         for node in (0..N).filter(|node| !Self::is_symmetric_duplicate(state, *node)) {
-            self.node_steps(state, node, steps);
+            self.add_storage_node_steps(state, node, steps);
         }
         for txn in 0..T {
-            self.writer_steps(state, txn, steps);
+            self.add_writer_steps(state, txn, steps);
         }
         for (proposer, kind) in self.setup.proposers.iter().enumerate() {
             match kind {
                 Proposer::Recoverers(txns) => {
                     for txn in txns.iter().filter(|txn| *txn < T) {
-                        self.recoverer_steps(state, txn, ballot_of(proposer), steps);
+                        self.add_recovery_steps(state, txn, ballot_of(proposer), steps);
                     }
                 }
-                Proposer::Fencer { .. } => self.fencer_steps(state, proposer, steps),
+                Proposer::Fencer { .. } => self.add_takeover_steps(state, proposer, steps),
             }
         }
     }

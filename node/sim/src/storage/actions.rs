@@ -4,10 +4,10 @@
 use node_core::ids::{ConnectionId, TxnOutcome, VersionVector};
 use node_core::membership::DiskGeneration;
 use node_core::purge::PurgeStage;
-use node_core::state_machine::{StorageAction, StorageNotice};
-use node_core::wire::{FeedItem, Membership, Reply, Request};
+use node_core::state_machine::{StorageAction, StorageLogEvent};
+use node_core::wire::{ChangeFeedItem, Membership, Reply, Request};
 
-use super::{SimStorageNode, StorageTask, WaitingRead};
+use super::{DeferredBlockRead, SimStorageNode, StorageTask};
 use crate::context::SimContext;
 use crate::net::{Envelope, MS, MessageBody, ProcessId, SimEvent, decode_connection_id};
 
@@ -23,7 +23,7 @@ impl SimStorageNode {
     }
 
     fn perform_action(&mut self, action: StorageAction, context: &mut SimContext) {
-        let address = self.address();
+        let incarnation_id = self.incarnation_id();
         let Some(live) = &mut self.live else { return };
         match action {
             StorageAction::Reply(to, reply) | StorageAction::Notify(to, reply) => {
@@ -40,19 +40,19 @@ impl SimStorageNode {
             }
             StorageAction::WriteLog => self.write_log(context),
             StorageAction::Feed(items) => {
-                context.oracle.record_ordered(self.index, &items);
+                context.oracle.check_feed_order(self.index, &items);
                 live.feed.push(items, self.rows.applied());
                 self.send_feed_to_subscribers(context);
             }
             StorageAction::ApplyToRows => {
                 live.rows_queue.extend(live.state_machine.logged());
-                self.schedule_rows(context);
+                self.schedule_row_apply(context);
             }
             StorageAction::FlushRows => {
                 live.flush = true;
-                self.schedule_rows(context);
+                self.schedule_row_apply(context);
             }
-            StorageAction::DeleteSegmentsBefore(segment) => self.disk.drop_before(segment),
+            StorageAction::DeleteSegmentsBefore(segment) => self.disk.delete_segments_before(segment),
             StorageAction::SetWriterEpoch(epoch) => live.instances.set_writer_epoch(epoch),
             StorageAction::WriterSlotsChanged => self.broadcast_topology(context),
             StorageAction::StoreFragment { record, total, from, bytes } => {
@@ -69,9 +69,9 @@ impl SimStorageNode {
                 });
             }
             StorageAction::Leave { .. } => {
-                context.net.schedule(context.now + 1, SimEvent::NodeLeaves(address))
+                context.net.schedule(context.now + 1, SimEvent::NodeLeaves(incarnation_id))
             }
-            StorageAction::ResetRows(base) => self.begin_copy(base, context),
+            StorageAction::ResetRows(base) => self.start_full_copy(base, context),
             StorageAction::InsertCopiedRows(rows, _) => self.rows.copy(&rows),
             StorageAction::FinishCopy(ordered) => {
                 self.rows.end_full_copy(&ordered);
@@ -88,10 +88,10 @@ impl SimStorageNode {
             StorageAction::CheckpointFailed(number, reason) => {
                 context.log(|| format!("node {} cannot take checkpoint {number}: {reason}", self.index));
             }
-            StorageAction::Notice(StorageNotice::Resolved(txn, outcome)) => {
+            StorageAction::Notice(StorageLogEvent::Resolved(txn, outcome)) => {
                 context.oracle.record_decision(txn, outcome)
             }
-            StorageAction::Notice(StorageNotice::ContradictoryDecision(txn)) => {
+            StorageAction::Notice(StorageLogEvent::ContradictoryDecision(txn)) => {
                 panic!("{txn} is both committed and aborted")
             }
             StorageAction::Notice(event) => context.log(|| format!("node {}: {event:?}", self.index)),
@@ -101,8 +101,8 @@ impl SimStorageNode {
     // ---- the log ----
 
     fn write_log(&mut self, context: &mut SimContext) {
-        let address = self.address();
-        if self.is_lost() {
+        let incarnation_id = self.incarnation_id();
+        if self.has_lost_promises() {
             // A node that is rejoining with an empty disk has no log yet.
             return self.with_state_machine(|state_machine, node, out| {
                 state_machine.on_log_written(Ok(None), node, out)
@@ -118,7 +118,7 @@ impl SimStorageNode {
                 context.traffic.counts.flushes += 1;
                 context.net.schedule(
                     context.now + duration,
-                    SimEvent::Node(address, SimStorageNode::on_log_written),
+                    SimEvent::Node(incarnation_id, SimStorageNode::on_log_written),
                 );
             }
             None => {
@@ -134,33 +134,37 @@ impl SimStorageNode {
     // ---- rows ----
 
     /// Applies the queued rows early because a read is waiting for them.
-    pub(super) fn apply_rows_soon(&mut self, context: &mut SimContext) {
-        let address = self.address();
+    pub(super) fn expedite_row_apply(&mut self, context: &mut SimContext) {
+        let incarnation_id = self.incarnation_id();
         let Some(live) = &mut self.live else { return };
         if !live.rows_queue.is_empty() {
             live.apply_scheduled = true;
-            context.net.schedule(context.now + 50, SimEvent::Node(address, SimStorageNode::apply_rows));
+            context
+                .net
+                .schedule(context.now + 50, SimEvent::Node(incarnation_id, SimStorageNode::apply_rows));
         }
     }
 
-    fn schedule_rows(&mut self, context: &mut SimContext) {
-        let address = self.address();
+    fn schedule_row_apply(&mut self, context: &mut SimContext) {
+        let incarnation_id = self.incarnation_id();
         let Some(live) = &mut self.live else { return };
         if !live.apply_scheduled {
             live.apply_scheduled = true;
             let delay = if live.reads.is_empty() { 10 * MS } else { 100 };
             let delay = if context.now < self.disk.slow_until { delay * 20 } else { delay };
-            context.net.schedule(context.now + delay, SimEvent::Node(address, SimStorageNode::apply_rows));
+            context
+                .net
+                .schedule(context.now + delay, SimEvent::Node(incarnation_id, SimStorageNode::apply_rows));
         }
     }
 
     /// Applies some of the queued decided transactions to the row store.
     pub(crate) fn apply_rows(&mut self, context: &mut SimContext) {
-        let address = self.address();
+        let incarnation_id = self.incarnation_id();
         let Some(live) = &mut self.live else { return };
         live.apply_scheduled = false;
         let count = context.random.between(1, 64).min(live.rows_queue.len() as u64) as usize;
-        let items: Vec<FeedItem> = live.rows_queue.drain(..count).collect();
+        let items: Vec<ChangeFeedItem> = live.rows_queue.drain(..count).collect();
         let low = live.low.clone();
         self.rows.apply(self.records.attach_payloads(items, self.rows.applied()), &low);
         assert!(
@@ -173,21 +177,23 @@ impl SimStorageNode {
         }
         if !live.rows_queue.is_empty() {
             live.apply_scheduled = true;
-            context.net.schedule(context.now + 200, SimEvent::Node(address, SimStorageNode::apply_rows));
+            context
+                .net
+                .schedule(context.now + 200, SimEvent::Node(incarnation_id, SimStorageNode::apply_rows));
         }
         let applied = self.rows.applied();
-        let ready: Vec<WaitingRead> =
+        let ready: Vec<DeferredBlockRead> =
             live.reads.extract_if(.., |read| applied.covers(&read.request.at_least)).collect();
-        for WaitingRead { from, request, .. } in ready {
+        for DeferredBlockRead { from, request, .. } in ready {
             self.answer_read(from, &request, context);
         }
     }
 
     // ---- readmission ----
 
-    fn begin_copy(&mut self, base: VersionVector, context: &mut SimContext) {
+    fn start_full_copy(&mut self, base: VersionVector, context: &mut SimContext) {
         self.rows.begin_full_copy(&base);
-        context.oracle.node_started(self.index, &base);
+        context.oracle.record_node_start(self.index, &base);
         let Some(live) = &mut self.live else { return };
         live.rows_queue.clear();
         live.feed.reset(base);
@@ -200,7 +206,7 @@ impl SimStorageNode {
         let written = self.disk.write(checkpoint, true, context.now, &mut context.random);
         let Some(segment) = self.disk.complete_write().filter(|_| written.is_some()) else {
             // Without disk space for a log, the node exits and starts over.
-            return context.net.schedule(context.now + 1, SimEvent::NodeLeaves(self.address()));
+            return context.net.schedule(context.now + 1, SimEvent::NodeLeaves(self.incarnation_id()));
         };
         live.state_machine.on_readmitted(membership, generation, segment);
         (self.membership, self.generation) = (membership, generation);
@@ -213,12 +219,12 @@ impl SimStorageNode {
     pub(super) fn send_reply(&self, to: ConnectionId, reply: Reply, context: &mut SimContext) {
         let Some(live) = &self.live else { return };
         let (to, generation) = decode_connection_id(to);
-        let (from, under, body) = (self.address(), live.disk_generations, MessageBody::Reply(reply));
+        let (from, under, body) = (self.incarnation_id(), live.disk_generations, MessageBody::Reply(reply));
         context.send(Envelope { from, to, generation, disk_generations: under, body });
     }
 
     pub(super) fn send_to_peer(&self, peer: usize, request: Request, context: &mut SimContext) {
-        let (from, to, body) = (self.address(), ProcessId::Node(peer), MessageBody::Request(request));
+        let (from, to, body) = (self.incarnation_id(), ProcessId::Node(peer), MessageBody::Request(request));
         context.send(Envelope { from, to, generation: 0, disk_generations: Default::default(), body });
     }
 }

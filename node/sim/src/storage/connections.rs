@@ -3,18 +3,18 @@
 
 use node_core::connected_instances::HeartbeatInfo;
 use node_core::coordinator::Millis;
-use node_core::feed::{self, FeedSubscriber, NextDelivery};
-use node_core::ids::{ConnectionId, Incarnation, StreamId, VersionVector};
+use node_core::feed::{self, ChangeFeedSubscriber, NextFeedDelivery};
+use node_core::ids::{ConnectionId, Incarnation, TxnStreamId, VersionVector};
 use node_core::purge::{MIN_WIRE_VERSION, PurgeStage};
 use node_core::wire::{BlockRequest, Reply, Request};
 
-use super::{SimStorageNode, StorageTask, WaitingRead, storage_id};
+use super::{DeferredBlockRead, SimStorageNode, StorageTask, storage_id};
 use crate::context::SimContext;
 use crate::net::{
     Envelope, MS, MessageBody, Micros, ProcessId, SimConnection, decode_connection_id, encode_connection_id,
     incarnation_of,
 };
-use crate::rows::TxnBacklogResult;
+use crate::rows::CatchUpReadResult;
 
 /// How long a read waits for rows to be applied before it is rejected.
 const READ_WAIT_TIMEOUT: Micros = 5_000 * MS;
@@ -93,7 +93,7 @@ impl SimStorageNode {
             }
             Request::Subscribe { number, from: at } => {
                 if live.instances.is_current(run, from) {
-                    live.subscribers.insert(from, FeedSubscriber::new(at));
+                    live.subscribers.insert(from, ChangeFeedSubscriber::new(at));
                     self.send_reply(from, Reply::Subscribed { number }, context);
                     self.send_feed_to_subscriber(from, context);
                 }
@@ -153,8 +153,12 @@ impl SimStorageNode {
         } else if self.rows.applied().covers(&read.at_least) {
             self.answer_read(from, &read, context);
         } else {
-            live.reads.push(WaitingRead { from, request: read, until: context.now + READ_WAIT_TIMEOUT });
-            self.apply_rows_soon(context);
+            live.reads.push(DeferredBlockRead {
+                from,
+                request: read,
+                until: context.now + READ_WAIT_TIMEOUT,
+            });
+            self.expedite_row_apply(context);
             self.enqueue(StorageTask::Hurry, context);
         }
     }
@@ -193,7 +197,7 @@ impl SimStorageNode {
         // Keep the versions that a waiting read needs until it is served.
         let reading = live.reads.iter().map(|read| &read.request.from).filter(|from| !from.is_empty());
         live.low = reading.fold(low, |low: VersionVector, from| low.meet(from));
-        if live.feed.set_low(&live.low) {
+        if live.feed.set_low_water_mark(&live.low) {
             self.send_feed_to_subscribers(context);
         }
         let (Some(topology), Some(live)) = (topology, &self.live) else { return };
@@ -225,32 +229,32 @@ impl SimStorageNode {
     /// Returns the next message of decided transactions for a subscriber, if there is one.
     pub(crate) fn next_feed_reply(
         &self,
-        subscriber: &mut FeedSubscriber,
-        own: Option<StreamId>,
+        subscriber: &mut ChangeFeedSubscriber,
+        own: Option<TxnStreamId>,
         now: Millis,
     ) -> Option<Reply> {
         let live = self.live.as_ref()?;
         loop {
             return Some(match subscriber.next_for_writer(&live.feed, own, now) {
-                NextDelivery::Coalesced(reply) => reply,
-                NextDelivery::Chunk(chunk) => {
+                NextFeedDelivery::Coalesced(reply) => reply,
+                NextFeedDelivery::Chunk(chunk) => {
                     let reply = chunk.reply(subscriber.at());
                     subscriber.mark_sent(&chunk);
                     reply
                 }
-                NextDelivery::Reset(at) => Reply::FeedReset { at },
-                NextDelivery::FromRowStore(from) => match self.rows.backlog(&from, BACKLOG_ITEMS) {
-                    TxnBacklogResult::Items(items, to) => {
+                NextFeedDelivery::Reset(at) => Reply::FeedReset { at },
+                NextFeedDelivery::FromRowStore(from) => match self.rows.backlog(&from, BACKLOG_ITEMS) {
+                    CatchUpReadResult::Items(items, to) => {
                         assert!(!items.is_empty(), "the stored history of node {} has a gap", self.index);
                         subscriber.mark_backlog_sent(&to);
                         Reply::Feed { items, low: live.low.clone() }
                     }
-                    TxnBacklogResult::Dropped => {
+                    CatchUpReadResult::Dropped => {
                         subscriber.history_lost();
                         continue;
                     }
                 },
-                NextDelivery::Wait | NextDelivery::WaitUntil(_) => return None,
+                NextFeedDelivery::Wait | NextFeedDelivery::WaitUntil(_) => return None,
             });
         }
     }

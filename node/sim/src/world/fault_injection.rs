@@ -15,7 +15,7 @@ impl Simulation {
         let faults = self.context.net.faults;
         let acts: [(u64, FaultInjector); 14] = [
             (faults.node_crash, Simulation::inject_node_crash),
-            (faults.blackout, Simulation::inject_blackout),
+            (faults.blackout, Simulation::inject_cluster_power_loss),
             (faults.instance_crash, Simulation::inject_instance_crash),
             (faults.instance_shutdown, Simulation::inject_step_down),
             (faults.partition, Simulation::inject_partition),
@@ -69,7 +69,7 @@ impl Simulation {
         self.schedule_node_restart(node);
     }
 
-    fn inject_blackout(&mut self) {
+    fn inject_cluster_power_loss(&mut self) {
         for node in 0..self.nodes.len() {
             self.crash_node(node, true);
             self.schedule_node_restart(node);

@@ -67,7 +67,7 @@ impl Simulation {
 
     /// Stops scheduling a storage node for this many milliseconds. Its connections stay open.
     pub fn pause_node(&mut self, index: usize, milliseconds: u64) {
-        let process = self.nodes[index].address().process;
+        let process = self.nodes[index].incarnation_id().process;
         self.suspended.entry(process).or_default().until = self.context.now + milliseconds * MS;
     }
 

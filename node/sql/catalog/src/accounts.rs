@@ -19,7 +19,7 @@ use crate::accounts::builtin::builtin_accounts;
 use crate::accounts::sha_crypt::SaltedHash;
 
 pub use crate::accounts::effective_privileges::EffectivePrivileges;
-pub use crate::accounts::policy::{AccountPolicy, ResourceUsage};
+pub use crate::accounts::policy::{AccountPolicy, AccountUsageTracker};
 
 /// A set of privileges, stored as a bit mask.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -190,7 +190,7 @@ impl Privileges {
     }
     /// Returns the name of every privilege, with the letters of the non-global levels at which it can be
     /// granted (see [`PRIVILEGES`]).
-    pub fn all_with_levels() -> impl Iterator<Item = (&'static str, &'static str)> {
+    pub fn all_with_grant_levels() -> impl Iterator<Item = (&'static str, &'static str)> {
         PRIVILEGES.iter().copied()
     }
     /// Returns one flag per static privilege, for the privilege columns of `mysql.user`.

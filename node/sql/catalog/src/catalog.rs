@@ -338,7 +338,7 @@ pub struct View {
     pub invoker: bool,
     /// WITH CHECK OPTION.
     #[serde(default)]
-    pub check: Option<CheckOption>,
+    pub check: Option<ViewCheckOption>,
     /// Whether rows can be modified through the view.
     #[serde(default)]
     pub updatable: bool,
@@ -388,14 +388,14 @@ impl ViewAlgorithm {
 
 /// WITH CHECK OPTION: which conditions a row written through a view must satisfy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CheckOption {
+pub enum ViewCheckOption {
     /// Check this view's condition.
     Local,
     /// Also check the conditions of the underlying views.
     Cascaded,
 }
 
-impl CheckOption {
+impl ViewCheckOption {
     /// Returns the uppercase SQL keyword.
     pub fn name(self) -> &'static str {
         match self {

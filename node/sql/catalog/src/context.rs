@@ -9,21 +9,21 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use node_locks::large::MemoryReservation;
+use node_locks::memory_budget::MemoryReservation;
 use node_locks::{Condvar, Mutex};
-use node_sql_types::error::{ConditionItems, SqlError, SqlResult};
+use node_sql_types::error::{SignalConditionItems, SqlError, SqlResult};
 use node_sql_types::types::Value;
 
 use crate::accounts::administrator::Administrator;
-use crate::accounts::sha_crypt::LoginCache;
-use crate::accounts::{Account, AccountName, ResourceUsage};
-use crate::faults::InjectedFault;
+use crate::accounts::sha_crypt::PasswordDigestCache;
+use crate::accounts::{Account, AccountName, AccountUsageTracker};
+use crate::fault_injection::InjectedFault;
 use crate::performance_schema::PerformanceSchema;
 use crate::plan::{LockedTable, VariableScope};
 use crate::schema::fulltext::RowCountCache;
 use crate::schema::statistics::StatisticsCache;
 use crate::session::cluster_locks::{ClusterLocks, SessionClusterLocks};
-use crate::session::forwarding::{ForwardedSession, Forwarder, ForwardingEndpoint};
+use crate::session::forwarding::{ForwardedSession, WriteForwarder, WriteForwardingEndpoint};
 use crate::session::named_locks::NamedLocks;
 use crate::session::profiling::Profiles;
 use crate::session::retry::UserVariableUndo;
@@ -81,11 +81,11 @@ pub trait SessionHost: Send + Sync + 'static {
     fn is_current_writer(&self, server_id: &str, writer_term: u64) -> bool;
     /// Returns whether every instance in the cluster can read this catalog format version
     /// ([`crate::storage::format_versions`]).
-    fn all_support_format(&self, format_version: u8) -> bool;
+    fn all_instances_support_format(&self, format_version: u8) -> bool;
     /// Returns whether a writer cannot read this format version. Unlike
-    /// [`Self::all_support_format`], the result does not change while an instance is still connecting.
+    /// [`Self::all_instances_support_format`], the result does not change while an instance is still connecting.
     fn any_writer_lacks_format(&self, format_version: u8) -> bool {
-        !self.all_support_format(format_version)
+        !self.all_instances_support_format(format_version)
     }
     /// Returns all client connections.
     fn processes(&self) -> Vec<ProcessInfo>;
@@ -101,7 +101,7 @@ pub trait SessionHost: Send + Sync + 'static {
     /// maintain.
     fn status(&self) -> Vec<(String, String)>;
     /// Opens a write-forwarding connection to the writer.
-    fn connect_to_writer(&self, endpoint: &ForwardingEndpoint) -> SqlResult<Box<dyn Forwarder>>;
+    fn connect_to_writer(&self, endpoint: &WriteForwardingEndpoint) -> SqlResult<Box<dyn WriteForwarder>>;
 }
 
 /// State shared by all sessions of an instance.
@@ -115,7 +115,7 @@ pub struct InstanceState {
     /// Status counters aggregated over all sessions.
     pub counters: StatusCounters,
     /// Cache of verified passwords.
-    pub login_cache: LoginCache,
+    pub login_cache: PasswordDigestCache,
     /// Number of tables whose indexes must still be rebuilt for the current collation rules. Updated only
     /// while this instance is a writer.
     pub outdated_tables: AtomicUsize,
@@ -135,7 +135,7 @@ pub struct InstanceState {
     pub active_xids: Mutex<HashSet<Xid>>,
     pub performance: PerformanceSchema,
     /// Per-account usage, checked against resource limits.
-    pub usage: ResourceUsage,
+    pub usage: AccountUsageTracker,
 }
 
 impl InstanceState {
@@ -145,11 +145,11 @@ impl InstanceState {
         Self {
             host,
             performance: PerformanceSchema::new(performance_schema_enabled),
-            usage: ResourceUsage::default(),
+            usage: AccountUsageTracker::default(),
             variables: Arc::new(variables),
             administrator: Arc::new(Administrator::new(administrator)),
             counters: StatusCounters::default(),
-            login_cache: LoginCache::default(),
+            login_cache: PasswordDigestCache::default(),
             outdated_tables: AtomicUsize::default(),
             tables_in_ddl: Mutex::default(),
             tables_being_filled: Mutex::default(),
@@ -180,7 +180,7 @@ pub struct Warning {
     pub code: u16,
     pub sqlstate: Cow<'static, str>,
     pub message: String,
-    pub condition_items: ConditionItems,
+    pub condition_items: SignalConditionItems,
 }
 
 impl Warning {
@@ -327,7 +327,7 @@ pub struct SessionState {
 
 impl SessionState {
     /// Returns `'user'@'host'` as it appears in error messages.
-    pub fn account_for_errors(&self) -> String {
+    pub fn account_name_for_errors(&self) -> String {
         match self.login {
             Some(_) => self.account.grantee(),
             None => format!("'{}'@'{}'", self.user, self.client_host),

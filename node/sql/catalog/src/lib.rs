@@ -7,9 +7,9 @@
 
 pub mod accounts;
 pub mod catalog;
+pub mod column_conversion;
 pub mod context;
-pub mod convert;
-pub mod faults;
+pub mod fault_injection;
 pub mod load_data;
 pub mod performance_schema;
 pub mod plan;

@@ -6,7 +6,7 @@ use node_sql_types::types::Value;
 
 /// The file name and the FIELDS, LINES and CHARACTER SET options of LOAD DATA.
 #[derive(Clone, Debug, PartialEq)]
-pub struct FileFormat {
+pub struct LoadDataFormat {
     pub name: String,
     /// The file's character set; `None` means UTF-8.
     pub charset: Option<Charset>,
@@ -22,7 +22,7 @@ pub struct FileFormat {
     pub ignore_lines: u64,
 }
 
-impl FileFormat {
+impl LoadDataFormat {
     /// Creates a format with LOAD DATA's default options.
     pub fn new(name: String, charset: Option<Charset>) -> Self {
         Self {
@@ -41,19 +41,19 @@ impl FileFormat {
 
 /// What terminated a field.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum FieldEnd {
+enum FieldTerminator {
     Field,
     Line,
     File,
 }
 
 /// Returns the next chunk of the file, or `None` at end of file.
-pub type ChunkSource<'a> = dyn FnMut() -> SqlResult<Option<Vec<u8>>> + 'a;
+pub type FileChunkSource<'a> = dyn FnMut() -> SqlResult<Option<Vec<u8>>> + 'a;
 
 /// Reads rows from a LOAD DATA file.
-pub struct RowReader<'a> {
-    format: &'a FileFormat,
-    next_chunk: &'a mut ChunkSource<'a>,
+pub struct LoadDataRowReader<'a> {
+    format: &'a LoadDataFormat,
+    next_chunk: &'a mut FileChunkSource<'a>,
     max_row_bytes: usize,
     buffer: Vec<u8>,
     at: usize,
@@ -61,8 +61,12 @@ pub struct RowReader<'a> {
     started: bool,
 }
 
-impl<'a> RowReader<'a> {
-    pub fn new(format: &'a FileFormat, max_row_bytes: usize, next_chunk: &'a mut ChunkSource<'a>) -> Self {
+impl<'a> LoadDataRowReader<'a> {
+    pub fn new(
+        format: &'a LoadDataFormat,
+        max_row_bytes: usize,
+        next_chunk: &'a mut FileChunkSource<'a>,
+    ) -> Self {
         Self { format, next_chunk, max_row_bytes, buffer: Vec::new(), at: 0, at_eof: false, started: false }
     }
 
@@ -83,7 +87,7 @@ impl<'a> RowReader<'a> {
         loop {
             let (field, end) = self.read_field(&mut length)?;
             fields.push(field);
-            if end != FieldEnd::Field {
+            if end != FieldTerminator::Field {
                 return Ok(Some(fields));
             }
         }
@@ -126,20 +130,20 @@ impl<'a> RowReader<'a> {
         Ok(true)
     }
 
-    fn consume_terminator(&mut self) -> SqlResult<Option<FieldEnd>> {
+    fn consume_terminator(&mut self) -> SqlResult<Option<FieldTerminator>> {
         Ok(if self.consume(&self.format.field_terminator)? {
-            Some(FieldEnd::Field)
+            Some(FieldTerminator::Field)
         } else if self.consume(&self.format.line_terminator)? {
-            Some(FieldEnd::Line)
+            Some(FieldTerminator::Line)
         } else if !self.fill_buffer(1)? {
-            Some(FieldEnd::File)
+            Some(FieldTerminator::File)
         } else {
             None
         })
     }
 
     /// Reads a field and its terminator. `length` accumulates the row's size in bytes.
-    fn read_field(&mut self, length: &mut usize) -> SqlResult<(Value, FieldEnd)> {
+    fn read_field(&mut self, length: &mut usize) -> SqlResult<(Value, FieldTerminator)> {
         let format = self.format;
         let first = |text: &[u8]| text.first().copied();
         let stops = [
@@ -162,7 +166,7 @@ impl<'a> RowReader<'a> {
                 break end;
             }
             if !self.fill_buffer(1)? {
-                break FieldEnd::File;
+                break FieldTerminator::File;
             }
             if null {
                 null = false;
@@ -257,21 +261,21 @@ fn unescape(byte: u8) -> u8 {
 mod tests {
     use super::*;
 
-    fn tabs() -> FileFormat {
-        FileFormat::new("rows.txt".to_owned(), None)
+    fn tabs() -> LoadDataFormat {
+        LoadDataFormat::new("rows.txt".to_owned(), None)
     }
 
-    fn commas() -> FileFormat {
+    fn commas() -> LoadDataFormat {
         let (field_terminator, line_terminator) = (b",".to_vec(), b"\r\n".to_vec());
-        FileFormat { field_terminator, line_terminator, enclosure: Some(b'"'), ..tabs() }
+        LoadDataFormat { field_terminator, line_terminator, enclosure: Some(b'"'), ..tabs() }
     }
 
     /// Parses `text` with several chunk sizes and returns the rows, with `|` between fields.
-    fn rows(format: &FileFormat, text: &str) -> Vec<String> {
+    fn rows(format: &LoadDataFormat, text: &str) -> Vec<String> {
         let read = |size: usize| {
             let mut parts = text.as_bytes().chunks(size).map(<[u8]>::to_vec);
             let mut next = || Ok(parts.next());
-            let mut rows = RowReader::new(format, 1000, &mut next);
+            let mut rows = LoadDataRowReader::new(format, 1000, &mut next);
             let mut all = Vec::new();
             while let Some(row) = rows.next_row().expect("rows") {
                 let fields: Vec<String> =
@@ -298,10 +302,10 @@ mod tests {
 
     #[test]
     fn starting_by_and_ignore_lines_are_applied() {
-        let format = FileFormat { ignore_lines: 1, ..commas() };
+        let format = LoadDataFormat { ignore_lines: 1, ..commas() };
         assert_eq!(rows(&format, "name,size\r\na,1"), ["a|1"]);
         assert_eq!(rows(&format, "only a head"), Vec::<String>::new());
-        let format = FileFormat { line_prefix: b"xx".to_vec(), ..tabs() };
+        let format = LoadDataFormat { line_prefix: b"xx".to_vec(), ..tabs() };
         assert_eq!(rows(&format, "xx1\t2\nno\nsome xx3\n"), ["1|2", "3"]);
     }
 
@@ -309,8 +313,10 @@ mod tests {
     fn invalid_utf8_lead_byte_is_an_error() {
         let read = |text: &[u8], binary: bool| {
             let mut parts = Some(text.to_vec()).into_iter();
-            let format = FileFormat { binary, ..tabs() };
-            RowReader::new(&format, 1000, &mut || Ok(parts.next())).next_row().map_err(|error| error.message)
+            let format = LoadDataFormat { binary, ..tabs() };
+            LoadDataRowReader::new(&format, 1000, &mut || Ok(parts.next()))
+                .next_row()
+                .map_err(|error| error.message)
         };
         let refused = "Invalid utf8mb4 character string: 'x'".to_owned();
         assert_eq!(read(b"1\tx\xff\xfe", false), Err(refused));
@@ -323,6 +329,9 @@ mod tests {
     fn oversized_row_is_rejected() {
         let mut next = || Ok(Some(vec![b'x'; 600]));
         let format = tabs();
-        assert_eq!(RowReader::new(&format, 1000, &mut next).next_row().expect_err("endless").code, 1118);
+        assert_eq!(
+            LoadDataRowReader::new(&format, 1000, &mut next).next_row().expect_err("endless").code,
+            1118
+        );
     }
 }

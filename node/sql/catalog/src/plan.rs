@@ -6,7 +6,7 @@
 
 mod accounts;
 mod ddl;
-mod handlers;
+mod handler_statements;
 mod maintenance;
 mod show;
 
@@ -19,23 +19,23 @@ use serde::{Deserialize, Serialize};
 
 use crate::accounts::Privileges;
 use crate::catalog::TableDef;
-use crate::faults::InjectedFault;
-use crate::load_data::FileFormat;
+use crate::fault_injection::InjectedFault;
+use crate::load_data::LoadDataFormat;
 use crate::schema::stored_program::StoredProgram;
 use crate::session::xa::XaStatement;
 
-pub use accounts::{AccountChange, AccountSpec, PolicyOption, RoleSelection};
+pub use accounts::{AccountChange, AccountPolicyOption, AccountSpec, RoleSelection};
 pub use ddl::{
     AlterAction, ColumnPosition, CreateTableSelect, Ddl, EventChange, EventSpec, IndexSpec, PartitionChange,
     ScheduleSpec,
 };
-pub use handlers::{HandlerPosition, HandlerRead, HandlerStatement};
+pub use handler_statements::{HandlerPosition, HandlerRead, HandlerStatement};
 pub use maintenance::{ChecksumTable, HistogramError, HistogramUpdate, InstrumentationChange};
 pub use show::{ExplainFormat, ExplainStatement, ExplainTable, Show};
 
 /// The source of a SQLite parameter's value.
 #[derive(Clone, Debug, PartialEq)]
-pub enum BindSource {
+pub enum BindParameterSource {
     /// A client-supplied parameter, by zero-based index.
     Parameter(usize),
     /// A literal extracted from the statement.
@@ -112,7 +112,7 @@ pub const MAX_SQLITE_PARAMETERS: usize = 1000;
 pub struct Query {
     pub sql: String,
     /// The source of each parameter.
-    pub binds: Vec<BindSource>,
+    pub binds: Vec<BindParameterSource>,
     /// The result columns. For a query inside a DML statement, only their types matter.
     pub columns: Vec<ColumnMeta>,
     /// The tables that the query reads, with one entry per SQLite virtual table module.
@@ -121,7 +121,7 @@ pub struct Query {
     pub locking: bool,
     /// For SQL_CALC_FOUND_ROWS with LIMIT: the query produces all rows, and only this range of them is sent
     /// to the client.
-    pub page: Option<ResultPage>,
+    pub page: Option<LimitOffset>,
     /// Whether the query calls stored functions, which may read and write tables.
     pub calls_stored_functions: bool,
     /// The limit from a MAX_EXECUTION_TIME optimizer hint.
@@ -137,9 +137,9 @@ pub struct Query {
 
 /// The LIMIT and OFFSET applied to a result.
 #[derive(Clone, Debug, PartialEq)]
-pub struct ResultPage {
-    pub count: BindSource,
-    pub offset: Option<BindSource>,
+pub struct LimitOffset {
+    pub count: BindParameterSource,
+    pub offset: Option<BindParameterSource>,
 }
 
 impl Query {
@@ -372,17 +372,17 @@ pub struct Insert {
     pub columns: Vec<usize>,
     pub source: InsertSource,
     pub on_duplicate: Option<Box<OnDuplicateKeyUpdate>>,
-    pub write_filter: Option<WriteTargetChecks>,
+    pub write_filter: Option<ViewOrPartitionChecks>,
 }
 
 /// The checks that rows must pass when a statement writes them through a view or into explicitly named
 /// partitions.
 #[derive(Clone, Debug)]
-pub struct WriteTargetChecks {
+pub struct ViewOrPartitionChecks {
     pub view: TableName,
     /// The statement names partitions rather than a view.
     pub is_partition_list: bool,
-    /// One query per WITH CHECK OPTION. Each takes the written row's key as the parameter [`BindSource::Old`]
+    /// One query per WITH CHECK OPTION. Each takes the written row's key as the parameter [`BindParameterSource::Old`]
     /// 0, and returns a row if the written row is visible through the view.
     pub checks: Vec<Query>,
 }
@@ -395,7 +395,7 @@ pub enum InsertSource {
     /// `SELECT`: one result column per target column.
     Select(Query),
     /// `LOAD DATA`: the fields of each input row are bound as parameters of `row`.
-    File { format: Box<FileFormat>, fields: Vec<Option<usize>>, row: InsertRow },
+    File { format: Box<LoadDataFormat>, fields: Vec<Option<usize>>, row: InsertRow },
 }
 
 /// A row of VALUES: one cell per target column.
@@ -413,7 +413,7 @@ pub enum InsertValue {
     /// `DEFAULT`, also used for an empty row `()`.
     Default,
     /// A literal or a parameter.
-    Bound(BindSource),
+    Bound(BindParameterSource),
     /// A result column of [`InsertRow::expressions`].
     Expression(usize),
 }
@@ -425,7 +425,7 @@ pub struct OnDuplicateKeyUpdate {
     /// Ordinals of the assigned columns.
     pub columns: Vec<usize>,
     /// Returns one row with a value per assigned column. Reads the old and new rows through
-    /// [`BindSource::Old`] and [`BindSource::New`].
+    /// [`BindParameterSource::Old`] and [`BindParameterSource::New`].
     pub values: Query,
 }
 
@@ -447,7 +447,7 @@ pub struct UpdateTarget {
     pub key: usize,
     /// Pairs of table column ordinal and the result column that holds the new value.
     pub assignments: Vec<(usize, usize)>,
-    pub write_filter: Option<WriteTargetChecks>,
+    pub write_filter: Option<ViewOrPartitionChecks>,
 }
 
 /// DELETE from one or several tables.
@@ -465,7 +465,7 @@ pub struct DeleteTarget {
     pub table: Arc<TableDef>,
     /// The result column that holds this table's row key (the hidden column `_k`).
     pub key: usize,
-    pub write_filter: Option<WriteTargetChecks>,
+    pub write_filter: Option<ViewOrPartitionChecks>,
 }
 
 /// A fully qualified table name.

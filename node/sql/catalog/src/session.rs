@@ -2,7 +2,7 @@
 
 pub mod cluster_locks;
 pub mod forwarding;
-pub mod large_values;
+pub mod memory_reservation;
 pub mod named_locks;
 pub mod profiling;
 pub mod retry;

@@ -2,6 +2,6 @@
 
 pub mod catalog_rows;
 pub mod encoding;
+pub mod export_filter;
 pub mod format_versions;
-pub mod live_rows;
 pub mod row_store;

@@ -1,8 +1,8 @@
 //! Global and session system variables.
 
 mod definitions;
-mod effects;
-mod programs;
+mod ineffective_settings;
+mod stored_program_scope;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -18,14 +18,14 @@ use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
 
 use crate::plan::{IsolationLevel, VariableScope};
-use crate::storage::row_store::{Freshness, TransactionLimit};
+use crate::storage::row_store::{ReadFreshness, TransactionSizeLimit};
 
 use definitions::{
-    AssignmentEffect, VariableDef, VariableScopes, VariableType, apply_flags, definition, display_value,
-    validate_value,
+    VariableAssignmentEffect, VariableDef, VariableScopes, VariableType, apply_flag_assignments, definition,
+    display_value, validate_value,
 };
-pub use effects::{NO_EFFECT_WARNING, needs_restart};
-use programs::ProgramScope;
+pub use ineffective_settings::{NO_EFFECT_WARNING, needs_restart};
+use stored_program_scope::ProgramVariableScope;
 
 /// Variables that affect query plans but are not part of the plan cache key.
 const PLAN_AFFECTING_VARIABLES: &[&str] = &[
@@ -76,7 +76,7 @@ pub struct GlobalVariables {
     session_defaults: RwLock<Arc<VariableMap>>,
     /// Variables that have only global scope.
     global_only: RwLock<VariableMap>,
-    transaction_limit: TransactionLimit,
+    transaction_limit: TransactionSizeLimit,
     /// The query log settings, cached because every statement reads them.
     pub logging: QueryLogSettings,
     multi_master: bool,
@@ -116,7 +116,7 @@ impl GlobalVariables {
         let all = Self {
             session_defaults: RwLock::default(),
             global_only: RwLock::default(),
-            transaction_limit: TransactionLimit::default(),
+            transaction_limit: TransactionSizeLimit::default(),
             logging: QueryLogSettings::default(),
             multi_master: info.multi_master,
             instance_defaults,
@@ -145,7 +145,7 @@ impl GlobalVariables {
         own.map_or_else(|| validate_value(variable, &variable.default.into()), Ok)
     }
     fn put_with_linked_variable(&self, name: &'static str, value: Value) {
-        let linked = linked_assignment(name, &value);
+        let linked = linked_variable_assignment(name, &value);
         [(name, value)].into_iter().chain(linked).for_each(|(name, value)| self.put(name, value));
     }
     /// Sets `@@innodb_read_only` and, as in Aurora, `@@read_only`.
@@ -234,7 +234,7 @@ pub struct SessionVariables {
     /// Incremented whenever one of `PLAN_AFFECTING_VARIABLES` is set.
     plan_generation: u64,
     /// The stack of running stored programs, outermost first.
-    program_scopes: Vec<ProgramScope>,
+    program_scopes: Vec<ProgramVariableScope>,
 }
 
 /// The character sets of client statements and of results; `None` means UTF-8.
@@ -370,7 +370,8 @@ impl SessionVariables {
         to: AssignedValue,
     ) -> SqlResult<Option<SqlError>> {
         let variable = definition(name)?;
-        if matches!(variable.effect, AssignmentEffect::ReadOnly | AssignmentEffect::AtStartup) {
+        if matches!(variable.effect, VariableAssignmentEffect::ReadOnly | VariableAssignmentEffect::AtStartup)
+        {
             return Err(SqlError::read_only_variable(variable.name));
         }
         let refused = match (scope, variable.scopes) {
@@ -394,7 +395,7 @@ impl SessionVariables {
                 let global = scope == VariableScope::Global;
                 let before =
                     if global { self.globals.value(variable.name) } else { self.value(variable.name) };
-                apply_flags(variable, &before.text(), &given.text())?
+                apply_flag_assignments(variable, &before.text(), &given.text())?
             }
             (AssignedValue::Value(given), _) => {
                 let value = validate_value(variable, &given)?;
@@ -404,7 +405,7 @@ impl SessionVariables {
             (AssignedValue::Default, VariableScope::Global) => self.globals.default_value(variable)?,
             (AssignedValue::Default, VariableScope::Session) => {
                 self.plan_generation += u64::from(PLAN_AFFECTING_VARIABLES.contains(&variable.name));
-                self.save_if_scoped(variable.name);
+                self.save_for_program_exit(variable.name);
                 self.overrides.remove(variable.name);
                 // DEFAULT means the current global value, not the one at session start.
                 let default = self.globals.value(variable.name);
@@ -415,7 +416,7 @@ impl SessionVariables {
                 return Ok(None);
             }
         };
-        if let Some(ineffective) = self.globals.check_effect(variable, &value)? {
+        if let Some(ineffective) = self.globals.find_ineffective_setting(variable, &value)? {
             if let Some(refusal) = ineffective.refusal {
                 return Err(refusal);
             }
@@ -426,9 +427,9 @@ impl SessionVariables {
         if scope == VariableScope::Global {
             self.globals.put_with_linked_variable(variable.name, value);
         } else {
-            let linked = linked_assignment(variable.name, &value);
+            let linked = linked_variable_assignment(variable.name, &value);
             for (name, value) in [(variable.name, value)].into_iter().chain(linked) {
-                self.save_if_scoped(name);
+                self.save_for_program_exit(name);
                 self.overrides.insert(name, value);
             }
         }
@@ -468,7 +469,7 @@ impl SessionVariables {
             return Err(SqlError::wrong_variable_value("character_set_client", &charset));
         }
         for name in ["character_set_client", "character_set_connection", "collation_connection"] {
-            self.save_if_scoped(name);
+            self.save_for_program_exit(name);
         }
         for name in ["character_set_client", "character_set_results"] {
             self.overrides.insert(name, chosen.info().charset.into());
@@ -572,7 +573,7 @@ impl SessionVariables {
     }
     /// Returns which commits a read must see. `wrote` is true if the session has forwarded a write to the
     /// writer and has not read since.
-    pub fn required_read_freshness(&self, wrote: bool) -> Freshness {
+    pub fn required_read_freshness(&self, wrote: bool) -> ReadFreshness {
         let global = if self.globals.multi_master {
             self.get_string("aurora_mm_session_consistency_level") != "INSTANCE_RAW"
         } else {
@@ -582,7 +583,7 @@ impl SessionVariables {
                 _ => false,
             }
         };
-        if global { Freshness::Global } else { Freshness::Local }
+        if global { ReadFreshness::Global } else { ReadFreshness::Local }
     }
     pub fn snapshot_isolation(&self) -> bool {
         self.is_enabled("innodb_snapshot_isolation")
@@ -592,7 +593,7 @@ impl SessionVariables {
     }
     /// Returns a shared handle to `@@borealis_max_transaction_bytes`, which reflects later changes to the
     /// variable.
-    pub fn transaction_limit(&self) -> TransactionLimit {
+    pub fn transaction_limit(&self) -> TransactionSizeLimit {
         self.globals.transaction_limit.clone()
     }
     pub fn recursion_depth(&self) -> i64 {
@@ -612,7 +613,7 @@ impl SessionVariables {
 
 /// Returns the second variable, with its new value, that changes when `name` is set. A character set and its
 /// collation change together, as do `max_join_size` and `sql_big_selects`.
-fn linked_assignment(name: &str, value: &Value) -> Option<(&'static str, Value)> {
+fn linked_variable_assignment(name: &str, value: &Value) -> Option<(&'static str, Value)> {
     const PAIRS: [[&str; 2]; 3] = [
         ["character_set_connection", "collation_connection"],
         ["character_set_database", "collation_database"],

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use node_sql_catalog::accounts::{AccountName, Privileges};
 use node_sql_catalog::catalog::{DatabaseDef, TableDef};
 use node_sql_catalog::plan::{
-    BindSource, ExplainTable, LockedTable, MAX_SQLITE_PARAMETERS, Query, TableAccess, TableName,
+    BindParameterSource, ExplainTable, LockedTable, MAX_SQLITE_PARAMETERS, Query, TableAccess, TableName,
     TableReference,
 };
 use node_sql_catalog::schema::stored_program::LocalVariable;
 use node_sql_functions::OperandInfo;
 use node_sql_parser::ast::{Expr, ExprKind, IntoTarget, QualifiedName};
-use node_sql_parser::names::canonical_database;
+use node_sql_parser::identifiers::canonical_database;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -21,13 +21,13 @@ use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::TranslateContext;
-use super::privileges::AccessSet;
-use super::scope::{AliasLookup, Scope, qualified_name};
+use super::privileges::AccessedObjects;
+use super::scope::{Scope, SelectAliasPriority, qualified_name};
 use super::sql::{Sql, quote_identifier, sql};
 use crate::expression::aggregates::has_aggregate;
 use crate::expression::operator_chains::OperatorChain;
 use crate::expression::type_rules::{TypeClass, type_class};
-use crate::expression::typed_expr::{TypedExpr, TypedNode};
+use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::expression::user_variables::VariableAssignments;
 use crate::expression::windows::find_window_function;
 use crate::query::grouping::first_value_in_group;
@@ -46,7 +46,7 @@ pub(crate) struct BoundCte {
 
 /// The mapping from an updatable view to its base tables.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ViewBaseMapping {
+pub(crate) struct ViewBaseTableMapping {
     /// The base tables. Their row keys are the columns `b0`, `b1`, … of the view's query.
     pub(crate) bases: Vec<Arc<TableDef>>,
     /// For each view column, the index of its base table and its ordinal in that table.
@@ -65,7 +65,7 @@ pub(crate) struct RollupLevel {
 
 /// Resolves column names and VALUES() in ON DUPLICATE KEY UPDATE.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DuplicateKeyContext {
+pub(crate) struct OnDuplicateKeyContext {
     pub table: Arc<TableDef>,
     pub(crate) alias: Option<String>,
     pub(crate) alias_columns: Vec<String>,
@@ -93,7 +93,7 @@ pub(crate) struct Binder<'a> {
     /// Inside a trigger: the trigger's table.
     pub(crate) trigger_table: Option<TableName>,
     /// The tables, columns and functions that the statement uses, checked by [`Binder::authorize_accesses`].
-    pub(crate) accesses: AccessSet,
+    pub(crate) accesses: AccessedObjects,
     /// The expressions of functional indexes, each with its table alias and hidden column name.
     pub(crate) indexed_expressions: Vec<(Expr, String, String)>,
     /// Whether the statement calls stored functions.
@@ -121,7 +121,7 @@ pub(crate) struct Binder<'a> {
     pub(crate) only_full_group_by: bool,
     /// In a query with GROUP BY … WITH ROLLUP: the grouping level that is being bound.
     pub(crate) rollup: Option<RollupLevel>,
-    pub(crate) duplicate: Option<DuplicateKeyContext>,
+    pub(crate) duplicate: Option<OnDuplicateKeyContext>,
     /// The first string literal that was used as a number but is not a valid one.
     pub(crate) invalid_number: Option<String>,
     /// For EXPLAIN: the tables bound so far.
@@ -163,7 +163,7 @@ impl<'a> Binder<'a> {
             locals: Arc::default(),
             definer: None,
             trigger_table: None,
-            accesses: AccessSet::default(),
+            accesses: AccessedObjects::default(),
             indexed_expressions: Vec::new(),
             calls_functions: false,
             view_depth: 0,
@@ -223,7 +223,7 @@ impl<'a> Binder<'a> {
         }
         let rendered = sql!("SELECT {}", value.sql()).render(usize::MAX);
         let constant = |bind| match bind {
-            BindSource::Constant(value) => value,
+            BindParameterSource::Constant(value) => value,
             _ => Value::Null,
         };
         let binds: Vec<Value> = rendered.binds.into_iter().map(constant).collect();
@@ -235,9 +235,9 @@ impl<'a> Binder<'a> {
             TypedExpr::literal(folded.clone(), value.ty.clone()).with_coercibility(value.coercibility);
         // Attach the original expression's date and time values to the literal, so that date and time
         // functions give the same results after constant folding.
-        if value.has_separate_temporal_form() {
+        if value.has_own_temporal_value() {
             let (text, date, time) = (literal.sql(), value.as_datetime(), value.as_time());
-            literal.node = TypedNode::TemporalString { text, date, time, folded: Some(folded) };
+            literal.node = TypedExprKind::TemporalString { text, date, time, folded: Some(folded) };
         }
         literal
     }
@@ -383,10 +383,12 @@ impl<'a> Binder<'a> {
     /// Resolves a column name, searching from the innermost scope outwards.
     pub(crate) fn resolve_column(&mut self, qualifier: &[String], name: &str) -> SqlResult<TypedExpr> {
         // A stored program's variable takes precedence over a column with the same name.
-        if let Some(local) = self.find_local(qualifier, name) {
+        if let Some(local) = self.find_local_variable(qualifier, name) {
             self.record_trigger_column(&local.name, Privileges::SELECT);
-            let value =
-                TypedExpr::new(Sql::from_bind(BindSource::Local(local.slot)), local.column.ty.clone());
+            let value = TypedExpr::new(
+                Sql::from_bind(BindParameterSource::Local(local.slot)),
+                local.column.ty.clone(),
+            );
             return Ok(value.with_coercibility(Coercibility::Implicit));
         }
         if let Some(value) = self.resolve_duplicate_key_column(qualifier, name)? {
@@ -396,11 +398,13 @@ impl<'a> Binder<'a> {
             let scope = &self.scopes[at];
             let alias_use = match qualifier {
                 // A subquery in the select list may reference the aliases of earlier items.
-                [] if at + 1 < self.scopes.len() && scope.clause == "field list" => AliasLookup::AfterColumns,
+                [] if at + 1 < self.scopes.len() && scope.clause == "field list" => {
+                    SelectAliasPriority::AfterColumns
+                }
                 [] => scope.alias_lookup,
-                _ => AliasLookup::No,
+                _ => SelectAliasPriority::No,
             };
-            if alias_use == AliasLookup::BeforeColumns
+            if alias_use == SelectAliasPriority::BeforeColumns
                 && let Some(value) = self.resolve_alias(at, name)?
             {
                 return Ok(value);
@@ -411,7 +415,8 @@ impl<'a> Binder<'a> {
                 self.accesses.record_column_read(table.source.as_ref(), &table.columns[column].name);
                 let mut value = table.column(column);
                 let is_first = !self.in_aggregate && scope.nondeterministic_columns.contains(&column_ref);
-                if let (TypedNode::TableColumn(_, meta), false) = (&mut value.node, table.uses_declared_names)
+                if let (TypedExprKind::TableColumn(_, meta), false) =
+                    (&mut value.node, table.uses_declared_names)
                 {
                     meta.name = name.to_owned();
                 }
@@ -420,7 +425,7 @@ impl<'a> Binder<'a> {
                 self.scopes[at].record_column_use(column_ref, in_subquery);
                 return Ok(if is_first { first_value_in_group(value) } else { value });
             }
-            if alias_use == AliasLookup::AfterColumns
+            if alias_use == SelectAliasPriority::AfterColumns
                 && let Some(value) = self.resolve_alias(at, name)?
             {
                 return Ok(value);
@@ -438,7 +443,7 @@ impl<'a> Binder<'a> {
     }
 
     /// Finds a variable of the stored program: `name`, or `NEW.name` or `OLD.name` in a trigger.
-    pub(crate) fn find_local(&self, qualifier: &[String], name: &str) -> Option<LocalVariable> {
+    pub(crate) fn find_local_variable(&self, qualifier: &[String], name: &str) -> Option<LocalVariable> {
         let matches_name = |local: &&LocalVariable| match qualifier {
             [] => local.name.eq_ignore_ascii_case(name),
             [row] => local.name.split_once('.').is_some_and(|(row_name, column)| {
@@ -467,7 +472,7 @@ impl<'a> Binder<'a> {
         }
         // Bind the aliased expression in the scope of its own select list.
         let inner = self.scopes.split_off(at + 1);
-        let alias_use = std::mem::replace(&mut self.scopes[at].alias_lookup, AliasLookup::No);
+        let alias_use = std::mem::replace(&mut self.scopes[at].alias_lookup, SelectAliasPriority::No);
         let use_count = self.scopes[at].column_uses.len();
         let value = self.bind_expr(&expr)?;
         self.scopes[at].column_uses.truncate(use_count);
@@ -491,7 +496,7 @@ impl<'a> Binder<'a> {
             Expr::synthetic(ExprKind::Column { qualifier: qualifier.to_vec(), name: name.to_owned() });
         if let Some(position) = row.selected.iter().position(|(column, _)| *column == named) {
             let (ty, position) = (row.selected[position].1.clone(), row.table.columns.len() + position);
-            let value = TypedExpr::new(Sql::from_bind(BindSource::New(position)), ty);
+            let value = TypedExpr::new(Sql::from_bind(BindParameterSource::New(position)), ty);
             return Ok(Some(value.with_coercibility(Coercibility::Implicit)));
         }
         let is_new_row =
@@ -522,7 +527,7 @@ impl<'a> Binder<'a> {
         if !new && let Some((_, value)) = row.assigned.iter().rev().find(|a| a.0 == ordinal) {
             return value.clone();
         }
-        let bind = if new { BindSource::New(ordinal) } else { BindSource::Old(ordinal) };
+        let bind = if new { BindParameterSource::New(ordinal) } else { BindParameterSource::Old(ordinal) };
         TypedExpr::new(Sql::from_bind(bind), row.table.columns[ordinal].ty.clone())
             .with_coercibility(Coercibility::Implicit)
     }

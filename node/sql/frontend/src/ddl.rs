@@ -4,9 +4,9 @@
 pub(crate) mod canonical_view;
 pub(crate) mod columns;
 pub(crate) mod events;
-pub(crate) mod partition_rules;
+pub(crate) mod partition_expression;
 pub(crate) mod stored_programs;
-pub(crate) mod table_rules;
+pub(crate) mod table_validation;
 pub(crate) mod view_dependencies;
 pub(crate) mod views;
 
@@ -23,12 +23,12 @@ use node_sql_catalog::plan::{
 };
 use node_sql_catalog::schema::indexes::{build_index_def, check_key_part, non_redundant_indexes};
 use node_sql_parser::ast::{
-    AlterItem, CollationSpec, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignKeySpec, ProgramOptions,
-    QualifiedName, Query, TableElement, TableOptions,
+    AlterItem, CollationSpec, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignKeySpec, QualifiedName,
+    Query, TableElement, TableOptions, ViewOrProgramOptions,
 };
 use node_sql_parser::column_types::with_collation;
+use node_sql_parser::identifiers::{check_table_name, contains_ignore_case};
 use node_sql_parser::lexer::{Token, TokenKind, tokenize};
-use node_sql_parser::names::{check_table_name, contains_ignore_case};
 use node_sql_parser::{parse_expression_text, referenced_column_names};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -40,7 +40,7 @@ use super::binder::Binder;
 use super::translate_row_expression;
 use crate::ddl::canonical_view::{canonical_view_text, make_column_names_unique};
 use crate::ddl::columns::{apply_column_names, check_column_name};
-use crate::ddl::table_rules::{check_auto_increment, check_table_definition, name_check_constraints};
+use crate::ddl::table_validation::{check_auto_increment, check_table_definition, name_check_constraints};
 use crate::expression::functions::is_volatile;
 use crate::query::from::{has_outer_join, may_be_updatable, where_subquery_reads_own_table};
 use crate::query::select::SelectOptions;
@@ -288,7 +288,11 @@ impl Binder<'_> {
     }
 
     /// Copies the options that ALTER VIEW does not specify from the existing view.
-    fn inherit_view_options(&mut self, name: &QualifiedName, options: &mut ProgramOptions) -> SqlResult<()> {
+    fn inherit_view_options(
+        &mut self,
+        name: &QualifiedName,
+        options: &mut ViewOrProgramOptions,
+    ) -> SqlResult<()> {
         let (_, view) = self.resolve_view(name)?;
         options.algorithm.get_or_insert(view.algorithm());
         options.invoker.get_or_insert(view.invoker);

@@ -7,24 +7,25 @@ mod update;
 use std::sync::Arc;
 
 use node_sql_catalog::accounts::{AccountName, Privileges};
-use node_sql_catalog::catalog::{CheckOption, ColumnDefault, TableDef};
-use node_sql_catalog::convert::implicit_default;
+use node_sql_catalog::catalog::{ColumnDefault, TableDef, ViewCheckOption};
+use node_sql_catalog::column_conversion::implicit_default;
 use node_sql_catalog::plan::{
-    BindSource, Delete, DeleteTarget, Insert, InsertKind, InsertRow, InsertSource, InsertValue,
-    OnDuplicateKeyUpdate, Query, Statement, TableAccess, TableName, WriteTargetChecks,
+    BindParameterSource, Delete, DeleteTarget, Insert, InsertKind, InsertRow, InsertSource, InsertValue,
+    OnDuplicateKeyUpdate, Query, Statement, TableAccess, TableName, ViewOrPartitionChecks,
 };
 use node_sql_parser::ast::{
-    self, Assignment, DmlClauses, Expr, ExprKind, InsertStatement, InsertValues, IntoTarget, LoadDataSource,
-    QualifiedName, QueryBody, Select, SelectListItem, TableRef,
+    self, Assignment, Expr, ExprKind, InsertStatement, InsertValues, IntoTarget, LoadDataSource,
+    QualifiedName, QueryBody, RowSelectionClauses, Select, SelectListItem, TableRef,
 };
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
-use super::binder::{Binder, DuplicateKeyContext, TargetTable};
-use super::privileges::AccessSet;
+use super::binder::{Binder, OnDuplicateKeyContext, TargetTable};
+use super::privileges::AccessedObjects;
 use super::scope::{
-    AliasLookup, BaseTable, ColumnOrigin, Scope, ScopeColumn, ScopeTable, qualified_name, table_matches,
+    BaseTable, ColumnOrigin, Scope, ScopeColumn, ScopeTable, SelectAliasPriority, qualified_name,
+    table_matches,
 };
 use super::sql::{Sql, sql};
 use crate::expression::aggregates::has_aggregate;
@@ -212,7 +213,7 @@ impl Binder<'_> {
         &mut self,
         view: &Arc<TableDef>,
         names: Option<&[String]>,
-    ) -> SqlResult<(Arc<TableDef>, WriteTargetChecks)> {
+    ) -> SqlResult<(Arc<TableDef>, ViewOrPartitionChecks)> {
         let full_name = format!("{}.{}", view.database, view.name);
         let scope = self.resolve_table_scope(&table_ref_for(view))?;
         let scope_table = &scope.tables[0];
@@ -259,7 +260,7 @@ impl Binder<'_> {
         scope: &Scope,
         at: usize,
         base: usize,
-    ) -> SqlResult<Option<WriteTargetChecks>> {
+    ) -> SqlResult<Option<ViewOrPartitionChecks>> {
         let scope_table = &scope.tables[at];
         let table = &scope_table.bases[base].table;
         let Some(view) = &scope_table.view else {
@@ -276,12 +277,17 @@ impl Binder<'_> {
         let id = table.id;
         let mut checks = Vec::new();
         for checked in &scope_table.check_option_views {
-            self.local_check = checked.view.as_ref().and_then(|view| view.check) == Some(CheckOption::Local);
+            self.local_check =
+                checked.view.as_ref().and_then(|view| view.check) == Some(ViewCheckOption::Local);
             checks.extend(self.plan_row_in_view_check(&table_ref_for(checked), id)?);
             self.local_check = false;
         }
         self.definer = outer;
-        Ok(Some(WriteTargetChecks { view: TableName::from_table(view), checks, is_partition_list: false }))
+        Ok(Some(ViewOrPartitionChecks {
+            view: TableName::from_table(view),
+            checks,
+            is_partition_list: false,
+        }))
     }
 
     /// Plans the check that a modified row belongs to one of the listed partitions.
@@ -289,28 +295,36 @@ impl Binder<'_> {
         &mut self,
         table: &TableDef,
         partitions: &[String],
-    ) -> SqlResult<Option<WriteTargetChecks>> {
+    ) -> SqlResult<Option<ViewOrPartitionChecks>> {
         if partitions.is_empty() {
             return Ok(None);
         }
         let name = QualifiedName { database: Some(table.database.clone()), name: table.name.clone() };
         let some = TableRef::Table { name, alias: None, partitions: partitions.to_vec(), hints: Vec::new() };
         let checks = self.plan_row_in_view_check(&some, table.id)?.into_iter().collect();
-        Ok(Some(WriteTargetChecks { view: TableName::from_table(table), checks, is_partition_list: true }))
+        Ok(Some(ViewOrPartitionChecks {
+            view: TableName::from_table(table),
+            checks,
+            is_partition_list: true,
+        }))
     }
 
     /// Plans a query that tests whether a modified row is visible through `table_ref`, such as a view. The
     /// query returns a row if so. The modified row belongs to table `id`, and its key is passed as
-    /// `BindSource::Old(0)`.
+    /// `BindParameterSource::Old(0)`.
     fn plan_row_in_view_check(&mut self, table_ref: &TableRef, id: u32) -> SqlResult<Option<Query>> {
         let tables = std::mem::take(&mut self.tables);
-        let accesses = std::mem::replace(&mut self.accesses, AccessSet::muted());
+        let accesses = std::mem::replace(&mut self.accesses, AccessedObjects::muted());
         self.scopes.push(Scope { all_are_targets: true, ..Scope::new() });
         let from = self.bind_from(table_ref, None)?;
         let scope = self.scopes.pop().unwrap_or_default();
         let query = scope.tables[0].bases.iter().find(|base| base.table.id == id).map(|base| {
-            let sql =
-                sql!("SELECT 1 FROM {} WHERE {} = {}", from, &base.key, Sql::from_bind(BindSource::Old(0)));
+            let sql = sql!(
+                "SELECT 1 FROM {} WHERE {} = {}",
+                from,
+                &base.key,
+                Sql::from_bind(BindParameterSource::Old(0))
+            );
             self.finish_query(&sql, Vec::new())
         });
         (self.tables, self.accesses) = (tables, accesses);
@@ -354,7 +368,7 @@ impl Binder<'_> {
                 cells.push(InsertValue::Default);
                 continue;
             }
-            if !named && let Some(bind) = self.bind_without_evaluation(&expr.kind, ty) {
+            if !named && let Some(bind) = self.bind_literal_or_parameter(&expr.kind, ty) {
                 cells.push(InsertValue::Bound(bind));
                 continue;
             }
@@ -367,7 +381,7 @@ impl Binder<'_> {
                 self.scope_mut().tables[0].columns[column].sql = assigned.as_stored_in_column(ty);
             }
             if let Some(value) = assigned.literal_value() {
-                cells.push(InsertValue::Bound(BindSource::Constant(value.clone())));
+                cells.push(InsertValue::Bound(BindParameterSource::Constant(value.clone())));
                 continue;
             }
             cells.push(InsertValue::Expression(list.len()));
@@ -384,12 +398,12 @@ impl Binder<'_> {
 
     /// Binds an inserted literal or parameter directly, so that SQLite need not evaluate it. Most inserted
     /// values are of this kind.
-    fn bind_without_evaluation(&self, kind: &ExprKind, ty: &ColumnType) -> Option<BindSource> {
+    fn bind_literal_or_parameter(&self, kind: &ExprKind, ty: &ColumnType) -> Option<BindParameterSource> {
         if let Some(field) = self.load_data_field_index(kind) {
-            return Some(BindSource::Parameter(field));
+            return Some(BindParameterSource::Parameter(field));
         }
-        Some(BindSource::Constant(match kind {
-            ExprKind::Param(n) => return Some(BindSource::Parameter(*n)),
+        Some(BindParameterSource::Constant(match kind {
+            ExprKind::Param(n) => return Some(BindParameterSource::Parameter(*n)),
             ExprKind::Str(text) if type_class(ty) == TypeClass::Blob => {
                 Value::Bytes(self.encode_in_client_charset(text))
             }
@@ -447,7 +461,7 @@ impl Binder<'_> {
             return Ok(None);
         }
         let (alias, alias_columns) = insert.row_alias.clone().unzip();
-        self.duplicate = Some(DuplicateKeyContext {
+        self.duplicate = Some(OnDuplicateKeyContext {
             table: table.clone(),
             alias,
             alias_columns: alias_columns.unwrap_or_default(),
@@ -517,7 +531,7 @@ impl Binder<'_> {
     /// `changed` are read for update.
     fn bind_dml_clauses(
         &mut self,
-        rows: &DmlClauses,
+        rows: &RowSelectionClauses,
         changed: Vec<usize>,
         statement: &'static str,
     ) -> SqlResult<Sql> {
@@ -525,9 +539,9 @@ impl Binder<'_> {
         self.scopes.push(Scope { targets: changed, statement, ..Scope::new() });
         let from = self.bind_from(&rows.tables, None)?;
         self.record_target_tables();
-        self.enter_clause("where clause", AliasLookup::No);
+        self.enter_clause("where clause", SelectAliasPriority::No);
         let filter = rows.filter.as_ref().map(|filter| self.bind_filter(filter)).transpose()?;
-        self.enter_clause("order clause", AliasLookup::No);
+        self.enter_clause("order clause", SelectAliasPriority::No);
         let order = Sql::clause("ORDER BY", Some(&self.bind_order_terms(&rows.order_by)?));
         let sql = sql!(" FROM {}{}{}", from, Sql::clause("WHERE", filter.as_ref()), order);
         let limit = self.bind_limit(rows.limit.as_ref())?;
@@ -552,7 +566,11 @@ impl Binder<'_> {
 
     /// Under `sql_safe_updates`, returns the target tables, whose rows must be found through an index. Fails
     /// with 1175 if there is no condition at all.
-    fn safe_update_tables(&self, rows: &DmlClauses, scope: &Scope) -> SqlResult<Vec<String>> {
+    fn tables_checked_by_safe_updates(
+        &self,
+        rows: &RowSelectionClauses,
+        scope: &Scope,
+    ) -> SqlResult<Vec<String>> {
         if rows.limit.is_some() || self.ctx.session.variables.get_int("sql_safe_updates") == 0 {
             return Ok(Vec::new());
         }
@@ -575,14 +593,18 @@ impl Binder<'_> {
         Ok(self.scopes.pop().unwrap_or_default())
     }
 
-    pub(crate) fn bind_delete(&mut self, rows: &DmlClauses, names: &[QualifiedName]) -> SqlResult<Statement> {
+    pub(crate) fn bind_delete(
+        &mut self,
+        rows: &RowSelectionClauses,
+        names: &[QualifiedName],
+    ) -> SqlResult<Statement> {
         let with = self.bind_with_clause(&rows.with)?;
         self.check_view_is_updatable(&rows.tables, "DELETE")?;
         let changed = self.resolve_delete_targets(&rows.tables, names)?;
         let from = self.bind_dml_clauses(rows, changed.clone(), "DELETE")?;
         self.target_tables.clear();
         let scope = self.scopes.pop().unwrap_or_default();
-        let keyed = self.safe_update_tables(rows, &scope)?;
+        let keyed = self.tables_checked_by_safe_updates(rows, &scope)?;
         let (mut list, mut targets) = (Vec::new(), Vec::new());
         for at in &changed {
             let scope_table = &scope.tables[*at];
@@ -610,7 +632,7 @@ impl Binder<'_> {
             // CHECK OPTION does not apply to deleted rows.
             let view_checks = self.plan_view_checks(&scope, at, 0)?;
             target.write_filter =
-                view_checks.map(|through| WriteTargetChecks { checks: Vec::new(), ..through });
+                view_checks.map(|through| ViewOrPartitionChecks { checks: Vec::new(), ..through });
         }
         Ok(Statement::Delete(Delete { select, targets, ignore: rows.ignore }))
     }

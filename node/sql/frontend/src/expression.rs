@@ -30,7 +30,7 @@ use super::binder::Binder;
 use super::sql::{Sql, quote_text, sql};
 use crate::expression::coerce::integer_literal;
 use crate::expression::type_rules::{TypeClass, decimal, double_with_scale, fsp, type_class, varchar};
-use crate::expression::typed_expr::{DecimalScale, TypedExpr, TypedNode, column_coercibility};
+use crate::expression::typed_expr::{DecimalScale, TypedExpr, TypedExprKind, column_coercibility};
 use crate::query::select::SelectOptions;
 
 pub(crate) use operators::quotient_scale;
@@ -60,7 +60,7 @@ impl Binder<'_> {
         let is_grouping_term = self.rollup.as_ref().is_some_and(|rolled| rolled.grouped.contains(expr));
         let rolled = if is_grouping_term { self.rollup.take() } else { None };
         let operands = std::mem::take(&mut self.operands);
-        let value = self.bind_in_segments(expr, |binder| binder.bind_expr_kind(expr));
+        let value = self.bind_splitting_long_chain(expr, |binder| binder.bind_expr_kind(expr));
         let own_operands = std::mem::replace(&mut self.operands, operands);
         if is_grouping_term {
             self.rollup = rolled;
@@ -105,7 +105,7 @@ impl Binder<'_> {
     }
 
     fn untyped_parameter(&self, number: usize) -> TypedExpr {
-        TypedExpr::from_node(TypedNode::Parameter(number), varchar(255, self.collation))
+        TypedExpr::from_node(TypedExprKind::Parameter(number), varchar(255, self.collation))
     }
 
     /// Binds a parameter whose type cannot be inferred from its context, using the type of its current value.
@@ -116,7 +116,7 @@ impl Binder<'_> {
             value_given => value_given.and_then(type_of_number),
         };
         match ty {
-            Some(ty) => TypedExpr::from_node(TypedNode::Parameter(number), ty),
+            Some(ty) => TypedExpr::from_node(TypedExprKind::Parameter(number), ty),
             None => self.untyped_parameter(number),
         }
     }
@@ -238,7 +238,7 @@ impl Binder<'_> {
         // A scalar subquery without FROM is treated like the expression that it selects.
         let bare = matches!(&query.body, QueryBody::Select(select) if select.from.is_none());
         let mut value =
-            TypedExpr::from_node(TypedNode::Subquery { sql, reads_tables: !bare }, column.ty.clone());
+            TypedExpr::from_node(TypedExprKind::Subquery { sql, reads_tables: !bare }, column.ty.clone());
         if selected.unrounded {
             value = value.with_extended_scale();
         }

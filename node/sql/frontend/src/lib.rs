@@ -32,9 +32,9 @@ use node_sql_types::error::SqlResult;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
-pub use ddl::partition_rules::{PartitionExpression, analyze_partition_expression};
+pub use ddl::partition_expression::{PartitionExpression, analyze_partition_expression};
 pub use ddl::stored_programs::{compile_routine, compile_trigger};
-pub use ddl::table_rules::{check_auto_increment, check_table_definition, name_check_constraints};
+pub use ddl::table_validation::{check_auto_increment, check_table_definition, name_check_constraints};
 pub use ddl::view_dependencies::{ViewDependencies, view_dependencies};
 pub use ddl::views::current_view_columns;
 pub use expression::functions::builtin_functions;
@@ -138,8 +138,10 @@ pub fn translate_for_column(
 ) -> SqlResult<Query> {
     let expr = parse_expression_text(text)?;
     let mut binder = binder::Binder::new(ctx, text);
-    binder.duplicate =
-        Some(binder::DuplicateKeyContext { table: table.clone(), ..binder::DuplicateKeyContext::default() });
+    binder.duplicate = Some(binder::OnDuplicateKeyContext {
+        table: table.clone(),
+        ..binder::OnDuplicateKeyContext::default()
+    });
     binder.scopes.push(scope::Scope::new());
     let mut value = binder.bind_expr(&expr)?;
     if let Some(ty) = ty {

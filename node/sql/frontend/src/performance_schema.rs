@@ -7,7 +7,7 @@ use node_sql_catalog::plan::{
     ChecksumTable, HistogramError, HistogramUpdate, InstrumentationChange, Statement, TableName,
 };
 use node_sql_parser::ast::{
-    Assignment, DmlClauses, Expr, QualifiedName, Query, QueryBody, Select, SelectListItem, TableRef,
+    Assignment, Expr, QualifiedName, Query, QueryBody, RowSelectionClauses, Select, SelectListItem, TableRef,
 };
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_identifier;
@@ -25,7 +25,7 @@ impl Binder<'_> {
     /// Binds an UPDATE that enables or disables instrumentation. Returns `None` for any other table.
     pub(super) fn bind_setup_table_update(
         &mut self,
-        rows: &DmlClauses,
+        rows: &RowSelectionClauses,
         assignments: &[Assignment],
     ) -> SqlResult<Option<Statement>> {
         let TableRef::Table { name, .. } = &rows.tables else { return Ok(None) };

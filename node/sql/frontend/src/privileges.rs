@@ -6,7 +6,7 @@
 //! directly or through views. `system_tables/privileges.txt` lists what each system table requires.
 //! `compat/privileges` compares the results with MySQL.
 
-mod access;
+mod access_tracking;
 mod accounts;
 mod statements;
 mod variables;
@@ -19,7 +19,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 
 use crate::binder::Binder;
 use crate::system_tables;
-pub(crate) use access::{AccessSet, ColumnSource, TableUsage};
+pub(crate) use access_tracking::{AccessedObjects, ColumnSource, TableUsage};
 
 /// The account whose privileges a statement, or the query of a view, runs with.
 #[derive(Clone)]
@@ -137,7 +137,11 @@ impl Binder<'_> {
         }
         let session = self.ctx.session;
         let privileges = self.ctx.catalog.effective_privileges(&session.account, &session.roles)?;
-        Ok(Principal { account: session.account.clone(), privileges, name: session.account_for_errors() })
+        Ok(Principal {
+            account: session.account.clone(),
+            privileges,
+            name: session.account_name_for_errors(),
+        })
     }
 
     /// Returns a definer as a principal, with its default roles active.
@@ -158,7 +162,8 @@ impl Binder<'_> {
         database: &str,
         table: &str,
     ) -> SqlResult<()> {
-        if self.view_depth > 0 || self.accesses.is_muted() || self.is_temporary(database, table) {
+        if self.view_depth > 0 || self.accesses.is_recording_disabled() || self.is_temporary(database, table)
+        {
             return Ok(());
         }
         let principal = self.current_principal()?;
@@ -175,7 +180,7 @@ impl Binder<'_> {
 
     /// Requires EXECUTE on a stored function, before another error can reveal whether it exists.
     pub(crate) fn check_function_visible(&self, database: &str, name: &str) -> SqlResult<()> {
-        match self.view_depth > 0 || self.accesses.is_muted() {
+        match self.view_depth > 0 || self.accesses.is_recording_disabled() {
             true => Ok(()),
             false => self.current_principal()?.require_on_routine(Privileges::EXECUTE, database, name, true),
         }

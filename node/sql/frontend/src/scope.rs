@@ -11,7 +11,7 @@ use node_sql_types::types::{ColumnMeta, ColumnType, flags};
 
 use super::sql::{Sql, quote_identifier, sql};
 use crate::expression::type_rules::max_char_length;
-use crate::expression::typed_expr::{TypedExpr, TypedNode, column_coercibility};
+use crate::expression::typed_expr::{TypedExpr, TypedExprKind, column_coercibility};
 use crate::query::select::ColumnDependencies;
 
 /// A stored table that DML can modify through a table in the FROM clause: either that table itself or, for a
@@ -77,7 +77,7 @@ pub(crate) type ColumnRef = (usize, usize);
 
 /// A reference to a column outside any aggregate, recorded for the GROUP BY checks.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ColumnUse {
+pub(crate) struct UnaggregatedColumnUse {
     pub(crate) column: ColumnRef,
     /// The clause that contains the reference. `item_number` is the position of the expression in that
     /// clause.
@@ -153,10 +153,10 @@ impl ScopeTable {
         let sql = column.sql.clone();
         let node = match (&self.table, column.source) {
             (Some(table), ColumnOrigin::Stored) => {
-                TypedNode::TableColumn(sql, Box::new(self.column_metadata(table, ordinal)))
+                TypedExprKind::TableColumn(sql, Box::new(self.column_metadata(table, ordinal)))
             }
-            (_, ColumnOrigin::Computed) => TypedNode::Computed(sql),
-            _ => TypedNode::DerivedColumn(sql),
+            (_, ColumnOrigin::Computed) => TypedExprKind::Computed(sql),
+            _ => TypedExprKind::DerivedColumn(sql),
         };
         TypedExpr {
             nullable: column.nullable,
@@ -212,7 +212,7 @@ impl ScopeTable {
 
 /// Whether, and with what priority, select-list aliases are used in name resolution.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum AliasLookup {
+pub(crate) enum SelectAliasPriority {
     /// Aliases are not visible (select list, WHERE, ON).
     #[default]
     No,
@@ -232,7 +232,7 @@ pub(crate) struct Scope {
     pub(crate) aliases: Vec<(String, Expr)>,
     /// The aliases of all select items, including those that have not been bound yet.
     pub(crate) all_aliases: Vec<String>,
-    pub(crate) alias_lookup: AliasLookup,
+    pub(crate) alias_lookup: SelectAliasPriority,
     /// MySQL's name for the clause being bound, as used in error messages.
     pub(crate) clause: &'static str,
     /// The indexes in `tables` of the tables that the statement modifies, which are read for update.
@@ -247,7 +247,7 @@ pub(crate) struct Scope {
     pub(crate) has_aggregates: bool,
     /// The position, within its clause, of the expression being bound.
     pub(crate) item_number: usize,
-    pub(crate) column_uses: Vec<ColumnUse>,
+    pub(crate) column_uses: Vec<UnaggregatedColumnUse>,
     /// The GROUP BY terms that are not plain columns.
     pub(crate) group_expressions: Vec<Sql>,
     /// Columns that can have several values in a group. The first row's value is returned.
@@ -272,7 +272,7 @@ impl Scope {
     /// Records a column reference in a clause that is evaluated once for each group.
     pub(crate) fn record_column_use(&mut self, column: ColumnRef, in_subquery: bool) {
         if matches!(self.clause, "field list" | "having clause" | "order clause") {
-            self.column_uses.push(ColumnUse {
+            self.column_uses.push(UnaggregatedColumnUse {
                 column,
                 clause: self.clause,
                 item_number: self.item_number,

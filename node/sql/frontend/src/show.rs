@@ -8,7 +8,7 @@ use node_sql_types::literals::{quote_identifier, quote_string};
 
 use super::binder::Binder;
 use super::dml::table_ref_for;
-use super::privileges::AccessSet;
+use super::privileges::AccessedObjects;
 
 impl Binder<'_> {
     pub(crate) fn bind_show(&mut self, show: ShowStatement) -> SqlResult<Statement> {
@@ -46,7 +46,7 @@ impl Binder<'_> {
                 let table = self.resolve_table(&table)?;
                 if table.view.is_some() {
                     // Resolve the view first, so that an invalid view is reported as an error.
-                    let accesses = std::mem::replace(&mut self.accesses, AccessSet::muted());
+                    let accesses = std::mem::replace(&mut self.accesses, AccessedObjects::muted());
                     self.resolve_table_scope(&table_ref_for(&table))?;
                     self.accesses = accesses;
                 }

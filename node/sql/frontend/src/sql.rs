@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use node_sql_catalog::plan::BindSource;
+use node_sql_catalog::plan::BindParameterSource;
 use node_sql_types::literals::lower_hex;
 
 /// A fragment with at most this many parts is copied into its parent instead of being referenced.
@@ -29,7 +29,7 @@ enum SqlPart {
     Text(Cow<'static, str>),
     /// ` COLLATE name`
     Collate(&'static str),
-    Bind(Arc<BindSource>),
+    Bind(Arc<BindParameterSource>),
     /// A marker that renders nothing. It records a string literal that is used as a number but is not a valid
     /// one.
     InvalidNumber(Arc<str>),
@@ -103,10 +103,10 @@ impl Sql {
     pub(crate) fn clause(word: &'static str, clause: Option<&Self>) -> Self {
         clause.filter(|sql| !sql.is_empty()).map(|sql| sql!(" {} {}", word, sql)).unwrap_or_default()
     }
-    pub(crate) fn from_bind(bind: BindSource) -> Self {
+    pub(crate) fn from_bind(bind: BindParameterSource) -> Self {
         Self::from_shared_bind(Arc::new(bind))
     }
-    pub(crate) fn from_shared_bind(bind: Arc<BindSource>) -> Self {
+    pub(crate) fn from_shared_bind(bind: Arc<BindParameterSource>) -> Self {
         let parts = vec![SqlPart::Bind(bind)];
         SqlTree { parts, bytes: 4, has_collate: false }.finish()
     }
@@ -115,7 +115,7 @@ impl Sql {
         SqlTree { parts: vec![SqlPart::Collate(name)], bytes: name.len() + 9, has_collate: true }.finish()
     }
     /// Records in the fragment that the string literal `text` is used as a number but is not a valid one.
-    pub(crate) fn with_invalid_number(self, text: &str) -> Self {
+    pub(crate) fn mark_invalid_numeric_literal(self, text: &str) -> Self {
         let mut tree = SqlTree { parts: vec![SqlPart::InvalidNumber(text.into())], ..SqlTree::default() };
         tree.push_sql(self);
         tree.finish()
@@ -170,7 +170,7 @@ impl Sql {
 #[derive(Debug, Default)]
 pub(crate) struct RenderedSql {
     pub(crate) text: String,
-    pub(crate) binds: Vec<BindSource>,
+    pub(crate) binds: Vec<BindParameterSource>,
     /// The first string literal that is used as a number but is not a valid one.
     pub(crate) invalid_number: Option<Arc<str>>,
 }
@@ -181,7 +181,7 @@ struct SqlRenderer {
     parameters_max: usize,
     /// The bind parameter index of each constant. `parameters` and `others` hold the indexes of the client's
     /// `?` parameters and of all other bound values.
-    constants: HashMap<*const BindSource, usize>,
+    constants: HashMap<*const BindParameterSource, usize>,
     parameters: HashMap<usize, usize>,
     others: Vec<usize>,
 }
@@ -203,11 +203,11 @@ impl SqlRenderer {
             }
         }
     }
-    fn write_bind(&mut self, bind: &Arc<BindSource>) {
+    fn write_bind(&mut self, bind: &Arc<BindParameterSource>) {
         let next = self.output.binds.len();
         let index = match &**bind {
-            BindSource::Constant(_) => *self.constants.entry(Arc::as_ptr(bind)).or_insert(next),
-            BindSource::Parameter(number) => *self.parameters.entry(*number).or_insert(next),
+            BindParameterSource::Constant(_) => *self.constants.entry(Arc::as_ptr(bind)).or_insert(next),
+            BindParameterSource::Parameter(number) => *self.parameters.entry(*number).or_insert(next),
             other => match self.others.iter().find(|index| self.output.binds[**index] == *other) {
                 Some(index) => *index,
                 None => {
@@ -283,16 +283,22 @@ mod tests {
 
     #[test]
     fn parameters_are_numbered_in_order_and_deduplicated() {
-        let (first, second) =
-            (Sql::from_bind(BindSource::Parameter(0)), Sql::from_bind(BindSource::Parameter(1)));
-        let constant = Sql::from_bind(BindSource::Constant(Value::Int(7)));
+        let (first, second) = (
+            Sql::from_bind(BindParameterSource::Parameter(0)),
+            Sql::from_bind(BindParameterSource::Parameter(1)),
+        );
+        let constant = Sql::from_bind(BindParameterSource::Constant(Value::Int(7)));
         let all =
             sql!("{} = {} OR {} = {}", &second, &constant, sql!("f({},{})", &first, &second), &constant);
         let output = all.render(10);
         assert_eq!(output.text, "?1 = ?2 OR f(?3,?1) = ?2");
         assert_eq!(
             output.binds,
-            [BindSource::Parameter(1), BindSource::Constant(Value::Int(7)), BindSource::Parameter(0)]
+            [
+                BindParameterSource::Parameter(1),
+                BindParameterSource::Constant(Value::Int(7)),
+                BindParameterSource::Parameter(0)
+            ]
         );
         assert_eq!(all.render(1).text, "?1 = bound_value(0) OR f(bound_value(1),?1) = bound_value(0)");
     }

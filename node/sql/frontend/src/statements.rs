@@ -3,15 +3,15 @@
 use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::catalog::{Routine, Trigger, check_identifier_length};
 use node_sql_catalog::plan::{
-    AccountChange, AlterAction, AssignmentTarget, BindSource, CallStatement, Ddl, ExplainStatement,
-    GetDiagnostics, InstrumentationChange, LockStatement, Query, ResultPage, RoleSelection, SetItem,
+    AccountChange, AlterAction, AssignmentTarget, BindParameterSource, CallStatement, Ddl, ExplainStatement,
+    GetDiagnostics, InstrumentationChange, LimitOffset, LockStatement, Query, RoleSelection, SetItem,
     SetValue, Show, Statement, TableName,
 };
 use node_sql_parser::ast::{
     AlterItem, CollationSpec, Expr, ExprKind, IntoTarget, Limit, QualifiedName, Query as AstQuery, QueryBody,
     Select, SelectListItem, SetAssignment, Statement as Ast,
 };
-use node_sql_parser::names::{check_database_name, check_name, check_table_name};
+use node_sql_parser::identifiers::{check_database_name, check_name, check_table_name};
 use node_sql_parser::parse;
 use node_sql_parser::program_rules::check_trigger_row_references;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -270,7 +270,7 @@ impl Binder<'_> {
                 ExprKind::UserVar(name) => Some(AssignmentTarget::User(name.clone())),
                 ExprKind::Param(number) => Some(AssignmentTarget::Parameter(*number)),
                 ExprKind::Column { qualifier, name } => {
-                    self.find_local(qualifier, name).map(|local| AssignmentTarget::Local(local.slot))
+                    self.find_local_variable(qualifier, name).map(|local| AssignmentTarget::Local(local.slot))
                 }
                 _ => None,
             };
@@ -333,7 +333,7 @@ impl Binder<'_> {
         match into {
             IntoTarget::File => Err(SqlError::secure_file_priv_denied()),
             IntoTarget::User(name) => Ok(AssignmentTarget::User(name)),
-            IntoTarget::Local(qualifier, name) => match self.find_local(&qualifier, &name) {
+            IntoTarget::Local(qualifier, name) => match self.find_local_variable(&qualifier, &name) {
                 Some(local) => Ok(AssignmentTarget::Local(local.slot)),
                 None => Err(SqlError::undeclared_variable(&name)),
             },
@@ -342,7 +342,7 @@ impl Binder<'_> {
 
     /// Removes the LIMIT from a SQL_CALC_FOUND_ROWS query and returns it, so that the executor can count all
     /// rows before applying it. Any query without LIMIT gets one from `sql_select_limit`.
-    fn extract_calc_found_rows_limit(&mut self, query: &mut AstQuery) -> Option<ResultPage> {
+    fn extract_calc_found_rows_limit(&mut self, query: &mut AstQuery) -> Option<LimitOffset> {
         let Some(limit) = &query.limit else {
             let select_limit = self.ctx.session.variables.get_int("sql_select_limit");
             if select_limit < i64::MAX {
@@ -356,11 +356,11 @@ impl Binder<'_> {
         }
         // The grammar allows only a number or a parameter here.
         let bind = |value: &Expr| match value.kind {
-            ExprKind::Param(number) => BindSource::Parameter(number),
-            ExprKind::Int(number) => BindSource::Constant(Value::UInt(number)),
-            _ => BindSource::Constant(Value::UInt(u64::MAX)),
+            ExprKind::Param(number) => BindParameterSource::Parameter(number),
+            ExprKind::Int(number) => BindParameterSource::Constant(Value::UInt(number)),
+            _ => BindParameterSource::Constant(Value::UInt(u64::MAX)),
         };
-        let page = ResultPage { count: bind(&limit.count), offset: limit.offset.as_ref().map(bind) };
+        let page = LimitOffset { count: bind(&limit.count), offset: limit.offset.as_ref().map(bind) };
         query.limit = None;
         Some(page)
     }
@@ -436,7 +436,7 @@ impl Binder<'_> {
                     Some((row, column)) => (vec![row.to_owned()], column),
                     None => (Vec::new(), name.as_str()),
                 };
-                if let Some(local) = self.find_local(&qualifier, last) {
+                if let Some(local) = self.find_local_variable(&qualifier, last) {
                     let value = match value {
                         None => SetValue::Default,
                         // Only system variables accept a bare word as a string value.

@@ -12,7 +12,7 @@ use node_sql_parser::parse_column_type;
 use node_sql_types::collation::Collation;
 use node_sql_types::types::ColumnType;
 
-pub(crate) use privileges::ReadRequirement;
+pub(crate) use privileges::SystemTableReadPrivileges;
 
 /// The databases that exist without a catalog entry, each with the default collation of its string columns.
 const SYSTEM_DATABASES: [(&str, &str); 4] = [
@@ -32,14 +32,14 @@ struct SystemDatabase {
     /// Maps each lower-case table name to its index and to whether it is a view.
     index_by_name: HashMap<String, (usize, bool)>,
     /// The privileges required to read each table, in the order of `tables`.
-    requirements: Vec<ReadRequirement>,
+    requirements: Vec<SystemTableReadPrivileges>,
     /// The result types that differ from the declared column types, by table name and column ordinal.
     result_types: HashMap<(&'static str, usize), ColumnType>,
 }
 
 static DEFINITIONS: LazyLock<[SystemDatabase; 4]> = LazyLock::new(|| {
     let lines = || include_str!("system_tables/tables.txt").lines().filter(|line| !line.starts_with('#'));
-    let (mut types, requirements) = (HashMap::new(), privileges::load_requirements());
+    let (mut types, requirements) = (HashMap::new(), privileges::load_read_privileges());
     SYSTEM_DATABASES.map(|(database, collation)| {
         let mut all = SystemDatabase::default();
         let own = lines().filter_map(|line| line.strip_prefix(database)?.strip_prefix('.'));
@@ -121,7 +121,7 @@ pub fn table(database: &str, name: &str) -> Option<Arc<TableDef>> {
 }
 
 /// Returns the privileges required to read a system table.
-pub(crate) fn requirement(database_name: &str, table: &str) -> Option<ReadRequirement> {
+pub(crate) fn requirement(database_name: &str, table: &str) -> Option<SystemTableReadPrivileges> {
     let database = database(database_name)?;
     Some(database.requirements[database.index_by_name.get(&table.to_lowercase())?.0])
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::ffi::c_int;
 
 use node_sql_catalog::context::{SessionContext, WarningLevel};
-use node_sql_catalog::session::large_values;
+use node_sql_catalog::session::memory_reservation;
 use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::SqlError;
 use node_sql_types::numeric_order::{push_decimal_key, time_micros};
@@ -13,15 +13,15 @@ use num_bigint::BigInt;
 
 use super::big_decimal::BigDecimal;
 use super::number::{NumericValue, decimal_text, parse_decimal, rescale, unsigned_from_bits};
-use super::sqlite_binding::{Aggregate, AggregateFactory, Args, EarlyExit, FunctionResult};
+use super::sqlite_binding::{Aggregate, AggregateFactory, Args, FunctionResult, NullOrError};
 use super::string::{collation_weights, text_or_bytes};
 
 /// Each aggregate's SQL name, argument count and state constructor.
 pub(super) const AGGREGATES: &[(&str, c_int, AggregateFactory)] = &[
     ("my_sum", 1, || Box::new(ExactSum { average: false, ..ExactSum::default() })),
     ("my_average", 1, || Box::new(ExactSum { average: true, ..ExactSum::default() })),
-    ("my_sum_real", 1, || Box::new(RealSum { average: false, ..RealSum::default() })),
-    ("my_avg_real", 1, || Box::new(RealSum { average: true, ..RealSum::default() })),
+    ("my_sum_real", 1, || Box::new(FloatSum { average: false, ..FloatSum::default() })),
+    ("my_avg_real", 1, || Box::new(FloatSum { average: true, ..FloatSum::default() })),
     ("my_bit_and", 1, || BitAggregate::boxed(|ones, rows| ones == rows)),
     ("my_bit_or", 1, || BitAggregate::boxed(|ones, _| ones > 0)),
     ("my_bit_xor", 1, || BitAggregate::boxed(|ones, _| ones % 2 == 1)),
@@ -54,7 +54,7 @@ impl ExactSum {
     /// not fit in an `i128`.
     fn scaled_argument(&mut self, args: &Args<'_>) -> FunctionResult<Option<i128>> {
         let out_of_range = || SqlError::value_out_of_range("DECIMAL", "the sum");
-        let (value, scale) = match NumericValue::from_cell(args.get(0)).ok_or(EarlyExit::Null)? {
+        let (value, scale) = match NumericValue::from_cell(args.get(0)).ok_or(NullOrError::Null)? {
             NumericValue::Int(value) => (i128::from(value), 0),
             NumericValue::Decimal(value, scale) => (value, scale),
             NumericValue::BigDecimal(_) => return Ok(None),
@@ -83,7 +83,7 @@ impl ExactSum {
         if let Some(total) = value.and_then(|value| self.total.checked_add(value)) {
             self.total = total;
         } else {
-            let number = BigDecimal::parse(args.get(0)).ok_or(EarlyExit::Null)?;
+            let number = BigDecimal::parse(args.get(0)).ok_or(NullOrError::Null)?;
             self.increase_scale(number.scale);
             self.overflow += number.digits_at_scale(self.scale, false) * sign;
         }
@@ -117,13 +117,13 @@ impl Aggregate for ExactSum {
 }
 
 #[derive(Default)]
-struct RealSum {
+struct FloatSum {
     total: f64,
     count: u64,
     average: bool,
 }
 
-impl Aggregate for RealSum {
+impl Aggregate for FloatSum {
     fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
         self.total += args.double(0)?;
         self.count += 1;
@@ -237,7 +237,7 @@ impl Aggregate for Variance {
     fn finish(&mut self, _: &SessionContext) -> FunctionResult {
         let divisor = self.count.saturating_sub(u64::from(self.sample));
         if divisor == 0 {
-            return Err(EarlyExit::Null);
+            return Err(NullOrError::Null);
         }
         let variance = self.squares / divisor as f64;
         if !variance.is_finite() {
@@ -282,7 +282,7 @@ impl Aggregate for ScalarSubquery {
             return Err(error.into());
         }
         session.add_condition(WarningLevel::Warning, &error);
-        Err(EarlyExit::Null)
+        Err(NullOrError::Null)
     }
 }
 
@@ -326,7 +326,7 @@ impl Aggregate for GroupConcat {
         }
         let before = self.buffered_bytes;
         self.buffered_bytes += value.len() + separator.len();
-        large_values::reserve_memory(self.buffered_bytes)?;
+        memory_reservation::reserve_memory(self.buffered_bytes)?;
         if let Some(collation) = distinct.strip_prefix('=') {
             if !self.distinct_keys.insert(collation_weights(&value, collation)) {
                 self.buffered_bytes = before;
@@ -355,7 +355,7 @@ impl Aggregate for GroupConcat {
             let values: Vec<Vec<u8>> = std::mem::take(&mut self.sorted).into_values().collect();
             self.text = Some(values.join(&*self.separator));
         }
-        let mut text = self.text.take().ok_or(EarlyExit::Null)?;
+        let mut text = self.text.take().ok_or(NullOrError::Null)?;
         let mut session = ctx.session.lock();
         let limit = session.variables.get_int("group_concat_max_len");
         let limit = usize::try_from(limit).unwrap_or(MAX_BUFFERED_BYTES);

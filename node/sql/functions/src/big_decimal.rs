@@ -5,7 +5,7 @@ use node_sql_types::error::SqlError;
 use node_sql_types::types::Value;
 use num_bigint::BigInt;
 
-use super::sqlite_binding::{EarlyExit, FunctionResult};
+use super::sqlite_binding::{FunctionResult, NullOrError};
 
 /// MySQL's DECIMAL format stores nine digits in each 32-bit word, with separate words for the integer part
 /// and the fraction.
@@ -26,7 +26,7 @@ fn power_of_ten(digits: u32) -> BigInt {
     BigInt::from(10).pow(digits)
 }
 
-pub(super) fn decimal_overflow_error() -> EarlyExit {
+pub(super) fn decimal_overflow_error() -> NullOrError {
     SqlError::value_out_of_range("DECIMAL", "the expression").into()
 }
 

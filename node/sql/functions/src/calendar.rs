@@ -11,7 +11,7 @@ use node_sql_types::types::Value;
 use super::clock::session_locale_names;
 use super::date::{days_since_epoch, is_canonical_time, read_datetime, read_datetime_allow_zeros, read_time};
 use super::signature::{BuiltinFunction, function};
-use super::sqlite_binding::{Args, EarlyExit, FunctionResult, ScalarFn};
+use super::sqlite_binding::{Args, FunctionResult, NullOrError, ScalarFn};
 
 /// The MySQL functions in this module, with their signatures and implementations.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
@@ -146,7 +146,7 @@ fn extract(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     };
     let clock = time.abs();
     let number =
-        unit_components(&unit).ok_or(EarlyExit::Null)?.iter().fold(0, |number, (part, _)| match *part {
+        unit_components(&unit).ok_or(NullOrError::Null)?.iter().fold(0, |number, (part, _)| match *part {
             "YEAR" => i64::from(at.year),
             "QUARTER" => i64::from(at.month.div_ceil(3)),
             "MONTH" => number * 100 + i64::from(at.month),
@@ -162,7 +162,7 @@ fn extract(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
 
 fn date_from_day_number(days: i64) -> FunctionResult {
     let (year, month, day) = civil_from_days(days);
-    let year = u32::try_from(year).ok().filter(|year| *year <= 9999).ok_or(EarlyExit::Null)?;
+    let year = u32::try_from(year).ok().filter(|year| *year <= 9999).ok_or(NullOrError::Null)?;
     Ok(DateTime { year, month, day, ..DateTime::default() }.format_date().into())
 }
 
@@ -184,7 +184,7 @@ fn expand_two_digit_year(year: i64) -> i64 {
 fn makedate(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let (year, day) = (expand_two_digit_year(args.int(0)?), args.int(1)?);
     if !(0..=9999).contains(&year) || !(1..=3_652_424).contains(&day) {
-        return Err(EarlyExit::Null);
+        return Err(NullOrError::Null);
     }
     date_from_day_number(days_from_civil(year, 1, 1) + day - 1)
 }

@@ -8,7 +8,7 @@ use node_sql_types::error::SqlError;
 use node_sql_types::types::Value;
 
 use super::signature::{BuiltinFunction, function};
-use super::sqlite_binding::{Args, EarlyExit, FunctionResult};
+use super::sqlite_binding::{Args, FunctionResult, NullOrError};
 
 const AES_BLOCK_BYTES: usize = 16;
 
@@ -17,14 +17,14 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("aes_decrypt(bytes, bytes[, bytes]) blob?", |args, ctx| {
         let (cipher, mut plain) = (cipher(args, ctx)?, args.bytes(0)?.into_owned());
         if plain.is_empty() || plain.len() % AES_BLOCK_BYTES != 0 {
-            return Err(EarlyExit::Null);
+            return Err(NullOrError::Null);
         }
         cipher.apply(&mut plain, true);
         // Decrypting with a wrong key is detected by the invalid padding that results.
         let padding = usize::from(plain.last().copied().unwrap_or(0));
         let end = plain.len().checked_sub(padding).filter(|_| (1..=AES_BLOCK_BYTES).contains(&padding));
         let valid = end.is_some_and(|end| plain[end..].iter().all(|byte| usize::from(*byte) == padding));
-        plain.truncate(end.filter(|_| valid).ok_or(EarlyExit::Null)?);
+        plain.truncate(end.filter(|_| valid).ok_or(NullOrError::Null)?);
         Ok(Value::Bytes(plain))
     }),
     function("aes_encrypt(bytes, bytes[, bytes]) blob?", |args, ctx| {

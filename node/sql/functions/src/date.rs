@@ -6,7 +6,7 @@ use node_sql_catalog::context::{SessionContext, WarningLevel};
 use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::SqlError;
 use node_sql_types::interval::{Interval, add_interval, micros, parse_composite_interval, unit_components};
-use node_sql_types::numeric_order::leading_double;
+use node_sql_types::numeric_order::parse_leading_double;
 use node_sql_types::temporal::{
     AllowedZeroDates, DateTime, MAX_TIME_MICROS, ParsedPrefix, days_from_civil, deprecated_delimiter_warning,
     format_time, pad_date_number, parse_datetime, parse_datetime_prefix, parse_time, parse_time_prefix,
@@ -19,12 +19,12 @@ use super::clock::{local_now, session_locale_names, session_zone};
 use super::date_format::format_datetime;
 use super::number::{decimal_text, parse_decimal, rescale};
 use super::signature::{BuiltinFunction, function};
-use super::sqlite_binding::{Args, EarlyExit, FunctionResult, ScalarFn};
+use super::sqlite_binding::{Args, FunctionResult, NullOrError, ScalarFn};
 use super::string::collation_weights;
 
 /// The MySQL functions in this module, with their signatures and implementations.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
-    function("date(date) date?", |args, ctx| Ok(read_datetime_for_result(args, ctx)?.format_date().into())),
+    function("date(date) date?", |args, ctx| Ok(read_datetime_per_sql_mode(args, ctx)?.format_date().into())),
     function("datediff(date, date) int? 9", |args, ctx| {
         let day = |n: usize| read_datetime(args, n, ctx).map(|d| d.to_micros().div_euclid(MICROS_PER_DAY));
         let (a, b) = (day(0), day(1));
@@ -42,7 +42,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("date_number", |args, _| {
         let text = args.text(0)?;
         let (integer_part, fraction) = text.split_once('.').unwrap_or((&text, ""));
-        let number = integer_part.parse().map_err(|_| EarlyExit::Null)?;
+        let number = integer_part.parse().map_err(|_| NullOrError::Null)?;
         let digits = pad_date_number(number);
         if number == 0 && fraction.bytes().any(|digit| digit != b'0') {
             return Ok(format!("00000000000000.{fraction}").into());
@@ -68,14 +68,14 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     // becomes the zero date.
     ("datetime_or_zero", |args, ctx| {
         args.text(0)?;
-        Ok(read_datetime_for_result(args, ctx).unwrap_or_default().format(6).into())
+        Ok(read_datetime_per_sql_mode(args, ctx).unwrap_or_default().format(6).into())
     }),
     ("extreme_date", extreme_date),
     // Like `extreme_date`, but returns a number, or 0 if the result is not a date.
     ("extreme_date_number", |args, ctx| {
         let digits = |date: String| date.replace(|c: char| !c.is_ascii_digit() && c != '.', "");
         Ok(greatest_or_least_date(&greatest_least_operands(args)?, args, ctx)
-            .map_or(0.0, |date| leading_double(&digits(date)))
+            .map_or(0.0, |date| parse_leading_double(&digits(date)))
             .into())
     }),
     ("from_unixtime", from_unixtime),
@@ -88,7 +88,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         Ok(match integer_part.parse() {
             Ok(number) if fraction.bytes().all(|digit| digit == b'0') => Value::Int(number),
             // A number that is read as a date may have a fraction only if its digits include the seconds.
-            Ok(0..=99_999_999) => leading_double(&text).into(),
+            Ok(0..=99_999_999) => parse_leading_double(&text).into(),
             _ => text.into_owned().into(),
         })
     }),
@@ -105,7 +105,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
             return Ok(text.into_owned().into());
         }
         let digits = text.split_once('.').map_or(0, |(_, digits)| digits.len().min(6) as u8);
-        let (time, now) = (parse_time(&text).ok_or(EarlyExit::Null)?, local_now(ctx));
+        let (time, now) = (parse_time(&text).ok_or(NullOrError::Null)?, local_now(ctx));
         Ok(DateTime::from_micros(now.to_micros() - now.time_micros() + time).format(digits).into())
     }),
     ("sec_to_time", |args, _| {
@@ -133,7 +133,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         time_value(read_time(args, 0, ctx).unwrap_or_default(), precision_arg(args, 1))
     }),
     ("to_datetime", |args, ctx| {
-        Ok(read_datetime_for_result(args, ctx)?.format(precision_arg(args, 1)).into())
+        Ok(read_datetime_per_sql_mode(args, ctx)?.format(precision_arg(args, 1)).into())
     }),
     ("to_time", |args, ctx| time_value(read_time(args, 0, ctx)?, precision_arg(args, 1))),
     ("unix_timestamp", unix_timestamp),
@@ -172,7 +172,7 @@ fn value_or_warn<T>(
         None => "Incorrect",
     };
     ctx.session.lock().warn(WarningLevel::Warning, 1292, format!("{how} {kind} value: '{text}'"));
-    read.map(|begin| begin.value).ok_or(EarlyExit::Null)
+    read.map(|begin| begin.value).ok_or(NullOrError::Null)
 }
 
 /// Returns an argument as a datetime string. A value with a UTC offset is converted to the session time zone,
@@ -211,7 +211,7 @@ pub(super) fn read_datetime_allow_zeros(
 
 /// Reads a date that will be returned to the client. A zero year, month or day is accepted only if `sql_mode`
 /// allows it.
-fn read_datetime_for_result(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult<DateTime> {
+fn read_datetime_per_sql_mode(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult<DateTime> {
     let text = match args.get(0) {
         Cell::Int(number @ 1..) => Cow::Owned(pad_date_number(number)),
         _ => args.text(0)?,
@@ -234,13 +234,13 @@ fn read_datetime_for_result(args: &Args<'_>, ctx: &SessionContext) -> FunctionRe
 pub(super) fn read_time(args: &Args<'_>, at: usize, ctx: &SessionContext) -> FunctionResult<i64> {
     let text = match args.get(at) {
         // The result is NULL, because the number has more digits than any datetime.
-        Cell::Double(number) if number.abs() >= 1e14 => return Err(EarlyExit::Null),
+        Cell::Double(number) if number.abs() >= 1e14 => return Err(NullOrError::Null),
         Cell::Double(number) => Cow::Owned(number.to_string()),
         _ => apply_utc_offset(args.text(at)?, || session_zone(ctx)),
     };
     let micros = value_or_warn(parse_time_prefix(&text), "time", &text, ctx)?;
     if micros.abs() > MAX_TIME_MICROS && matches!(args.get(at), Cell::Int(_) | Cell::Double(_)) {
-        return Err(EarlyExit::Null);
+        return Err(NullOrError::Null);
     }
     Ok(micros.clamp(-MAX_TIME_MICROS, MAX_TIME_MICROS))
 }
@@ -292,7 +292,7 @@ fn seconds_to_micros(arg: Cell<'_>) -> FunctionResult<i64> {
             None => other.double().map(rounded),
         },
     };
-    micros.ok_or(EarlyExit::Null)
+    micros.ok_or(NullOrError::Null)
 }
 
 fn interval_from_arg(amount: Cell<'_>, unit: &str) -> Option<Interval> {
@@ -322,7 +322,7 @@ fn date_add(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let base = apply_utc_offset(args.text(0)?, || session_zone(ctx));
     let (unit, sign, kind) = (args.text(2)?, args.int(3)?, args.text(4)?);
     if args.get(1) == Cell::Null {
-        return Err(EarlyExit::Null);
+        return Err(NullOrError::Null);
     }
     let Some(span) = interval_from_arg(args.get(1), &unit) else { return warn_overflow(ctx) };
     let span =
@@ -348,7 +348,7 @@ fn date_add(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
 
 fn warn_overflow(ctx: &SessionContext) -> FunctionResult {
     ctx.session.lock().warn(WarningLevel::Warning, 1441, "Datetime function: datetime field overflow");
-    Err(EarlyExit::Null)
+    Err(NullOrError::Null)
 }
 
 /// Converts a date with a zero month or day to the real date that MySQL uses in arithmetic.
@@ -366,12 +366,12 @@ fn add_time(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let at = match parse_zero_date(&text, AllowedZeroDates::ALL)
         .filter(|_| text.len() > 10 && !is_canonical_time(&text))
     {
-        Some(zero) => Some(normalize_zero_parts(zero).ok_or(EarlyExit::Null)?),
+        Some(zero) => Some(normalize_zero_parts(zero).ok_or(NullOrError::Null)?),
         None => parse_datetime_with_time(&text),
     };
     let from = if at.is_none() { read_time(args, 0, ctx)? } else { 0 };
     if parse_datetime_with_time(&args.text(1)?).is_some() {
-        return Err(EarlyExit::Null);
+        return Err(NullOrError::Null);
     }
     let more = read_time(args, 1, ctx)? * sign;
     // If the precision argument is NULL, the result shows fractional seconds only when they are nonzero.
@@ -398,7 +398,7 @@ fn time_diff(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
                 let (a, b) = (read_time(args, 0, ctx), read_time(args, 1, ctx));
                 a? - b?
             }
-            _ => return Err(EarlyExit::Null),
+            _ => return Err(NullOrError::Null),
         };
     time_value(difference, precision_arg(args, 2))
 }
@@ -418,7 +418,7 @@ fn timestamp_diff(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let unit = args.text(0)?;
     let (a, b) = (read_datetime(args, 1, ctx), read_datetime(args, 2, ctx));
     let (a, b) = (a?, b?);
-    Ok(Value::Int(match unit_components(&unit).ok_or(EarlyExit::Null)? {
+    Ok(Value::Int(match unit_components(&unit).ok_or(NullOrError::Null)? {
         [(_, one)] if one.months > 0 => months_between(a, b) / one.months,
         [(_, one)] => (b.to_micros() - a.to_micros()) / one.micros,
         _ => b.to_micros() - a.to_micros(),
@@ -450,7 +450,7 @@ fn from_unixtime(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let micros = seconds_to_micros(args.get(0))?;
     // The largest Unix time that MySQL accepts is 3001-01-18 23:59:59.
     if !(0..=32_536_771_199 * MICROS_PER_SECOND + 999_999).contains(&micros) {
-        return Err(EarlyExit::Null);
+        return Err(NullOrError::Null);
     }
     let at = session_zone(ctx).utc_to_local(DateTime::from_micros(micros));
     Ok(if args.len() > 1 {
@@ -501,7 +501,7 @@ fn greatest_or_least_date(texts: &[Cow<'_, str>], args: &Args<'_>, ctx: &Session
 fn maketime(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let (hour, minute, second) = (args.int(0)?, args.int(1)?, seconds_to_micros(args.get(2))?);
     if !(0..60).contains(&minute) || !(0..60 * MICROS_PER_SECOND).contains(&second) {
-        return Err(EarlyExit::Null);
+        return Err(NullOrError::Null);
     }
     let rest = minute * 60 * MICROS_PER_SECOND + second;
     let hours = hour.clamp(-1000, 1000) * 3600 * MICROS_PER_SECOND;
@@ -509,7 +509,7 @@ fn maketime(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 }
 
 fn convert_tz(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
-    let zone = |n: usize| SqlTimeZone::by_name(&args.text(n)?).ok_or(EarlyExit::Null);
+    let zone = |n: usize| SqlTimeZone::by_name(&args.text(n)?).ok_or(NullOrError::Null);
     let (from, to) = (zone(1)?, zone(2)?);
     let at = read_datetime(args, 0, ctx)?;
     let later = to.utc_to_local(from.local_to_utc(at)).to_micros() - at.to_micros();

@@ -13,7 +13,7 @@ use super::calendar::{day_of_year, month_name, weekday, year_and_week};
 use super::clock::session_locale_names;
 use super::date::{precision_arg, read_datetime_allow_zeros, read_time};
 use super::signature::{BuiltinFunction, Operands, function};
-use super::sqlite_binding::{Args, EarlyExit, FunctionResult, ScalarFn};
+use super::sqlite_binding::{Args, FunctionResult, NullOrError, ScalarFn};
 
 /// The MySQL functions in this module, with their signatures and implementations.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
@@ -22,7 +22,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         let has = |all: [&str; 2]| all.iter().any(|name| format.contains(name));
         // A zero date has no month or weekday name.
         if at.month == 0 && (has(["%M", "%b"]) || (at.year == 0 && has(["%W", "%a"]))) {
-            return Err(EarlyExit::Null);
+            return Err(NullOrError::Null);
         }
         Ok(format_datetime(at, &format, session_locale_names(ctx)).into())
     })
@@ -195,7 +195,7 @@ fn get_format(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
         (_, "USA" | "EUR") => "%Y-%m-%d %H.%i.%s",
         (_, "JIS" | "ISO") => "%Y-%m-%d %H:%i:%s",
         (_, "INTERNAL") => "%Y%m%d%H%i%s",
-        _ => return Err(EarlyExit::Null),
+        _ => return Err(NullOrError::Null),
     };
     Ok(format.into())
 }
@@ -358,7 +358,7 @@ fn str_to_date(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let Some(at) = found.filter(|at| kind == "t" || is_date(at)) else {
         let text = format!("Incorrect datetime value: '{text}' for function str_to_date");
         ctx.session.lock().warn(WarningLevel::Warning, 1411, text);
-        return Err(EarlyExit::Null);
+        return Err(NullOrError::Null);
     };
     let (kind, shown) = match &*kind {
         "t" => ("time", format_time(at.time_micros(), precision_arg(args, 3))),

@@ -11,7 +11,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{GeometryKind as Kind, Value};
 
 use super::signature::{BuiltinFunction, function};
-use super::sqlite_binding::{Args, EarlyExit, FunctionResult};
+use super::sqlite_binding::{Args, FunctionResult, NullOrError};
 
 /// The spatial functions, under the names that MySQL uses in error messages.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
@@ -99,7 +99,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("st_exteriorring(text) geometry?", |args, _| nth_part(polygon_rings(args)?, 1)),
     function("st_interiorringn(text, text) geometry?", |args, _| match args.int(1)? {
         position @ 1.. => nth_part(polygon_rings(args)?, position + 1),
-        _ => Err(EarlyExit::Null),
+        _ => Err(NullOrError::Null),
     }),
     function("st_area(text) double?", |args, _| {
         let geom = geometry_arg(args, 0)?;
@@ -135,7 +135,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         geometry_arg(args, 0)?
             .centroid(args.name())?
             .map(|centre| geometry_value(&centre))
-            .ok_or(EarlyExit::Null)
+            .ok_or(NullOrError::Null)
     }),
     function("st_convexhull(text) geometry?", |args, _| map_shape(args, |shape| convex_hull(&shape))),
     function("st_envelope(text) geometry?", |args, _| map_shape(args, |it| envelope(&it).unwrap_or(it))),
@@ -143,7 +143,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         let (one, other) = geometry_pair(args)?;
         let corners = build_from_parts(Kind::MultiPoint, vec![one.shape, other.shape])
             .ok_or_else(|| invalid_gis_data_error(args.name()))?;
-        shape_result(one.srid, envelope(&corners).ok_or(EarlyExit::Null)?)
+        shape_result(one.srid, envelope(&corners).ok_or(NullOrError::Null)?)
     }),
     function("st_simplify(text, text) geometry?", |args, _| {
         let distance = args.double(1)?;
@@ -160,37 +160,39 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("st_isempty(text) int? 10", |args, _| Ok(is_empty(&geometry_arg(args, 0)?.shape).into())),
     function("st_isvalid(text) int? 10", |args, _| Ok(is_valid(&geometry_arg(args, 0)?.shape).into())),
     function("st_contains mbrcontains(text, text) int? 10", |args, _| {
-        relation_of_args(args, SpatialRelation::Contains)
+        eval_spatial_relation_of_args(args, SpatialRelation::Contains)
     }),
     function("st_within mbrwithin(text, text) int? 10", |args, _| {
-        test_inverse_relation(args, SpatialRelation::Contains)
+        eval_inverse_spatial_relation(args, SpatialRelation::Contains)
     }),
     function("st_intersects mbrintersects(text, text) int? 10", |args, _| {
-        relation_of_args(args, SpatialRelation::Intersects)
+        eval_spatial_relation_of_args(args, SpatialRelation::Intersects)
     }),
     function("st_disjoint mbrdisjoint(text, text) int? 10", |args, _| {
-        relation_of_args(args, SpatialRelation::Disjoint)
+        eval_spatial_relation_of_args(args, SpatialRelation::Disjoint)
     }),
     function("st_equals mbrequals(text, text) int? 10", |args, _| {
-        relation_of_args(args, SpatialRelation::Equals)
+        eval_spatial_relation_of_args(args, SpatialRelation::Equals)
     }),
     function("st_touches mbrtouches(text, text) int? 10", |args, _| {
-        relation_of_args(args, SpatialRelation::Touches)
+        eval_spatial_relation_of_args(args, SpatialRelation::Touches)
     }),
     function("st_crosses(text, text) int? 10", |args, _| {
         let (one, other) = geometry_pair(args)?;
         // ST_Crosses is undefined if the first geometry is a polygon or the second is a point.
         match (dimension(&one.shape), dimension(&other.shape)) {
-            (2, _) | (_, 0) => Err(EarlyExit::Null),
-            _ => test_relation(args, SpatialRelation::Crosses, one.shape, other.shape),
+            (2, _) | (_, 0) => Err(NullOrError::Null),
+            _ => eval_spatial_relation(args, SpatialRelation::Crosses, one.shape, other.shape),
         }
     }),
     function("st_overlaps mbroverlaps(text, text) int? 10", |args, _| {
-        relation_of_args(args, SpatialRelation::Overlaps)
+        eval_spatial_relation_of_args(args, SpatialRelation::Overlaps)
     }),
-    function("mbrcovers(text, text) int? 10", |args, _| relation_of_args(args, SpatialRelation::Covers)),
+    function("mbrcovers(text, text) int? 10", |args, _| {
+        eval_spatial_relation_of_args(args, SpatialRelation::Covers)
+    }),
     function("mbrcoveredby(text, text) int? 10", |args, _| {
-        test_inverse_relation(args, SpatialRelation::Covers)
+        eval_inverse_spatial_relation(args, SpatialRelation::Covers)
     }),
 ];
 
@@ -204,7 +206,7 @@ fn shape_result(srid: u32, shape: Shape) -> FunctionResult {
 
 fn geometry_arg(args: &Args<'_>, at: usize) -> FunctionResult<Geometry> {
     let found = match args.get(at) {
-        Cell::Null => return Err(EarlyExit::Null),
+        Cell::Null => return Err(NullOrError::Null),
         Cell::Bytes(data) => Geometry::from_bytes(data),
         _ => None,
     };
@@ -312,7 +314,7 @@ type GeometryParts = (u32, Vec<Shape>);
 /// Returns the points of a linestring argument, or NULL for any other type.
 fn linestring_points(args: &Args<'_>) -> FunctionResult<GeometryParts> {
     let Geometry { srid, shape: Shape::LineString(line) } = geometry_arg(args, 0)? else {
-        return Err(EarlyExit::Null);
+        return Err(NullOrError::Null);
     };
     Ok((srid, line.into_points().into_iter().map(Shape::Point).collect()))
 }
@@ -320,7 +322,7 @@ fn linestring_points(args: &Args<'_>) -> FunctionResult<GeometryParts> {
 /// Returns the rings of a polygon argument, exterior first, or NULL for any other type.
 fn polygon_rings(args: &Args<'_>) -> FunctionResult<GeometryParts> {
     let Geometry { srid, shape: Shape::Polygon(area) } = geometry_arg(args, 0)? else {
-        return Err(EarlyExit::Null);
+        return Err(NullOrError::Null);
     };
     let (outer, inner) = area.into_inner();
     Ok((srid, std::iter::once(outer).chain(inner).map(Shape::LineString).collect()))
@@ -330,7 +332,7 @@ fn polygon_rings(args: &Args<'_>) -> FunctionResult<GeometryParts> {
 fn collection_members(args: &Args<'_>) -> FunctionResult<GeometryParts> {
     let geom = geometry_arg(args, 0)?;
     match geometry_kind(&geom.shape) {
-        Kind::Point | Kind::LineString | Kind::Polygon => Err(EarlyExit::Null),
+        Kind::Point | Kind::LineString | Kind::Polygon => Err(NullOrError::Null),
         _ => Ok((geom.srid, parts(geom.shape))),
     }
 }
@@ -341,7 +343,7 @@ fn nth_part((srid, mut parts): GeometryParts, position: i64) -> FunctionResult {
         Ok(position) if (1..=parts.len()).contains(&position) => {
             shape_result(srid, parts.swap_remove(position - 1))
         }
-        _ => Err(EarlyExit::Null),
+        _ => Err(NullOrError::Null),
     }
 }
 
@@ -352,7 +354,7 @@ fn map_shape(args: &Args<'_>, change: impl FnOnce(Shape) -> Shape) -> FunctionRe
 
 /// Converts a length in metres to the unit named by an optional argument.
 fn convert_length(args: &Args<'_>, at: usize, geom: &Geometry, length: Option<f64>) -> FunctionResult {
-    let length = length.ok_or(EarlyExit::Null)?;
+    let length = length.ok_or(NullOrError::Null)?;
     if args.len() <= at {
         return Ok(length.into());
     }
@@ -371,23 +373,28 @@ fn set_operation(args: &Args<'_>, how: Merge) -> FunctionResult {
 
 /// Tests a spatial relation between two geometries or, for `mbr…` functions, between their bounding
 /// rectangles.
-fn relation_of_args(args: &Args<'_>, relation: SpatialRelation) -> FunctionResult {
+fn eval_spatial_relation_of_args(args: &Args<'_>, relation: SpatialRelation) -> FunctionResult {
     let (one, other) = geometry_pair(args)?;
-    test_relation(args, relation, one.shape, other.shape)
+    eval_spatial_relation(args, relation, one.shape, other.shape)
 }
 
 /// Tests a spatial relation between two geometries, with the two arguments swapped.
-fn test_inverse_relation(args: &Args<'_>, relation: SpatialRelation) -> FunctionResult {
+fn eval_inverse_spatial_relation(args: &Args<'_>, relation: SpatialRelation) -> FunctionResult {
     let (one, other) = geometry_pair(args)?;
-    test_relation(args, relation, other.shape, one.shape)
+    eval_spatial_relation(args, relation, other.shape, one.shape)
 }
 
-fn test_relation(args: &Args<'_>, relation: SpatialRelation, one: Shape, other: Shape) -> FunctionResult {
+fn eval_spatial_relation(
+    args: &Args<'_>,
+    relation: SpatialRelation,
+    one: Shape,
+    other: Shape,
+) -> FunctionResult {
     let found = match args.name().starts_with("mbr") {
         true => envelope(&one)
             .zip(envelope(&other))
             .and_then(|(one, other)| relation_holds(relation, &one, &other)),
         false => relation_holds(relation, &one, &other),
     };
-    Ok(found.ok_or(EarlyExit::Null)?.into())
+    Ok(found.ok_or(NullOrError::Null)?.into())
 }

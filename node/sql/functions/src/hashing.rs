@@ -20,7 +20,7 @@ use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
 use super::signature::{BuiltinFunction, function};
-use super::sqlite_binding::{Args, EarlyExit, FunctionResult, ScalarFn};
+use super::sqlite_binding::{Args, FunctionResult, NullOrError, ScalarFn};
 use super::string::unhex;
 
 /// The MySQL functions in this module, with their signatures and implementations.
@@ -59,7 +59,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("from_base64(text) blob?", |args, _| {
         let coded: Vec<u8> = args.bytes(0)?.iter().copied().filter(|c| !c.is_ascii_whitespace()).collect();
         args.check_packet_limit("from_base64", coded.len() / 4 * 3)?;
-        BASE64.decode(coded).map(Value::Bytes).map_err(|_| EarlyExit::Null)
+        BASE64.decode(coded).map(Value::Bytes).map_err(|_| NullOrError::Null)
     })
     .length(|it| Some(it.max_bytes(0) / 4 * 3)),
     function("inet6_aton(text) blob?", |args, _| {
@@ -69,11 +69,11 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     }),
     function("inet6_ntoa(text) text? 39", |args, _| {
         // Only a binary string is accepted as an address.
-        let Cell::Bytes(bytes) = args.get(0) else { return Err(EarlyExit::Null) };
+        let Cell::Bytes(bytes) = args.get(0) else { return Err(NullOrError::Null) };
         if let Ok(octets) = <[u8; 4]>::try_from(bytes) {
             return Ok(Ipv4Addr::from(octets).to_string().into());
         }
-        let octets = <[u8; 16]>::try_from(bytes).map_err(|_| EarlyExit::Null)?;
+        let octets = <[u8; 16]>::try_from(bytes).map_err(|_| NullOrError::Null)?;
         Ok(format_ipv6(Ipv6Addr::from(octets)).into())
     }),
     function("inet_aton(text) unsigned?", |args, _| {
@@ -87,7 +87,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         let parts: Option<Vec<u8>> = text.split('.').map(octet).collect();
         let parts = parts.filter(|parts| parts.len() <= 4 && !text.is_empty() && !text.ends_with('.'));
         // In an IPv4 address with fewer than four octets, the omitted octets come before the last one.
-        let (last, first) = parts.as_deref().and_then(<[u8]>::split_last).ok_or(EarlyExit::Null)?;
+        let (last, first) = parts.as_deref().and_then(<[u8]>::split_last).ok_or(NullOrError::Null)?;
         let mut octets = [0, 0, 0, *last];
         octets[..first.len()].copy_from_slice(first);
         Ok(Value::Int(u32::from_be_bytes(octets).into()))
@@ -125,7 +125,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
             224 => lower_hex(&Sha224::digest(&bytes)),
             384 => lower_hex(&Sha384::digest(&bytes)),
             512 => lower_hex(&Sha512::digest(&bytes)),
-            _ => return Err(EarlyExit::Null),
+            _ => return Err(NullOrError::Null),
         }))
     })
     .length(|it| {
@@ -158,7 +158,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         }
         let corrupt = || {
             ctx.session.lock().warn(WarningLevel::Warning, 1259, "ZLIB: Input data corrupted");
-            EarlyExit::Null
+            NullOrError::Null
         };
         let length = uncompressed_length(&bytes).ok_or_else(corrupt)?;
         if let Some(limit) = args.exceeded_packet_limit(length as usize) {
@@ -166,7 +166,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
                 "Uncompressed data size too large; the maximum size is {limit} (probably, length of uncompressed data was corrupted)"
             );
             ctx.session.lock().warn(WarningLevel::Warning, 1256, text);
-            return Err(EarlyExit::Null);
+            return Err(NullOrError::Null);
         }
         // Bound the read, because the data may decompress to more than its declared length.
         let mut out = Vec::new();
@@ -196,7 +196,7 @@ fn statement_digest(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult<per
     Ok(performance_schema::digest(&args.text(0)?, ansi_quotes))
 }
 
-fn invalid_uuid_error(value: &str, function: &str) -> EarlyExit {
+fn invalid_uuid_error(value: &str, function: &str) -> NullOrError {
     SqlError::wrong_value_for_type(value, function).into()
 }
 

@@ -6,7 +6,7 @@ use std::ffi::c_int;
 use std::fmt::{self, Write};
 
 use node_sql_catalog::context::{KillSignal, SessionContext};
-use node_sql_catalog::session::large_values;
+use node_sql_catalog::session::memory_reservation;
 use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::{Json, JsonNumber, JsonObject, JsonParseError, TOO_DEEP, sorted_members};
@@ -15,7 +15,7 @@ use node_sql_types::types::Value;
 use super::hashing::base64;
 use super::result_limits::{DEFAULT_PACKET_BYTES, MIN_PACKET_BYTES, result_too_large_error};
 use super::signature::{BuiltinFunction, function};
-use super::sqlite_binding::{Aggregate, AggregateFactory, Args, EarlyExit, FunctionResult, ScalarFn};
+use super::sqlite_binding::{Aggregate, AggregateFactory, Args, FunctionResult, NullOrError, ScalarFn};
 
 /// The MySQL functions in this module, with their signatures and implementations.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
@@ -26,11 +26,11 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("json_contains(document, document[, document]) truth?, of document", |args, _| {
         match (document(args, 0), document(args, 1)) {
             // Invalid JSON is an error even if the other argument is NULL.
-            (Err(EarlyExit::Null), Err(error)) => Err(error),
+            (Err(NullOrError::Null), Err(error)) => Err(error),
             (target, candidate) if args.len() > 2 => {
                 let (target, candidate, path) = (target?, candidate?, single_target_path_arg(args, 2)?);
                 let part =
-                    *find_by_path(&target, &path, args.kill_signal())?.first().ok_or(EarlyExit::Null)?;
+                    *find_by_path(&target, &path, args.kill_signal())?.first().ok_or(NullOrError::Null)?;
                 Ok(json_contains(part, &candidate, args.kill_signal())?.into())
             }
             (target, candidate) => Ok(json_contains(&target?, &candidate?, args.kill_signal())?.into()),
@@ -38,10 +38,10 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     }),
     function("json_extract(json, json, …) json?, of document", json_extract),
     function("json_insert(json, json, json, …) json?, of document", |args, _| {
-        json_modify(args, ModifyMode::Insert)
+        json_modify(args, JsonModifyMode::Insert)
     }),
     function("json_keys(json[, json]) json?, of document", |args, _| {
-        let Json::Object(map) = document_at_path(args)? else { return Err(EarlyExit::Null) };
+        let Json::Object(map) = document_at_path(args)? else { return Err(NullOrError::Null) };
         json_result(
             args,
             &Json::Array(sorted_members(&map).into_iter().map(|(key, _)| key.as_str().into()).collect()),
@@ -66,10 +66,10 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     .length(|it| Some(it.max_chars(0) * 6 + 2)),
     function("json_remove(json, json, …) json?, of document", json_remove),
     function("json_replace(json, json, json, …) json?, of document", |args, _| {
-        json_modify(args, ModifyMode::Replace)
+        json_modify(args, JsonModifyMode::Replace)
     }),
     function("json_set(json, json, json, …) json?, of document", |args, _| {
-        json_modify(args, ModifyMode::Set)
+        json_modify(args, JsonModifyMode::Set)
     }),
     function("json_type(document) text? 17, of document, in utf8mb4_bin", |args, _| {
         Ok(type_name(&document(args, 0)?).into())
@@ -88,7 +88,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("member_of(json, json) truth?", |args, _| {
         let (array, value) = (document(args, 0)?, json_value_arg(args, 1));
         if value.is_null() && !args.is_json(1) {
-            return Err(EarlyExit::Null);
+            return Err(NullOrError::Null);
         }
         let is = |item: &Json| json_equals(item, &value);
         Ok(array.items().iter().any(is).into())
@@ -119,7 +119,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     // `json_bytes(type number, bytes)`: MySQL's JSON representation of a binary value.
     ("json_bytes", |args, _| Ok(format!("base64:type{}:{}", args.int(0)?, base64(&args.bytes(1)?)).into())),
     ("scalar_weight", |args, _| match args.get(0) {
-        Cell::Null => Err(EarlyExit::Null),
+        Cell::Null => Err(NullOrError::Null),
         _ => Ok(Value::Bytes(json_sort_key(&json_value_arg(args, 0)))),
     }),
 ];
@@ -131,7 +131,7 @@ pub(super) const JSON_RESULT_HELPERS: &[(&str, ScalarFn)] = &[
     ("json", |args, _| Ok(document(args, 0)?.to_string().into())),
     // CAST(value AS JSON)
     ("json_made_of", |args, _| match args.get(0) {
-        Cell::Null => Err(EarlyExit::Null),
+        Cell::Null => Err(NullOrError::Null),
         _ => Ok(json_value_arg(args, 0).to_string().into()),
     }),
     // Packs a row of a LATERAL derived table into a JSON array. `max_allowed_packet` does not limit its size.
@@ -142,8 +142,8 @@ pub(super) const JSON_RESULT_HELPERS: &[(&str, ScalarFn)] = &[
 pub(super) const AGGREGATES: &[(&str, c_int, AggregateFactory)] = &[
     ("json_max", 1, || Box::new(JsonMinMax { greatest: true, best: None })),
     ("json_min", 1, || Box::new(JsonMinMax { greatest: false, best: None })),
-    ("json_group_array", 1, || Box::new(JsonArrayAgg(Vec::new(), AggregateSize(0)))),
-    ("json_group_object", 2, || Box::new(JsonObjectAgg(JsonObject::new(), AggregateSize(0)))),
+    ("json_group_array", 1, || Box::new(JsonArrayAgg(Vec::new(), JsonAggregateSize(0)))),
+    ("json_group_object", 2, || Box::new(JsonObjectAgg(JsonObject::new(), JsonAggregateSize(0)))),
 ];
 
 /// Returns a key that sorts documents as MySQL does: null, numbers, strings, objects (fewer members first),
@@ -196,7 +196,7 @@ pub(super) fn json_result(args: &Args<'_>, document: &Json) -> FunctionResult {
 }
 
 /// A string writer that fails at the size limit of [`json_result`].
-pub(super) struct LimitedWriter<'a> {
+pub(super) struct SizeLimitedWriter<'a> {
     text: String,
     /// The size limit in bytes. It is looked up only once the text exceeds the smallest possible
     /// `max_allowed_packet`.
@@ -204,7 +204,7 @@ pub(super) struct LimitedWriter<'a> {
     args: &'a Args<'a>,
 }
 
-impl fmt::Write for LimitedWriter<'_> {
+impl fmt::Write for SizeLimitedWriter<'_> {
     fn write_str(&mut self, chunk: &str) -> fmt::Result {
         let (length, args) = (self.text.len() + chunk.len(), self.args);
         if length > MIN_PACKET_BYTES
@@ -220,9 +220,9 @@ impl fmt::Write for LimitedWriter<'_> {
 
 pub(super) fn write_with_size_limit(
     args: &Args<'_>,
-    write: impl FnOnce(&mut LimitedWriter<'_>) -> fmt::Result,
+    write: impl FnOnce(&mut SizeLimitedWriter<'_>) -> fmt::Result,
 ) -> FunctionResult {
-    let mut out = LimitedWriter { text: String::new(), limit: None, args };
+    let mut out = SizeLimitedWriter { text: String::new(), limit: None, args };
     match write(&mut out) {
         Ok(()) => Ok(out.text.into()),
         Err(fmt::Error) => Err(args.warn_too_large(args.name(), args.max_allowed_packet())),
@@ -290,72 +290,73 @@ fn json_object(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 
 /// One leg (step) of a JSON path, such as `.name` or `[3]`.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum PathLeg {
+pub(super) enum JsonPathLeg {
     Member(String),
     AnyMember,
     Index(usize),
     /// An index counted from the end; 0 is the last element.
     FromLast(usize),
     /// `[a to b]`: the first and last index.
-    Range(Box<[PathLeg; 2]>),
+    Range(Box<[JsonPathLeg; 2]>),
     AnyIndex,
     /// `**`: the value and all its descendants.
     Descendants,
 }
 
-pub(super) fn parse_path(path: &str) -> SqlResult<Vec<PathLeg>> {
+pub(super) fn parse_path(path: &str) -> SqlResult<Vec<JsonPathLeg>> {
     try_parse_path(path).ok_or_else(|| SqlError::invalid_json_path(path))
 }
 
-fn try_parse_path(path: &str) -> Option<Vec<PathLeg>> {
+fn try_parse_path(path: &str) -> Option<Vec<JsonPathLeg>> {
     let mut rest = path.trim().strip_prefix('$')?;
     let mut steps = Vec::new();
     while !rest.is_empty() {
         rest = rest.trim_start();
         let (step, after) = if let Some(after) = rest.strip_prefix("**") {
-            (PathLeg::Descendants, after)
+            (JsonPathLeg::Descendants, after)
         } else if let Some(after) = rest.strip_prefix('.') {
             parse_member_leg(after.trim_start())?
         } else {
             let (inside, after) = rest.strip_prefix('[')?.split_once(']')?;
             match (inside.trim(), inside.split_once(" to ")) {
-                ("*", _) => (PathLeg::AnyIndex, after),
-                (_, Some((first, last))) => {
-                    (PathLeg::Range(Box::new([parse_array_index(first)?, parse_array_index(last)?])), after)
-                }
+                ("*", _) => (JsonPathLeg::AnyIndex, after),
+                (_, Some((first, last))) => (
+                    JsonPathLeg::Range(Box::new([parse_array_index(first)?, parse_array_index(last)?])),
+                    after,
+                ),
                 (one, None) => (parse_array_index(one)?, after),
             }
         };
         steps.push(step);
         rest = after;
     }
-    if steps.last() == Some(&PathLeg::Descendants) { None } else { Some(steps) }
+    if steps.last() == Some(&JsonPathLeg::Descendants) { None } else { Some(steps) }
 }
 
 /// Parses `*`, `name` or `"name"`, and returns the remaining input.
-fn parse_member_leg(text: &str) -> Option<(PathLeg, &str)> {
+fn parse_member_leg(text: &str) -> Option<(JsonPathLeg, &str)> {
     if let Some(after) = text.strip_prefix('*') {
-        return Some((PathLeg::AnyMember, after));
+        return Some((JsonPathLeg::AnyMember, after));
     }
     if text.starts_with('"') {
         return Json::parse_string_prefix(text)
-            .map(|(name, length)| (PathLeg::Member(name), &text[length..]));
+            .map(|(name, length)| (JsonPathLeg::Member(name), &text[length..]));
     }
     let (name, after) = text.split_at(text.find(['.', '[', '*', ' ']).unwrap_or(text.len()));
-    (!name.is_empty()).then(|| (PathLeg::Member(name.to_owned()), after))
+    (!name.is_empty()).then(|| (JsonPathLeg::Member(name.to_owned()), after))
 }
 
 /// Parses an array index: `3`, `last` or `last-3`.
-fn parse_array_index(text: &str) -> Option<PathLeg> {
+fn parse_array_index(text: &str) -> Option<JsonPathLeg> {
     let position = |digits: &str| digits.trim().parse::<u32>().ok().map(|position| position as usize);
     Some(match text.trim().strip_prefix("last") {
-        Some("") => PathLeg::FromLast(0),
-        Some(back) => PathLeg::FromLast(position(back.trim().strip_prefix('-')?)?),
-        None => PathLeg::Index(position(text)?),
+        Some("") => JsonPathLeg::FromLast(0),
+        Some(back) => JsonPathLeg::FromLast(position(back.trim().strip_prefix('-')?)?),
+        None => JsonPathLeg::Index(position(text)?),
     })
 }
 
-impl PathLeg {
+impl JsonPathLeg {
     /// Returns the index that this leg selects in an array of `length` elements. It may be out of bounds.
     pub(super) fn resolve_index(&self, length: usize) -> Option<usize> {
         match self {
@@ -370,7 +371,7 @@ impl PathLeg {
 /// memory linear in the document size, no matter how many `**` wildcards precede that leg.
 pub(super) fn find_by_path<'d>(
     document: &'d Json,
-    path: &[PathLeg],
+    path: &[JsonPathLeg],
     kill: &KillSignal,
 ) -> SqlResult<Vec<&'d Json>> {
     let (mut values, mut next) = (vec![document], Vec::new());
@@ -379,13 +380,15 @@ pub(super) fn find_by_path<'d>(
         let mut visited = HashSet::new();
         for value in &values {
             match step {
-                PathLeg::Descendants => push_descendants(value, &mut visited, &mut next),
+                JsonPathLeg::Descendants => push_descendants(value, &mut visited, &mut next),
                 step => push_children(value, step, &mut next),
             }
         }
         // Remove duplicates: after `**`, the leg `[0]` selects a scalar twice, once as an element of its
         // array and once as itself.
-        if values.len() > 1 && matches!(step, PathLeg::Index(_) | PathLeg::FromLast(_) | PathLeg::Range(_)) {
+        if values.len() > 1
+            && matches!(step, JsonPathLeg::Index(_) | JsonPathLeg::FromLast(_) | JsonPathLeg::Range(_))
+        {
             next.retain(|value| visited.insert(std::ptr::from_ref(*value)));
         }
         std::mem::swap(&mut values, &mut next);
@@ -394,14 +397,14 @@ pub(super) fn find_by_path<'d>(
     Ok(values)
 }
 
-fn push_children<'d>(value: &'d Json, step: &PathLeg, matches: &mut Vec<&'d Json>) {
+fn push_children<'d>(value: &'d Json, step: &JsonPathLeg, matches: &mut Vec<&'d Json>) {
     // For array indexing, a non-array is treated as a one-element array.
     let items = value.items();
     match (step, value) {
-        (PathLeg::Member(name), Json::Object(map)) => matches.extend(map.get(name)),
-        (PathLeg::AnyMember, Json::Object(map)) => matches.extend(map.values()),
-        (PathLeg::AnyIndex, Json::Array(_)) => matches.extend(items),
-        (PathLeg::Range(ends), _) => {
+        (JsonPathLeg::Member(name), Json::Object(map)) => matches.extend(map.get(name)),
+        (JsonPathLeg::AnyMember, Json::Object(map)) => matches.extend(map.values()),
+        (JsonPathLeg::AnyIndex, Json::Array(_)) => matches.extend(items),
+        (JsonPathLeg::Range(ends), _) => {
             let [first, last] = &**ends;
             // A range that starts before the array's first element starts at the first element.
             let first = first.resolve_index(items.len()).unwrap_or(0);
@@ -425,17 +428,24 @@ fn push_descendants<'d>(value: &'d Json, visited: &mut HashSet<*const Json>, mat
     }
 }
 
-fn is_single_target(steps: &[PathLeg]) -> bool {
+fn path_selects_one_value(steps: &[JsonPathLeg]) -> bool {
     !steps.iter().any(|s| {
-        matches!(s, PathLeg::AnyMember | PathLeg::AnyIndex | PathLeg::Range(_) | PathLeg::Descendants)
+        matches!(
+            s,
+            JsonPathLeg::AnyMember | JsonPathLeg::AnyIndex | JsonPathLeg::Range(_) | JsonPathLeg::Descendants
+        )
     })
 }
 
 /// Parses a path argument that must not contain wildcards or ranges.
-pub(super) fn single_target_path_arg(args: &Args<'_>, at: usize) -> FunctionResult<Vec<PathLeg>> {
+pub(super) fn single_target_path_arg(args: &Args<'_>, at: usize) -> FunctionResult<Vec<JsonPathLeg>> {
     args.kill_signal().check()?;
     let steps = parse_path(&args.text(at)?)?;
-    if is_single_target(&steps) { Ok(steps) } else { Err(SqlError::invalid_json_path_wildcard().into()) }
+    if path_selects_one_value(&steps) {
+        Ok(steps)
+    } else {
+        Err(SqlError::invalid_json_path_wildcard().into())
+    }
 }
 
 fn json_extract(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
@@ -444,12 +454,12 @@ fn json_extract(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let mut single = args.len() == 2;
     for at in 1..args.len() {
         let steps = parse_path(&args.text(at)?)?;
-        single &= is_single_target(&steps);
+        single &= path_selects_one_value(&steps);
         let values = find_by_path(&document, &steps, args.kill_signal())?.into_iter();
         all.extend(values.filter(|value| args.len() == 2 || visited.insert(std::ptr::from_ref(*value))));
     }
     match all.as_slice() {
-        [] => Err(EarlyExit::Null),
+        [] => Err(NullOrError::Null),
         [only] if single => json_result(args, only),
         [first, others @ ..] => write_with_size_limit(args, |out| {
             write!(out, "[{first}")?;
@@ -460,27 +470,27 @@ fn json_extract(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum ModifyMode {
+pub(super) enum JsonModifyMode {
     Set,
     Insert,
     Replace,
 }
 
-pub(super) fn modify_at_path(target: &mut Json, steps: &[PathLeg], new: Json, mode: ModifyMode) {
+pub(super) fn modify_at_path(target: &mut Json, steps: &[JsonPathLeg], new: Json, mode: JsonModifyMode) {
     let Some((step, rest)) = steps.split_first() else {
-        if mode != ModifyMode::Insert {
+        if mode != JsonModifyMode::Insert {
             *target = new;
         }
         return;
     };
-    let adds = rest.is_empty() && mode != ModifyMode::Replace;
+    let adds = rest.is_empty() && mode != JsonModifyMode::Replace;
     match (step, target) {
-        (PathLeg::Member(name), Json::Object(map)) => match map.get_mut(name) {
+        (JsonPathLeg::Member(name), Json::Object(map)) => match map.get_mut(name) {
             Some(inner) => modify_at_path(inner, rest, new, mode),
             None if adds => _ = map.insert(name.clone(), new),
             None => {}
         },
-        (PathLeg::Index(_) | PathLeg::FromLast(_), Json::Array(items)) => {
+        (JsonPathLeg::Index(_) | JsonPathLeg::FromLast(_), Json::Array(items)) => {
             let Some(at) = step.resolve_index(items.len()) else { return };
             match items.get_mut(at) {
                 Some(inner) => modify_at_path(inner, rest, new, mode),
@@ -488,19 +498,20 @@ pub(super) fn modify_at_path(target: &mut Json, steps: &[PathLeg], new: Json, mo
                 None => {}
             }
         }
-        (PathLeg::Index(0) | PathLeg::FromLast(0), other) => {
+        (JsonPathLeg::Index(0) | JsonPathLeg::FromLast(0), other) => {
             // On a value that is not an array, `[0]` and `[last]` select the value itself. Skip all such path
             // legs at once, because recursing for each one could overflow the stack.
-            let no_op_legs =
-                rest.iter().take_while(|step| matches!(step, PathLeg::Index(0) | PathLeg::FromLast(0)));
+            let no_op_legs = rest
+                .iter()
+                .take_while(|step| matches!(step, JsonPathLeg::Index(0) | JsonPathLeg::FromLast(0)));
             modify_at_path(other, &rest[no_op_legs.count()..], new, mode);
         }
-        (PathLeg::Index(_), other) if adds => *other = Json::Array(vec![std::mem::take(other), new]),
+        (JsonPathLeg::Index(_), other) if adds => *other = Json::Array(vec![std::mem::take(other), new]),
         _ => {}
     }
 }
 
-fn json_modify(args: &Args<'_>, mode: ModifyMode) -> FunctionResult {
+fn json_modify(args: &Args<'_>, mode: JsonModifyMode) -> FunctionResult {
     check_argument_size(args)?;
     let mut document = document(args, 0)?;
     for at in (1..args.len()).step_by(2) {
@@ -509,11 +520,11 @@ fn json_modify(args: &Args<'_>, mode: ModifyMode) -> FunctionResult {
     json_result(args, &document)
 }
 
-fn remove_at_path(target: &mut Json, steps: &[PathLeg]) {
+fn remove_at_path(target: &mut Json, steps: &[JsonPathLeg]) {
     let Some((step, rest)) = steps.split_first() else { return };
     match (step, target) {
-        (PathLeg::Member(name), Json::Object(map)) if rest.is_empty() => _ = map.remove(name),
-        (PathLeg::Member(name), Json::Object(map)) => {
+        (JsonPathLeg::Member(name), Json::Object(map)) if rest.is_empty() => _ = map.remove(name),
+        (JsonPathLeg::Member(name), Json::Object(map)) => {
             map.get_mut(name).into_iter().for_each(|inner| remove_at_path(inner, rest))
         }
         (_, Json::Array(items)) => match step.resolve_index(items.len()).filter(|at| *at < items.len()) {
@@ -578,7 +589,7 @@ fn document_at_path(args: &Args<'_>) -> FunctionResult<Json> {
         .first()
         .copied()
         .cloned()
-        .ok_or(EarlyExit::Null)
+        .ok_or(NullOrError::Null)
 }
 
 fn type_name(value: &Json) -> &'static str {
@@ -596,16 +607,16 @@ fn type_name(value: &Json) -> &'static str {
 }
 
 /// The number of bytes that JSON_ARRAYAGG or JSON_OBJECTAGG has added to its result so far.
-struct AggregateSize(usize);
+struct JsonAggregateSize(usize);
 
-impl AggregateSize {
+impl JsonAggregateSize {
     /// Counts the size of a row's arguments plus a per-element overhead, and fails if the aggregate's result
     /// exceeds its size limit.
     fn add(&mut self, args: &Args<'_>, function: &str) -> SqlResult<()> {
         self.0 += args.string_lengths().sum::<usize>() + size_of::<Json>();
         match args.exceeded_aggregate_limit(self.0) {
             Some(limit) => Err(result_too_large_error(function, limit)),
-            None => large_values::reserve_memory(self.0),
+            None => memory_reservation::reserve_memory(self.0),
         }
     }
 }
@@ -630,7 +641,7 @@ impl Aggregate for JsonMinMax {
     }
 }
 
-struct JsonArrayAgg(Vec<Json>, AggregateSize);
+struct JsonArrayAgg(Vec<Json>, JsonAggregateSize);
 
 impl Aggregate for JsonArrayAgg {
     fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
@@ -640,11 +651,11 @@ impl Aggregate for JsonArrayAgg {
     }
     fn finish(&mut self, _: &SessionContext) -> FunctionResult {
         let items = std::mem::take(&mut self.0);
-        if items.is_empty() { Err(EarlyExit::Null) } else { Ok(Json::Array(items).to_string().into()) }
+        if items.is_empty() { Err(NullOrError::Null) } else { Ok(Json::Array(items).to_string().into()) }
     }
 }
 
-struct JsonObjectAgg(JsonObject, AggregateSize);
+struct JsonObjectAgg(JsonObject, JsonAggregateSize);
 
 impl Aggregate for JsonObjectAgg {
     fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
@@ -655,7 +666,7 @@ impl Aggregate for JsonObjectAgg {
     }
     fn finish(&mut self, _: &SessionContext) -> FunctionResult {
         let map = std::mem::take(&mut self.0);
-        if map.is_empty() { Err(EarlyExit::Null) } else { Ok(Json::Object(map).to_string().into()) }
+        if map.is_empty() { Err(NullOrError::Null) } else { Ok(Json::Object(map).to_string().into()) }
     }
 }
 

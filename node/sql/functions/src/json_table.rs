@@ -3,8 +3,8 @@
 use std::iter::repeat_n;
 
 use node_sql_catalog::catalog::ColumnDef;
+use node_sql_catalog::column_conversion::ColumnConverter;
 use node_sql_catalog::context::{KillSignal, SessionContext};
-use node_sql_catalog::convert::ColumnConverter;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::Json;
 use node_sql_types::temporal::AllowedZeroDates;
@@ -13,7 +13,7 @@ use node_sql_types::types::{ColumnType, Value};
 use serde::{Deserialize, Serialize};
 
 use super::json::{document, find_by_path, parse_path};
-use super::sqlite_binding::{Args, EarlyExit, FunctionResult, ScalarFn};
+use super::sqlite_binding::{Args, FunctionResult, NullOrError, ScalarFn};
 
 /// A `path COLUMNS (…)` clause.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -78,7 +78,7 @@ impl JsonTableSpec {
                     JsonTableColumn::Ordinality(_) => Json::from(number),
                     JsonTableColumn::Exists { name, ty, path } => {
                         let exists = !find_by_path(item, &parse_path(path)?, kill)?.is_empty();
-                        convert_to_column(Value::from(exists), name, ty).map_err(EarlyExit::Error)?
+                        convert_to_column(Value::from(exists), name, ty).map_err(NullOrError::Error)?
                     }
                     JsonTableColumn::Value { name, ty, path, on_empty, on_error } => {
                         match find_by_path(item, &parse_path(path)?, kill)?.as_slice() {
@@ -179,7 +179,7 @@ fn apply_on_empty_or_error(
 ) -> FunctionResult<Json> {
     match fallback {
         JsonTableFallback::Null => Ok(Json::Null),
-        JsonTableFallback::Error => Err(EarlyExit::Error(error())),
+        JsonTableFallback::Error => Err(NullOrError::Error(error())),
         JsonTableFallback::Default(text) => {
             let value = Json::parse(text).map_err(|_| {
                 let reason = "\"Invalid value.\" at position 0.";
@@ -189,7 +189,7 @@ fn apply_on_empty_or_error(
                 )
             })?;
             column_value(&[&value], name, ty)
-                .map_err(|error| EarlyExit::Error(map_conversion_error(error, name, ty)))
+                .map_err(|error| NullOrError::Error(map_conversion_error(error, name, ty)))
         }
     }
 }

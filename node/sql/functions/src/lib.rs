@@ -15,9 +15,8 @@ mod date_format;
 mod geometry;
 mod hashing;
 mod json;
-mod json_documents;
+mod json_merge_search;
 mod json_table;
-mod large_results;
 mod number;
 mod regexp;
 mod result_limits;
@@ -26,6 +25,7 @@ mod signature;
 mod sqlite_binding;
 mod string;
 mod xml;
+mod zero_copy_results;
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::c_int;
@@ -39,13 +39,13 @@ pub use date_format::max_formatted_length;
 pub use flate2::Crc;
 pub use hashing::base64;
 pub use json_table::{JsonTableColumn, JsonTableFallback, JsonTableSpec};
-pub use large_results::{MIN_SHARED_BYTES, set_large_result};
 pub use signature::{
-    ArgType, MAX_DIRECT_ARGS, MaxLengthFn, Nullability, OperandInfo, Operands, ResultLength, ResultMetadata,
-    ReturnType, Signature, UNLIMITED_ARGS, signatures,
+    ArgType, MAX_DIRECT_ARGS, MaxLengthFn, MaxResultLength, Nullability, OperandInfo, Operands,
+    ResultMetadata, ReturnType, Signature, UNLIMITED_ARGS, signatures,
 };
 pub use sqlite_binding::{Args, FunctionResult, ScalarFn};
 use sqlite_binding::{DETERMINISTIC, FunctionKind, READS_JSON_SUBTYPE, RETURNS_JSON, SqliteFunction};
+pub use zero_copy_results::{MIN_SHARED_BYTES, set_large_result};
 
 /// Raises warning 1292 for a string of which only a prefix was used, because the rest was invalid or too
 /// long.
@@ -77,7 +77,7 @@ const FUNCTION_GROUPS: &[FunctionGroup] = &[
     (crypto::FUNCTIONS, &[], DETERMINISTIC, false),
     (crypto::VOLATILE, &[], 0, false),
     (xml::FUNCTIONS, &[], DETERMINISTIC, false),
-    (json_documents::FUNCTIONS, json_table::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
+    (json_merge_search::FUNCTIONS, json_table::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
     (json::FUNCTIONS, json::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
     (&[], json::JSON_RESULT_HELPERS, DETERMINISTIC | RETURNS_JSON, false),
 ];

@@ -1,17 +1,17 @@
 //! Numeric SQL functions. Exact decimals are passed as strings, and integer overflow is an error.
 
+use node_sql_catalog::column_conversion::integer_value;
 use node_sql_catalog::context::{SessionContext, WarningLevel};
-use node_sql_catalog::convert::integer_value;
 use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::SqlError;
-use node_sql_types::numeric_order::{leading_double, leading_number};
+use node_sql_types::numeric_order::{parse_leading_double, parse_leading_number};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{Value, format_float};
 use num_bigint::BigInt;
 
 use super::big_decimal::{BigDecimal, decimal_overflow_error};
 use super::signature::{BuiltinFunction, function};
-use super::sqlite_binding::{Args, EarlyExit, FunctionResult, ScalarFn};
+use super::sqlite_binding::{Args, FunctionResult, NullOrError, ScalarFn};
 use super::string::length_arg;
 
 /// The MySQL functions in this module, with their signatures and implementations.
@@ -203,7 +203,7 @@ fn parse_numeric_prefix(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult
         return apply_float_function(args, |x| x);
     };
     let text = String::from_utf8_lossy(bytes);
-    let (number, integer, rest) = leading_number(&text);
+    let (number, integer, rest) = parse_leading_number(&text);
     let ignore_rest = match args.get(1).text().as_deref() {
         Some("all") => true,
         Some(_) => rest.len() == 2,
@@ -307,7 +307,7 @@ pub(super) fn rescale(value: i128, from: u32, to: u32) -> Option<i128> {
     }
 }
 
-fn bigint_overflow_error() -> EarlyExit {
+fn bigint_overflow_error() -> NullOrError {
     SqlError::value_out_of_range("BIGINT", "the expression").into()
 }
 
@@ -328,8 +328,8 @@ impl NumericValue {
                 let text = String::from_utf8_lossy(bytes);
                 match parse_decimal(&text) {
                     Some((value, scale)) => Self::Decimal(value, scale),
-                    None if BigDecimal::parse(arg).is_some() => Self::BigDecimal(leading_double(&text)),
-                    None => Self::Real(leading_double(&text)),
+                    None if BigDecimal::parse(arg).is_some() => Self::BigDecimal(parse_leading_double(&text)),
+                    None => Self::Real(parse_leading_double(&text)),
                 }
             }
         })
@@ -355,7 +355,7 @@ impl NumericValue {
 
 /// Reads an argument as an arbitrary-precision decimal.
 fn big_decimal_arg(args: &Args<'_>, at: usize) -> FunctionResult<BigDecimal> {
-    BigDecimal::parse(args.get(at)).ok_or(EarlyExit::Null)
+    BigDecimal::parse(args.get(at)).ok_or(NullOrError::Null)
 }
 
 /// Reads the first two arguments as arbitrary-precision decimals with a common scale.
@@ -366,7 +366,7 @@ fn aligned_big_decimals(args: &Args<'_>) -> FunctionResult<(BigInt, BigInt, u32)
 }
 
 fn number(args: &Args<'_>, at: usize) -> FunctionResult<NumericValue> {
-    NumericValue::from_cell(args.get(at)).ok_or(EarlyExit::Null)
+    NumericValue::from_cell(args.get(at)).ok_or(NullOrError::Null)
 }
 
 fn decimal_result(value: i128, scale: u32) -> FunctionResult {
@@ -398,7 +398,7 @@ fn logarithm(
         return Ok(function(x));
     }
     ctx.session.lock().warn(WarningLevel::Warning, 3020, "Invalid argument for logarithm");
-    Err(EarlyExit::Null)
+    Err(NullOrError::Null)
 }
 
 fn number_pair(args: &Args<'_>) -> FunctionResult<(NumericValue, NumericValue)> {
@@ -412,12 +412,12 @@ fn shift(args: &Args<'_>, by: fn(u64, u32) -> Option<u64>) -> FunctionResult {
 }
 
 /// Yields NULL, with a warning if `sql_mode` has ERROR_FOR_DIVISION_BY_ZERO.
-fn division_by_zero(ctx: &SessionContext) -> EarlyExit {
+fn division_by_zero(ctx: &SessionContext) -> NullOrError {
     let mut session = ctx.session.lock();
     if session.variables.sql_mode().contains(SqlMode::ERROR_FOR_DIVISION_BY_ZERO) {
         session.warn(WarningLevel::Warning, 1365, "Division by 0");
     }
-    EarlyExit::Null
+    NullOrError::Null
 }
 
 /// Reads the operands of a division, and yields NULL if the divisor is zero.
@@ -604,7 +604,7 @@ fn cast_decimal(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let number = number(args, 0)?;
     if let (NumericValue::Real(_), Cell::Text(bytes)) = (number, args.get(0)) {
         let text = String::from_utf8_lossy(bytes);
-        if !leading_number(&text).1 {
+        if !parse_leading_number(&text).1 {
             super::warn_truncated(ctx, "DECIMAL", &text);
         }
     }
@@ -623,7 +623,7 @@ fn cast_decimal(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         NumericValue::Real(value) => BigDecimal::parse(Cell::Text(value.to_string().as_bytes())),
         _ => BigDecimal::parse(args.get(0)),
     };
-    let number = number.ok_or(EarlyExit::Null)?.rounded(scale);
+    let number = number.ok_or(NullOrError::Null)?.rounded(scale);
     let nearest = number.clone().clamp_to_precision(precision);
     if nearest != number {
         warn_out_of_range(ctx);
@@ -639,7 +639,8 @@ fn warn_out_of_range(ctx: &SessionContext) {
 /// `unsigned_math(operator, a, b)`: integer arithmetic where one operand, and therefore the result, is
 /// unsigned.
 fn unsigned_math(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
-    let out_of_range = || EarlyExit::from(SqlError::value_out_of_range("BIGINT UNSIGNED", "the expression"));
+    let out_of_range =
+        || NullOrError::from(SqlError::value_out_of_range("BIGINT UNSIGNED", "the expression"));
     let integer = |at: usize| -> FunctionResult<i128> {
         let (value, scale) = number(args, at)?.decimal_parts().ok_or_else(out_of_range)?;
         rescale(value, scale, 0).ok_or_else(out_of_range)
@@ -697,7 +698,7 @@ pub(super) fn unsigned_from_bits(bits: i64) -> Value {
 /// Converts a number between bases. A negative base means that the number is signed.
 fn convert_base(text: &str, from: i64, to: i64, ctx: &SessionContext) -> FunctionResult {
     if text.is_empty() || ![from, to].iter().all(|base| (2..=36).contains(&base.abs())) {
-        return Err(EarlyExit::Null);
+        return Err(NullOrError::Null);
     }
     let text = text.trim();
     let (negative, digits) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
@@ -772,9 +773,9 @@ const LOCALE_NUMBER_FORMATS: &[(char, &str, usize, &str)] = &[
 fn average(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let text = args.text(0)?;
     let scale = args.get(1).int().unwrap_or(4).clamp(0, 30) as u32;
-    let (total, count) = text.split_once(' ').ok_or(EarlyExit::Null)?;
+    let (total, count) = text.split_once(' ').ok_or(NullOrError::Null)?;
     let [total, count] = [total, count].map(|number| BigDecimal::parse(Cell::Text(number.as_bytes())));
-    let (total, count) = total.zip(count).ok_or(EarlyExit::Null)?;
+    let (total, count) = total.zip(count).ok_or(NullOrError::Null)?;
     total.divide(&count, scale.max(total.scale)).to_value()
 }
 

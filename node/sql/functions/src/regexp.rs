@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use fancy_regex::{Captures, CompileError, Error, ParseError, Regex, RegexBuilder};
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::session::large_values;
+use node_sql_catalog::session::memory_reservation;
 use node_sql_types::error::SqlError;
 use node_sql_types::types::Value;
 
@@ -326,7 +326,7 @@ fn append_with_packet_limit(args: &Args<'_>, out: &mut String, part: &str) -> Re
     if args.exceeded_packet_limit(out.len() + part.len()).is_some() {
         return Err(SqlError::regexp_buffer_overflow());
     }
-    large_values::reserve_memory(out.len() + part.len())?;
+    memory_reservation::reserve_memory(out.len() + part.len())?;
     out.push_str(part);
     Ok(())
 }

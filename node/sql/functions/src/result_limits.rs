@@ -5,11 +5,11 @@
 //! only protects the instance's memory ([`Args::check_memory_limit`]).
 
 use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::session::large_values;
+use node_sql_catalog::session::memory_reservation;
 use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::SqlError;
 
-use super::sqlite_binding::{Args, EarlyExit, FunctionResult};
+use super::sqlite_binding::{Args, FunctionResult, NullOrError};
 
 /// The smallest possible `max_allowed_packet`. Shorter results always fit, so the session's setting need not
 /// be read for them.
@@ -39,7 +39,7 @@ impl Args<'_> {
     pub(super) fn check_packet_limit(&self, function: &str, bytes: usize) -> FunctionResult<()> {
         match self.exceeded_packet_limit(bytes) {
             Some(limit) => Err(self.warn_too_large(function, limit)),
-            None => Ok(large_values::reserve_memory(bytes)?),
+            None => Ok(memory_reservation::reserve_memory(bytes)?),
         }
     }
 
@@ -48,17 +48,17 @@ impl Args<'_> {
     pub(super) fn check_memory_limit(&self, bytes: usize) -> FunctionResult<()> {
         match self.exceeded_aggregate_limit(bytes.div_ceil(2)) {
             Some(limit) => Err(self.warn_too_large(self.name(), limit)),
-            None => Ok(large_values::reserve_memory(bytes)?),
+            None => Ok(memory_reservation::reserve_memory(bytes)?),
         }
     }
 
     /// Warns that the result is too large and yields NULL.
-    pub(super) fn warn_too_large(&self, function: &str, limit: usize) -> EarlyExit {
+    pub(super) fn warn_too_large(&self, function: &str, limit: usize) -> NullOrError {
         self.context()
             .session
             .lock()
             .add_condition(WarningLevel::Warning, &result_too_large_error(function, limit));
-        EarlyExit::Null
+        NullOrError::Null
     }
 
     /// Returns the byte length of each string argument, and 0 for other arguments.

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
-use node_sql_catalog::plan::BindSource;
+use node_sql_catalog::plan::BindParameterSource;
 use node_sql_types::types::{GeometryKind, Value};
 use serde::Deserialize;
 use serde::de::value::{BorrowedStrDeserializer, Error};
@@ -57,7 +57,7 @@ impl BuiltinFunction {
         let (result, more) = result.split_once(", ").unwrap_or((result, ""));
         let (word, characters) = result.split_once(' ').unwrap_or((result, ""));
         let (ty, characters) = (word.trim_end_matches(['?', '!']), characters.parse().ok());
-        let length = self.length.map(ResultLength::TextFn).or(characters.map(ResultLength::Digits));
+        let length = self.length.map(MaxResultLength::TextFn).or(characters.map(MaxResultLength::Digits));
         let nullable = match word.strip_prefix(ty)? {
             "?" => Nullability::Always,
             "!" => Nullability::Never,
@@ -69,7 +69,7 @@ impl BuiltinFunction {
             return_type: parse_keyword(ty)
                 .or_else(|| GeometryKind::from_name(ty).map(ReturnType::Geometry))?,
             max_chars: characters,
-            metadata: ResultMetadata { length: length.unwrap_or(ResultLength::FromType), nullable },
+            metadata: ResultMetadata { length: length.unwrap_or(MaxResultLength::FromType), nullable },
             requires_json_arg: more.contains("of document"),
             binary_follows_first_arg: more.contains("as first"),
             any_binary: more.contains("as any"),
@@ -162,13 +162,13 @@ pub enum ReturnType {
 /// The length and nullability of a function's result column.
 #[derive(Clone, Copy, Debug)]
 pub struct ResultMetadata {
-    pub length: ResultLength,
+    pub length: MaxResultLength,
     pub nullable: Nullability,
 }
 
 /// The maximum length of a function's result in characters, which may be less than its type allows.
 #[derive(Clone, Copy, Debug)]
-pub enum ResultLength {
+pub enum MaxResultLength {
     /// The type's default length.
     FromType,
     /// An integer with this many digits.
@@ -192,7 +192,7 @@ pub enum Nullability {
 impl ResultMetadata {
     /// The metadata of a result about which only the type is known: it has the type's default length and may
     /// be NULL.
-    pub const UNKNOWN: Self = Self { length: ResultLength::FromType, nullable: Nullability::Always };
+    pub const UNKNOWN: Self = Self { length: MaxResultLength::FromType, nullable: Nullability::Always };
 }
 
 /// Static information about a function operand.
@@ -206,12 +206,12 @@ pub struct OperandInfo {
     pub max_char_bytes: u32,
     /// The operand consists only of literals.
     pub constant: bool,
-    pub literal: Option<Arc<BindSource>>,
+    pub literal: Option<Arc<BindParameterSource>>,
 }
 
 impl OperandInfo {
     pub fn literal_value(&self) -> Option<&Value> {
-        if let BindSource::Constant(value) = self.literal.as_deref()? { Some(value) } else { None }
+        if let BindParameterSource::Constant(value) = self.literal.as_deref()? { Some(value) } else { None }
     }
     /// Returns the operand's value if it is an integer literal.
     pub fn literal_integer(&self) -> Option<i64> {

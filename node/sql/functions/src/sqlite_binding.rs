@@ -10,30 +10,30 @@ use std::sync::Arc;
 
 use libsqlite3_sys as ffi;
 use node_sql_catalog::context::{KillSignal, SessionContext};
-use node_sql_catalog::session::large_values;
+use node_sql_catalog::session::memory_reservation;
 use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 use rusqlite::Connection;
 
-use super::large_results::{MIN_SHARED_BYTES, set_large_result};
+use super::zero_copy_results::{MIN_SHARED_BYTES, set_large_result};
 
 /// Ends a function call early with NULL or an error.
-pub enum EarlyExit {
+pub enum NullOrError {
     /// The result is NULL, because an argument is NULL or invalid.
     Null,
     /// The statement fails.
     Error(SqlError),
 }
 
-impl From<SqlError> for EarlyExit {
+impl From<SqlError> for NullOrError {
     fn from(error: SqlError) -> Self {
         Self::Error(error)
     }
 }
 
 /// The result of a SQL function.
-pub type FunctionResult<T = Value> = Result<T, EarlyExit>;
+pub type FunctionResult<T = Value> = Result<T, NullOrError>;
 
 /// The arguments of a function call. Accessors such as `text` and `int` make the function return NULL if the
 /// argument is NULL.
@@ -88,16 +88,16 @@ impl<'a> Args<'a> {
         (0..self.len()).map(|n| self.get(n))
     }
     pub fn bytes(&self, at: usize) -> FunctionResult<Cow<'a, [u8]>> {
-        self.get(at).bytes().ok_or(EarlyExit::Null)
+        self.get(at).bytes().ok_or(NullOrError::Null)
     }
     pub fn text(&self, at: usize) -> FunctionResult<Cow<'a, str>> {
-        self.get(at).text().ok_or(EarlyExit::Null)
+        self.get(at).text().ok_or(NullOrError::Null)
     }
     pub fn int(&self, at: usize) -> FunctionResult<i64> {
-        self.get(at).int().ok_or(EarlyExit::Null)
+        self.get(at).int().ok_or(NullOrError::Null)
     }
     pub fn double(&self, at: usize) -> FunctionResult<f64> {
-        self.get(at).double().ok_or(EarlyExit::Null)
+        self.get(at).double().ok_or(NullOrError::Null)
     }
 }
 
@@ -177,7 +177,7 @@ pub type ScalarFn = fn(&Args<'_>, &SessionContext) -> FunctionResult;
 
 /// The state of an aggregate over one group.
 pub(super) trait Aggregate {
-    /// Adds a row to the aggregate. Returning `EarlyExit::Null` skips the row.
+    /// Adds a row to the aggregate. Returning `NullOrError::Null` skips the row.
     fn step(&mut self, args: &Args<'_>) -> FunctionResult<()>;
     /// Removes a row that has left the window frame.
     fn inverse(&mut self, _args: &Args<'_>) -> FunctionResult<()> {
@@ -213,8 +213,8 @@ impl FunctionUserData {
     fn set_result(&self, context: *mut ffi::sqlite3_context, result: FunctionResult) {
         let failed = match result {
             Ok(value) => self.set_value(context, &value).err(),
-            Err(EarlyExit::Null) => self.set_value(context, &Value::Null).err(),
-            Err(EarlyExit::Error(error)) => Some(error),
+            Err(NullOrError::Null) => self.set_value(context, &Value::Null).err(),
+            Err(NullOrError::Error(error)) => Some(error),
         };
         if let Some(error) = failed {
             self.ctx.session.lock().error = Some(error);
@@ -241,7 +241,7 @@ impl FunctionUserData {
                     // Check for KILL here, because SQLite checks only between rows, and one row may call
                     // thousands of functions that return large values.
                     self.kill_signal.check()?;
-                    large_values::reserve_memory(string.len())?;
+                    memory_reservation::reserve_memory(string.len())?;
                     set_large_result(context, string, text)?;
                 }
                 Value::Text(_) => {
@@ -272,7 +272,7 @@ fn limit_result_size(args: &Args<'_>, value: Value) -> FunctionResult {
 /// Converts a panic to an error, because it must not unwind into C.
 fn catch_panic<T>(call: impl FnOnce() -> FunctionResult<T>) -> FunctionResult<T> {
     catch_unwind(AssertUnwindSafe(call))
-        .unwrap_or_else(|_| Err(EarlyExit::Error(SqlError::internal("a SQL function panicked"))))
+        .unwrap_or_else(|_| Err(NullOrError::Error(SqlError::internal("a SQL function panicked"))))
 }
 
 /// # Safety
@@ -322,10 +322,10 @@ unsafe extern "C" fn aggregate_step<const BACK: bool>(
         }
         &mut **slot
     };
-    if let Err(EarlyExit::Error(error)) =
+    if let Err(NullOrError::Error(error)) =
         catch_panic(|| if BACK { state.inverse(&args) } else { state.step(&args) })
     {
-        entry.set_result(context, Err(EarlyExit::Error(error)));
+        entry.set_result(context, Err(NullOrError::Error(error)));
     }
 }
 

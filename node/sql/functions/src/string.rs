@@ -3,14 +3,14 @@
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::charset::{Charset, replace_unrepresentable};
-use node_sql_types::collation::{ComparisonRule, compare, comparison_by_sqlite_name, push_weights};
+use node_sql_types::collation::{CollationRule, compare, comparison_by_sqlite_name, push_weights};
 use node_sql_types::error::SqlError;
 use node_sql_types::like::like_matches_cancellable;
 use node_sql_types::literals::upper_hex;
 use node_sql_types::types::Value;
 
 use super::signature::{BuiltinFunction, Operands, function};
-use super::sqlite_binding::{Args, EarlyExit, FunctionResult, ScalarFn};
+use super::sqlite_binding::{Args, FunctionResult, NullOrError, ScalarFn};
 use super::warn_truncated;
 
 /// The MySQL functions in this module, with their signatures and implementations.
@@ -28,12 +28,12 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("concat_ws(text, text, …) like, as any", |args, _| {
         let separator = args.bytes(0)?;
         let parts: Vec<_> = (1..args.len()).filter_map(|at| args.bytes(at).ok()).collect();
-        args.check_packet_limit("concat_ws", joined_bytes(&parts, separator.len()))?;
+        args.check_packet_limit("concat_ws", joined_byte_length(&parts, separator.len()))?;
         Ok(text_or_bytes(parts.join(&*separator)))
     })
     .length(|it| Some(max_joined_length(it, it.max_chars(0)))),
     function("elt(whole, text, …) like?, as any", |args, _| {
-        let at = usize::try_from(args.int(0)?).ok().filter(|at| *at >= 1).ok_or(EarlyExit::Null)?;
+        let at = usize::try_from(args.int(0)?).ok().filter(|at| *at >= 1).ok_or(NullOrError::Null)?;
         Ok(match args.get(at) {
             Cell::Bytes(bytes) => Value::Bytes(bytes.to_vec()),
             _ => args.text(at)?.into_owned().into(),
@@ -199,12 +199,12 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
 /// Concatenates all arguments. `fits` checks the result length before it is built.
 fn concat(args: &Args<'_>, fits: impl Fn(usize) -> FunctionResult<()>) -> FunctionResult {
     let parts = (0..args.len()).map(|at| args.bytes(at)).collect::<FunctionResult<Vec<_>>>()?;
-    fits(joined_bytes(&parts, 0))?;
+    fits(joined_byte_length(&parts, 0))?;
     Ok(text_or_bytes(parts.concat()))
 }
 
 /// Returns the total length of `parts` joined by a separator of `separator` bytes.
-fn joined_bytes(parts: &[impl AsRef<[u8]>], separator: usize) -> usize {
+fn joined_byte_length(parts: &[impl AsRef<[u8]>], separator: usize) -> usize {
     let separators = separator.saturating_mul(parts.len().saturating_sub(1));
     parts.iter().fold(separators, |sum, piece| sum.saturating_add(piece.as_ref().len()))
 }
@@ -237,8 +237,8 @@ pub(super) fn text_or_bytes(bytes: Vec<u8>) -> Value {
     String::from_utf8(bytes).map_or_else(|error| Value::Bytes(error.into_bytes()), Value::Text)
 }
 
-fn comparison_for_collation(name: &str) -> ComparisonRule {
-    comparison_by_sqlite_name(name).unwrap_or(ComparisonRule::Binary)
+fn comparison_for_collation(name: &str) -> CollationRule {
+    comparison_by_sqlite_name(name).unwrap_or(CollationRule::Binary)
 }
 
 /// Returns a string's sort key in a collation.
@@ -338,7 +338,7 @@ fn decode_charset(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
         other => match Charset::by_name(other) {
             Some(charset) => return Ok(charset.decode(&bytes).into_owned().into()),
             None => {
-                return String::from_utf8(bytes.into_owned()).map(Value::Text).map_err(|_| EarlyExit::Null);
+                return String::from_utf8(bytes.into_owned()).map(Value::Text).map_err(|_| NullOrError::Null);
             }
         },
     };
@@ -351,7 +351,7 @@ fn decode_charset(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
         2 => char::decode_utf16(code_units.map(|unit| unit as u16)).collect::<Result<_, _>>().ok(),
         _ => code_units.map(char::from_u32).collect(),
     };
-    text.map(Value::Text).ok_or(EarlyExit::Null)
+    text.map(Value::Text).ok_or(NullOrError::Null)
 }
 
 /// Returns whether any argument is binary, in which case all arguments and the result are treated as binary.
@@ -380,7 +380,7 @@ fn value_from_chars(args: &Args<'_>, text: String) -> Value {
 /// Implements LPAD and RPAD. `join` combines the padding with the string.
 fn pad_string(args: &Args<'_>, join: fn(String, &str) -> String) -> FunctionResult {
     let (text, length, pad) = (arg_as_chars(args, 0)?, args.int(1)?, arg_as_chars(args, 2)?);
-    let length = usize::try_from(length).map_err(|_| EarlyExit::Null)?;
+    let length = usize::try_from(length).map_err(|_| NullOrError::Null)?;
     let have = text.chars().count();
     if length > have {
         let (missing, pad_units) = (length - have, pad.chars().count().max(1));
@@ -452,7 +452,7 @@ fn char_from_codes(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 /// Decodes an even number of hexadecimal digits. Yields NULL for any other character.
 pub(super) fn unhex(text: &str) -> FunctionResult {
     let digits: Option<Vec<u8>> = text.chars().map(|c| c.to_digit(16).map(|d| d as u8)).collect();
-    Ok(Value::Bytes(digits.ok_or(EarlyExit::Null)?.chunks(2).map(|p| p[0] << 4 | p[1]).collect()))
+    Ok(Value::Bytes(digits.ok_or(NullOrError::Null)?.chunks(2).map(|p| p[0] << 4 | p[1]).collect()))
 }
 
 fn bitwise_op_on_bytes(args: &Args<'_>, _: &SessionContext) -> FunctionResult {

@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 
 use node_sql_catalog::context::SessionContext;
 use node_sql_types::error::SqlError;
-use node_sql_types::numeric_order::leading_double;
+use node_sql_types::numeric_order::parse_leading_double;
 
 use super::signature::{BuiltinFunction, function};
-use super::sqlite_binding::{Args, EarlyExit, FunctionResult};
+use super::sqlite_binding::{Args, FunctionResult, NullOrError};
 
 /// The MySQL functions in this module, with their signatures and implementations.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
@@ -88,7 +88,7 @@ fn parse_xml(xml: &str) -> Option<Vec<XmlNode<'_>>> {
             open = nodes[open].parent;
         } else if rest.starts_with('<') {
             let begin = at;
-            let name = name_at(&xml[at + 1..])?;
+            let name = leading_xml_name(&xml[at + 1..])?;
             at += 1 + name.len();
             let element = nodes.len();
             nodes.push(node(XmlNodeKind::Element, name, "", open, begin, xml.len()));
@@ -103,7 +103,7 @@ fn parse_xml(xml: &str) -> Option<Vec<XmlNode<'_>>> {
                     }
                     break;
                 }
-                let (from, name) = (at, name_at(&xml[at..])?);
+                let (from, name) = (at, leading_xml_name(&xml[at..])?);
                 let value = xml[at + name.len()..].trim_start().strip_prefix('=')?.trim_start();
                 let quote = value.chars().next().filter(|c| matches!(c, '"' | '\''))?;
                 let (value, after) = value[1..].split_once(quote)?;
@@ -124,7 +124,7 @@ fn parse_xml(xml: &str) -> Option<Vec<XmlNode<'_>>> {
     (open == 0).then_some(nodes)
 }
 
-fn name_at(text: &str) -> Option<&str> {
+fn leading_xml_name(text: &str) -> Option<&str> {
     let is = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-' | '.' | ':');
     let length = text.find(|c| !is(c)).unwrap_or(text.len());
     (length > 0).then(|| &text[..length])
@@ -162,7 +162,7 @@ impl<'p> XPathEvaluator<'_, 'p> {
     }
     fn consume_operator(&mut self, operator: &str) -> bool {
         let is_word = operator.starts_with(char::is_alphabetic);
-        (!is_word || name_at(self.rest.trim_start()) == Some(operator)) && self.consume(operator)
+        (!is_word || leading_xml_name(self.rest.trim_start()) == Some(operator)) && self.consume(operator)
     }
     fn syntax_error<T>(&self) -> FunctionResult<T> {
         Err(SqlError::new(1105, format!("XPATH syntax error: '{}'", self.rest.trim_start())).into())
@@ -198,7 +198,7 @@ impl<'p> XPathEvaluator<'_, 'p> {
     fn to_number(&self, result: &XPathValue) -> f64 {
         match result {
             XPathValue::Number(number) => *number,
-            other => leading_double(&self.to_text(other)),
+            other => parse_leading_double(&self.to_text(other)),
         }
     }
     fn to_boolean(&self, result: &XPathValue) -> bool {
@@ -293,11 +293,11 @@ impl<'p> XPathEvaluator<'_, 'p> {
         }
         let digits = self.rest.bytes().take_while(|c| c.is_ascii_digit() || *c == b'.').count();
         if self.rest.starts_with(|c: char| c.is_ascii_digit()) {
-            let number = leading_double(&self.rest[..digits]);
+            let number = parse_leading_double(&self.rest[..digits]);
             self.rest = &self.rest[digits..];
             return Ok(XPathValue::Number(number));
         }
-        let name = name_at(self.rest).unwrap_or_default();
+        let name = leading_xml_name(self.rest).unwrap_or_default();
         if self.rest[name.len()..].trim_start().starts_with('(') && !matches!(name, "" | "text" | "node") {
             return self.function_call(name, context);
         }
@@ -326,7 +326,7 @@ impl<'p> XPathEvaluator<'_, 'p> {
             ("not", [one]) => XPathValue::Boolean(!self.to_boolean(one)),
             ("string-length", [text]) => XPathValue::Number(self.to_text(text).chars().count() as f64),
             ("sum", [XPathValue::Nodes(nodes)]) => XPathValue::Number(
-                nodes.iter().map(|node| leading_double(&self.text_contents(*node).concat())).sum(),
+                nodes.iter().map(|node| parse_leading_double(&self.text_contents(*node).concat())).sum(),
             ),
             ("contains", [text, part]) => {
                 XPathValue::Boolean(self.to_text(text).contains(&self.to_text(part)))
@@ -374,7 +374,7 @@ impl<'p> XPathEvaluator<'_, 'p> {
         } else if self.consume("@") {
             axis = "attribute";
         } else if let Some((named, _)) =
-            name_at(self.rest.trim_start()).and_then(|name| name.split_once("::"))
+            leading_xml_name(self.rest.trim_start()).and_then(|name| name.split_once("::"))
         {
             axis = named;
             self.consume(named);
@@ -383,7 +383,7 @@ impl<'p> XPathEvaluator<'_, 'p> {
         if test.is_empty() {
             self.rest = self.rest.trim_start();
             let token = ["*", "text()", "node()"].into_iter().find(|token| self.rest.starts_with(token));
-            test = token.or_else(|| name_at(self.rest)).map_or_else(|| self.syntax_error(), Ok)?;
+            test = token.or_else(|| leading_xml_name(self.rest)).map_or_else(|| self.syntax_error(), Ok)?;
             self.rest = &self.rest[test.len()..];
         }
         let nodes = self.nodes;
@@ -488,7 +488,7 @@ fn evaluate<'x, 'p>(
 /// EXTRACTVALUE(xml, path): returns the text of the matching nodes, or the expression's value.
 fn extract_value(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let (xml, path) = (args.text(0)?, args.text(1)?);
-    let nodes = parse_xml(&xml).ok_or(EarlyExit::Null)?;
+    let nodes = parse_xml(&xml).ok_or(NullOrError::Null)?;
     let (result, reader) = evaluate(args, &nodes, &path)?;
     Ok(match &result {
         XPathValue::Nodes(of) => {
@@ -501,8 +501,8 @@ fn extract_value(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 /// UPDATEXML(xml, path, new): replaces the matching node if there is exactly one.
 fn update_xml(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let (xml, path, new) = (args.text(0)?, args.text(1)?, args.text(2)?);
-    let nodes = parse_xml(&xml).ok_or(EarlyExit::Null)?;
-    let XPathValue::Nodes(result) = evaluate(args, &nodes, &path)?.0 else { return Err(EarlyExit::Null) };
+    let nodes = parse_xml(&xml).ok_or(NullOrError::Null)?;
+    let XPathValue::Nodes(result) = evaluate(args, &nodes, &path)?.0 else { return Err(NullOrError::Null) };
     let [one] = result[..] else { return Ok(xml.to_string().into()) };
     // If the match is a text node, its whole parent element is replaced.
     let target = &nodes[if nodes[one].kind == XmlNodeKind::Text { nodes[one].parent } else { one }];

@@ -5,7 +5,7 @@ mod statements;
 use std::iter::once;
 
 use node_sql_catalog::plan::VariableScope;
-use node_sql_catalog::schema::fulltext::SearchMode;
+use node_sql_catalog::schema::fulltext::FulltextSearchMode;
 use node_sql_functions::JsonTableSpec;
 use node_sql_types::types::ColumnType;
 
@@ -152,7 +152,7 @@ pub enum ExprKind {
     Subquery(Box<Query>),
     Row(Vec<Expr>),
     /// MATCH (columns) AGAINST (text …).
-    Match(Vec<Expr>, Box<Expr>, SearchMode),
+    Match(Vec<Expr>, Box<Expr>, FulltextSearchMode),
     /// `VALUES(column)`: the value that would have been inserted, in ON DUPLICATE KEY UPDATE.
     Values(String),
     /// A column's default value: `DEFAULT` or `DEFAULT(column)`.

@@ -4,8 +4,8 @@ use node_sql_types::collation::Collation;
 use node_sql_types::error::SqlError;
 use node_sql_types::sql_mode::SqlMode;
 
+use crate::identifiers::contains_ignore_case;
 use crate::lexer::{Token, TokenKind};
-use crate::names::contains_ignore_case;
 
 const INTEGER_TYPES: &[&str] = &[
     "INT",

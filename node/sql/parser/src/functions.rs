@@ -4,7 +4,7 @@ use node_sql_functions::{ReturnType, Signature, signatures};
 use node_sql_types::keywords::FUNCTION_TOKENS;
 
 use crate::ast::{Expr, ExprKind};
-use crate::names::contains_ignore_case;
+use crate::identifiers::contains_ignore_case;
 
 /// The reserved words that are also the names of built-in functions.
 const RESERVED_FUNCTION_NAMES: &[&str] = &[
@@ -53,13 +53,13 @@ pub fn is_space_sensitive_function(word: &str) -> bool {
 
 /// Whether a function that computes its result from several rows is an aggregate or a window function.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum MultiRowFunction {
+pub enum AggregateOrWindowKind {
     Aggregate,
     /// A function that is valid only with an OVER clause.
     Window,
 }
 
-impl MultiRowFunction {
+impl AggregateOrWindowKind {
     pub fn by_name(name: &str) -> Option<Self> {
         match name {
             "count" | "sum" | "avg" | "min" | "max" | "group_concat" | "bit_and" | "bit_or" | "bit_xor"

@@ -251,7 +251,7 @@ impl<'a> Lexer<'a> {
             let digits = after.find(|c: char| !c.is_digit(radix)).unwrap_or(after.len());
             if digits > 0 && !is_word_char(self.peek_byte(2 + digits)) {
                 self.at += 2 + digits;
-                return TokenKind::Bytes(radix_bytes(&after[..digits], radix));
+                return TokenKind::Bytes(radix_digits_to_bytes(&after[..digits], radix));
             }
         }
         self.skip_while(|b| b.is_ascii_digit());
@@ -284,7 +284,7 @@ impl<'a> Lexer<'a> {
         if !text.chars().all(|c| c.is_digit(radix)) || (radix == 16 && text.len() % 2 == 1) {
             return Err(self.error(start));
         }
-        Ok(TokenKind::Bytes(radix_bytes(&text, radix)))
+        Ok(TokenKind::Bytes(radix_digits_to_bytes(&text, radix)))
     }
 
     /// Scans a quoted string or identifier. `escapes` enables backslash escapes.
@@ -387,7 +387,7 @@ fn unescape(escaped: u8, out: &mut Vec<u8>) {
 }
 
 /// Converts hexadecimal or binary digits to bytes, padding with leading zeros.
-fn radix_bytes(digits: &str, radix: u32) -> Vec<u8> {
+fn radix_digits_to_bytes(digits: &str, radix: u32) -> Vec<u8> {
     let per_byte = if radix == 16 { 2 } else { 8 };
     let padding = (per_byte - digits.len() % per_byte) % per_byte;
     let padded = "0".repeat(padding) + digits;
@@ -443,14 +443,14 @@ struct ProgramBlockTracker {
     word_count: usize,
     may_define_program: bool,
     /// The constructs that still need an END.
-    open: Vec<OpenConstruct>,
+    open: Vec<OpenBlockKind>,
     /// Whether a statement can start at the next token.
     at_statement_start: bool,
     /// Whether the previous word was END, so that the next one belongs to it, as in END IF.
     after_end: bool,
     /// The construct (a WHILE loop or an event) whose body starts at the next DO keyword. If there is none,
     /// DO starts a DO statement.
-    awaiting_do: Option<DoBodyConstruct>,
+    awaiting_do: Option<DoKeywordContext>,
     /// Whether the previous word was REPEAT outside any block. REPEAT starts a loop unless it is the function
     /// REPEAT().
     after_repeat: bool,
@@ -461,7 +461,7 @@ struct ProgramBlockTracker {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum OpenConstruct {
+enum OpenBlockKind {
     Block,
     /// A CASE expression, or the UNTIL condition of a REPEAT loop. Its END follows an operand.
     Value,
@@ -469,7 +469,7 @@ enum OpenConstruct {
 
 /// A construct whose body is introduced by DO.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum DoBodyConstruct {
+enum DoKeywordContext {
     Event,
     WhileLoop,
 }
@@ -483,7 +483,7 @@ const KEYWORDS_BEFORE_OPERAND: &[&str] = &[
 impl ProgramBlockTracker {
     fn observe(&mut self, tok: &TokenKind) {
         if std::mem::take(&mut self.after_repeat) && *tok != TokenKind::Op("(") {
-            self.open.push(OpenConstruct::Block);
+            self.open.push(OpenBlockKind::Block);
             self.at_statement_start = true;
         }
         let TokenKind::Word(word) = tok else {
@@ -499,7 +499,7 @@ impl ProgramBlockTracker {
         // BEGIN and END are not reserved, so they can also be column names.
         let is_keyword = match (&*word, self.open.last()) {
             ("BEGIN", None) => after_operand || self.at_statement_start,
-            ("END", Some(OpenConstruct::Value)) => after_operand,
+            ("END", Some(OpenBlockKind::Value)) => after_operand,
             ("BEGIN", _) => self.at_statement_start || self.in_handler,
             ("END", _) => self.at_statement_start,
             _ => true,
@@ -533,26 +533,26 @@ impl ProgramBlockTracker {
             return;
         }
         match &*word {
-            "WHILE" if !after_end => self.awaiting_do = Some(DoBodyConstruct::WhileLoop),
-            "EVENT" if outside => _ = self.awaiting_do.get_or_insert(DoBodyConstruct::Event),
+            "WHILE" if !after_end => self.awaiting_do = Some(DoKeywordContext::WhileLoop),
+            "EVENT" if outside => _ = self.awaiting_do.get_or_insert(DoKeywordContext::Event),
             _ => {}
         }
         match &*word {
             "END" => _ = self.open.pop(),
             _ if after_end => {}
             "UNTIL" if at_statement_start => {
-                self.open.last_mut().into_iter().for_each(|open| *open = OpenConstruct::Value)
+                self.open.last_mut().into_iter().for_each(|open| *open = OpenBlockKind::Value)
             }
-            "CASE" if !at_statement_start => self.open.push(OpenConstruct::Value),
-            "BEGIN" | "CASE" => self.open.push(OpenConstruct::Block),
+            "CASE" if !at_statement_start => self.open.push(OpenBlockKind::Value),
+            "BEGIN" | "CASE" => self.open.push(OpenBlockKind::Block),
             // A program's body need not start with BEGIN. For an IF statement, THEN counts as opening the
             // block, because the word IF is also a function and part of IF NOT EXISTS.
-            "THEN" | "LOOP" if outside => self.open.push(OpenConstruct::Block),
+            "THEN" | "LOOP" if outside => self.open.push(OpenBlockKind::Block),
             "REPEAT" if outside => self.after_repeat = true,
-            "DO" if outside && do_owner == Some(DoBodyConstruct::WhileLoop) => {
-                self.open.push(OpenConstruct::Block)
+            "DO" if outside && do_owner == Some(DoKeywordContext::WhileLoop) => {
+                self.open.push(OpenBlockKind::Block)
             }
-            "IF" | "LOOP" | "WHILE" | "REPEAT" if at_statement_start => self.open.push(OpenConstruct::Block),
+            "IF" | "LOOP" | "WHILE" | "REPEAT" if at_statement_start => self.open.push(OpenBlockKind::Block),
             _ => {}
         }
     }

@@ -6,7 +6,7 @@ pub(crate) mod ddl;
 mod dml;
 mod events;
 mod expression;
-mod faults;
+mod fault_injection;
 mod function;
 mod handler;
 pub(crate) mod hints;
@@ -27,8 +27,8 @@ use node_sql_types::sql_mode::SqlMode;
 use crate::ast::{QualifiedName, Statement};
 use crate::deprecations::deprecation_warnings;
 use crate::functions::is_space_sensitive_function;
+use crate::identifiers::check_table_name;
 use crate::lexer::{Token, TokenKind, replace_non_bmp, syntax_error, tokenize, tokenize_until_error};
-use crate::names::check_table_name;
 use crate::stack_guard::with_stack_growth;
 
 /// The maximum nesting depth of expressions and queries in a statement. The limit bounds stack use, and
@@ -188,14 +188,14 @@ impl<'a> Parser<'a> {
     }
     /// Parses one of several subexpressions that have the same parent. Only the tallest sibling counts
     /// towards the limit on the height of the expression tree.
-    pub(crate) fn parse_sibling<T>(&mut self, parse: impl ParseFn<'a, T>) -> SqlResult<T> {
+    pub(crate) fn parse_sibling_expr<T>(&mut self, parse: impl ParseFn<'a, T>) -> SqlResult<T> {
         let others = std::mem::take(&mut self.height);
         let result = parse(self);
         self.height = self.height.max(others);
         result
     }
     /// Adds levels to the height of the current expression, and fails if it exceeds the limit.
-    pub(crate) fn add_height(&mut self, operators: usize) -> SqlResult<()> {
+    pub(crate) fn add_expression_height(&mut self, operators: usize) -> SqlResult<()> {
         self.height += operators;
         if self.height > MAX_EXPRESSION_HEIGHT { Err(SqlError::nested_too_deeply()) } else { Ok(()) }
     }
@@ -205,11 +205,11 @@ impl<'a> Parser<'a> {
     pub(crate) fn is_word(&self, word: &str) -> bool {
         self.is_word_at(0, word)
     }
-    pub(crate) fn is_any_at(&self, ahead: usize, words: &[&str]) -> bool {
+    pub(crate) fn is_any_keyword_at(&self, ahead: usize, words: &[&str]) -> bool {
         words.iter().any(|word| self.is_word_at(ahead, word))
     }
-    pub(crate) fn is_any(&self, words: &[&str]) -> bool {
-        self.is_any_at(0, words)
+    pub(crate) fn is_any_keyword(&self, words: &[&str]) -> bool {
+        self.is_any_keyword_at(0, words)
     }
     /// If the next tokens are exactly the space-separated keywords in `words`, consumes them and returns
     /// true.
@@ -224,11 +224,11 @@ impl<'a> Parser<'a> {
         found
     }
     /// Consumes the first of the keywords that matches, and returns it.
-    pub(crate) fn skip_any(&mut self, words: &[&'static str]) -> Option<&'static str> {
+    pub(crate) fn skip_any_keyword(&mut self, words: &[&'static str]) -> Option<&'static str> {
         words.iter().copied().find(|w| self.skip_word(w))
     }
-    pub(crate) fn expect_any(&mut self, words: &[&'static str]) -> SqlResult<&'static str> {
-        self.skip_any(words).ok_or_else(|| self.unexpected())
+    pub(crate) fn expect_any_keyword(&mut self, words: &[&'static str]) -> SqlResult<&'static str> {
+        self.skip_any_keyword(words).ok_or_else(|| self.unexpected())
     }
     /// Consumes the first keyword sequence that matches, and returns the value paired with it.
     pub(crate) fn skip_one_of<T: Clone>(&mut self, all: &[(&str, T)]) -> Option<T> {
@@ -407,7 +407,7 @@ impl<'a> Parser<'a> {
         Ok(value)
     }
     /// Skips everything up to the end of the statement.
-    pub(crate) fn skip_rest(&mut self) {
+    pub(crate) fn skip_to_statement_end(&mut self) {
         while !self.at_end() {
             self.advance();
         }

@@ -1,7 +1,7 @@
 //! Prints expressions in the canonical form that MySQL uses in table and view definitions: identifiers are
 //! quoted, function synonyms are normalized, every operation is parenthesized, and NOT is pushed inwards.
 
-use node_sql_catalog::schema::fulltext::SearchMode;
+use node_sql_catalog::schema::fulltext::FulltextSearchMode;
 use node_sql_types::literals::{lower_hex, quote_identifier};
 use node_sql_types::types::ColumnType;
 
@@ -20,14 +20,14 @@ pub fn canonical_expression_text(text: &str) -> String {
 /// Prints an expression of a table definition. Returns `None` if it contains a subquery, aggregate or
 /// variable.
 pub fn print_definition_expr(expr: &Expr) -> Option<String> {
-    DefinitionPrinter.print_expr(expr)
+    TableDefExprPrinter.print_expr(expr)
 }
 
 /// Prints expressions in table definitions, with unqualified columns and with character set introducers on
 /// strings.
-struct DefinitionPrinter;
+struct TableDefExprPrinter;
 
-impl ExprPrinter for DefinitionPrinter {
+impl ExprPrinter for TableDefExprPrinter {
     fn print_column(&self, _: &[String], name: &str) -> Option<String> {
         Some(quote_identifier(name))
     }
@@ -173,11 +173,11 @@ pub trait ExprPrinter {
         Some(format!("(case{operand}{whens}{} end)", self.print_optional_clause("else", otherwise)?))
     }
 
-    fn print_match(&mut self, columns: &[Expr], against: &Expr, mode: SearchMode) -> Option<String> {
+    fn print_match(&mut self, columns: &[Expr], against: &Expr, mode: FulltextSearchMode) -> Option<String> {
         let modifier = match mode {
-            SearchMode::Natural => "",
-            SearchMode::Expanded => " with query expansion",
-            SearchMode::Boolean => " in boolean mode",
+            FulltextSearchMode::Natural => "",
+            FulltextSearchMode::Expanded => " with query expansion",
+            FulltextSearchMode::Boolean => " in boolean mode",
         };
         Some(format!(
             "(match {} against ({}{modifier}))",

@@ -70,17 +70,17 @@ impl HashJoinKey {
             choice.cost =
                 choice.cost.min(statistics.rows_for_planning() / ASSUMED_PROBES + choice.rows + 10.0);
         }
-        choice.label.push_str(&Self { key_columns: by, used_columns: used }.to_label());
+        choice.label.push_str(&Self { key_columns: by, used_columns: used }.to_plan_label());
     }
 
-    fn to_label(&self) -> String {
+    fn to_plan_label(&self) -> String {
         let by: Vec<String> =
             self.key_columns.iter().map(|(column, position)| format!("{column}:{position}")).collect();
         format!(" by={} used={:x}", by.join(","), self.used_columns)
     }
 
     /// Parses the join key from an access plan's label, the string that SQLite stores with the plan.
-    pub(crate) fn from_label(label: &str) -> Option<Self> {
+    pub(crate) fn from_plan_label(label: &str) -> Option<Self> {
         let (by, used) = label.rsplit_once(" by=")?.1.split_once(" used=")?;
         let pair = |pair: &str| {
             let (column, position) = pair.split_once(':')?;
@@ -116,8 +116,8 @@ mod tests {
     #[test]
     fn hash_join_key_round_trips_through_the_label() {
         let joined = HashJoinKey { key_columns: vec![(3, 0), (12, 2)], used_columns: 1 << 63 | 5 };
-        let label = format!("PRIMARY equal=1 rows=3{}", joined.to_label());
-        assert_eq!(HashJoinKey::from_label(&label), Some(joined));
-        assert_eq!(HashJoinKey::from_label("PRIMARY equal=1 rows=3"), None);
+        let label = format!("PRIMARY equal=1 rows=3{}", joined.to_plan_label());
+        assert_eq!(HashJoinKey::from_plan_label(&label), Some(joined));
+        assert_eq!(HashJoinKey::from_plan_label("PRIMARY equal=1 rows=3"), None);
     }
 }

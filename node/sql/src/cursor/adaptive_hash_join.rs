@@ -27,7 +27,7 @@ const FIRST_CHECK_COST: usize = 16 * RESTART_COST;
 pub(crate) type ScanId = (i32, usize);
 
 /// The state that decides when a repeatedly restarted scan switches to a hash join.
-pub(super) struct AdaptiveJoin {
+pub(super) struct AdaptiveHashJoinState {
     plan: ScanId,
     starts: usize,
     /// The accumulated cost of scan restarts at which to reconsider building a hash table.
@@ -57,7 +57,7 @@ impl TableScan {
             return Ok(false);
         }
         let begin = || {
-            Box::new(AdaptiveJoin {
+            Box::new(AdaptiveHashJoinState {
                 plan,
                 starts: 0,
                 next_check_cost: FIRST_CHECK_COST,
@@ -73,7 +73,7 @@ impl TableScan {
             HashTableState::Unavailable => {}
             HashTableState::NotBuilt => {
                 repeated.starts += 1;
-                let path = AccessPath::from_bits(plan.0);
+                let path = AccessPath::from_sqlite_idx_num(plan.0);
                 let index = self.module.table.indexes.get(usize::from(path.index));
                 let row = if index.is_some_and(|index| !index.primary) { INDEX_FETCH_COST } else { 1 };
                 let spent = repeated.starts * RESTART_COST + self.read * row;
@@ -102,7 +102,9 @@ impl TableScan {
     ) -> SqlResult<HashTableState> {
         let module = self.module.clone();
         let table = &*module.table;
-        let Some(joined) = HashJoinKey::from_label(label) else { return Ok(HashTableState::Unavailable) };
+        let Some(joined) = HashJoinKey::from_plan_label(label) else {
+            return Ok(HashTableState::Unavailable);
+        };
         let mut gathered = JoinHashTable::new(table, joined);
         let mut slot = module.slot.lock();
         let txn =

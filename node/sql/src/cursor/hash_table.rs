@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, Hasher};
 
 use foldhash::fast::RandomState;
-use node_locks::large::MemoryReservation;
+use node_locks::memory_budget::MemoryReservation;
 use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::storage::encoding::{
     Cell, ColumnOffsets, KEY_PREFIX_LEN, cell_at, cell_bytes, push_key, push_values,

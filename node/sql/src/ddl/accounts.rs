@@ -2,21 +2,21 @@
 
 use node_sql_catalog::accounts::builtin::builtin_accounts;
 use node_sql_catalog::accounts::{Account, AccountName, Accounts, Grant, GrantLevel, Privileges};
-use node_sql_catalog::plan::{AccountChange, AccountSpec, PolicyOption, RoleSelection};
+use node_sql_catalog::plan::{AccountChange, AccountPolicyOption, AccountSpec, RoleSelection};
 use node_sql_catalog::storage::catalog_rows::{account_key, accounts_range, decode, encode, scan_all};
 use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::DdlExecutor;
 
-fn operation_failed(operation: &str, who: &[AccountName]) -> SqlError {
+fn operation_failed_error(operation: &str, who: &[AccountName]) -> SqlError {
     let names: Vec<String> = who.iter().map(AccountName::grantee).collect();
     SqlError::new(1396, format!("Operation {operation} failed for {}", names.join(",")))
 }
 
 /// Returns the error that an account statement failed for these accounts. If IF EXISTS or IF NOT EXISTS
 /// tolerates the failure, returns a note for each account instead.
-fn fail_or_notes(
+fn error_or_account_notes(
     operation: &str,
     who: &[AccountName],
     allowed: bool,
@@ -24,13 +24,13 @@ fn fail_or_notes(
 ) -> SqlResult<Vec<SqlError>> {
     match who.is_empty() || allowed {
         true => Ok(who.iter().map(note).collect()),
-        false => Err(operation_failed(operation, who)),
+        false => Err(operation_failed_error(operation, who)),
     }
 }
 
 impl DdlExecutor<'_> {
     pub(super) fn change_accounts(&mut self, change: &AccountChange) -> SqlResult<()> {
-        let notes = self.transaction(|definer, txn| definer.change_accounts_in(txn, change))?;
+        let notes = self.transaction(|definer, txn| definer.change_accounts_in_txn(txn, change))?;
         self.notes.extend(notes);
         Ok(())
     }
@@ -66,7 +66,11 @@ impl DdlExecutor<'_> {
     }
 
     /// Applies an account statement in `txn` and returns the notes to raise.
-    fn change_accounts_in(&self, txn: &mut dyn StoreTxn, change: &AccountChange) -> SqlResult<Vec<SqlError>> {
+    fn change_accounts_in_txn(
+        &self,
+        txn: &mut dyn StoreTxn,
+        change: &AccountChange,
+    ) -> SqlResult<Vec<SqlError>> {
         let cannot_grant =
             |_: &AccountName| SqlError::new(1410, "You are not allowed to create a user with GRANT");
         let unknown =
@@ -75,7 +79,7 @@ impl DdlExecutor<'_> {
             AccountChange::Create { accounts, if_not_exists, role } => {
                 let operation = if *role { "CREATE ROLE" } else { "CREATE USER" };
                 let existing = self.create_accounts(txn, accounts)?;
-                return fail_or_notes(operation, &existing, *if_not_exists, |who| {
+                return error_or_account_notes(operation, &existing, *if_not_exists, |who| {
                     SqlError::new(3163, format!("Authorization ID {} already exists.", who.grantee()))
                 });
             }
@@ -93,12 +97,12 @@ impl DdlExecutor<'_> {
                 if *sets_password && !missing.is_empty() {
                     return Err(SqlError::new(1133, "Can't find any matching row in the user table"));
                 }
-                return fail_or_notes("ALTER USER", &missing, *if_exists, missing_account_error);
+                return error_or_account_notes("ALTER USER", &missing, *if_exists, missing_account_error);
             }
             AccountChange::Drop { accounts, if_exists, role } => {
                 let operation = if *role { "DROP ROLE" } else { "DROP USER" };
                 let missing = self.drop_accounts(txn, accounts, operation)?;
-                let notes = fail_or_notes(operation, &missing, *if_exists, missing_account_error)?;
+                let notes = error_or_account_notes(operation, &missing, *if_exists, missing_account_error)?;
                 self.update_role_references(txn, accounts, None)?;
                 return Ok(notes);
             }
@@ -107,7 +111,7 @@ impl DdlExecutor<'_> {
                     let account = self.lock_account(txn, from)?;
                     let taken = self.lock_account(txn, to)?.is_some() || *from == self.administrator.name;
                     let Some(account) = account.filter(|_| !taken) else {
-                        return Err(operation_failed("RENAME USER", std::slice::from_ref(from)));
+                        return Err(operation_failed_error("RENAME USER", std::slice::from_ref(from)));
                     };
                     txn.delete(account_key(from))?;
                     self.put_account(txn, Account { name: to.clone(), ..account })?;
@@ -198,11 +202,11 @@ impl DdlExecutor<'_> {
     ) -> SqlResult<Vec<AccountName>> {
         if accounts.contains(&self.administrator.name) {
             let why = "the cluster's configuration names it as the administrator";
-            let error = operation_failed(operation, std::slice::from_ref(&self.administrator.name));
+            let error = operation_failed_error(operation, std::slice::from_ref(&self.administrator.name));
             return Err(SqlError::new(error.code, format!("{}: {why}", error.message)));
         }
         if let Some(own) = builtin_accounts().iter().find(|own| accounts.contains(&own.name)) {
-            return Err(operation_failed(operation, std::slice::from_ref(&own.name)));
+            return Err(operation_failed_error(operation, std::slice::from_ref(&own.name)));
         }
         let mut missing = Vec::new();
         for who in accounts {
@@ -215,7 +219,7 @@ impl DdlExecutor<'_> {
     }
 
     /// Removes the grants on a dropped routine, so that they do not apply to a later one of the same name.
-    pub(super) fn revoke_from_all(&self, txn: &mut dyn StoreTxn, on: &GrantLevel) -> SqlResult<()> {
+    pub(super) fn revoke_from_all_accounts(&self, txn: &mut dyn StoreTxn, on: &GrantLevel) -> SqlResult<()> {
         let all = Privileges::ALL.union(Privileges::GRANT);
         for (_, row) in scan_all(txn, &accounts_range(), ReadMode::Latest)? {
             let mut scanned: Account = decode(&row)?;
@@ -292,13 +296,13 @@ fn apply_account_spec(account: &mut Account, spec: &AccountSpec, now: u64) -> Sq
     for rule in &spec.policy_options {
         let rules = &mut account.policy;
         match *rule {
-            PolicyOption::Questions(limit) => rules.questions = limit,
-            PolicyOption::Updates(limit) => rules.updates = limit,
-            PolicyOption::Connections(limit) => rules.connections = limit,
-            PolicyOption::UserConnections(limit) => rules.user_connections = limit,
-            PolicyOption::PasswordDays(days) => rules.password_days = days,
-            PolicyOption::FailedLogins(limit) => rules.failed_logins = limit,
-            PolicyOption::LockDays(days) => rules.lock_days = days,
+            AccountPolicyOption::Questions(limit) => rules.questions = limit,
+            AccountPolicyOption::Updates(limit) => rules.updates = limit,
+            AccountPolicyOption::Connections(limit) => rules.connections = limit,
+            AccountPolicyOption::UserConnections(limit) => rules.user_connections = limit,
+            AccountPolicyOption::PasswordDays(days) => rules.password_days = days,
+            AccountPolicyOption::FailedLogins(limit) => rules.failed_logins = limit,
+            AccountPolicyOption::LockDays(days) => rules.lock_days = days,
         }
     }
     account.locked = spec.locked.unwrap_or(account.locked);

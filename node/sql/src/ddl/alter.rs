@@ -4,7 +4,7 @@ use node_sql_catalog::catalog::{
     COLLATION_VERSION, CheckConstraint, ColumnDef, ColumnDefault, ForeignKey, IndexDef, TableDef, TableState,
 };
 use node_sql_catalog::plan::{AlterAction, PartitionChange, TableName};
-use node_sql_catalog::storage::catalog_rows::{GarbageKeys, database_key, key_after, table_key};
+use node_sql_catalog::storage::catalog_rows::{KeysPendingDeletion, database_key, key_after, table_key};
 use node_sql_catalog::storage::encoding::{IndexEntry, ROW_INDEX, decode_row, index_entries, index_range};
 use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreTxn};
 use node_sql_frontend::check_table_definition;
@@ -16,7 +16,7 @@ use super::alter_algorithm::AlterAlgorithm;
 use super::altered_definition::{apply_alter_actions, is_column_replaced};
 use super::foreign_keys::check_cascades;
 use super::partitions::needs_row_validation;
-use super::{BATCH_KEYS, DdlExecutor, SORT_BUFFER_BYTES, mark_garbage, write_table};
+use super::{BATCH_KEYS, DdlExecutor, SORT_BUFFER_BYTES, mark_keys_for_garbage_collection, write_table};
 use crate::auto_increment;
 use crate::connection::with_translate_context;
 use crate::rows::duplicate_entry;
@@ -105,13 +105,13 @@ impl DdlExecutor<'_> {
         request: &AlterRequest<'_>,
         copying: Option<AllowedZeroDates>,
     ) -> SqlResult<Option<u64>> {
-        let started =
-            self.transaction(|definer, txn| definer.begin_change(txn, name, request, copying.is_some()))?;
+        let started = self
+            .transaction(|definer, txn| definer.begin_alter_table(txn, name, request, copying.is_some()))?;
         let Some(mut change) = started else { return Ok(None) };
         let result = self
             .backfill_and_validate(&mut change, request, copying.unwrap_or(AllowedZeroDates::ALL))
             .and_then(|rows| {
-                self.transaction(|definer, txn| definer.finish_change(txn, name, &change, request))?;
+                self.transaction(|definer, txn| definer.finish_alter_table(txn, name, &change, request))?;
                 Ok(rows)
             });
         if result.is_err() {
@@ -144,7 +144,7 @@ impl DdlExecutor<'_> {
     /// Starts an ALTER TABLE. If the change is valid whatever rows the table has, stores the new definition
     /// immediately. Otherwise makes the table read-only, even if it looks empty, because a commit under the
     /// old definition may still be in flight.
-    fn begin_change(
+    fn begin_alter_table(
         &mut self,
         txn: &mut dyn StoreTxn,
         name: &TableName,
@@ -152,16 +152,16 @@ impl DdlExecutor<'_> {
         copies: bool,
     ) -> SqlResult<Option<TableAlteration>> {
         let mut old = self.lock_table(txn, name)?;
-        self.wait_if_changing(&old)?;
+        self.wait_if_schema_change_pending(&old)?;
         let mut new = self.target_definition(txn, &old, request)?;
         let mut unfinished = Vec::new();
         if copies {
             new.id = self.next_table_id(txn)?;
             new.collation_version = COLLATION_VERSION;
-            unfinished.push(GarbageKeys { table: new.id, index: None });
+            unfinished.push(KeysPendingDeletion { table: new.id, index: None });
         } else {
-            let built =
-                added_indexes(&old, &new).map(|index| GarbageKeys { table: old.id, index: Some(index.id) });
+            let built = added_indexes(&old, &new)
+                .map(|index| KeysPendingDeletion { table: old.id, index: Some(index.id) });
             unfinished.extend(built);
         }
         let needs_validation = self.foreign_key_checks && !request.keys.is_empty()
@@ -209,7 +209,7 @@ impl DdlExecutor<'_> {
         Ok(rows)
     }
 
-    fn finish_change(
+    fn finish_alter_table(
         &mut self,
         txn: &mut dyn StoreTxn,
         name: &TableName,
@@ -250,7 +250,7 @@ impl DdlExecutor<'_> {
             return Ok(());
         };
         if request.parts.iter().any(|action| matches!(action, AlterAction::AutoIncrement(_))) {
-            return Ok(auto_increment::clear_recorded(txn, old.id)?);
+            return Ok(auto_increment::clear_used_values(txn, old.id)?);
         }
         if new.id == old.id {
             return Ok(());
@@ -258,9 +258,9 @@ impl DdlExecutor<'_> {
         self.store.reset_auto_increment_if_altered(old.id, old.auto_increment_resets);
         // Read the largest used AUTO_INCREMENT value from storage, because other writers may have used values
         // above this instance's counter.
-        let used = auto_increment::largest_used(old, before, txn, ReadMode::Latest)?;
+        let used = auto_increment::largest_used_value(old, before, txn, ReadMode::Latest)?;
         let last = used.max(self.store.last_auto_increment(old.id).unwrap_or(0));
-        if last > 0 { Ok(auto_increment::record_used(txn, new.id, last)?) } else { Ok(()) }
+        if last > 0 { Ok(auto_increment::record_used_value(txn, new.id, last)?) } else { Ok(()) }
     }
 
     /// Replaces the table's old definition with the new one, and marks the rows and index entries that are no
@@ -273,11 +273,11 @@ impl DdlExecutor<'_> {
         request: &AlterRequest<'_>,
     ) -> SqlResult<()> {
         if new.id != old.id {
-            mark_garbage(txn, old.id, None)?;
+            mark_keys_for_garbage_collection(txn, old.id, None)?;
         }
         for index in old.indexes.iter().filter(|index| new.id == old.id && !index.primary) {
             if new.indexes.iter().all(|kept| kept.id != index.id) {
-                mark_garbage(txn, old.id, Some(index.id))?;
+                mark_keys_for_garbage_collection(txn, old.id, Some(index.id))?;
             }
         }
         self.has_garbage = true;
@@ -393,13 +393,13 @@ impl DdlExecutor<'_> {
             }
             entries.sort_unstable_by(|(one, _), (other, _)| one.key.cmp(&other.key));
             for batch in entries.chunks(BATCH_KEYS) {
-                self.transaction(|definer, txn| definer.write_entries(txn, table, index, batch))?;
+                self.transaction(|definer, txn| definer.write_index_entries(txn, table, index, batch))?;
             }
         }
         Ok(())
     }
 
-    fn write_entries(
+    fn write_index_entries(
         &mut self,
         txn: &mut dyn StoreTxn,
         table: &TableDef,

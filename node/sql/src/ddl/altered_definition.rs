@@ -4,11 +4,11 @@
 //! applied first, so a new key can reuse the name of a dropped one regardless of the order of the clauses.
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, IndexDef, TableDef};
-use node_sql_catalog::convert::implicit_default;
+use node_sql_catalog::column_conversion::implicit_default;
 use node_sql_catalog::plan::{AlterAction, ColumnPosition};
 use node_sql_catalog::schema::indexes::{
-    add_index, build_index_def, check_index_name, column_ordinal, duplicate_key_name, index_position,
-    no_such_key, non_redundant_indexes,
+    add_index, build_index_def, check_index_name, column_ordinal, duplicate_key_name_error, index_position,
+    no_such_key_error, non_redundant_indexes,
 };
 use node_sql_frontend::{check_auto_increment, name_check_constraints};
 use node_sql_parser::referenced_column_names;
@@ -182,7 +182,7 @@ fn move_column(
 fn apply_drop_action(old: &TableDef, table: &mut TableDef, action: &AlterAction) -> SqlResult<()> {
     match action {
         AlterAction::DropColumn { name } => {
-            let id = old.columns[old.column(name).ok_or_else(|| no_such_key(name))?].id;
+            let id = old.columns[old.column(name).ok_or_else(|| no_such_key_error(name))?].id;
             let columns: Vec<ColumnDef> =
                 table.columns.iter().filter(|column| column.id != id).cloned().collect();
             set_columns(table, columns);
@@ -205,13 +205,13 @@ fn apply_drop_action(old: &TableDef, table: &mut TableDef, action: &AlterAction)
             Some(ordinal) => _ = table.indexes.remove(ordinal),
             // The index may have been dropped together with its columns.
             None if *if_exists || index_position(old, name).is_some() => {}
-            None => return Err(no_such_key(name)),
+            None => return Err(no_such_key_error(name)),
         },
         AlterAction::DropForeignKey(name) => {
             let before = table.foreign_keys.len();
             table.foreign_keys.retain(|key| !key.name.eq_ignore_ascii_case(name));
             if table.foreign_keys.len() == before {
-                return Err(no_such_key(name));
+                return Err(no_such_key_error(name));
             }
         }
         AlterAction::DropConstraint { name, check } => drop_constraint(table, name, *check)?,
@@ -256,7 +256,7 @@ fn rename_indexes(old: &TableDef, table: &mut TableDef, actions: &[&AlterAction]
     }
     for (ordinal, index) in table.indexes.iter().enumerate() {
         if index_position(table, &index.name) != Some(ordinal) {
-            return Err(duplicate_key_name(&index.name));
+            return Err(duplicate_key_name_error(&index.name));
         }
     }
     Ok(())

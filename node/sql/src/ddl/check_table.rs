@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use node_sql_catalog::catalog::{ColumnDef, IndexDef, TableDef, column_ordinals};
-use node_sql_catalog::convert::{ColumnConverter, invalid_enum_value};
+use node_sql_catalog::column_conversion::{ColumnConverter, invalid_enum_value};
 use node_sql_catalog::plan::TableName;
 use node_sql_catalog::storage::catalog_rows::{decode, key_after, table_key};
 use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_entries, index_range, row_key};
@@ -22,16 +22,16 @@ use node_sql_types::types::{ColumnType, StorageClass, Value};
 use super::{DdlExecutor, decode_table_definition};
 use crate::dml::row_in_time_zone;
 use crate::foreign_keys::{find_supporting_index, has_parent};
-use crate::row_rules::RowRules;
+use crate::row_expressions::RowExpressions;
 
 /// Number of keys read per scan.
 const BATCH: usize = 256;
 
 /// The problems found in one table, by description, each with its row count and first row.
 #[derive(Default)]
-struct CheckFindings(BTreeMap<String, (u64, String)>);
+struct CheckTableFindings(BTreeMap<String, (u64, String)>);
 
-impl CheckFindings {
+impl CheckTableFindings {
     fn add(&mut self, description: String, table: &TableDef, row: &[Value]) {
         self.0.entry(description).or_insert_with(|| (0, describe_row(table, row))).0 += 1;
     }
@@ -45,14 +45,14 @@ impl CheckFindings {
 }
 
 /// The result of CHECK TABLE for one table.
-pub(crate) struct CheckReport {
+pub(crate) struct CheckTableReport {
     pub(crate) corruption: Vec<String>,
     /// Rows without a parent row. These are not corruption, because `foreign_key_checks = 0` allows them.
     pub(crate) orphans: Vec<String>,
 }
 
 impl DdlExecutor<'_> {
-    pub(crate) fn check_table(&self, name: &TableName) -> SqlResult<CheckReport> {
+    pub(crate) fn check_table(&self, name: &TableName) -> SqlResult<CheckTableReport> {
         let options =
             TxnOptions { isolation: Isolation::RepeatableRead, read_only: true, ..self.options.clone() };
         let mut txn = self.store.begin(options);
@@ -62,21 +62,23 @@ impl DdlExecutor<'_> {
             txn.get(&table_key(&name.database, &name.table), ReadMode::Snapshot)?,
             name,
         )?);
-        let rules = RowRules::for_table(&table, self.engine, self.catalog)?;
+        let rules = RowExpressions::for_table(&table, self.engine, self.catalog)?;
         let comparable = comparable_generated_columns(&table)?;
         // Skip indexes in an older release's sort order; they are not used until they are rebuilt.
         let indexes =
             table.indexes.iter().filter(|index| !index.primary && table.has_current_sort_order(index));
         let mut indexes: Vec<(&IndexDef, u64)> = indexes.map(|index| (index, 0)).collect();
         let parents = resolve_foreign_keys(txn, &table)?;
-        let (mut findings, mut orphans) = (CheckFindings::default(), CheckFindings::default());
+        let (mut findings, mut orphans) = (CheckTableFindings::default(), CheckTableFindings::default());
         let mut rest = Some(index_range(table.id, ROW_INDEX));
         while let Some(rows) = self.next_batch(txn, &mut rest)? {
             for (key, bytes) in rows {
                 let row = decode_row(&table, &bytes)?;
                 let mut found = check_columns(&table, &key, &row);
                 found.extend(
-                    rules.as_ref().and_then(|rules| self.check_row_rules(&table, rules, &comparable, &row)),
+                    rules
+                        .as_ref()
+                        .and_then(|rules| self.check_row_expressions(&table, rules, &comparable, &row)),
                 );
                 for (index, entries) in &mut indexes {
                     found.extend(check_index_entries(txn, &table, index, (&key, &row), entries)?);
@@ -107,7 +109,7 @@ impl DdlExecutor<'_> {
                 ));
             }
         }
-        Ok(CheckReport { corruption, orphans: orphans.messages().collect() })
+        Ok(CheckTableReport { corruption, orphans: orphans.messages().collect() })
     }
 
     fn next_batch(
@@ -129,10 +131,10 @@ impl DdlExecutor<'_> {
 
     /// Reports a violated CHECK constraint, a row without a partition, or a generated column that differs
     /// from its expression.
-    fn check_row_rules(
+    fn check_row_expressions(
         &self,
         table: &TableDef,
-        rules: &RowRules,
+        rules: &RowExpressions,
         comparable: &[usize],
         row: &[Value],
     ) -> Option<String> {

@@ -48,7 +48,7 @@ impl DdlExecutor<'_> {
             }
             Ok(false)
         })?;
-        if already_exists { self.fail_or_note(event_exists_error(name), if_not_exists) } else { Ok(()) }
+        if already_exists { self.error_or_add_note(event_exists_error(name), if_not_exists) } else { Ok(()) }
     }
 
     /// Handles an event whose schedule lies in the past. With ON COMPLETION PRESERVE the event is disabled.
@@ -130,7 +130,7 @@ impl DdlExecutor<'_> {
         match (dropped, if_exists) {
             (true, _) => Ok(()),
             (false, false) => Err(SqlError::unknown_event(&name.table)),
-            (false, true) => self.fail_or_note(SqlError::does_not_exist("Event", &name.table), true),
+            (false, true) => self.error_or_add_note(SqlError::does_not_exist("Event", &name.table), true),
         }
     }
 }

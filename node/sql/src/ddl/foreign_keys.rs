@@ -15,12 +15,12 @@ use super::{DdlExecutor, write_table};
 use crate::foreign_keys::{find_supporting_index, has_parent, missing_parent_error};
 
 /// Maps column names from a table's old definition to its new one.
-struct ColumnMapping<'t> {
+struct ColumnRenameMap<'t> {
     old: &'t TableDef,
     new: &'t TableDef,
 }
 
-impl ColumnMapping<'_> {
+impl ColumnRenameMap<'_> {
     /// Returns a column's new name, or `None` if it was dropped.
     fn new_name(&self, name: &str) -> Option<String> {
         let before = &self.old.columns[self.old.column(name)?];
@@ -43,13 +43,13 @@ impl ColumnMapping<'_> {
 
     /// If a schema change leaves a foreign key's columns without a supporting index, returns the index that
     /// supported them before.
-    fn lost_index(&self, before: &[String], now: &[String]) -> Option<&IndexDef> {
+    fn dropped_supporting_index(&self, before: &[String], now: &[String]) -> Option<&IndexDef> {
         let lost = find_supporting_index(self.new, &column_ordinals(self.new, now)).is_none();
         lost.then(|| find_supporting_index(self.old, &column_ordinals(self.old, before))).flatten()
     }
 }
 
-impl ColumnMapping<'_> {
+impl ColumnRenameMap<'_> {
     /// Rejects dropping or renaming a column that a generated column or CHECK constraint uses. Their
     /// expressions are stored as text and are not rewritten.
     fn check_expression_dependencies(&self) -> SqlResult<()> {
@@ -97,7 +97,7 @@ fn references_table(key: &ForeignKey, table: &TableDef) -> bool {
     key.parent_database == table.database && key.parent_table == table.name
 }
 
-fn needed_index_error(index: &IndexDef) -> SqlError {
+fn index_needed_by_foreign_key_error(index: &IndexDef) -> SqlError {
     let text = format!("Cannot drop index '{}': needed in a foreign key constraint", index.name);
     SqlError::new(1553, text)
 }
@@ -263,7 +263,7 @@ impl DdlExecutor<'_> {
             rename_generated_constraint(&mut check.name, "chk", &old.name, &new.name)?;
         }
         let mut keys = new.foreign_keys.clone();
-        let renamed = ColumnMapping { old, new };
+        let renamed = ColumnRenameMap { old, new };
         for key in &mut keys {
             let (name, before) = (key.name.clone(), key.clone());
             let needed = |column: &str| {
@@ -272,15 +272,15 @@ impl DdlExecutor<'_> {
                 SqlError::new(1828, text)
             };
             renamed.rename_columns(&mut key.columns, needed)?;
-            let mut lost = renamed.lost_index(&before.columns, &key.columns);
+            let mut lost = renamed.dropped_supporting_index(&before.columns, &key.columns);
             if references_table(key, old) {
                 renamed.rename_columns(&mut key.parent_columns, needed)?;
                 key.parent_database.clone_from(&new.database);
                 key.parent_table.clone_from(&new.name);
-                lost = lost.or(renamed.lost_index(&before.parent_columns, &key.parent_columns));
+                lost = lost.or(renamed.dropped_supporting_index(&before.parent_columns, &key.parent_columns));
             }
             if let Some(index) = lost {
-                return Err(needed_index_error(index));
+                return Err(index_needed_by_foreign_key_error(index));
             }
             rename_generated_constraint(&mut key.name, "ibfk", &old.name, &new.name)?;
         }
@@ -330,7 +330,7 @@ impl DdlExecutor<'_> {
             {
                 continue;
             }
-            let renamed = ColumnMapping { old, new };
+            let renamed = ColumnRenameMap { old, new };
             let (before, name) = (child.foreign_keys.clone(), child.name.clone());
             let unchanged = child.clone();
             for key in child.foreign_keys.iter_mut().filter(|key| references_table(key, old)) {
@@ -341,8 +341,8 @@ impl DdlExecutor<'_> {
                     );
                     SqlError::new(1829, text)
                 })?;
-                if let Some(index) = renamed.lost_index(&columns, &key.parent_columns) {
-                    return Err(needed_index_error(index));
+                if let Some(index) = renamed.dropped_supporting_index(&columns, &key.parent_columns) {
+                    return Err(index_needed_by_foreign_key_error(index));
                 }
                 self.check_changed_types(&unchanged, key, new)?;
                 key.parent_database.clone_from(&new.database);

@@ -8,23 +8,27 @@
 use node_sql_catalog::catalog::{TableDef, TableState};
 use node_sql_catalog::plan::TableName;
 use node_sql_catalog::storage::catalog_rows::{
-    GarbageKeys, PendingDdl, decode, encode, pending_ddl_key, pending_ddl_range, scan_all, table_key,
+    KeysPendingDeletion, PendingDdl, decode, encode, pending_ddl_key, pending_ddl_range, scan_all, table_key,
 };
 use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::{DdlExecutor, decode_table_definition, mark_garbage, write_table};
+use super::{DdlExecutor, decode_table_definition, mark_keys_for_garbage_collection, write_table};
 
 impl DdlExecutor<'_> {
     /// Makes the statement wait while another schema change of the table is in progress.
-    pub(super) fn wait_if_changing(&self, table: &TableDef) -> SqlResult<()> {
+    pub(super) fn wait_if_schema_change_pending(&self, table: &TableDef) -> SqlResult<()> {
         if table.state == TableState::Public { Ok(()) } else { Err(SqlError::ddl_wait_timeout(table.id)) }
     }
 
     /// Builds the catalog record of an unfinished schema change. It lists the keys to discard if this
     /// instance crashes.
-    pub(super) fn pending_ddl_record(&self, table: &TableDef, unfinished: &[GarbageKeys]) -> PendingDdl {
-        let (first, more) = unfinished.split_first().unwrap_or((&GarbageKeys::NONE, &[]));
+    pub(super) fn pending_ddl_record(
+        &self,
+        table: &TableDef,
+        unfinished: &[KeysPendingDeletion],
+    ) -> PendingDdl {
+        let (first, more) = unfinished.split_first().unwrap_or((&KeysPendingDeletion::NONE, &[]));
         PendingDdl {
             database: table.database.clone(),
             table: table.stored_name().to_owned(),
@@ -43,7 +47,7 @@ impl DdlExecutor<'_> {
         &mut self,
         txn: &mut dyn StoreTxn,
         table: &mut TableDef,
-        unfinished: &[GarbageKeys],
+        unfinished: &[KeysPendingDeletion],
     ) -> SqlResult<()> {
         self.engine.context.instance.tables_in_ddl.lock().insert(table.id);
         self.changing_tables.push(table.id);
@@ -69,7 +73,7 @@ impl DdlExecutor<'_> {
     pub(super) fn freeze_table(&mut self, name: &TableName) -> SqlResult<TableDef> {
         let table = self.transaction(|executor, txn| {
             let mut table = executor.lock_table(txn, name)?;
-            executor.wait_if_changing(&table)?;
+            executor.wait_if_schema_change_pending(&table)?;
             executor.begin_schema_change(txn, &mut table, &[])?;
             Ok(table)
         })?;
@@ -164,12 +168,12 @@ impl DdlExecutor<'_> {
                 _ => {}
             }
             for unfinished in pending.unfinished() {
-                mark_garbage(txn, unfinished.table, unfinished.index)?;
+                mark_keys_for_garbage_collection(txn, unfinished.table, unfinished.index)?;
             }
             txn.delete(key.clone())?;
             match table {
                 Some(table) if pending.created_table => {
-                    mark_garbage(txn, table.id, None)?;
+                    mark_keys_for_garbage_collection(txn, table.id, None)?;
                     txn.delete(definition)?;
                 }
                 Some(mut table) => {

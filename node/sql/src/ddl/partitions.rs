@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::{ColumnDef, TableDef, TableState};
-use node_sql_catalog::convert::ColumnConverter;
+use node_sql_catalog::column_conversion::ColumnConverter;
 use node_sql_catalog::plan::{PartitionChange, TableAccess, TableName};
 use node_sql_catalog::schema::partitions::{
-    MAX_PARTITIONS, MAXVALUE, Partition, PartitionMethod, PartitionRule, PartitionValues, Partitioning,
+    MAX_PARTITIONS, MAXVALUE, Partition, PartitionMethod, PartitionValues, Partitioning, PartitioningFunction,
 };
 use node_sql_catalog::storage::encoding::{decode_row, push_key};
 use node_sql_catalog::storage::row_store::{Key, ReadMode};
@@ -21,12 +21,12 @@ use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, StorageClass, Value};
 
 use super::{DdlExecutor, write_table};
-use crate::auto_increment::{largest_used, record_used};
+use crate::auto_increment::{largest_used_value, record_used_value};
 use crate::connection::{BindValues, with_translate_context};
 use crate::rows::delete_row;
 
 /// Returns error 1505: the table is not partitioned.
-fn not_partitioned() -> SqlError {
+fn not_partitioned_error() -> SqlError {
     SqlError::new(1505, "Partition management on a not partitioned table is not possible")
 }
 
@@ -68,7 +68,7 @@ impl DdlExecutor<'_> {
         if let Some(within) = &all.subpartition_rule {
             columns.extend(self.validate_partition_columns(within, table)?);
         }
-        check_unique_keys_cover(table, &columns)?;
+        check_unique_keys_include_columns(table, &columns)?;
         let count: usize = all.partitions.iter().map(|partition| partition.subpartitions.len().max(1)).sum();
         if count > MAX_PARTITIONS {
             let text = "Too many partitions (including subpartitions) were defined";
@@ -118,7 +118,7 @@ impl DdlExecutor<'_> {
                         lists.sort_by_key(|list| list[0] != "NULL");
                     }
                 }
-                (values, kind) => return Err(wrong_values_error(values, kind)),
+                (values, kind) => return Err(wrong_partition_values_error(values, kind)),
             }
         }
         table.partitioning = Some(all);
@@ -126,7 +126,11 @@ impl DdlExecutor<'_> {
     }
 
     /// Returns the partitioning columns, checking that they exist and have allowed types.
-    fn validate_partition_columns(&self, rule: &PartitionRule, table: &TableDef) -> SqlResult<Vec<String>> {
+    fn validate_partition_columns(
+        &self,
+        rule: &PartitioningFunction,
+        table: &TableDef,
+    ) -> SqlResult<Vec<String>> {
         let not_allowed = |name: &str| {
             let text = format!("Field '{name}' is of a not allowed type for this type of partitioning");
             SqlError::new(1659, text)
@@ -134,7 +138,7 @@ impl DdlExecutor<'_> {
         let Some(expression) = &rule.expression else {
             let columns = rule.column_names(table);
             for name in &columns {
-                let Some(position) = table.column(name) else { return Err(no_such_field()) };
+                let Some(position) = table.column(name) else { return Err(unknown_partition_column_error()) };
                 match &table.columns[position].ty {
                     ty if rule.method == PartitionMethod::Key && ty.is_lob() => {
                         return Err(SqlError::new(1502, "A BLOB field is not allowed in partition function"));
@@ -150,7 +154,7 @@ impl DdlExecutor<'_> {
                     _ => return Err(not_allowed(name)),
                 }
             }
-            return if columns.is_empty() { Err(no_such_field()) } else { Ok(columns) };
+            return if columns.is_empty() { Err(unknown_partition_column_error()) } else { Ok(columns) };
         };
         let PartitionExpression { is_column, columns } = analyze_partition_expression(expression)?;
         let (columns, in_seconds): (Vec<String>, Vec<bool>) = columns.into_iter().unzip();
@@ -234,7 +238,7 @@ impl DdlExecutor<'_> {
         if let PartitionChange::Repartition(new) = change {
             return Ok(Some((**new).clone()));
         }
-        let mut new = table.partitioning.clone().ok_or_else(not_partitioned)?;
+        let mut new = table.partitioning.clone().ok_or_else(not_partitioned_error)?;
         let counted = matches!(new.rule.method, PartitionMethod::Hash | PartitionMethod::Key);
         match change {
             PartitionChange::Remove => return Ok(None),
@@ -282,8 +286,9 @@ impl DdlExecutor<'_> {
         name: &TableName,
         change: &PartitionChange,
     ) -> SqlResult<()> {
-        let now =
-            |executor: &mut Self| executor.read_definition(name)?.partitioning.ok_or_else(not_partitioned);
+        let now = |executor: &mut Self| {
+            executor.read_definition(name)?.partitioning.ok_or_else(not_partitioned_error)
+        };
         match change {
             PartitionChange::Drop(names) => {
                 let mut new = now(self)?;
@@ -403,7 +408,7 @@ impl DdlExecutor<'_> {
             let mut table = executor.lock_table(txn, name)?;
             executor.end_schema_change(txn, &table)?;
             table.state = TableState::Public;
-            let old = table.partitioning.clone().ok_or_else(not_partitioned)?;
+            let old = table.partitioning.clone().ok_or_else(not_partitioned_error)?;
             let condition = old.predicate_for_names(&table, names)?;
             let mut keys = Vec::new();
             executor.for_each_matching_row(&Arc::new(table.clone()), &condition, "NULL", &mut |row| {
@@ -413,8 +418,8 @@ impl DdlExecutor<'_> {
                 Ok(())
             })?;
             if let Some(column) = table.auto_increment_column() {
-                let last = largest_used(&table, column, txn, ReadMode::Latest)?;
-                record_used(txn, table.id, last)?;
+                let last = largest_used_value(&table, column, txn, ReadMode::Latest)?;
+                record_used_value(txn, table.id, last)?;
             }
             for key in keys {
                 if let Some(row) = txn.get(&key, ReadMode::Update)? {
@@ -432,7 +437,7 @@ impl DdlExecutor<'_> {
 }
 
 /// Returns the columns that partition values are compared with, or one unnamed column for an expression.
-fn comparison_columns(rule: &PartitionRule, table: &TableDef) -> Vec<ColumnDef> {
+fn comparison_columns(rule: &PartitioningFunction, table: &TableDef) -> Vec<ColumnDef> {
     match rule.expression {
         Some(_) => vec![ColumnDef::new("", ColumnType::BIGINT)],
         None => {
@@ -445,12 +450,12 @@ fn all_partitions_removed_error() -> SqlError {
     SqlError::new(1508, "Cannot remove all partitions, use DROP TABLE instead")
 }
 
-fn no_such_field() -> SqlError {
+fn unknown_partition_column_error() -> SqlError {
     SqlError::new(1488, "Field in list of fields for partition function not found in table")
 }
 
 /// Returns the error for a VALUES clause that does not match the partitioning type.
-fn wrong_values_error(values: &PartitionValues, kind: PartitionMethod) -> SqlError {
+fn wrong_partition_values_error(values: &PartitionValues, kind: PartitionMethod) -> SqlError {
     let (clause, of) = match values {
         PartitionValues::LessThan(_) => ("LESS THAN", "RANGE"),
         PartitionValues::In(_) => ("IN", "LIST"),
@@ -468,7 +473,7 @@ fn wrong_values_error(values: &PartitionValues, kind: PartitionMethod) -> SqlErr
 
 /// Fails with 1503 if a unique key lacks a partitioning column, because duplicates could then land in
 /// different partitions.
-fn check_unique_keys_cover(table: &TableDef, columns: &[String]) -> SqlResult<()> {
+fn check_unique_keys_include_columns(table: &TableDef, columns: &[String]) -> SqlResult<()> {
     for index in table.indexes.iter().filter(|index| index.unique) {
         let has_no_prefix =
             |(position, _): &(usize, &usize)| index.prefixes.get(*position).copied().flatten().is_none();

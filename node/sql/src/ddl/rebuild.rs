@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
+use node_sql_catalog::column_conversion::{ColumnConverter, implicit_default, parse_default_literal};
 use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::convert::{ColumnConverter, default_literal, implicit_default};
 use node_sql_catalog::plan::TableName;
 use node_sql_catalog::storage::catalog_rows::{key_after, table_key};
 use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
@@ -19,7 +19,7 @@ use node_sql_types::types::{ColumnType, StorageClass, Value};
 use super::check_table::is_valid_for_type;
 use super::{BATCH_KEYS, DEADLOCK, DdlExecutor, RETRIES_MAX, decode_table_definition};
 use crate::dml::{current_time, row_in_time_zone};
-use crate::row_rules::RowRules;
+use crate::row_expressions::RowExpressions;
 use crate::rows::RowWriter;
 use crate::virtual_table::SharedTxnState;
 
@@ -48,7 +48,7 @@ impl DdlExecutor<'_> {
         let source = |column: &ColumnDef| old.columns.iter().position(|before| before.id == column.id);
         let sources: Vec<Option<usize>> = new.columns.iter().map(source).collect();
         let new = &Arc::new(new.clone());
-        let rules = RowRules::for_table(new, self.engine, self.catalog)?;
+        let rules = RowExpressions::for_table(new, self.engine, self.catalog)?;
         let (mut rest, mut batch, mut number) = (index_range(old.id, ROW_INDEX), 16, 0);
         let zero_is_a_value = {
             let session = self.engine.context.session.lock();
@@ -189,7 +189,7 @@ impl DdlExecutor<'_> {
     /// Returns the value of a new column for existing rows.
     fn new_column_value(&self, column: &ColumnDef, row: usize) -> SqlResult<Value> {
         let value = match &column.default {
-            Some(ColumnDefault::Literal(text)) => default_literal(text, &column.ty),
+            Some(ColumnDefault::Literal(text)) => parse_default_literal(text, &column.ty),
             Some(ColumnDefault::CurrentTimestamp) => {
                 return Ok(current_time(&column.ty, self.now_micros, self.zone));
             }

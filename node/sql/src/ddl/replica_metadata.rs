@@ -1,7 +1,7 @@
 //! Catalog rows that the writer publishes for replicas: its write forwarding address, and injected faults.
 
-use node_sql_catalog::faults::ReplicaFault;
-use node_sql_catalog::session::forwarding::ForwardingEndpoint;
+use node_sql_catalog::fault_injection::ReplicaFault;
+use node_sql_catalog::session::forwarding::WriteForwardingEndpoint;
 use node_sql_catalog::storage::catalog_rows::{encode, forwarding_endpoint_key, replica_fault_key};
 use node_sql_types::error::{SqlError, SqlResult};
 
@@ -9,7 +9,7 @@ use super::DdlExecutor;
 
 impl DdlExecutor<'_> {
     /// Publishes the writer's write forwarding address to the replicas.
-    pub(crate) fn publish_forwarding_address(&mut self, address: &ForwardingEndpoint) -> SqlResult<()> {
+    pub(crate) fn publish_forwarding_address(&mut self, address: &WriteForwardingEndpoint) -> SqlResult<()> {
         let row = encode(address.writer_term, address)?;
         self.transaction(|executor, txn| {
             txn.lock(&forwarding_endpoint_key(), executor.wait)?;

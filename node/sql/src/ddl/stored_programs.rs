@@ -35,7 +35,7 @@ impl DdlExecutor<'_> {
             return Ok(());
         }
         let kind = if function { "FUNCTION" } else { "PROCEDURE" };
-        self.fail_or_note(
+        self.error_or_add_note(
             SqlError::new(1304, format!("{kind} {} already exists", routine.name)),
             if_not_exists,
         )
@@ -73,7 +73,7 @@ impl DdlExecutor<'_> {
             let exists = txn.lock(&key, executor.wait)?.is_some();
             if exists {
                 txn.delete(key)?;
-                executor.revoke_from_all(
+                executor.revoke_from_all_accounts(
                     txn,
                     &GrantLevel::Routine(database.to_owned(), name.to_owned(), function),
                 )?;
@@ -84,7 +84,7 @@ impl DdlExecutor<'_> {
             return Ok(());
         }
         let kind = if function { "FUNCTION" } else { "PROCEDURE" };
-        self.fail_or_note(SqlError::does_not_exist(kind, format!("{database}.{name}")), if_exists)
+        self.error_or_add_note(SqlError::does_not_exist(kind, format!("{database}.{name}")), if_exists)
     }
 
     /// Creates a trigger, which is stored in its table's definition.
@@ -104,7 +104,7 @@ impl DdlExecutor<'_> {
                 }
             }
             let mut table = executor.lock_table(txn, table)?;
-            executor.wait_if_changing(&table)?;
+            executor.wait_if_schema_change_pending(&table)?;
             let position = match beside {
                 None => table.triggers.len(),
                 Some((follows, name)) => {
@@ -126,7 +126,7 @@ impl DdlExecutor<'_> {
             Ok(false)
         })?;
         if exists {
-            self.fail_or_note(SqlError::new(1359, "Trigger already exists"), if_not_exists)
+            self.error_or_add_note(SqlError::new(1359, "Trigger already exists"), if_not_exists)
         } else {
             Ok(())
         }
@@ -140,7 +140,7 @@ impl DdlExecutor<'_> {
     ) -> SqlResult<()> {
         self.transaction(|executor, txn| {
             let mut table = executor.lock_table(txn, name)?;
-            executor.wait_if_changing(&table)?;
+            executor.wait_if_schema_change_pending(&table)?;
             for (column, histogram) in &histograms {
                 table.histograms.retain(|(other, _)| other != column);
                 table
@@ -161,7 +161,7 @@ impl DdlExecutor<'_> {
                 }
                 let Some(row) = txn.lock(&key, executor.wait)? else { continue };
                 let mut table: TableDef = decode(&row)?;
-                executor.wait_if_changing(&table)?;
+                executor.wait_if_schema_change_pending(&table)?;
                 table.triggers.retain(|trigger| trigger.name != name);
                 table.version += 1;
                 write_table(txn, &table)?;
@@ -169,6 +169,6 @@ impl DdlExecutor<'_> {
             }
             Ok(false)
         })?;
-        if dropped { Ok(()) } else { self.fail_or_note(SqlError::no_such_trigger(), if_exists) }
+        if dropped { Ok(()) } else { self.error_or_add_note(SqlError::no_such_trigger(), if_exists) }
     }
 }

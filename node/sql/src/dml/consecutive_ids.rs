@@ -21,11 +21,11 @@ use node_sql_catalog::variables::NO_EFFECT_WARNING;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::DmlExecutor;
-use crate::auto_increment::{guard_key, reservation_key};
+use crate::auto_increment::{reservation_conflict_key, reservation_key};
 use crate::rows::with_txn;
 
 /// Returns whether no unique index would detect two rows with the same AUTO_INCREMENT value.
-fn needs_guard(table: &TableDef) -> bool {
+fn needs_id_conflict_key(table: &TableDef) -> bool {
     let column = table.auto_increment_column();
     !table.indexes.iter().any(|index| index.unique && index.columns == column.as_slice())
 }
@@ -51,11 +51,11 @@ impl DmlExecutor<'_> {
 
     /// Makes the transaction conflict with reservations on other writers, unless a unique index detects equal
     /// values. Call this before generating interleaved values.
-    pub(super) fn guard_interleaved_ids(&self, table: &TableDef) -> SqlResult<()> {
-        if !needs_guard(table) {
+    pub(super) fn conflict_with_id_reservations(&self, table: &TableDef) -> SqlResult<()> {
+        if !needs_id_conflict_key(table) {
             return Ok(());
         }
-        let key = guard_key(table.id, self.store.auto_increment_step().1);
+        let key = reservation_conflict_key(table.id, self.store.auto_increment_step().1);
         with_txn(&self.engine.slot, |txn| txn.add_read_check(&key))
     }
 
@@ -112,11 +112,11 @@ impl DmlExecutor<'_> {
     /// Locks the table's reservation key, and seals the other writers' guard keys if the table needs them.
     fn lock_reservation_keys(&self, table: &TableDef, txn: &mut dyn StoreTxn) -> Result<(), StoreError> {
         txn.lock(&reservation_key(table.id), self.wait)?;
-        if needs_guard(table) {
+        if needs_id_conflict_key(table) {
             // This instance's counter already excludes its own uncommitted values.
             let (writers, own_offset) = self.store.auto_increment_step();
             for offset in (1..=writers).filter(|offset| *offset != own_offset) {
-                let key = guard_key(table.id, offset);
+                let key = reservation_conflict_key(table.id, offset);
                 txn.put(key.clone(), Bytes::from_static(&[0; 8]))?;
                 txn.seal(&key)?;
             }

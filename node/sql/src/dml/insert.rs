@@ -4,10 +4,10 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef, TriggerEvent};
-use node_sql_catalog::convert::{auto_increment_value, implicit_default, integer_value};
-use node_sql_catalog::load_data::RowReader;
+use node_sql_catalog::column_conversion::{auto_increment_value, implicit_default, integer_value};
+use node_sql_catalog::load_data::LoadDataRowReader;
 use node_sql_catalog::plan::{
-    BindSource, Insert, InsertKind, InsertRow, InsertSource, InsertValue, OnDuplicateKeyUpdate,
+    BindParameterSource, Insert, InsertKind, InsertRow, InsertSource, InsertValue, OnDuplicateKeyUpdate,
 };
 use node_sql_catalog::storage::row_store::StoreError;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -15,7 +15,7 @@ use node_sql_types::types::{ColumnType, Value};
 
 use super::load_data::LoadDataState;
 use super::{
-    DmlExecutor, DmlResult, auto_increment_exhausted, generated_column_error, has_trigger_before,
+    DmlExecutor, DmlResult, auto_increment_exhausted_error, generated_column_error, has_before_trigger,
     row_in_time_zone,
 };
 use crate::connection::BindValues;
@@ -25,14 +25,14 @@ use crate::spill::row_buffer::RowBuffer;
 impl DmlExecutor<'_> {
     /// Executes an INSERT or REPLACE.
     pub(crate) fn insert(&self, insert: &Insert) -> SqlResult<DmlResult> {
-        self.pin_definition(&insert.table)?;
+        self.lock_table_definition(&insert.table)?;
         let _using = self.engine.mark_tables_in_use(std::iter::once(insert.table.id));
         let mut state = InsertState::default();
         match &insert.source {
             InsertSource::Rows(rows) => {
                 state.rows = Some(rows.len());
                 for row in rows {
-                    self.insert_cells(insert, row, self.values, &mut state)?;
+                    self.evaluate_and_insert_row(insert, row, self.values, &mut state)?;
                 }
             }
             // Materialize the SELECT first, so that it does not see the rows being inserted.
@@ -54,9 +54,9 @@ impl DmlExecutor<'_> {
                 let file =
                     self.values.file.filter(|_| allowed).ok_or_else(SqlError::local_infile_disabled)?;
                 let mut next_part = || file(&format.name);
-                self.insert_file(
+                self.insert_rows_from_file(
                     insert,
-                    RowReader::new(format, self.row_limit_bytes, &mut next_part),
+                    LoadDataRowReader::new(format, self.row_limit_bytes, &mut next_part),
                     fields,
                     row,
                     &mut state,
@@ -78,7 +78,7 @@ impl DmlExecutor<'_> {
         Ok(DmlResult { affected: state.affected, last_insert_id, last_value: state.last_value, info })
     }
 
-    pub(super) fn insert_cells(
+    pub(super) fn evaluate_and_insert_row(
         &self,
         insert: &Insert,
         row: &InsertRow,
@@ -92,7 +92,11 @@ impl DmlExecutor<'_> {
         let given = row.cells.iter().map(|cell| match cell {
             InsertValue::Default => None,
             // A LOAD DATA row may have too few fields.
-            InsertValue::Bound(BindSource::Parameter(number)) if *number >= values.parameters.len() => None,
+            InsertValue::Bound(BindParameterSource::Parameter(number))
+                if *number >= values.parameters.len() =>
+            {
+                None
+            }
             InsertValue::Bound(bind) => Some(values.resolve(bind).clone()),
             InsertValue::Expression(position) => {
                 Some(evaluated.get(*position).cloned().unwrap_or(Value::Null))
@@ -150,9 +154,9 @@ impl DmlExecutor<'_> {
         given: Vec<Option<Value>>,
         strict: bool,
         state: &mut InsertState,
-    ) -> SqlResult<PendingRow> {
+    ) -> SqlResult<PendingInsertRow> {
         let table = &insert.table;
-        let triggered = has_trigger_before(table, TriggerEvent::Insert);
+        let triggered = has_before_trigger(table, TriggerEvent::Insert);
         let mut row = Vec::with_capacity(table.columns.len());
         let (mut computed, mut automatic) = (Vec::new(), None);
         for (position, (column, value)) in table.columns.iter().zip(given).enumerate() {
@@ -215,7 +219,7 @@ impl DmlExecutor<'_> {
         }
         for position in computed {
             let shown = row_in_time_zone(table, &row, self.zone).into_owned();
-            let value = self.with_row_rules(table, |rules| match rules {
+            let value = self.with_row_expressions(table, |rules| match rules {
                 Some(rules) => rules.evaluate_default(self.engine, position, &shown),
                 None => Ok(Value::Null),
             })?;
@@ -236,7 +240,7 @@ impl DmlExecutor<'_> {
                 *value = self.convert_value(Value::Null, column, number, strict)?;
             }
         }
-        self.apply_row_rules(table, row, number, strict)
+        self.apply_row_expressions(table, row, number, strict)
     }
 
     pub(super) fn auto_increment(
@@ -278,14 +282,14 @@ impl DmlExecutor<'_> {
         };
         let generated = u64::try_from(last).map_or(state.next, |last| state.next.min(last));
         if generated == u64::MAX {
-            return Err(auto_increment_exhausted());
+            return Err(auto_increment_exhausted_error());
         }
         state.next = state.next.saturating_add(state.step);
         state.reserved -= 1;
         state.generated = Some(generated);
         state.is_exhausted = i128::from(generated) >= last;
         self.convert_value(integer_value(generated.into()), column, row, true)
-            .map_err(|_| auto_increment_exhausted())
+            .map_err(|_| auto_increment_exhausted_error())
     }
 
     /// Reserves `count` AUTO_INCREMENT values. Returns the first one and the step to the next.
@@ -302,7 +306,7 @@ impl DmlExecutor<'_> {
             if self.should_reserve_consecutive_ids(count) {
                 return Ok((self.reserve_consecutive_ids(table, count, last_used)?, 1));
             }
-            self.guard_interleaved_ids(table)?;
+            self.conflict_with_id_reservations(table)?;
         }
         let table = table.id;
         let (step, offset) = if store_step == 1 { session.lock().variables.auto_increment() } else { (1, 1) };
@@ -469,7 +473,7 @@ const RESERVATIONS_MAX: usize = 1000;
 
 /// A row to insert. If its AUTO_INCREMENT value is generated only after the BEFORE triggers, the second
 /// element holds that column's position and whether the statement omitted the column.
-type PendingRow = (Vec<Value>, Option<(usize, bool)>);
+type PendingInsertRow = (Vec<Value>, Option<(usize, bool)>);
 
 #[derive(Default)]
 pub(super) struct InsertState {

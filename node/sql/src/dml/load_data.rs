@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::sync::atomic;
 
 use node_sql_catalog::catalog::ColumnDef;
-use node_sql_catalog::load_data::RowReader;
+use node_sql_catalog::load_data::LoadDataRowReader;
 use node_sql_catalog::plan::{Insert, InsertRow};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
@@ -29,10 +29,10 @@ impl LoadDataState {
 }
 
 impl DmlExecutor<'_> {
-    pub(super) fn insert_file(
+    pub(super) fn insert_rows_from_file(
         &self,
         insert: &Insert,
-        mut rows: RowReader<'_>,
+        mut rows: LoadDataRowReader<'_>,
         fields: &[Option<usize>],
         row: &InsertRow,
         state: &mut InsertState,
@@ -47,7 +47,7 @@ impl DmlExecutor<'_> {
                 file.missing = fields.iter().skip(row_fields.len()).flatten().count();
             }
             let values = BindValues { parameters: &row_fields, ..self.values };
-            self.insert_cells(insert, row, values, state)?;
+            self.evaluate_and_insert_row(insert, row, values, state)?;
             if row_fields.len().cmp(&fields.len()) == Ordering::Greater {
                 let text = "was truncated; it contained more data than there were input columns";
                 self.warn(SqlError::new(1262, format!("Row {} {text}", state.row_number)));

@@ -58,7 +58,7 @@ impl DmlExecutor<'_> {
                     txn.rollback_to(mark);
                     Ok(())
                 })?;
-                self.engine.context.session.lock().undo_attempt();
+                self.engine.context.session.lock().reset_for_retry();
                 self.update_rows(update, ReadMode::Update)
             }
             result => result,
@@ -67,7 +67,7 @@ impl DmlExecutor<'_> {
 
     pub(super) fn update_rows(&self, update: &Update, mode: ReadMode) -> SqlResult<DmlResult> {
         for target in &update.targets {
-            self.pin_definition(&target.table)?;
+            self.lock_table_definition(&target.table)?;
             let column = |(position, _): &(usize, usize)| &target.table.columns[*position];
             if let Some(column) = target.assignments.iter().map(column).find(|c| c.generated.is_some()) {
                 return Err(generated_column_error(&target.table, column));
@@ -142,7 +142,7 @@ impl DmlExecutor<'_> {
     /// Executes a DELETE.
     pub(crate) fn delete(&self, delete: &Delete) -> SqlResult<DmlResult> {
         for target in &delete.targets {
-            self.pin_definition(&target.table)?;
+            self.lock_table_definition(&target.table)?;
         }
         let targets = delete.targets.iter().map(|target| (target.key, &[][..])).collect();
         let tables = delete.targets.iter().map(|target| target.table.id).collect();

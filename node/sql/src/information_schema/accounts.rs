@@ -62,7 +62,7 @@ pub(super) fn privileges(account: &Account, of: Option<char>) -> Vec<Vec<Value>>
     rows
 }
 
-pub(super) fn y_or_n(is: bool) -> Value {
+pub(super) fn y_or_n_cell(is: bool) -> Value {
     text(if is { "Y" } else { "N" })
 }
 
@@ -82,7 +82,7 @@ pub(super) fn grant_table_rows(table: &TableDef, account: &Account) -> Vec<Vec<V
         let set = || text(format_privilege_set(*privileges));
         let cells = match (on, table.name.as_str()) {
             (GrantLevel::Server, "global_grants") => {
-                let grantable = y_or_n(privileges.contains(Privileges::GRANT));
+                let grantable = y_or_n_cell(privileges.contains(Privileges::GRANT));
                 let dynamic = privileges.names().filter(|name| name.contains('_'));
                 return dynamic
                     .map(|name| row(vec![("PRIV", text(name)), ("WITH_GRANT_OPTION", grantable.clone())]))
@@ -162,8 +162,8 @@ fn format_privilege_set(privileges: Privileges) -> String {
 fn privilege_cells(privileges: Privileges) -> Vec<(&'static str, Value)> {
     // The columns are listed in the order of the bits in `Privileges`.
     const COLUMNS: &str = "Select_priv Insert_priv Update_priv Delete_priv Create_priv Drop_priv Reload_priv Shutdown_priv Process_priv File_priv References_priv Index_priv Alter_priv Show_db_priv Super_priv Create_tmp_table_priv Lock_tables_priv Execute_priv Repl_slave_priv Repl_client_priv Create_view_priv Show_view_priv Create_routine_priv Alter_routine_priv Create_user_priv Event_priv Trigger_priv Create_tablespace_priv Create_role_priv Drop_role_priv";
-    let cells = COLUMNS.split(' ').zip(privileges.user_table_flags().map(y_or_n));
-    cells.chain([("Grant_priv", y_or_n(privileges.contains(Privileges::GRANT)))]).collect()
+    let cells = COLUMNS.split(' ').zip(privileges.user_table_flags().map(y_or_n_cell));
+    cells.chain([("Grant_priv", y_or_n_cell(privileges.contains(Privileges::GRANT)))]).collect()
 }
 
 /// Returns the `User_attributes` column of `mysql.user`: the account's metadata and password locking policy.
@@ -204,8 +204,8 @@ fn user_cells(account: &Account) -> Vec<(&'static str, Value)> {
         ("ssl_type", text(if account.requires_tls { "ANY" } else { "" })),
         ("plugin", text(account.credential.plugin())),
         ("authentication_string", text(account.credential.auth_string())),
-        ("password_expired", y_or_n(account.expired)),
-        ("account_locked", y_or_n(account.locked)),
+        ("password_expired", y_or_n_cell(account.expired)),
+        ("account_locked", y_or_n_cell(account.locked)),
         ("User_attributes", user_attributes_cell(account)),
     ]);
     cells
@@ -218,7 +218,7 @@ pub(super) fn role_rows(account: &Account, default: bool) -> Vec<Vec<Value>> {
         return account.default_roles.iter().map(row).collect();
     }
     let row = |(role, admin): &(AccountName, bool)| {
-        vec![text(&role.host), text(&role.user), text(host), text(user), y_or_n(*admin)]
+        vec![text(&role.host), text(&role.user), text(host), text(user), y_or_n_cell(*admin)]
     };
     account.roles.iter().map(row).collect()
 }

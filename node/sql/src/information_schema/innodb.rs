@@ -10,7 +10,7 @@ use node_sql_catalog::status;
 use node_sql_catalog::storage::row_store::OpenTransaction;
 use node_sql_types::types::{StorageClass, Value};
 
-use super::{count, datetime_from_seconds, row_with_zero_counters, size_columns, text};
+use super::{count, datetime_from_seconds, row_with_zero_defaults, size_estimate_cells, text};
 
 const PAGE_BYTES: i64 = 16_384;
 
@@ -21,7 +21,7 @@ pub(super) fn table_row(
     TableStats { statistics, next_auto_increment: next, .. }: TableStats,
 ) -> Vec<Value> {
     let rows = statistics.rows();
-    let [_, _, data, _, indexes, _] = size_columns(table, rows);
+    let [_, _, data, _, indexes, _] = size_estimate_cells(table, rows);
     let (name, size) = (format!("{}/{}", table.database, table.name), data + indexes);
     let pages = |bytes: u64| count(bytes / PAGE_BYTES.unsigned_abs());
     let file = system_table.name == "FILES";
@@ -68,7 +68,7 @@ pub(super) fn table_row(
     } else {
         cells.push(("NAME", text(name)));
     }
-    row_with_zero_counters(system_table, cells)
+    row_with_zero_defaults(system_table, cells)
 }
 
 /// Returns a table's rows in `innodb_index_stats`: the cardinality of each index prefix, and the page counts.
@@ -78,7 +78,7 @@ pub(super) fn index_rows(
     TableStats { statistics, .. }: TableStats,
 ) -> Vec<Vec<Value>> {
     let rows = statistics.rows();
-    let [_, _, data, _, others, _] = size_columns(table, rows);
+    let [_, _, data, _, others, _] = size_estimate_cells(table, rows);
     let secondary = table.indexes.iter().filter(|index| !index.primary).count() as u64;
     let mut all = Vec::new();
     for (place, index) in table.indexes.iter().enumerate() {
@@ -90,7 +90,7 @@ pub(super) fn index_rows(
             let of_table = [("database_name", text(&table.database)), ("table_name", text(&table.name))];
             let known = [("last_update", datetime_from_seconds(table.created)), ("stat_value", count(value))];
             let entries = entries.into_iter().map(|(column, entries)| (column, text(entries)));
-            all.push(row_with_zero_counters(system_table, entries.chain(of_table).chain(known)));
+            all.push(row_with_zero_defaults(system_table, entries.chain(of_table).chain(known)));
         };
         let names: Vec<&str> =
             index.columns.iter().map(|column| table.columns[*column].name.as_str()).collect();
@@ -213,7 +213,7 @@ pub(super) fn metrics(system_table: &TableDef, ctx: &SessionContext) -> Vec<Vec<
             ("TYPE", text(kind)),
             ("COMMENT", text(about)),
         ];
-        row_with_zero_counters(system_table, cells)
+        row_with_zero_defaults(system_table, cells)
     };
     let counted = METRICS.lines().filter_map(|line| {
         let [system, name, source] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
@@ -243,7 +243,7 @@ pub(super) fn metrics(system_table: &TableDef, ctx: &SessionContext) -> Vec<Vec<
 
 /// Returns the rows of the page compression tables. All counters are zero.
 pub(super) fn compression_rows(table: &TableDef) -> Vec<Vec<Value>> {
-    let row = |size: i64| row_with_zero_counters(table, vec![("page_size", Value::Int(size))]);
+    let row = |size: i64| row_with_zero_defaults(table, vec![("page_size", Value::Int(size))]);
     [1024, 2048, 4096, 8192, 16_384].map(row).to_vec()
 }
 
@@ -268,7 +268,7 @@ pub(super) fn buffer_pool_row(system_table: &TableDef, ctx: &SessionContext) -> 
         .into_iter()
         .filter_map(|(column, name)| Some((column, Value::Int(counters.get(name)?.parse().ok()?))));
     let rates = system_table.columns.iter().filter(|column| column.ty.storage_class() == StorageClass::Real);
-    row_with_zero_counters(
+    row_with_zero_defaults(
         system_table,
         rates.map(|column| (column.name.as_str(), Value::Double(0.0))).chain(entries),
     )

@@ -3,9 +3,9 @@
 use node_sql_catalog::catalog::{ColumnDef, ForeignKey, IndexDef, TableDef};
 use node_sql_types::types::{ColumnType, StorageClass, Value};
 
-use super::{count, row_with_zero_counters, text};
+use super::{count, row_with_zero_defaults, text};
 
-type Cells = Vec<(&'static str, Value)>;
+type NamedCells = Vec<(&'static str, Value)>;
 
 /// Returns a table's rows in INNODB_COLUMNS, INNODB_INDEXES, INNODB_FIELDS, INNODB_FOREIGN or
 /// INNODB_FOREIGN_COLS.
@@ -14,7 +14,7 @@ pub(super) fn rows(system_table: &TableDef, table: &TableDef) -> Vec<Vec<Value>>
         ("INDEX_ID", number_cell(system_table, "INDEX_ID", u64::from(table.id) << 16 | u64::from(id)))
     };
     let key_id = |key: &ForeignKey| ("ID", text(format!("{}/{}", table.database, key.name)));
-    let mut all: Vec<Cells> = Vec::new();
+    let mut all: Vec<NamedCells> = Vec::new();
     match system_table.name.as_str() {
         "INNODB_COLUMNS" => all.extend(table.columns.iter().enumerate().map(|(position, column)| {
             let length = ("LEN", count(column.ty.key_bytes()));
@@ -86,7 +86,7 @@ pub(super) fn rows(system_table: &TableDef, table: &TableDef) -> Vec<Vec<Value>>
     }
     all.into_iter()
         .map(|cells| {
-            row_with_zero_counters(system_table, cells.into_iter().chain([("TABLE_ID", count(table.id))]))
+            row_with_zero_defaults(system_table, cells.into_iter().chain([("TABLE_ID", count(table.id))]))
         })
         .collect()
 }

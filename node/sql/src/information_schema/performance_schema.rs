@@ -16,10 +16,10 @@ use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::{DateTime, format_time};
 use node_sql_types::types::Value;
 
-use super::{ObjectFilter, count, matching_tables, row_with_zero_counters, text};
+use super::{SchemaObjectFilter, count, matching_tables, row_with_zero_defaults, text};
 use crate::access_path::ROWS_BY_HIDDEN_KEY;
 
-type Cells = Vec<(&'static str, Value)>;
+type NamedCells = Vec<(&'static str, Value)>;
 
 fn picoseconds(time: Duration) -> Value {
     count(time.as_nanos().saturating_mul(1000))
@@ -35,12 +35,12 @@ pub(super) fn rows(
     table: &TableDef,
     catalog: &dyn Catalog,
     ctx: &SessionContext,
-    filter: &ObjectFilter<'_>,
+    filter: &SchemaObjectFilter<'_>,
 ) -> SqlResult<Option<Vec<Vec<Value>>>> {
     let performance = &ctx.instance.performance;
     let statements = &performance.statements;
-    let all = |cells: Vec<Cells>| {
-        Some(cells.into_iter().map(|cells| row_with_zero_counters(table, cells)).collect())
+    let all = |cells: Vec<NamedCells>| {
+        Some(cells.into_iter().map(|cells| row_with_zero_defaults(table, cells)).collect())
     };
     let event = |(thread, event): (u64, StatementEvent)| event_cells(thread, &event);
     Ok(match table.name.as_str() {
@@ -137,8 +137,8 @@ pub(super) fn rows(
 fn index_usage(
     catalog: &dyn Catalog,
     ctx: &SessionContext,
-    filter: &ObjectFilter<'_>,
-) -> SqlResult<Vec<Cells>> {
+    filter: &SchemaObjectFilter<'_>,
+) -> SqlResult<Vec<NamedCells>> {
     let tables = ctx.instance.performance.table_io.lock();
     let stored = matching_tables(catalog, filter, true)?;
     let of_index = |of: &TableDef, position: u8, name: Option<&IndexDef>| {
@@ -171,7 +171,7 @@ fn visible_threads(
     Ok(threads)
 }
 
-fn event_cells(thread: u64, event: &StatementEvent) -> Cells {
+fn event_cells(thread: u64, event: &StatementEvent) -> NamedCells {
     let StatementEvent { outcome, digest, .. } = event;
     let (number, state, message) = match &outcome.error {
         Some((number, state, message)) => {
@@ -209,7 +209,7 @@ fn event_cells(thread: u64, event: &StatementEvent) -> Cells {
     ]
 }
 
-fn totals_cells(totals: &StatementTotals) -> Cells {
+fn totals_cells(totals: &StatementTotals) -> NamedCells {
     let average = totals.total_time / u32::try_from(totals.count.max(1)).unwrap_or(u32::MAX);
     vec![
         ("COUNT_STAR", count(totals.count)),
@@ -233,7 +233,7 @@ fn error_name(number: u16) -> Option<&'static str> {
     names.find(|(known, _)| known.parse() == Ok(number)).map(|(_, name)| name)
 }
 
-fn error_cells((number, error): (&u16, &ErrorSummary)) -> Cells {
+fn error_cells((number, error): (&u16, &ErrorSummary)) -> NamedCells {
     let time = |micros: i64| text(DateTime::from_micros(micros).format(0));
     vec![
         ("ERROR_NUMBER", count(*number)),
@@ -245,7 +245,7 @@ fn error_cells((number, error): (&u16, &ErrorSummary)) -> Cells {
     ]
 }
 
-fn digest_cells(summary: &DigestSummary, time: &dyn Fn(i64) -> Value) -> Cells {
+fn digest_cells(summary: &DigestSummary, time: &dyn Fn(i64) -> Value) -> NamedCells {
     let digest = summary.digest.as_ref();
     let (sample, seen, took) = &summary.sample;
     let mut cells = totals_cells(&summary.totals);
@@ -267,15 +267,19 @@ fn digest_cells(summary: &DigestSummary, time: &dyn Fn(i64) -> Value) -> Cells {
 
 /// Returns a statement summary with one row per event name, grouped by thread, account, user or host, or
 /// global.
-fn summary_by_event_name(name: &str, catalog: &dyn Catalog, ctx: &SessionContext) -> SqlResult<Vec<Cells>> {
-    type TotalsByEvent = HashMap<&'static str, StatementTotals>;
+fn summary_by_event_name(
+    name: &str,
+    catalog: &dyn Catalog,
+    ctx: &SessionContext,
+) -> SqlResult<Vec<NamedCells>> {
+    type StatementTotalsByEventName = HashMap<&'static str, StatementTotals>;
     let statements = &ctx.instance.performance.statements;
-    let mut groups: Vec<(Cells, TotalsByEvent)> = Vec::new();
+    let mut groups: Vec<(NamedCells, StatementTotalsByEventName)> = Vec::new();
     if name.contains("_by_thread_") {
         let threads = visible_threads(catalog, ctx)?;
         groups.extend(threads.iter().map(|thread| (vec![("THREAD_ID", count(thread.id))], thread.totals())));
     } else {
-        let mut merged: Vec<((String, String), TotalsByEvent)> = Vec::new();
+        let mut merged: Vec<((String, String), StatementTotalsByEventName)> = Vec::new();
         for ((user, host), _, totals) in statements.accounts() {
             let key = match name {
                 name if name.contains("_by_account_") => (user, host),
@@ -285,7 +289,7 @@ fn summary_by_event_name(name: &str, catalog: &dyn Catalog, ctx: &SessionContext
                 _ => return Ok(Vec::new()),
             };
             let at = merged.iter().position(|(known, _)| *known == key).unwrap_or_else(|| {
-                merged.push((key, TotalsByEvent::new()));
+                merged.push((key, StatementTotalsByEventName::new()));
                 merged.len() - 1
             });
             for (event, more) in totals {
@@ -300,7 +304,7 @@ fn summary_by_event_name(name: &str, catalog: &dyn Catalog, ctx: &SessionContext
     }
     let events: BTreeSet<&str> =
         statement_event_names().chain(["statement/com/Ping", "statement/sql/error"]).collect();
-    let of_group = |(group_cells, totals): &(Cells, TotalsByEvent)| -> Vec<Cells> {
+    let of_group = |(group_cells, totals): &(NamedCells, StatementTotalsByEventName)| -> Vec<NamedCells> {
         let of_event = |event: &&'static str| {
             let sums = totals_cells(totals.get(event).unwrap_or(&StatementTotals::default()));
             group_cells.iter().cloned().chain([("EVENT_NAME", text(*event))]).chain(sums).collect()
@@ -310,7 +314,7 @@ fn summary_by_event_name(name: &str, catalog: &dyn Catalog, ctx: &SessionContext
     Ok(groups.iter().flat_map(of_group).collect())
 }
 
-fn connection_summary_rows(table: &TableDef, ctx: &SessionContext) -> Vec<Cells> {
+fn connection_summary_rows(table: &TableDef, ctx: &SessionContext) -> Vec<NamedCells> {
     let mut merged: Vec<((String, String), (u64, u64))> = Vec::new();
     for ((user, host), (now, total), _) in ctx.instance.performance.statements.accounts() {
         let key = match table.name.as_str() {
@@ -334,7 +338,7 @@ fn connection_summary_rows(table: &TableDef, ctx: &SessionContext) -> Vec<Cells>
     merged.into_iter().map(cells).collect()
 }
 
-fn connect_attribute_rows(thread: &InstrumentedThread) -> Vec<Cells> {
+fn connect_attribute_rows(thread: &InstrumentedThread) -> Vec<NamedCells> {
     let attributes = thread.attributes.lock();
     let cells = attributes.iter().zip(0..).map(|((name, value), position)| {
         vec![
@@ -347,7 +351,7 @@ fn connect_attribute_rows(thread: &InstrumentedThread) -> Vec<Cells> {
     cells.collect()
 }
 
-fn table_io_cells(table: &TableDef, reads: RowIoCounts) -> Cells {
+fn table_io_cells(table: &TableDef, reads: RowIoCounts) -> NamedCells {
     vec![
         ("OBJECT_TYPE", text("TABLE")),
         ("OBJECT_SCHEMA", text(&table.database)),
@@ -362,7 +366,7 @@ fn table_io_cells(table: &TableDef, reads: RowIoCounts) -> Cells {
     ]
 }
 
-fn setup_instruments_rows(switches: &InstrumentationSetup) -> Vec<Cells> {
+fn setup_instruments_rows(switches: &InstrumentationSetup) -> Vec<NamedCells> {
     const OTHERS: &[&str] = &["wait/io/table/sql/handler", "wait/lock/metadata/sql/mdl"];
     let names: BTreeSet<&str> = statement_event_names().chain(OTHERS.iter().copied()).collect();
     let cells = |name: &str| {
@@ -378,7 +382,7 @@ fn setup_instruments_rows(switches: &InstrumentationSetup) -> Vec<Cells> {
     names.into_iter().map(cells).collect()
 }
 
-fn setup_objects_rows() -> Vec<Cells> {
+fn setup_objects_rows() -> Vec<NamedCells> {
     let mut all = Vec::new();
     for kind in ["EVENT", "FUNCTION", "PROCEDURE", "TABLE", "TRIGGER"] {
         for (schema, on) in
@@ -396,7 +400,7 @@ fn setup_objects_rows() -> Vec<Cells> {
     all
 }
 
-fn query_log_cells(entry: &QueryLogEntry, begun: &Value, server: &Value) -> Cells {
+fn query_log_cells(entry: &QueryLogEntry, begun: &Value, server: &Value) -> NamedCells {
     let QueryLogEntry {
         user,
         host,

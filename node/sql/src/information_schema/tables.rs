@@ -2,13 +2,13 @@
 
 use node_sql_catalog::catalog::{Catalog, TableDef, TableStats};
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::schema::partitions::PartitionRule;
+use node_sql_catalog::schema::partitions::PartitioningFunction;
 use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::Value;
 
 use super::views::resolve_view_columns;
-use super::{INFORMATION_SCHEMA, ObjectFilter, count, datetime_from_seconds, matching_tables, text};
+use super::{INFORMATION_SCHEMA, SchemaObjectFilter, count, datetime_from_seconds, matching_tables, text};
 
 /// Returns a table's creation time, or NULL for a system table.
 fn table_creation_time(table: &TableDef) -> Value {
@@ -29,7 +29,7 @@ fn row_bytes(table: &TableDef) -> u64 {
 }
 
 /// Returns the size of `entries` entries, rounded up to whole InnoDB pages.
-fn paged_size_bytes(entries: u64, bytes: u64) -> u64 {
+fn page_aligned_size_bytes(entries: u64, bytes: u64) -> u64 {
     const PAGE: u64 = 16_384;
     (entries * bytes).div_ceil(PAGE).max(1) * PAGE
 }
@@ -39,11 +39,11 @@ fn partition_count(table: &TableDef) -> u64 {
 }
 
 /// Returns the size estimates for `information_schema.TABLES`: the columns from TABLE_ROWS through DATA_FREE.
-pub(super) fn size_columns(table: &TableDef, rows: u64) -> [u64; 6] {
+pub(super) fn size_estimate_cells(table: &TableDef, rows: u64) -> [u64; 6] {
     let others = table.indexes.iter().filter(|index| !index.primary).count() as u64;
     // Each partition has pages of its own.
     let parts = partition_count(table);
-    let all = |bytes| parts * paged_size_bytes(rows / parts, bytes);
+    let all = |bytes| parts * page_aligned_size_bytes(rows / parts, bytes);
     let data = all(row_bytes(table));
     [rows, data.checked_div(rows).unwrap_or(0), data, 0, others * all(INDEX_ENTRY_BYTES), 0]
 }
@@ -53,7 +53,7 @@ pub(super) fn rows(
     system_table: &TableDef,
     catalog: &dyn Catalog,
     ctx: &SessionContext,
-    filter: &ObjectFilter<'_>,
+    filter: &SchemaObjectFilter<'_>,
 ) -> SqlResult<Vec<Vec<Value>>> {
     let [created, comment] =
         ["CREATE_TIME", "TABLE_COMMENT"].map(|name| system_table.column(name).unwrap_or_default());
@@ -98,7 +98,7 @@ fn table_row(
         if computed { Value::Null } else { "Dynamic".into() },
     ];
     // Show a size of 0 for a system table, because its row count is unknown until a query computes its rows.
-    row.extend(size_columns(table, rows).map(|size| count(if stored { size } else { 0 })));
+    row.extend(size_estimate_cells(table, rows).map(|size| count(if stored { size } else { 0 })));
     row.extend([
         next.map(count).into(),
         table_creation_time(table),
@@ -134,7 +134,7 @@ pub(super) fn partitions(
     let each = statistics.rows() / partition_count(table);
     let each = match table.view {
         Some(_) => [0; 6],
-        None => size_columns(&TableDef { partitioning: None, ..table.clone() }, each),
+        None => size_estimate_cells(&TableDef { partitioning: None, ..table.clone() }, each),
     };
     let changed: Value = changed_micros.map(|micros| DateTime::from_micros(micros).format(0)).into();
     let row = |position: Option<(usize, Option<usize>)>| {
@@ -157,10 +157,10 @@ pub(super) fn partitions(
             partition.zip(within).map(|(partition, within)| partition.subpartitions[within].as_str()).into(),
             number(position.map(|(position, _)| position)),
             number(within),
-            rule.map(PartitionRule::method_name).into(),
-            rule_within.map(PartitionRule::method_name).into(),
-            rule.map(PartitionRule::expression_sql).into(),
-            rule_within.map(PartitionRule::expression_sql).into(),
+            rule.map(PartitioningFunction::method_name).into(),
+            rule_within.map(PartitioningFunction::method_name).into(),
+            rule.map(PartitioningFunction::expression_sql).into(),
+            rule_within.map(PartitioningFunction::expression_sql).into(),
             described.into(),
         ];
         // Rows are not counted per partition, so each shows an equal share.

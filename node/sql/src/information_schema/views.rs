@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::catalog::{Catalog, CheckOption, TableDef, View};
+use node_sql_catalog::catalog::{Catalog, TableDef, View, ViewCheckOption};
 use node_sql_catalog::context::{SessionContext, WarningLevel};
 use node_sql_frontend::system_tables::is_public;
 use node_sql_frontend::{ViewDependencies, current_view_columns, view_dependencies};
@@ -11,7 +11,7 @@ use node_sql_types::error::SqlResult;
 use node_sql_types::types::Value;
 
 use super::columns::columns;
-use super::{MetadataVisibility, ObjectFilter, matching_tables, text};
+use super::{MetadataVisibility, SchemaObjectFilter, matching_tables, text};
 use crate::connection::with_translate_context;
 
 /// Returns a view with its current columns, or a base table unchanged. Fails with 1356 for an invalid view.
@@ -32,7 +32,7 @@ pub(super) fn resolve_view_columns(
 pub(super) fn column_rows(
     catalog: &dyn Catalog,
     ctx: &SessionContext,
-    filter: &ObjectFilter<'_>,
+    filter: &SchemaObjectFilter<'_>,
     viewer: &MetadataVisibility,
 ) -> SqlResult<Vec<Vec<Value>>> {
     let mut rows = Vec::new();
@@ -52,7 +52,7 @@ pub(super) fn view_row(table: &TableDef, viewer: &MetadataVisibility) -> Vec<Vec
             text(&table.database),
             text(&table.name),
             text(if viewer.can_see_view_definition(table) { &view.query } else { "" }),
-            view.check.map_or("NONE", CheckOption::name).into(),
+            view.check.map_or("NONE", ViewCheckOption::name).into(),
             if view.updatable { "YES" } else { "NO" }.into(),
             text(AccountName::from_definer(&view.definer).to_string()),
             if view.invoker { "INVOKER" } else { "DEFINER" }.into(),
@@ -66,7 +66,7 @@ pub(super) fn view_row(table: &TableDef, viewer: &MetadataVisibility) -> Vec<Vec
 /// Returns the tables and views that each view reads directly, or the functions that it calls.
 pub(super) fn view_usage_rows(
     catalog: &dyn Catalog,
-    filter: &ObjectFilter<'_>,
+    filter: &SchemaObjectFilter<'_>,
     viewer: &MetadataVisibility,
     of_functions: bool,
 ) -> SqlResult<Vec<Vec<Value>>> {

@@ -142,7 +142,7 @@ fn encode_value(column: &ColumnDef, value: &Value) -> Vec<u8> {
                 u64::from(text.split(',').any(|one| one == label)) << position
             };
             let bits: u64 = labels.iter().enumerate().map(chosen).sum();
-            bits.to_le_bytes()[..set_type_byte_width(labels.len())].to_vec()
+            bits.to_le_bytes()[..byte_width_of_set_type(labels.len())].to_vec()
         }
         ColumnType::Char { length, collation } => {
             padded(encoded(text), *length as usize * collation.max_char_bytes() as usize, b' ')
@@ -170,7 +170,7 @@ fn encode_zero_value(ty: &ColumnType) -> Vec<u8> {
         ColumnType::Timestamp(digits) => append_fractional_seconds(&[0; 4], 0, *digits),
         ColumnType::Time(digits) => encode_time(0, *digits),
         ColumnType::Enum { labels, .. } => vec![0; if labels.len() < 256 { 1 } else { 2 }],
-        ColumnType::Set { labels, .. } => vec![0; set_type_byte_width(labels.len())],
+        ColumnType::Set { labels, .. } => vec![0; byte_width_of_set_type(labels.len())],
         ColumnType::Char { length, collation } => {
             vec![b' '; *length as usize * collation.max_char_bytes() as usize]
         }
@@ -190,7 +190,7 @@ fn width(kind: IntKind) -> usize {
     }
 }
 
-fn set_type_byte_width(labels: usize) -> usize {
+fn byte_width_of_set_type(labels: usize) -> usize {
     let bytes = labels.div_ceil(8);
     if bytes > 4 { 8 } else { bytes }
 }

@@ -19,22 +19,22 @@ use crate::dml::DmlResult;
 
 /// Makes a table that CREATE TABLE ... SELECT is still filling visible to this instance's sessions, until the
 /// guard is dropped.
-pub(super) struct UnfilledTableGuard {
+pub(super) struct CreateTableSelectGuard {
     instance: Arc<InstanceState>,
     name: (String, String),
 }
 
-impl Drop for UnfilledTableGuard {
+impl Drop for CreateTableSelectGuard {
     fn drop(&mut self) {
         self.instance.tables_being_filled.lock().remove(&self.name);
     }
 }
 
 impl Session {
-    pub(super) fn register_unfilled_table(&self, table: &TableDef) -> UnfilledTableGuard {
+    pub(super) fn register_unfilled_table(&self, table: &TableDef) -> CreateTableSelectGuard {
         let (instance, name) = (self.context.instance.clone(), (table.database.clone(), table.name.clone()));
         instance.tables_being_filled.lock().insert(name.clone());
-        UnfilledTableGuard { instance, name }
+        CreateTableSelectGuard { instance, name }
     }
 
     /// Inserts the selected rows into the new table. The table is dropped if that fails.
@@ -61,7 +61,7 @@ impl Session {
         if temporary {
             let filled = self.execute_dml(&insert, values);
             if filled.is_err() {
-                self.drop_temporary(&[TableName { database, table: name }], true, true)?;
+                self.drop_temporary_tables(&[TableName { database, table: name }], true, true)?;
             }
             return filled;
         }

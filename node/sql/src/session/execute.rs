@@ -8,21 +8,21 @@ use std::time::Instant;
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::faults::InjectedFault;
+use node_sql_catalog::fault_injection::InjectedFault;
 use node_sql_catalog::plan::{
-    AssignmentTarget, BindSource, Delete, ExplainFormat, ExplainStatement, GetDiagnostics, HandlerStatement,
-    Insert, InsertKind, InsertSource, Query, RoleSelection, Show, Statement, TableReference, Update,
-    is_diagnostic,
+    AssignmentTarget, BindParameterSource, Delete, ExplainFormat, ExplainStatement, GetDiagnostics,
+    HandlerStatement, Insert, InsertKind, InsertSource, Query, RoleSelection, Show, Statement,
+    TableReference, Update, is_diagnostic,
 };
 use node_sql_catalog::session::table_locks::MetadataLockMode;
 use node_sql_catalog::session::xa::XaStatement;
 use node_sql_catalog::storage::catalog_rows::{definition_key, matches_table_version};
-use node_sql_catalog::storage::row_store::{Freshness, ReadMode};
+use node_sql_catalog::storage::row_store::{ReadFreshness, ReadMode};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 
 use super::plan_cache::PlanCache;
-use super::{PreparedText, ResultSink, Session, StatementCompletion};
+use super::{PreparedStatementText, ResultSink, Session, StatementCompletion};
 use crate::connection::BindValues;
 use crate::ddl::resolve_roles;
 use crate::diagnostics::get_diagnostics;
@@ -47,7 +47,7 @@ impl Session {
                 if query.tables.iter().any(locks) && self.is_read_only() {
                     return Err(SqlError::read_only_transaction());
                 }
-                return self.within_time_limit(query, |session| session.select(query, values, sink));
+                return self.run_with_time_limit(query, |session| session.select(query, values, sink));
             }
             Statement::Explain(explained) => return self.explain(explained, values, sink),
             Statement::Show(show) => return self.show(show, sink),
@@ -62,7 +62,7 @@ impl Session {
                 };
             }
             Statement::Event(change) => return self.change_event(change, values, sink),
-            Statement::Execute { name, using } => return self.execute_named(name, using, sink),
+            Statement::Execute { name, using } => return self.execute_named_statement(name, using, sink),
             Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) => {
                 let client = RefCell::new(&mut *sink);
                 // A client sends a LOAD DATA LOCAL file only once, so the statement cannot be retried after
@@ -79,7 +79,7 @@ impl Session {
             }
             Statement::SelectInto(query, targets) => {
                 let affected =
-                    self.within_time_limit(query, |session| session.select_into(query, targets, values))?;
+                    self.run_with_time_limit(query, |session| session.select_into(query, targets, values))?;
                 return self.complete_dml(DmlResult { affected, ..DmlResult::default() }, sink);
             }
             Statement::CallProcedure(call) => {
@@ -91,7 +91,7 @@ impl Session {
             Statement::Xa(command) => self.execute_xa(command)?,
             Statement::Set(items) => self.set(items, values)?,
             Statement::Use(name) => self.use_database(name)?,
-            Statement::Prepare { name, text } => self.prepare_named(name, text)?,
+            Statement::Prepare { name, text } => self.prepare_named_statement(name, text)?,
             Statement::Deallocate(name) => {
                 let known = self.named.remove(name);
                 known.ok_or_else(|| SqlError::unknown_statement(name, "DEALLOCATE PREPARE"))?;
@@ -121,7 +121,7 @@ impl Session {
             Statement::InjectFault(fault) => self.context.instance.host.inject_fault(fault)?,
             Statement::Locking(lock) => self.execute_lock_statement(lock)?,
             Statement::Handler(HandlerStatement::Read(run_query)) => {
-                return self.read_handler(run_query, sink);
+                return self.execute_handler_read(run_query, sink);
             }
             Statement::Handler(handler) => self.open_or_close_handler(handler)?,
             Statement::Flush { clears_login_cache: logins, .. } => {
@@ -239,7 +239,8 @@ impl Session {
         }
         self.begin_statement()?;
         // Take the metadata locks first: the definitions may change while the statement waits.
-        let ready = self.engine.lock_query_tables(query).and_then(|()| self.verify_definitions(query));
+        let ready =
+            self.engine.lock_query_tables(query).and_then(|()| self.verify_table_definitions_current(query));
         let ready = ready.and_then(|()| self.check_max_join_size(query));
         // Stored functions may change rows, so set a savepoint.
         let mark = if query.calls_stored_functions {
@@ -264,12 +265,12 @@ impl Session {
     /// and otherwise returns an error that retries the statement. They can differ if another instance has
     /// just changed a table, or if the snapshot predates a schema change, in which case a new index has no
     /// entries.
-    fn verify_definitions(&self, query: &Query) -> SqlResult<()> {
+    fn verify_table_definitions_current(&self, query: &Query) -> SqlResult<()> {
         let now = self.store.catalog_version();
         let settled = now == self.catalog_at_plan && now == self.catalog_at_begin;
         if settled
             && self.context.session.lock().variables.required_read_freshness(self.has_forwarded_write)
-                == Freshness::Local
+                == ReadFreshness::Local
         {
             return Ok(());
         }
@@ -299,7 +300,7 @@ impl Session {
     /// Checks that the table definitions used to plan an UPDATE or DELETE are still current. With
     /// `sql_safe_updates`, also checks that the statement finds its rows through an index.
     fn verify_dml_query(&self, select: &Query) -> SqlResult<()> {
-        self.verify_definitions(select)?;
+        self.verify_table_definitions_current(select)?;
         if select.require_index_tables.is_empty() {
             return Ok(());
         }
@@ -426,7 +427,7 @@ impl Session {
                 Err(error) if error.is_conflict() && tries < retries => tries += 1,
                 result => return result,
             }
-            self.context.session.lock().undo_attempt();
+            self.context.session.lock().reset_for_retry();
         }
     }
 
@@ -476,7 +477,7 @@ impl Session {
                 self.engine.lock_table(&insert.table, MetadataLockMode::Write)?;
                 if let InsertSource::Select(query) = &insert.source {
                     self.engine.lock_query_tables(query)?;
-                    self.verify_definitions(query)?;
+                    self.verify_table_definitions_current(query)?;
                 }
             }
             Statement::Update(Update { select, .. }) | Statement::Delete(Delete { select, .. }) => {
@@ -492,7 +493,7 @@ impl Session {
     }
 
     // ---- PREPARE and EXECUTE ----
-    fn prepare_named(&mut self, name: &str, text: &Query) -> SqlResult<()> {
+    fn prepare_named_statement(&mut self, name: &str, text: &Query) -> SqlResult<()> {
         let text = self.query_scalar(text, BindValues::default())?;
         let text = text.display().unwrap_or_else(|| "NULL".to_owned());
         let (first, rest) = self.first_statement(&text);
@@ -505,12 +506,17 @@ impl Session {
             return Err(SqlError::not_preparable());
         }
         self.context.session.lock().add_warnings(&plan.translated.warnings);
-        let prepared = PreparedText { text: first.to_owned(), database: self.database() };
+        let prepared = PreparedStatementText { text: first.to_owned(), database: self.database() };
         self.named.insert(name.to_owned(), Arc::new(prepared));
         Ok(())
     }
 
-    fn execute_named(&mut self, name: &str, using: &[String], sink: &mut dyn ResultSink) -> SqlResult<()> {
+    fn execute_named_statement(
+        &mut self,
+        name: &str,
+        using: &[String],
+        sink: &mut dyn ResultSink,
+    ) -> SqlResult<()> {
         let Some(prepared) = self.named.get(name).cloned() else {
             return Err(SqlError::unknown_statement(name, "EXECUTE"));
         };
@@ -521,12 +527,12 @@ impl Session {
                 .map(|name| session.user_variables.get(name).cloned().unwrap_or(Value::Null))
                 .collect()
         };
-        self.in_database(&prepared.database, |session| {
-            session.run_named(&prepared.text, &parameters, using, sink)
+        self.with_default_database(&prepared.database, |session| {
+            session.run_named_statement_text(&prepared.text, &parameters, using, sink)
         })
     }
 
-    fn run_named(
+    fn run_named_statement_text(
         &mut self,
         text: &str,
         parameters: &[Value],
@@ -554,7 +560,7 @@ fn is_plain_insert(statement: &Statement) -> bool {
 /// Returns the zero-based range of result rows that the client receives.
 fn returned_row_range(query: &Query, values: BindValues<'_>) -> Range<u64> {
     let Some(page) = &query.page else { return 0..u64::MAX };
-    let number = |bind: &BindSource| match values.resolve(bind) {
+    let number = |bind: &BindParameterSource| match values.resolve(bind) {
         Value::Int(number) => u64::try_from(*number).unwrap_or(0),
         Value::UInt(number) => *number,
         other => other.text().parse().unwrap_or(0),

@@ -31,7 +31,7 @@ impl Session {
         let temporary = match ddl {
             Ddl::CreateTable { temporary, .. } | Ddl::CreateTableLike { temporary, .. } => *temporary,
             Ddl::DropTable { tables, if_exists, temporary } => {
-                let tables = self.drop_temporary(tables, *if_exists, *temporary)?;
+                let tables = self.drop_temporary_tables(tables, *if_exists, *temporary)?;
                 if tables.is_empty() {
                     return self.complete_dml(DmlResult::default(), sink);
                 }
@@ -63,10 +63,10 @@ impl Session {
         let (affected, created) = match ddl {
             Ddl::CreateTable { table, if_not_exists, .. } if temporary => {
                 let name = TableName { database: table.database.clone(), table: table.name.clone() };
-                (0, self.create_temporary(ddl, &name, *if_not_exists)?)
+                (0, self.create_temporary_table(ddl, &name, *if_not_exists)?)
             }
             Ddl::CreateTableLike { name, if_not_exists, .. } if temporary => {
-                (0, self.create_temporary(ddl, name, *if_not_exists)?)
+                (0, self.create_temporary_table(ddl, name, *if_not_exists)?)
             }
             _ => self.with_ddl_executor(|executor| {
                 let affected = executor.run(ddl)?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use node_sql_catalog::context::{SessionState, Warning, WarningLevel};
 use node_sql_catalog::plan::{Statement, Transaction};
 use node_sql_catalog::session::forwarding::{
-    ForwardRequestError, ForwardedSession, Forwarder, ForwardingEndpoint,
+    ForwardRequestError, ForwardedSession, WriteForwarder, WriteForwardingEndpoint,
 };
 use node_sql_catalog::session::xa::XaStatement;
 use node_sql_catalog::storage::row_store::StoreError;
@@ -17,7 +17,8 @@ use node_sql_types::types::{ColumnMeta, Value};
 use super::plan_cache::PlanCache;
 use super::{ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion};
 use crate::forward::{
-    ForwardRequest, ForwardedCondition, ForwardedSessionState, ResponseChunk, decode_message, encode_message,
+    ForwardRequest, ForwardResponseChunk, ForwardedCondition, ForwardedSessionState, decode_message,
+    encode_message,
 };
 
 impl Session {
@@ -75,10 +76,10 @@ impl Session {
             let is_new = self.forwarder.is_none();
             let result =
                 self.forwarder()?.send_request(&request, &kill, &mut |part| match decode_message(part)? {
-                    (ResponseChunk::Columns(columns), _) => sink.columns(&columns),
-                    (ResponseChunk::Row, values) => sink.row(&values),
-                    (ResponseChunk::Done(completion), _) => sink.done(&completion),
-                    (ResponseChunk::Out(columns, completion), values) => {
+                    (ForwardResponseChunk::Columns(columns), _) => sink.columns(&columns),
+                    (ForwardResponseChunk::Row, values) => sink.row(&values),
+                    (ForwardResponseChunk::Done(completion), _) => sink.done(&completion),
+                    (ForwardResponseChunk::Out(columns, completion), values) => {
                         sink.out_parameters(&columns, &values, &completion)
                     }
                     (last, values) => {
@@ -98,7 +99,13 @@ impl Session {
             (
                 Ok(()),
                 Some((
-                    ResponseChunk::End { error, warnings, warning_count, open, carried: session_state },
+                    ForwardResponseChunk::End {
+                        error,
+                        warnings,
+                        warning_count,
+                        open,
+                        carried: session_state,
+                    },
                     values,
                 )),
             ) => {
@@ -139,11 +146,11 @@ impl Session {
         }
     }
 
-    fn forwarder(&mut self) -> SqlResult<&mut dyn Forwarder> {
+    fn forwarder(&mut self) -> SqlResult<&mut dyn WriteForwarder> {
         let forwarder = match self.forwarder.take() {
             Some(forwarder) => forwarder,
             None => {
-                let address = ForwardingEndpoint::read_current(&*self.store, self.txn_options())?;
+                let address = WriteForwardingEndpoint::read_current(&*self.store, self.txn_options())?;
                 let address = address.ok_or_else(|| SqlError::new(1429, "There is no writer yet"))?;
                 self.context.instance.host.connect_to_writer(&address)?
             }
@@ -202,7 +209,7 @@ impl Session {
         let Some(mut forwarder) = self.forwarder.take() else { return Err(SqlError::deadlock()) };
         let mut failed = None;
         let result = forwarder.send_request(&request?, &kill, &mut |part| {
-            if let (ResponseChunk::End { error, .. }, _) = decode_message(part)? {
+            if let (ForwardResponseChunk::End { error, .. }, _) = decode_message(part)? {
                 failed = error.map(ForwardedCondition::into_error);
             }
             Ok(())
@@ -246,13 +253,13 @@ struct ResponseChunkSink<'a>(&'a mut dyn FnMut(&[u8]) -> SqlResult<()>);
 
 impl ResultSink for ResponseChunkSink<'_> {
     fn columns(&mut self, columns: &[ColumnMeta]) -> SqlResult<()> {
-        (self.0)(&encode_message(&ResponseChunk::Columns(columns.to_vec()), [])?)
+        (self.0)(&encode_message(&ForwardResponseChunk::Columns(columns.to_vec()), [])?)
     }
     fn row(&mut self, values: &[Value]) -> SqlResult<()> {
-        (self.0)(&encode_message(&ResponseChunk::Row, values)?)
+        (self.0)(&encode_message(&ForwardResponseChunk::Row, values)?)
     }
     fn done(&mut self, completion: &StatementCompletion) -> SqlResult<()> {
-        (self.0)(&encode_message(&ResponseChunk::Done(completion.clone()), [])?)
+        (self.0)(&encode_message(&ForwardResponseChunk::Done(completion.clone()), [])?)
     }
     fn out_parameters(
         &mut self,
@@ -260,7 +267,7 @@ impl ResultSink for ResponseChunkSink<'_> {
         values: &[Value],
         completion: &StatementCompletion,
     ) -> SqlResult<()> {
-        (self.0)(&encode_message(&ResponseChunk::Out(columns.to_vec(), completion.clone()), values)?)
+        (self.0)(&encode_message(&ForwardResponseChunk::Out(columns.to_vec(), completion.clone()), values)?)
     }
 }
 
@@ -311,7 +318,10 @@ impl ForwardedStatementHandler {
             let warnings = state.warnings.iter().map(ForwardedCondition::from_warning).collect();
             let (carried, users) = session_state(&state);
             let warning_count = state.warning_count;
-            encode_message(&ResponseChunk::End { error, warnings, warning_count, open, carried }, users)?
+            encode_message(
+                &ForwardResponseChunk::End { error, warnings, warning_count, open, carried },
+                users,
+            )?
         };
         send(&end)
     }

@@ -17,7 +17,7 @@ const RETRIES_MAX: usize = 600;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
-struct CollectorState {
+struct GarbageCollectorState {
     running: bool,
     /// Whether more tables or indexes were dropped after the current garbage collection pass started.
     rerun: bool,
@@ -27,7 +27,7 @@ struct CollectorState {
 /// there are keys to delete.
 #[derive(Default)]
 pub(super) struct GarbageCollector {
-    state: Mutex<CollectorState>,
+    state: Mutex<GarbageCollectorState>,
 }
 
 impl GarbageCollector {

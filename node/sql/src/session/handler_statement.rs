@@ -14,7 +14,7 @@ use crate::connection::BindValues;
 
 /// A table opened with HANDLER ... OPEN.
 #[derive(Clone, Debug)]
-pub(super) struct OpenHandler {
+pub(super) struct OpenHandlerTable {
     database: String,
     table: String,
     /// The index that was read last, and the position in it.
@@ -52,7 +52,7 @@ impl Session {
                 if found.is_none_or(|found| found.view.is_some()) {
                     return Err(SqlError::wrong_object_type(&database, table, "BASE TABLE"));
                 }
-                let opened = OpenHandler { database, table: table.clone(), position: None };
+                let opened = OpenHandlerTable { database, table: table.clone(), position: None };
                 self.open_handlers.insert(alias.clone(), opened);
             }
             HandlerStatement::Close(alias) => {
@@ -63,10 +63,14 @@ impl Session {
         Ok(())
     }
 
-    pub(super) fn read_handler(&mut self, read: &HandlerRead, sink: &mut dyn ResultSink) -> SqlResult<()> {
+    pub(super) fn execute_handler_read(
+        &mut self,
+        read: &HandlerRead,
+        sink: &mut dyn ResultSink,
+    ) -> SqlResult<()> {
         let opened =
             self.open_handlers.get(&read.alias).ok_or_else(|| SqlError::unknown_handler(&read.alias))?;
-        let OpenHandler { database, table: name, position } = opened.clone();
+        let OpenHandlerTable { database, table: name, position } = opened.clone();
         let table = self.schema_view().table(&database, &name)?;
         let table = table.ok_or_else(|| SqlError::no_such_table(&database, &name))?;
         let index = match &read.index {
@@ -75,7 +79,7 @@ impl Session {
         };
         let position = position.filter(|(by, _)| *by == index.name).map(|(_, position)| position);
         let keys = key_parts(&table, index)?;
-        let (condition, forward, parameters) = read_condition(read, &keys, position.as_ref());
+        let (condition, forward, parameters) = handler_read_condition(read, &keys, position.as_ref());
         let order = keys.iter().map(|(column, descending)| {
             format!("{column}{}", if *descending == forward { " DESC" } else { "" })
         });
@@ -121,7 +125,7 @@ fn key_parts(table: &TableDef, index: &IndexDef) -> SqlResult<Vec<KeyPart>> {
 }
 
 /// Returns the WHERE condition of a READ, whether it scans forward, and its parameters.
-fn read_condition(
+fn handler_read_condition(
     read: &HandlerRead,
     keys: &[KeyPart],
     position: Option<&HandlerCursor>,

@@ -38,7 +38,7 @@ fn histogram_value_json(value: &Value, kind: &str) -> String {
 
 /// Row, NULL and distinct value counts of a column.
 #[derive(Default)]
-struct ColumnCounts {
+struct ColumnValueCounts {
     rows: u64,
     nulls: u64,
     values: u64,
@@ -98,7 +98,7 @@ impl Session {
     ) -> SqlResult<String> {
         let count =
             |row: &[Value]| row.get(1).and_then(|count| count.text().parse::<u64>().ok()).unwrap_or(0);
-        let mut all = ColumnCounts::default();
+        let mut all = ColumnValueCounts::default();
         self.run_query(query, values, &mut |row| {
             all.rows += count(row);
             if row[0].is_null() {

@@ -16,7 +16,7 @@ impl Session {
             self.context.session.lock().add_warnings(&[SqlError::not_serializable()]);
             isolation = IsolationLevel::RepeatableRead;
         }
-        let txn_options = self.txn_options_at(isolation);
+        let txn_options = self.txn_options_with_isolation(isolation);
         self.catalog_at_begin = self.store.catalog_version();
         let txn = self.store.begin(txn_options);
         // With one writer, a single statement needs no read locks, because its snapshot is a state that the

@@ -14,7 +14,7 @@ use node_sql_catalog::plan::{
     AlterAction, Ddl, InsertSource, LockStatement, LockedTable, Query, Statement, TableName,
 };
 use node_sql_catalog::session::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
-use node_sql_catalog::session::table_locks::{LockKey, MetadataLockMode, MetadataLockSet};
+use node_sql_catalog::session::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
 use node_sql_frontend::{TranslateContext, translate_program_statement};
 use node_sql_types::error::{SqlError, SqlResult};
 
@@ -84,8 +84,10 @@ impl Session {
             }
             LockStatement::InstanceForBackup => {
                 if self.explicit_locks.definitions.is_none() {
-                    let holds =
-                        self.acquire_if_writer(&[(LockKey::GLOBAL_DDL, MetadataLockMode::ReadOnly)])?;
+                    let holds = self.acquire_locks_if_writer(&[(
+                        MetadataLockKey::GLOBAL_DDL,
+                        MetadataLockMode::ReadOnly,
+                    )])?;
                     self.explicit_locks.definitions = Some(holds);
                 }
             }
@@ -103,7 +105,9 @@ impl Session {
                 self.explicit_locks.cluster_changes = Some(lock);
                 local
             }
-            None => self.acquire_if_writer(&[(LockKey::GLOBAL_WRITE, MetadataLockMode::ReadOnly)])?,
+            None => {
+                self.acquire_locks_if_writer(&[(MetadataLockKey::GLOBAL_WRITE, MetadataLockMode::ReadOnly)])?
+            }
         };
         self.explicit_locks.changes = Some(local);
         Ok(())
@@ -135,12 +139,12 @@ impl Session {
             let text = "LOCK TABLES blocks only sessions on this instance until all instances are upgraded";
             self.context.session.lock().warn(WarningLevel::Warning, 1235, text);
         }
-        let locks: Vec<(LockKey, MetadataLockMode)> = lock_set
+        let locks: Vec<(MetadataLockKey, MetadataLockMode)> = lock_set
             .modes
             .iter()
-            .map(|((database, table), mode)| (LockKey::table(database, table), *mode))
+            .map(|((database, table), mode)| (MetadataLockKey::table(database, table), *mode))
             .collect();
-        Ok((self.acquire_if_writer(&locks)?, None))
+        Ok((self.acquire_locks_if_writer(&locks)?, None))
     }
 
     fn lock_tables(&mut self, tables: &[LockedTable]) -> SqlResult<()> {
@@ -183,7 +187,10 @@ impl Session {
 
     /// Acquires locks that outlive the transaction. A replica takes none: it has no writes to block, and its
     /// readers must not block writes after a promotion.
-    fn acquire_if_writer(&self, places: &[(LockKey, MetadataLockMode)]) -> SqlResult<MetadataLockSet> {
+    fn acquire_locks_if_writer(
+        &self,
+        places: &[(MetadataLockKey, MetadataLockMode)],
+    ) -> SqlResult<MetadataLockSet> {
         self.engine.acquire_explicit_locks(if self.store.is_writable() { places } else { &[] })
     }
 
@@ -229,7 +236,7 @@ impl Session {
                 });
             };
             lock_set.usable.push(requested.clone());
-            self.add_with_dependencies(&view, &table, requested.write, &mut lock_set)?;
+            self.add_table_and_dependencies_to_lock_set(&view, &table, requested.write, &mut lock_set)?;
         }
         Ok(lock_set)
     }
@@ -245,12 +252,12 @@ impl Session {
         {
             return Ok(());
         }
-        Err(SqlError::command_denied("SELECT", session.account_for_errors(), &name.table))
+        Err(SqlError::command_denied("SELECT", session.account_name_for_errors(), &name.table))
     }
 
     /// Adds a table to the lock set, with all tables that its view definition, triggers and foreign keys may
     /// use.
-    fn add_with_dependencies(
+    fn add_table_and_dependencies_to_lock_set(
         &self,
         view: &SchemaView,
         table: &Arc<TableDef>,
@@ -297,7 +304,7 @@ impl Session {
         for (table, write) in dependencies {
             let name = TableName { database: table.database.clone(), table: table.name.clone() };
             lock_set.usable.push(LockedTable { alias: name.table.clone(), table: name, write });
-            self.add_with_dependencies(view, &table, write, lock_set)?;
+            self.add_table_and_dependencies_to_lock_set(view, &table, write, lock_set)?;
         }
         Ok(())
     }
@@ -322,13 +329,13 @@ impl Session {
         // Lock in name order, as MySQL does, so that sessions locking the same tables queue on the same one.
         let names: BTreeSet<(&str, &str)> = all.iter().map(|it| (&*it.database, &*it.table)).collect();
         let mut places = vec![
-            (LockKey::GLOBAL_WRITE, MetadataLockMode::Write),
-            (LockKey::GLOBAL_DDL, MetadataLockMode::Write),
+            (MetadataLockKey::GLOBAL_WRITE, MetadataLockMode::Write),
+            (MetadataLockKey::GLOBAL_DDL, MetadataLockMode::Write),
         ];
         places.extend(
-            names
-                .into_iter()
-                .map(|(database, table)| (LockKey::table(database, table), MetadataLockMode::Exclusive)),
+            names.into_iter().map(|(database, table)| {
+                (MetadataLockKey::table(database, table), MetadataLockMode::Exclusive)
+            }),
         );
         let mut holds = self.engine.acquire_explicit_locks(&places)?;
         if matches!(ddl, Ddl::Alter { .. }) {
@@ -416,7 +423,9 @@ impl Session {
             _ => return Ok(()),
         };
         // Release the old names, so that sessions waiting for them can proceed.
-        renamed.iter().for_each(|(from, _)| holds.release_one(LockKey::table(&from.database, &from.table)));
+        renamed
+            .iter()
+            .for_each(|(from, _)| holds.release_key(MetadataLockKey::table(&from.database, &from.table)));
         let mut session = self.context.session.lock();
         let Some(locked) = session.locked_tables.as_mut().map(Arc::make_mut) else { return Ok(()) };
         let mut now = Vec::new();
@@ -430,7 +439,7 @@ impl Session {
                     it.alias.clone_from(&to.table);
                 }
                 it.table = to.clone();
-                now.push(LockKey::table(&to.database, &to.table));
+                now.push(MetadataLockKey::table(&to.database, &to.table));
                 true
             });
         }
@@ -447,7 +456,7 @@ impl Session {
 
     /// Takes a lock that blocks FLUSH TABLES WITH READ LOCK while this session writes.
     pub(super) fn acquire_global_write_lock(&self) -> SqlResult<MetadataLockSet> {
-        self.engine.acquire_explicit_locks(&[(LockKey::GLOBAL_WRITE, MetadataLockMode::Write)])
+        self.engine.acquire_explicit_locks(&[(MetadataLockKey::GLOBAL_WRITE, MetadataLockMode::Write)])
     }
 
     /// Rejects writes to non-temporary tables: 1792 in a READ ONLY transaction, and 1223 under this session's

@@ -20,7 +20,7 @@ const TEXT_BYTES_MAX: usize = 4096;
 
 pub(super) struct CachedPlan {
     pub(super) translated: StatementPlan,
-    pub(super) validity: PlanValidity,
+    pub(super) validity: PlanCacheDependencies,
     /// The `Com_` status counter of the statement.
     pub(super) counter: Option<StatusCounter>,
     /// The statement digest, if the session is instrumented.
@@ -37,7 +37,7 @@ pub(super) fn parameter_kind(value: &Value) -> ParameterKind {
 }
 
 /// The session and catalog state for which a plan is valid.
-pub(super) struct PlanValidity {
+pub(super) struct PlanCacheDependencies {
     /// The catalog version.
     catalog: u64,
     /// The account and the roles whose privileges were checked.
@@ -50,7 +50,7 @@ pub(super) struct PlanValidity {
     variables: u64,
 }
 
-impl PlanValidity {
+impl PlanCacheDependencies {
     pub(super) fn new(catalog: u64, session: &SessionState) -> Self {
         let (database, sql_mode) = (session.database.clone(), session.variables.sql_mode());
         let (account, roles) = (session.account.clone(), session.roles.clone());

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use node_locks::large;
+use node_locks::memory_budget;
 use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::plan::StatementPlan;
 use node_sql_catalog::session::retry::MAX_ATTEMPTS;
@@ -40,8 +40,8 @@ impl Session {
         };
         let result = self
             .run_with_retry(sql, parameters, sink)
-            .map_err(|error| self.name_failing_expression(error, sql));
-        large::end_statement();
+            .map_err(|error| self.add_expression_to_range_error(error, sql));
+        memory_budget::end_statement();
         if let Some(begun) = profiled.filter(|_| !is_show_profile(sql)) {
             let mut session = self.context.session.lock();
             let most = session.variables.get_int("profiling_history_size");
@@ -66,7 +66,7 @@ impl Session {
     }
 
     /// Replaces the placeholder in an out-of-range error with the failing expression.
-    fn name_failing_expression(&self, mut error: SqlError, sql: &str) -> SqlError {
+    fn add_expression_to_range_error(&self, mut error: SqlError, sql: &str) -> SqlError {
         if error.code == ER_DATA_OUT_OF_RANGE && error.message.ends_with(EXPRESSION_PLACEHOLDER) {
             let real = error.message.starts_with("DOUBLE");
             let expression = |ctx: &TranslateContext<'_>| out_of_range_expression(sql, real, ctx);
@@ -98,7 +98,7 @@ impl Session {
                 Some(reason) if tries < MAX_ATTEMPTS => {
                     tries += 1;
                     self.plans.remove(sql);
-                    self.context.session.lock().undo_attempt();
+                    self.context.session.lock().reset_for_retry();
                     if let Err(error) = self.prepare_retry(reason) {
                         break Err(error);
                     }
@@ -145,12 +145,12 @@ impl Session {
         if self.should_forward(&plan.translated.statement)? {
             return self.forward(sql, values.parameters, sink);
         }
-        let typed = self.typed_plan(sql, &plan, values.parameters)?;
+        let typed = self.plan_for_parameter_types(sql, &plan, values.parameters)?;
         self.execute_statement(&typed.as_deref().unwrap_or(&plan.translated).statement, values, sink)
     }
 
     /// Returns a plan specialized for the parameter types, if the statement depends on them.
-    fn typed_plan(
+    fn plan_for_parameter_types(
         &self,
         sql: &str,
         plan: &CachedPlan,

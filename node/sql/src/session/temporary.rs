@@ -59,7 +59,7 @@ impl Session {
     }
 
     /// Creates a temporary table. Returns false if it already exists and IF NOT EXISTS is given.
-    pub(super) fn create_temporary(
+    pub(super) fn create_temporary_table(
         &mut self,
         ddl: &Ddl,
         name: &TableName,
@@ -88,7 +88,7 @@ impl Session {
 
     /// Drops the temporary tables among `tables`, and returns the others. With `only` (DROP TEMPORARY TABLE),
     /// other names count as unknown tables.
-    pub(super) fn drop_temporary(
+    pub(super) fn drop_temporary_tables(
         &mut self,
         tables: &[TableName],
         if_exists: bool,
@@ -129,7 +129,7 @@ impl Session {
 
     /// Drops all temporary tables when the session ends, even if it was killed. Any that remain are removed
     /// after this instance restarts.
-    pub(super) fn drop_all_temporary(&mut self) {
+    pub(super) fn drop_all_temporary_tables(&mut self) {
         let left = std::mem::take(&mut self.context.session.lock().temporary_tables);
         self.dropped_temporary_tables
             .extend(left.into_iter().map(|((database, _), table)| TableName { database, table }));

@@ -18,7 +18,7 @@ const REPEAT_INTERRUPT: Duration = Duration::from_millis(20);
 impl Session {
     /// Interrupts a SELECT at its time limit, also while it waits for a lock. As in MySQL, the statements of stored programs
     /// have no limit of their own.
-    pub(super) fn within_time_limit<T>(
+    pub(super) fn run_with_time_limit<T>(
         &mut self,
         query: &Query,
         select: impl FnOnce(&mut Self) -> SqlResult<T>,

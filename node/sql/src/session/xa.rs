@@ -15,7 +15,7 @@ use super::{ResultSink, Session};
 impl Session {
     pub(super) fn execute_xa(&mut self, command: &XaStatement) -> SqlResult<()> {
         match command {
-            XaStatement::Start(xid, joining) => self.start_branch(xid, *joining),
+            XaStatement::Start(xid, joining) => self.start_xa_branch(xid, *joining),
             XaStatement::End { suspend: true, .. } => Err(invalid_arguments_error()),
             XaStatement::End { xid, .. } => {
                 let branch = self.xa_branch_in_state(XaState::Active, xid)?;
@@ -24,20 +24,20 @@ impl Session {
             }
             XaStatement::Prepare(xid) => {
                 self.xa_branch_in_state(XaState::Idle, xid)?;
-                self.prepare_branch(xid)
+                self.prepare_xa_branch(xid)
             }
             XaStatement::Commit { xid, one_phase } => match self.xa_branch_with_id(xid) {
                 None => self.finish_prepared_xa(xid, true),
                 Some(branch) => {
                     if let Some(error) = branch.check_rolled_back() {
-                        self.leave_branch();
+                        self.detach_xa_branch();
                         self.reset_transaction();
                         return Err(error);
                     }
                     if branch.state != XaState::Idle || !one_phase {
                         return Err(branch.state_error());
                     }
-                    self.leave_branch();
+                    self.detach_xa_branch();
                     self.commit().map_err(to_xa_error)
                 }
             },
@@ -45,7 +45,7 @@ impl Session {
                 None => self.finish_prepared_xa(xid, false),
                 Some(branch) if branch.state == XaState::Active => Err(branch.state_error()),
                 Some(_) => {
-                    self.leave_branch();
+                    self.detach_xa_branch();
                     self.reset_transaction();
                     Ok(())
                 }
@@ -55,7 +55,7 @@ impl Session {
         }
     }
 
-    fn start_branch(&mut self, xid: &Xid, joining: XaStartMode) -> SqlResult<()> {
+    fn start_xa_branch(&mut self, xid: &Xid, joining: XaStartMode) -> SqlResult<()> {
         match &mut self.branch {
             Some(branch) if branch.state == XaState::Idle && joining == XaStartMode::Resume => {
                 if branch.xid != *xid {
@@ -82,7 +82,7 @@ impl Session {
         self.branch = Some(XaBranch { xid: xid.clone(), state: XaState::Active, rollback_cause: None });
         let prepared = self.store.prepared_transactions(self.txn_options());
         if !matches!(&prepared, Ok(names) if names.iter().all(|name| **name != *xid.to_bytes())) {
-            self.leave_branch();
+            self.detach_xa_branch();
             return Err(prepared.map_or_else(SqlError::from, |_| taken()));
         }
         self.start_transaction(None);
@@ -104,18 +104,18 @@ impl Session {
     }
 
     /// Detaches the XA branch, leaving an ordinary transaction.
-    pub(super) fn leave_branch(&mut self) {
+    pub(super) fn detach_xa_branch(&mut self) {
         if let Some(branch) = self.branch.take() {
             self.context.instance.active_xids.lock().remove(&branch.xid);
             self.slot.lock().is_xa_branch = false;
         }
     }
 
-    fn prepare_branch(&mut self, xid: &Xid) -> SqlResult<()> {
+    fn prepare_xa_branch(&mut self, xid: &Xid) -> SqlResult<()> {
         let options = self.txn_options();
         let txn = self.slot.lock().txn.take().unwrap_or_else(|| self.store.begin(options));
         let prepared = txn.prepare(&xid.to_bytes()).map_err(SqlError::from);
-        self.leave_branch();
+        self.detach_xa_branch();
         self.reset_transaction();
         prepared.map_err(to_xa_error)
     }

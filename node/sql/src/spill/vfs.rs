@@ -63,7 +63,7 @@ pub(crate) fn register() {
 /// # Safety
 ///
 /// `file` was opened by [`open`] and is not closed; one thread uses it.
-unsafe fn file_of<'a>(file: *mut ffi::sqlite3_file) -> &'a mut TemporaryFile {
+unsafe fn as_temporary_file<'a>(file: *mut ffi::sqlite3_file) -> &'a mut TemporaryFile {
     // SAFETY: guaranteed by the caller; the pointer was stored by `open`.
     unsafe { &mut *(*file.cast::<OpenFile>()).file }
 }
@@ -125,7 +125,10 @@ unsafe extern "C" fn read(
     catch_panic(|| {
         // SAFETY: the file is open, and SQLite passes a buffer of `length` bytes.
         let (file, buffer) = unsafe {
-            (file_of(file), std::slice::from_raw_parts_mut(buffer.cast::<u8>(), length.max(0) as usize))
+            (
+                as_temporary_file(file),
+                std::slice::from_raw_parts_mut(buffer.cast::<u8>(), length.max(0) as usize),
+            )
         };
         match file.read_at(buffer, at.max(0) as u64) {
             Ok(read) if read == buffer.len() => ffi::SQLITE_OK,
@@ -148,7 +151,7 @@ unsafe extern "C" fn write(
     catch_panic(|| {
         // SAFETY: the file is open, and SQLite passes `length` readable bytes.
         let (file, bytes) = unsafe {
-            (file_of(file), std::slice::from_raw_parts(bytes.cast::<u8>(), length.max(0) as usize))
+            (as_temporary_file(file), std::slice::from_raw_parts(bytes.cast::<u8>(), length.max(0) as usize))
         };
         sqlite_code(file.write_at(bytes, at.max(0) as u64), ffi::SQLITE_IOERR_WRITE)
     })
@@ -157,14 +160,14 @@ unsafe extern "C" fn write(
 unsafe extern "C" fn truncate(file: *mut ffi::sqlite3_file, length: ffi::sqlite3_int64) -> c_int {
     catch_panic(|| {
         // SAFETY: the file is open.
-        let file = unsafe { file_of(file) };
+        let file = unsafe { as_temporary_file(file) };
         sqlite_code(file.truncate(length.max(0) as u64), ffi::SQLITE_IOERR_TRUNCATE)
     })
 }
 
 unsafe extern "C" fn size(file: *mut ffi::sqlite3_file, out: *mut ffi::sqlite3_int64) -> c_int {
     // SAFETY: the file is open, and `out` is a valid pointer from SQLite.
-    unsafe { *out = file_of(file).length() as i64 };
+    unsafe { *out = as_temporary_file(file).length() as i64 };
     ffi::SQLITE_OK
 }
 

@@ -14,8 +14,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::context::{InstanceState, ProcessInfo, ReplicaHostStatus, SessionHost};
-use node_sql_catalog::faults::InjectedFault;
-use node_sql_catalog::session::forwarding::{Forwarder, ForwardingEndpoint};
+use node_sql_catalog::fault_injection::InjectedFault;
+use node_sql_catalog::session::forwarding::{WriteForwarder, WriteForwardingEndpoint};
 use node_sql_catalog::storage::format_versions::MAX_SUPPORTED;
 use node_sql_catalog::variables::{GlobalVariables, InstanceInfo};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -41,7 +41,7 @@ impl SessionHost for SingleWriterHost {
     fn is_current_writer(&self, _server_id: &str, reign: u64) -> bool {
         reign == self.0
     }
-    fn all_support_format(&self, form: u8) -> bool {
+    fn all_instances_support_format(&self, form: u8) -> bool {
         form <= self.1
     }
     fn processes(&self) -> Vec<ProcessInfo> {
@@ -62,7 +62,7 @@ impl SessionHost for SingleWriterHost {
     fn status(&self) -> Vec<(String, String)> {
         Vec::new()
     }
-    fn connect_to_writer(&self, writer: &ForwardingEndpoint) -> SqlResult<Box<dyn Forwarder>> {
+    fn connect_to_writer(&self, writer: &WriteForwardingEndpoint) -> SqlResult<Box<dyn WriteForwarder>> {
         Err(SqlError::new(1429, format!("no instance is listening at {}", writer.address)))
     }
 }

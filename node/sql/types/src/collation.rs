@@ -17,7 +17,7 @@ use crate::tailoring::{
 
 /// The rule by which a collation compares strings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ComparisonRule {
+pub enum CollationRule {
     /// Ignores accents and case, but not trailing spaces (`utf8mb4_0900_ai_ci`).
     Insensitive,
     /// Ignores accents, case and trailing spaces (`*_general_ci`).
@@ -40,7 +40,7 @@ pub enum ComparisonRule {
     LanguageAccents(u8),
 }
 
-impl ComparisonRule {
+impl CollationRule {
     /// Returns whether the collation is PAD SPACE.
     pub fn ignores_trailing_spaces(self) -> bool {
         matches!(
@@ -63,7 +63,7 @@ pub struct CollationInfo {
     pub charset: &'static str,
     /// Whether this is its character set's default collation.
     pub default: bool,
-    pub comparison: ComparisonRule,
+    pub comparison: CollationRule,
     /// The maximum weight length per character that MySQL reports (SORTLEN).
     pub sort_length: u8,
     /// Whether earlier Borealis releases lack this collation or compare strings differently with it, so that
@@ -166,20 +166,20 @@ impl Collation {
     /// Returns the name to use in a SQLite `COLLATE` clause.
     pub fn sqlite_name(self) -> &'static str {
         match self.0.comparison {
-            ComparisonRule::Insensitive => "ci",
-            ComparisonRule::InsensitivePad => "ci_pad",
-            ComparisonRule::UnicodePad { uca_520: false } => "ci_unicode",
-            ComparisonRule::UnicodePad { uca_520: true } => "ci_unicode_520",
-            ComparisonRule::Binary => "BINARY",
-            ComparisonRule::BinaryPad => "bin_pad",
+            CollationRule::Insensitive => "ci",
+            CollationRule::InsensitivePad => "ci_pad",
+            CollationRule::UnicodePad { uca_520: false } => "ci_unicode",
+            CollationRule::UnicodePad { uca_520: true } => "ci_unicode_520",
+            CollationRule::Binary => "BINARY",
+            CollationRule::BinaryPad => "bin_pad",
             // The `bin` prefix of a SQLite collation name marks the collation as case-sensitive.
-            ComparisonRule::Accents { case: true } => "bin_accents",
-            ComparisonRule::Accents { case: false } => "ci_accents",
-            ComparisonRule::AccentsPad => "bin_pad_accents",
-            ComparisonRule::Language { language, pad } => {
+            CollationRule::Accents { case: true } => "bin_accents",
+            CollationRule::Accents { case: false } => "ci_accents",
+            CollationRule::AccentsPad => "bin_pad_accents",
+            CollationRule::Language { language, pad } => {
                 SQLITE_COLLATION_NAMES[usize::from(language)][usize::from(pad)]
             }
-            ComparisonRule::LanguageAccents(language) => SQLITE_COLLATION_NAMES[usize::from(language)][2],
+            CollationRule::LanguageAccents(language) => SQLITE_COLLATION_NAMES[usize::from(language)][2],
         }
     }
     pub fn max_char_bytes(self) -> u32 {
@@ -196,42 +196,42 @@ impl Collation {
 }
 
 /// Returns the comparison rule of a SQLite collation, or `None` if it is not a string collation.
-pub fn comparison_by_sqlite_name(name: &str) -> Option<ComparisonRule> {
+pub fn comparison_by_sqlite_name(name: &str) -> Option<CollationRule> {
     match name {
-        "ci" => return Some(ComparisonRule::Insensitive),
-        "ci_pad" => return Some(ComparisonRule::InsensitivePad),
-        "ci_unicode" => return Some(ComparisonRule::UnicodePad { uca_520: false }),
-        "ci_unicode_520" => return Some(ComparisonRule::UnicodePad { uca_520: true }),
-        "bin_pad" => return Some(ComparisonRule::BinaryPad),
-        "BINARY" => return Some(ComparisonRule::Binary),
-        "bin_accents" => return Some(ComparisonRule::Accents { case: true }),
-        "bin_pad_accents" => return Some(ComparisonRule::AccentsPad),
-        "ci_accents" => return Some(ComparisonRule::Accents { case: false }),
+        "ci" => return Some(CollationRule::Insensitive),
+        "ci_pad" => return Some(CollationRule::InsensitivePad),
+        "ci_unicode" => return Some(CollationRule::UnicodePad { uca_520: false }),
+        "ci_unicode_520" => return Some(CollationRule::UnicodePad { uca_520: true }),
+        "bin_pad" => return Some(CollationRule::BinaryPad),
+        "BINARY" => return Some(CollationRule::Binary),
+        "bin_accents" => return Some(CollationRule::Accents { case: true }),
+        "bin_pad_accents" => return Some(CollationRule::AccentsPad),
+        "ci_accents" => return Some(CollationRule::Accents { case: false }),
         _ => {}
     }
     let position = |names: &[&str; 3]| names.iter().position(|known| *known == name);
     let (language, kind) =
         SQLITE_COLLATION_NAMES.iter().zip(0..).find_map(|(names, n)| Some((n, position(names)?)))?;
     Some(match kind {
-        2 => ComparisonRule::LanguageAccents(language),
-        kind => ComparisonRule::Language { language, pad: kind == 1 },
+        2 => CollationRule::LanguageAccents(language),
+        kind => CollationRule::Language { language, pad: kind == 1 },
     })
 }
 
 /// Compares two UTF-8 strings under a collation rule. Invalid UTF-8 is tolerated.
-pub fn compare(comparison: ComparisonRule, a: &[u8], b: &[u8]) -> Ordering {
+pub fn compare(comparison: CollationRule, a: &[u8], b: &[u8]) -> Ordering {
     match comparison {
-        ComparisonRule::Binary => a.cmp(b),
-        ComparisonRule::BinaryPad => trim_spaces(a).cmp(trim_spaces(b)),
-        ComparisonRule::Insensitive => compare_weights(&UCA_900, a, b),
-        ComparisonRule::InsensitivePad => compare_weights(&GENERAL, trim_spaces(a), trim_spaces(b)),
-        ComparisonRule::UnicodePad { uca_520 } => {
+        CollationRule::Binary => a.cmp(b),
+        CollationRule::BinaryPad => trim_spaces(a).cmp(trim_spaces(b)),
+        CollationRule::Insensitive => compare_weights(&UCA_900, a, b),
+        CollationRule::InsensitivePad => compare_weights(&GENERAL, trim_spaces(a), trim_spaces(b)),
+        CollationRule::UnicodePad { uca_520 } => {
             compare_weights(unicode_table(uca_520), trim_spaces(a), trim_spaces(b))
         }
-        ComparisonRule::Language { .. }
-        | ComparisonRule::Accents { .. }
-        | ComparisonRule::AccentsPad
-        | ComparisonRule::LanguageAccents(_) => {
+        CollationRule::Language { .. }
+        | CollationRule::Accents { .. }
+        | CollationRule::AccentsPad
+        | CollationRule::LanguageAccents(_) => {
             let (mut x, mut y) = (Vec::with_capacity(a.len()), Vec::with_capacity(b.len()));
             push_weights(comparison, a, &mut x);
             push_weights(comparison, b, &mut y);
@@ -241,16 +241,16 @@ pub fn compare(comparison: ComparisonRule, a: &[u8], b: &[u8]) -> Ordering {
 }
 
 /// Appends a string's weights, which sort bytewise in the order of [`compare`].
-pub fn push_weights(comparison: ComparisonRule, s: &[u8], out: &mut Vec<u8>) {
+pub fn push_weights(comparison: CollationRule, s: &[u8], out: &mut Vec<u8>) {
     match comparison {
-        ComparisonRule::Binary => out.extend_from_slice(s),
-        ComparisonRule::BinaryPad => out.extend_from_slice(trim_spaces(s)),
-        ComparisonRule::Insensitive => push_primary_weights(&UCA_900, s, out),
-        ComparisonRule::InsensitivePad => push_primary_weights(&GENERAL, trim_spaces(s), out),
-        ComparisonRule::UnicodePad { uca_520 } => {
+        CollationRule::Binary => out.extend_from_slice(s),
+        CollationRule::BinaryPad => out.extend_from_slice(trim_spaces(s)),
+        CollationRule::Insensitive => push_primary_weights(&UCA_900, s, out),
+        CollationRule::InsensitivePad => push_primary_weights(&GENERAL, trim_spaces(s), out),
+        CollationRule::UnicodePad { uca_520 } => {
             push_primary_weights(unicode_table(uca_520), trim_spaces(s), out)
         }
-        ComparisonRule::Language { language, pad } => {
+        CollationRule::Language { language, pad } => {
             let (weight_table, s) = match pad {
                 false => (&UCA_900, s),
                 true if language < FIRST_LATIN1_LANGUAGE => (&UNICODE, trim_spaces(s)),
@@ -263,15 +263,13 @@ pub fn push_weights(comparison: ComparisonRule, s: &[u8], out: &mut Vec<u8>) {
                 }
             }
         }
-        ComparisonRule::Accents { case } => {
+        CollationRule::Accents { case } => {
             push_primary_weights(&UCA_900, s, out);
             push_accent_and_case_weights(s, case, out);
         }
-        ComparisonRule::AccentsPad => {
-            push_weights(ComparisonRule::Accents { case: true }, trim_spaces(s), out)
-        }
-        ComparisonRule::LanguageAccents(language) => {
-            push_weights(ComparisonRule::Language { language, pad: false }, s, out);
+        CollationRule::AccentsPad => push_weights(CollationRule::Accents { case: true }, trim_spaces(s), out),
+        CollationRule::LanguageAccents(language) => {
+            push_weights(CollationRule::Language { language, pad: false }, s, out);
             push_accent_and_case_weights(s, true, out);
         }
     }
@@ -319,7 +317,7 @@ static UNICODE: WeightTable =
     WeightTable { ascii: uca_weights(true), tailoring: UCA_400_TAILORING, legacy: false };
 /// Weights for `*_general_ci`, which sorts ASCII by uppercase code.
 static GENERAL: WeightTable =
-    WeightTable { ascii: general_weights(), tailoring: GENERAL_CI_TAILORING, legacy: true };
+    WeightTable { ascii: general_ci_weights(), tailoring: GENERAL_CI_TAILORING, legacy: true };
 
 fn unicode_table(uca_520: bool) -> &'static WeightTable {
     if uca_520 { &UNICODE_520 } else { &UNICODE }
@@ -358,7 +356,7 @@ const fn uca_weights(accents_first: bool) -> [u8; 128] {
     table
 }
 
-const fn general_weights() -> [u8; 128] {
+const fn general_ci_weights() -> [u8; 128] {
     let mut table = [0_u8; 128];
     let mut c = 0;
     while c < 128 {
@@ -598,10 +596,10 @@ mod tests {
     fn weights_sort_like_the_strings() {
         let words = ["", "a", "A", "ab", "a b", "é", "Zoë", "zoe", "zzz", "日本", "0", "~", "a\u{301}b"];
         for comparison in [
-            ComparisonRule::Insensitive,
-            ComparisonRule::InsensitivePad,
-            ComparisonRule::Binary,
-            ComparisonRule::BinaryPad,
+            CollationRule::Insensitive,
+            CollationRule::InsensitivePad,
+            CollationRule::Binary,
+            CollationRule::BinaryPad,
         ] {
             for a in words {
                 for b in words {

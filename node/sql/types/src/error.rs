@@ -15,15 +15,15 @@ pub struct SqlError {
     pub sqlstate: Cow<'static, str>,
     pub message: String,
     /// Items set by SIGNAL, under their GET DIAGNOSTICS names.
-    pub condition_items: ConditionItems,
+    pub condition_items: SignalConditionItems,
     /// The error's effect on the statement and transaction.
-    pub effect: ErrorEffect,
+    pub effect: ErrorTransactionEffect,
 }
 
 /// An error's effect on the statement and transaction. It is separate from the error number, because a stored
 /// program can SIGNAL any number without causing these effects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ErrorEffect {
+pub enum ErrorTransactionEffect {
     #[default]
     StatementRolledBack,
     /// The transaction was rolled back because it conflicted with another transaction at commit or would have
@@ -48,7 +48,7 @@ pub enum RetryReason {
 }
 
 /// The diagnostic items that SIGNAL has set, as pairs of name and value.
-pub type ConditionItems = Option<Arc<Vec<(&'static str, String)>>>;
+pub type SignalConditionItems = Option<Arc<Vec<(&'static str, String)>>>;
 
 pub type SqlResult<T> = Result<T, SqlError>;
 
@@ -125,7 +125,7 @@ impl SqlError {
             sqlstate: sqlstate_for_code(code).into(),
             message: message.into(),
             condition_items: None,
-            effect: ErrorEffect::default(),
+            effect: ErrorTransactionEffect::default(),
         }
     }
     /// Error 1064. `near` is the text from the position at which the parser stopped.
@@ -154,16 +154,16 @@ impl SqlError {
     }
     pub fn deadlock() -> Self {
         let error = Self::new(1213, "Deadlock found when trying to get lock; try restarting transaction");
-        Self { effect: ErrorEffect::TransactionRolledBack, ..error }
+        Self { effect: ErrorTransactionEffect::TransactionRolledBack, ..error }
     }
     /// Error 1412: the plan was built for another version of the table.
     pub fn stale_definition() -> Self {
         let error = Self::new(1412, "Table definition has changed, please retry transaction");
-        Self { effect: ErrorEffect::Retry(RetryReason::StalePlan), ..error }
+        Self { effect: ErrorTransactionEffect::Retry(RetryReason::StalePlan), ..error }
     }
     /// Error 1205: a schema change on the table outlasted the statement's lock wait.
     pub fn ddl_wait_timeout(table: u32) -> Self {
-        Self { effect: ErrorEffect::Retry(RetryReason::TableInDdl(table)), ..Self::lock_timeout() }
+        Self { effect: ErrorTransactionEffect::Retry(RetryReason::TableInDdl(table)), ..Self::lock_timeout() }
     }
     /// Returns the error for SERIALIZABLE in a multi-master cluster that still includes an earlier release,
     /// whose storage nodes do not check at commit that a scanned key range has gained no rows.
@@ -197,25 +197,29 @@ impl SqlError {
     }
     /// Returns whether this error ended the whole transaction.
     pub fn rolls_back_transaction(&self) -> bool {
-        matches!(self.effect, ErrorEffect::TransactionRolledBack | ErrorEffect::OutcomeUnknown)
+        matches!(
+            self.effect,
+            ErrorTransactionEffect::TransactionRolledBack | ErrorTransactionEffect::OutcomeUnknown
+        )
     }
     /// Returns whether the transaction was rolled back because of a commit conflict or a deadlock.
     pub fn is_conflict(&self) -> bool {
-        self.effect == ErrorEffect::TransactionRolledBack
+        self.effect == ErrorTransactionEffect::TransactionRolledBack
     }
     /// Returns the reason if the statement should be retried.
     pub fn retry_reason(&self) -> Option<RetryReason> {
         match self.effect {
-            ErrorEffect::Retry(reason) => Some(reason),
-            ErrorEffect::StatementRolledBack
-            | ErrorEffect::TransactionRolledBack
-            | ErrorEffect::OutcomeUnknown => None,
+            ErrorTransactionEffect::Retry(reason) => Some(reason),
+            ErrorTransactionEffect::StatementRolledBack
+            | ErrorTransactionEffect::TransactionRolledBack
+            | ErrorTransactionEffect::OutcomeUnknown => None,
         }
     }
     /// Returns the same error marked as not retryable, for a statement that has lasting effects or has used
     /// up its attempts.
     pub fn without_retry(self) -> Self {
-        let effect = if self.retry_reason().is_some() { ErrorEffect::default() } else { self.effect };
+        let effect =
+            if self.retry_reason().is_some() { ErrorTransactionEffect::default() } else { self.effect };
         Self { effect, ..self }
     }
 }

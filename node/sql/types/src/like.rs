@@ -1,9 +1,9 @@
 //! LIKE pattern matching.
 
-use crate::collation::{ComparisonRule, push_weights};
+use crate::collation::{CollationRule, push_weights};
 
 /// Compares two characters under `rule`, or exactly if there is none.
-fn chars_equal(a: char, b: char, rule: Option<ComparisonRule>, scratch: &mut [Vec<u8>; 2]) -> bool {
+fn chars_equal(a: char, b: char, rule: Option<CollationRule>, scratch: &mut [Vec<u8>; 2]) -> bool {
     let Some(comparison) = rule.filter(|_| a != b) else { return a == b };
     if a.is_ascii() && b.is_ascii() {
         return a.eq_ignore_ascii_case(&b);
@@ -16,7 +16,7 @@ fn chars_equal(a: char, b: char, rule: Option<ComparisonRule>, scratch: &mut [Ve
 }
 
 /// Matches a LIKE pattern character by character, without recursion.
-pub fn like_matches(text: &str, pattern: &str, escape: Option<char>, rule: Option<ComparisonRule>) -> bool {
+pub fn like_matches(text: &str, pattern: &str, escape: Option<char>, rule: Option<CollationRule>) -> bool {
     like_matches_cancellable(text, pattern, escape, rule, || false)
 }
 
@@ -26,7 +26,7 @@ pub fn like_matches_cancellable(
     text: &str,
     pattern: &str,
     escape: Option<char>,
-    rule: Option<ComparisonRule>,
+    rule: Option<CollationRule>,
     stop: impl Fn() -> bool,
 ) -> bool {
     let text: Vec<char> = text.chars().collect();
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn like_supports_wildcards_escapes_and_case_folding() {
-        const CI: Option<ComparisonRule> = Some(ComparisonRule::Insensitive);
+        const CI: Option<CollationRule> = Some(CollationRule::Insensitive);
         assert!(like_matches("Hello World", "hello%", Some('\\'), CI));
         assert!(!like_matches("Hello", "hello", Some('\\'), None));
         assert!(like_matches("100%", "100\\%", Some('\\'), CI));

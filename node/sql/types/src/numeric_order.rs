@@ -122,12 +122,12 @@ pub fn time_micros(text: &[u8]) -> i64 {
 }
 
 /// Parses the numeric prefix of a string as MySQL does, or returns 0 if there is none.
-pub fn leading_double(text: &str) -> f64 {
-    leading_number(text).0
+pub fn parse_leading_double(text: &str) -> f64 {
+    parse_leading_number(text).0
 }
 
 /// Returns a string's numeric prefix, whether that is the entire string, and the remaining text.
-pub fn leading_number(text: &str) -> (f64, bool, &str) {
+pub fn parse_leading_number(text: &str) -> (f64, bool, &str) {
     let text = text.trim_ascii_start();
     let bytes = text.as_bytes();
     let digits = |mut at: usize| {
@@ -188,7 +188,7 @@ mod tests {
             ("nan", 0.0),
             ("0x10", 0.0),
         ] {
-            assert_eq!(leading_double(text), number, "{text}");
+            assert_eq!(parse_leading_double(text), number, "{text}");
         }
     }
 }

@@ -142,7 +142,7 @@ impl<T> ParsedPrefix<T> {
         Self { value, has_trailing: !rest.trim_ascii().is_empty() }
     }
     /// Returns the value only if no text followed it.
-    pub fn if_complete(self) -> Option<T> {
+    pub fn value_if_fully_parsed(self) -> Option<T> {
         (!self.has_trailing).then_some(self.value)
     }
 }
@@ -174,7 +174,7 @@ impl AllowedZeroDates {
 /// Parses a date with an optional time, either digits only or with any punctuation between the fields.
 /// Returns `None` for other input, including zero dates.
 pub fn parse_datetime(text: &str) -> Option<DateTime> {
-    parse_datetime_prefix(text)?.if_complete()
+    parse_datetime_prefix(text)?.value_if_fully_parsed()
 }
 
 /// Like [`parse_datetime`], but allows trailing text.
@@ -200,7 +200,7 @@ pub fn parse_zero_date(text: &str, allowed: AllowedZeroDates) -> Option<DateTime
     if text.trim() == "0" {
         return allowed.zero_date.then(DateTime::default);
     }
-    let parsed = parse_datetime_fields(text)?.if_complete()?;
+    let parsed = parse_datetime_fields(text)?.value_if_fully_parsed()?;
     let DateTime { year, month, day, .. } = parsed;
     let is_allowed = match (year, month, day) {
         (0, 0, 0) => allowed.zero_date,
@@ -341,7 +341,7 @@ pub fn is_zero_date(text: &str) -> bool {
 /// Parses a time or duration to microseconds. Accepts `[-][D ]HH[:MM[:SS[.f]]]`, `HHMMSS[.f]`, or a datetime,
 /// whose time part is used.
 pub fn parse_time(text: &str) -> Option<i64> {
-    parse_time_prefix(text)?.if_complete()
+    parse_time_prefix(text)?.value_if_fully_parsed()
 }
 
 /// Like [`parse_time`], but allows trailing text.

@@ -395,7 +395,7 @@ impl ColumnType {
     /// Returns whether '' is a member of an ENUM or SET. If so, stored values can differ from displayed ones:
     /// see [`INVALID_ENUM_MARKER`]. A stored SET may contain an empty item between commas, or be a single
     /// comma.
-    pub fn has_empty_member(&self) -> bool {
+    pub fn has_empty_string_member(&self) -> bool {
         match self {
             Self::Enum { labels, .. } | Self::Set { labels, .. } => labels.iter().any(String::is_empty),
             _ => false,
@@ -478,8 +478,8 @@ impl ColumnType {
             Self::Blob(kind) => u32::try_from(kind.max_bytes()).unwrap_or(u32::MAX),
             Self::Binary(n) | Self::VarBinary(n) => *n,
             Self::Date => 10,
-            Self::Time(fsp) => 10 + fsp_length(*fsp),
-            Self::DateTime(fsp) | Self::Timestamp(fsp) => 19 + fsp_length(*fsp),
+            Self::Time(fsp) => 10 + fraction_display_length(*fsp),
+            Self::DateTime(fsp) | Self::Timestamp(fsp) => 19 + fraction_display_length(*fsp),
             Self::Year => 4,
             Self::Enum { labels, .. } => {
                 4 * labels.iter().map(|l| l.chars().count() as u32).max().unwrap_or(0)
@@ -543,7 +543,7 @@ impl ColumnType {
     }
 }
 
-fn fsp_length(fsp: u8) -> u32 {
+fn fraction_display_length(fsp: u8) -> u32 {
     if fsp == 0 { 0 } else { u32::from(fsp) + 1 }
 }
 

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use super::{
-    ALIGN, BATCH_HEADER_BYTES, LOG_FORMAT, LogError, MAGIC, MAGIC_BYTES, SEGMENT_HEADER_BYTES, Segment,
+    ALIGN, AcceptLogError, BATCH_HEADER_BYTES, LOG_FORMAT, MAGIC, MAGIC_BYTES, SEGMENT_HEADER_BYTES, Segment,
     align, file_error,
 };
 
 #[derive(Default)]
-pub(super) struct LogScan {
+pub(super) struct AcceptLogScan {
     pub(super) segments: VecDeque<Segment>,
     pub(super) spares: Vec<PathBuf>,
     /// Spare segment files that were being preallocated when the process exited. They may be shorter than a
@@ -20,16 +20,16 @@ pub(super) struct LogScan {
     pub(super) next_sequence: u64,
 }
 
-pub(super) fn scan(dir: &Path, replay: &mut dyn FnMut(Bytes)) -> Result<LogScan, LogError> {
-    let mut found = LogScan { next_sequence: 1, ..LogScan::default() };
+pub(super) fn scan(dir: &Path, replay: &mut dyn FnMut(Bytes)) -> Result<AcceptLogScan, AcceptLogError> {
+    let mut found = AcceptLogScan { next_sequence: 1, ..AcceptLogScan::default() };
     for (generation, path) in list_segments(dir, &mut found)? {
         let data = Bytes::from(std::fs::read(&path).map_err(file_error("read", &path))?);
         let (named, first_sequence) = match parse_segment_header(&data) {
             Some(SegmentHeader { format, .. }) if format > LOG_FORMAT => {
-                return Err(LogError::NewerFormat { path, found: format });
+                return Err(AcceptLogError::NewerFormat { path, found: format });
             }
             Some(header) => (header.generation, header.first_sequence),
-            None => return Err(LogError::Damaged { path, at: 0 }),
+            None => return Err(AcceptLogError::Damaged { path, at: 0 }),
         };
         let follows = match found.segments.back() {
             // Earlier segments may have been dropped, so the oldest one may start at any sequence number.
@@ -40,12 +40,12 @@ pub(super) fn scan(dir: &Path, replay: &mut dyn FnMut(Bytes)) -> Result<LogScan,
             Some(before) => generation == before.generation + 1 && first_sequence == found.next_sequence,
         };
         if named != generation || !follows {
-            return Err(LogError::Damaged { path, at: 0 });
+            return Err(AcceptLogError::Damaged { path, at: 0 });
         }
         let end = replay_segment(&data, generation, &mut found.next_sequence, replay);
         if let Some(at) = find_later_batch(&data, end, generation, found.next_sequence) {
             tracing::error!(path = %path.display(), end, at, "the write-ahead log is corrupt: valid records follow damaged ones");
-            return Err(LogError::Damaged { path, at: end as u64 });
+            return Err(AcceptLogError::Damaged { path, at: end as u64 });
         }
         let (bytes, end) = (data.len() as u64, end as u64);
         found.segments.push_back(Segment { generation, path, bytes, end, damaged: false });
@@ -54,7 +54,7 @@ pub(super) fn scan(dir: &Path, replay: &mut dyn FnMut(Bytes)) -> Result<LogScan,
 }
 
 /// Returns the segment files by generation, and adds the spare files to `found`.
-fn list_segments(dir: &Path, found: &mut LogScan) -> Result<BTreeMap<u64, PathBuf>, LogError> {
+fn list_segments(dir: &Path, found: &mut AcceptLogScan) -> Result<BTreeMap<u64, PathBuf>, AcceptLogError> {
     let mut segments = BTreeMap::new();
     for entry in std::fs::read_dir(dir).map_err(file_error("list", dir))? {
         let path = entry.map_err(file_error("list", dir))?.path();

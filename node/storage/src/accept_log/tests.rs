@@ -6,7 +6,7 @@ fn record(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
 
-fn reopen(dir: &Path) -> Result<(AcceptLog, Vec<Bytes>), LogError> {
+fn reopen(dir: &Path) -> Result<(AcceptLog, Vec<Bytes>), AcceptLogError> {
     let mut records = Vec::new();
     let mut log = AcceptLog::open(dir, &mut |record| records.push(record))?;
     log.segment_bytes = SMALL_SEGMENT;
@@ -93,7 +93,7 @@ fn a_damaged_batch_before_a_valid_one_is_reported() {
         let mut bytes = data.clone();
         bytes[at] ^= 0x10;
         std::fs::write(only_segment(dir.path()), bytes).expect("write");
-        assert!(matches!(reopen(dir.path()), Err(LogError::Damaged { .. })), "flipped byte {at}");
+        assert!(matches!(reopen(dir.path()), Err(AcceptLogError::Damaged { .. })), "flipped byte {at}");
     }
 }
 
@@ -110,11 +110,11 @@ fn damage_or_gap_before_a_later_segment_is_reported() {
     let mut damaged = whole.clone();
     damaged[SEGMENT_HEADER_BYTES as usize + 26] ^= 1;
     std::fs::write(&first, damaged).expect("write");
-    assert!(matches!(reopen(dir.path()), Err(LogError::Damaged { .. })));
+    assert!(matches!(reopen(dir.path()), Err(AcceptLogError::Damaged { .. })));
     std::fs::write(&first, whole).expect("write");
     reopen(dir.path()).expect("it is whole");
     std::fs::remove_file(dir.path().join("accept-0000000000000002.log")).expect("remove");
-    assert!(matches!(reopen(dir.path()), Err(LogError::Damaged { .. })));
+    assert!(matches!(reopen(dir.path()), Err(AcceptLogError::Damaged { .. })));
 }
 
 #[test]
@@ -125,11 +125,11 @@ fn dropped_segments_are_reused_and_their_old_batches_ignored() {
         log.append(&[record("filler of some length")]).expect("append");
     }
     let second = log.start_segment(&[record("checkpoint")]).expect("begin");
-    log.drop_before(second).expect("drop");
+    log.delete_segments_before(second).expect("drop");
     assert!(!only_segment(dir.path()).exists());
     let third = log.start_segment(&[record("checkpoint")]).expect("begin");
     log.append(&[record("new")]).expect("append");
-    log.drop_before(third).expect("drop");
+    log.delete_segments_before(third).expect("drop");
     let bytes = log.disk_bytes();
     drop(log);
     assert_eq!(bytes, 2 * SMALL_SEGMENT);

@@ -12,7 +12,7 @@ use tokio::time;
 use tokio_util::sync::CancellationToken;
 
 use super::{ArchiveConfig, ArchiveStatus};
-use crate::backup_transfer::{TransferError, fetch_base_backup};
+use crate::backup_transfer::{BackupTransferError, fetch_base_backup};
 use crate::base_backup::now;
 use crate::disk::ignore_not_found;
 use crate::reads::error_chain;
@@ -29,7 +29,7 @@ enum ArchiveBackupError {
     #[error("no storage nodes are configured")]
     NoStorageNodes,
     #[error("failed to fetch a base backup from {address}")]
-    Fetch { address: String, source: Box<TransferError> },
+    Fetch { address: String, source: Box<BackupTransferError> },
     #[error("the storage nodes now hold a different cluster volume than the one that this archive backs up")]
     VolumeChanged,
     #[error(transparent)]

@@ -20,8 +20,8 @@ use tokio_util::task::TaskTracker;
 
 use super::snapshots::{SnapshotDirectory, SnapshotError};
 use super::{
-    ArchiveCommand, ArchiveConfig, ArchiveRequest, ArchiveStatus, RECOVERED_DIR, StandaloneArchive,
-    is_nearly_full, recovered_restore_point,
+    ArchiveCommand, ArchiveConfig, ArchiveRequest, ArchiveStatus, RECOVERED_DIR, StandaloneArchiveListeners,
+    is_disk_nearly_full, recovered_restore_point,
 };
 use crate::backup_transfer;
 use crate::base_backup::now;
@@ -91,12 +91,12 @@ impl CachedRestorePoint {
 
 /// Serves restore points and archive commands until `stop` is cancelled.
 pub(super) async fn serve(
-    standalone: StandaloneArchive,
+    standalone: StandaloneArchiveListeners,
     config: ArchiveConfig,
     status: watch::Sender<ArchiveStatus>,
     stop: CancellationToken,
 ) {
-    let StandaloneArchive { listener, mut requests } = standalone;
+    let StandaloneArchiveListeners { listener, mut requests } = standalone;
     let dir = config.dir.join(RESTORE_POINT_DIR);
     let certificates = config.certificates.clone();
     let snapshots = SnapshotDirectory::new(config.dir.clone());
@@ -215,10 +215,10 @@ impl RestoreServer {
 
     /// Creates a snapshot of all transactions acknowledged so far.
     async fn create_snapshot(&self, name: &str) -> Result<(), ArchiveCommandError> {
-        if is_nearly_full(&self.config.dir) {
+        if is_disk_nearly_full(&self.config.dir) {
             return Err(ArchiveCommandError::DiskNearlyFull);
         }
-        let last = self.wait_until_indexed(now()).await.map_err(|_| ArchiveCommandError::NotRecording)?;
+        let last = self.wait_until_archived(now()).await.map_err(|_| ArchiveCommandError::NotRecording)?;
         let (snapshots, name) = (self.snapshots.clone(), name.to_owned());
         let made = tokio::task::spawn_blocking(move || snapshots.create(&name, last)).await;
         Ok(made??)
@@ -264,7 +264,7 @@ impl RestoreServer {
                 tokio::task::spawn_blocking(move || snapshot.verify().and_then(|()| snapshot.copy_to(&into)));
             return Ok(placed.await??);
         }
-        self.wait_until_indexed(target_time).await?;
+        self.wait_until_archived(target_time).await?;
         let (archive, into) = (self.config.dir.clone(), path.to_owned());
         let built = tokio::task::spawn_blocking(move || rebuild(&archive, target_time, &into)).await;
         built?.map(drop).map_err(|error| match error {
@@ -284,7 +284,7 @@ impl RestoreServer {
 
     /// Waits until the archive has recorded everything up to `target_time`, so that a restore to that time
     /// always gives the same data. Returns the latest restore point.
-    async fn wait_until_indexed(
+    async fn wait_until_archived(
         &self,
         target_time: RestorePoint,
     ) -> Result<RestorePoint, ArchiveCommandError> {

@@ -132,11 +132,11 @@ fn payload_is_kept_while_it_is_needed() {
     let all = record(100).bytes;
     let here = || records.stored_bytes(RECORD) > 0;
     records.write_fragment(&fragment(&all, 0, all.len())).expect("written");
-    records.delete_unused(BTreeSet::new, IDLE_TIMEOUT);
-    records.delete_unused(|| BTreeSet::from([RECORD]), Duration::ZERO);
+    records.delete_unused_payloads(BTreeSet::new, IDLE_TIMEOUT);
+    records.delete_unused_payloads(|| BTreeSet::from([RECORD]), Duration::ZERO);
     assert!(here(), "it is new, or named");
     records.mark_committed(RECORD, txn(2, 0).id);
-    records.delete_unused(BTreeSet::new, Duration::ZERO);
+    records.delete_unused_payloads(BTreeSet::new, Duration::ZERO);
     records.discard(RECORD);
     assert!(here(), "it is committed");
     let mut applied = VersionVector::new();
@@ -145,9 +145,9 @@ fn payload_is_kept_while_it_is_needed() {
     assert!(here(), "peers may ask for it");
     records.entries.lock().get_mut(&RECORD).expect("here").total = RETAINED_BYTES + 1;
     records.mark_durable(&applied);
-    records.delete_unused(BTreeSet::new, IDLE_TIMEOUT);
+    records.delete_unused_payloads(BTreeSet::new, IDLE_TIMEOUT);
     assert!(here(), "it is the newest");
-    records.delete_unused(BTreeSet::new, Duration::ZERO);
+    records.delete_unused_payloads(BTreeSet::new, Duration::ZERO);
     assert!(!here());
     records.write_fragment(&fragment(&all, 0, 10)).expect("written");
     records.discard(RECORD);

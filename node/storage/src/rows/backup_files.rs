@@ -14,7 +14,7 @@ use fjall::{AbstractTree, Keyspace};
 use node_core::ids::VersionVector;
 
 use super::{RowStore, RowStoreError, RowWriter, journal, store_error};
-use crate::formats;
+use crate::format_versions;
 
 /// File name prefix of a tree's SSTable lists. The file `current` names the newest list.
 const VERSION_FILE_PREFIX: &str = "v";
@@ -75,7 +75,7 @@ impl RowStore {
         for keyspace in kept {
             add_keyspace(&self.path, keyspace, files)?;
         }
-        for name in ["version", "lock", formats::ROWS_FORMAT_FILE] {
+        for name in ["version", "lock", format_versions::ROWS_FORMAT_FILE] {
             files.small_files.push((name.to_owned(), fs::read(self.path.join(name))?));
         }
         // Keyspace 0 is fjall's list of keyspaces, which has not changed since the row store was opened.

@@ -47,18 +47,18 @@ pub(super) fn is_garbage(key: &[u8], value: &[u8], horizon: &VersionVector) -> b
 }
 
 #[derive(Clone, Copy)]
-enum FilteredKeyspace {
+enum PurgeableKeyspace {
     Rows,
     Records,
 }
 
-struct PurgeFilterFactory(FilteredKeyspace, AssertUnwindSafe<Arc<PurgeState>>);
+struct PurgeFilterFactory(PurgeableKeyspace, AssertUnwindSafe<Arc<PurgeState>>);
 
 /// Returns the compaction filter factory for a keyspace, if it needs one.
 pub(super) fn for_keyspace(name: &str, purged: &Arc<PurgeState>) -> Option<Arc<dyn Factory>> {
     let content = match name {
-        "latest" => FilteredKeyspace::Rows,
-        "txns" => FilteredKeyspace::Records,
+        "latest" => PurgeableKeyspace::Rows,
+        "txns" => PurgeableKeyspace::Records,
         _ => return None,
     };
     Some(Arc::new(PurgeFilterFactory(content, AssertUnwindSafe(purged.clone()))))
@@ -71,15 +71,15 @@ impl Factory for PurgeFilterFactory {
     fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
         let (content, purged) = (self.0, self.1.0.clone());
         let horizon = match content {
-            FilteredKeyspace::Rows => purged.tombstones.read().clone(),
-            FilteredKeyspace::Records => purged.records.read().clone(),
+            PurgeableKeyspace::Rows => purged.tombstones.read().clone(),
+            PurgeableKeyspace::Records => purged.records.read().clone(),
         };
         Box::new(PurgeFilter { content, horizon, purged })
     }
 }
 
 struct PurgeFilter {
-    content: FilteredKeyspace,
+    content: PurgeableKeyspace,
     horizon: VersionVector,
     purged: Arc<PurgeState>,
 }
@@ -93,9 +93,9 @@ impl CompactionFilter for PurgeFilter {
         Ok(match self.content {
             // `Remove` leaves an LSM tombstone until the last level, because lower levels may hold older
             // versions.
-            FilteredKeyspace::Rows if is_garbage(item.key(), &value, &self.horizon) => Verdict::Remove,
-            FilteredKeyspace::Rows => Verdict::Keep,
-            FilteredKeyspace::Records => {
+            PurgeableKeyspace::Rows if is_garbage(item.key(), &value, &self.horizon) => Verdict::Remove,
+            PurgeableKeyspace::Rows => Verdict::Keep,
+            PurgeableKeyspace::Records => {
                 match decode::<TxnId>("transaction", &value[..value.len().min(VALUE_HEADER_BYTES_MAX)]) {
                     Ok(txn) if self.horizon.sees(txn) => Verdict::Destroy,
                     Ok(_) | Err(_) => Verdict::Keep,

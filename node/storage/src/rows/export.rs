@@ -11,12 +11,12 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use node_base_backup::{BACKUP_FORMAT, BackupManifest, BaseBackup, BaseBackupError};
 use node_core::ids::Key;
-use node_core::wire::{FeedItem, RowVersion};
+use node_core::wire::{ChangeFeedItem, RowVersion};
 
 use super::{RowStore, RowStoreError, encode};
 use crate::base_backup;
 use crate::disk::ignore_not_found;
-use crate::formats::{self, FormatError, ROWS_FORMAT};
+use crate::format_versions::{self, FormatError, ROWS_FORMAT};
 
 /// Called for each row in key order. Returns the value to export, `None` to omit the row, or an error.
 pub type ExportFilter<'a, E> = &'a mut dyn FnMut(&[u8], Bytes) -> Result<Option<Bytes>, E>;
@@ -42,7 +42,7 @@ pub fn export<E: Into<Box<dyn Error + Send + Sync>>>(
     filter: ExportFilter<'_, E>,
 ) -> Result<(), ExportError> {
     let source = BaseBackup::open(from)?;
-    formats::check_supported(from, u64::from(source.manifest().rows_format), ROWS_FORMAT)?;
+    format_versions::check_format_supported(from, u64::from(source.manifest().rows_format), ROWS_FORMAT)?;
     source.verify()?;
     let work = into.join("work");
     let rewritten = rewrite_live_rows(&source, &work, into, filter);
@@ -72,8 +72,8 @@ fn rewrite_live_rows<E: Into<Box<dyn Error + Send + Sync>>>(
         }
     }
     ingestion.finish().map_err(new.store_error("change"))?;
-    let end: Vec<FeedItem> =
-        rows.at.iter().map(|(writer_slot, to)| FeedItem::Advance { writer_slot, to }).collect();
+    let end: Vec<ChangeFeedItem> =
+        rows.at.iter().map(|(writer_slot, to)| ChangeFeedItem::Advance { writer_slot, to }).collect();
     writer.apply(&end, &rows.at);
     writer.finish_copy(&rows.at)?;
     let manifest =

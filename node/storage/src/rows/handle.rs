@@ -76,7 +76,7 @@ impl RowStoreHandle {
         drop(writer);
         let mut slot = self.0.store.write();
         *slot = None;
-        let (store, writer) = RowStore::open_with(&self.0.path, Some(self.0.memory.clone()))?;
+        let (store, writer) = RowStore::open_with_memtable(&self.0.path, Some(self.0.memory.clone()))?;
         *slot = Some(store);
         drop(slot);
         let _closed = self.0.closed.lock();

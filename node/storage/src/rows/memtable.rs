@@ -143,7 +143,7 @@ impl Memtable {
         let mut inner = self.0.write();
         let mut writes = 0;
         for txn in txns {
-            // A large transaction's writes were already inserted by `insert_invisible`.
+            // A large transaction's writes were already inserted by `stage_writes`.
             for write in txn.writes.iter().filter(|_| txn.bulk.is_none()) {
                 inner.put(write, txn.id, low);
                 writes += 1;
@@ -158,7 +158,7 @@ impl Memtable {
     }
     /// Inserts some of a transaction's writes without making them visible. Call [`Memtable::apply`] once all
     /// are inserted.
-    pub(super) fn insert_invisible(&self, txn: TxnId, writes: &[Write], low: &VersionVector) {
+    pub(super) fn stage_writes(&self, txn: TxnId, writes: &[Write], low: &VersionVector) {
         for writes in writes.chunks(WRITES_PER_LOCK) {
             let mut inner = self.0.write();
             writes.iter().for_each(|write| inner.put(write, txn, low));
@@ -177,7 +177,7 @@ impl Memtable {
     pub(super) fn is_copying(&self) -> bool {
         self.0.read().copying
     }
-    pub(super) fn set_dropping(&self, range: Option<(Key, Key)>) {
+    pub(super) fn set_range_being_dropped(&self, range: Option<(Key, Key)>) {
         self.0.write().dropping = range;
     }
     pub(super) fn dropping(&self) -> Option<(Key, Key)> {
@@ -185,7 +185,7 @@ impl Memtable {
     }
     /// Runs `inspect` on the active memtable under the read lock. Only the writer thread may call this, so
     /// that it blocks no other thread.
-    pub(super) fn inspect_active<T>(&self, inspect: impl FnOnce(&MemtableData) -> T) -> T {
+    pub(super) fn with_active_memtable<T>(&self, inspect: impl FnOnce(&MemtableData) -> T) -> T {
         inspect(&self.0.read().active)
     }
     pub(super) fn set_retained_from(&self, retained_from: Vec<(WriterSlot, StreamPosition)>) {
@@ -352,7 +352,7 @@ fn retained_record(txn: &SharedTxn) -> SharedTxn {
 impl MemtableState {
     fn put(&mut self, write: &Write, txn: TxnId, low: &VersionVector) {
         if !storable::is_storable(write) {
-            return self.quarantine.add_unstorable(txn, &write.key);
+            return self.quarantine.add_unstorable_write(txn, &write.key);
         }
         let version = RowVersion { ver: write.version(txn), value: write.value.clone() };
         self.bytes += write.key.len() + write.value.as_ref().map_or(0, Bytes::len) + ROW_OVERHEAD_BYTES;

@@ -21,7 +21,7 @@ use super::{
     META_COMPLETE_FROM, META_DROPPING, META_FORMAT, META_GARBAGE, META_PURGED, RowStore, RowStoreError,
     RowWriter, encode,
 };
-use crate::formats::{self, ROWS_FORMAT};
+use crate::format_versions::{self, ROWS_FORMAT};
 
 /// Approximate size of a stored tombstone, excluding its key.
 pub(super) const TOMBSTONE_BYTES: usize = 24;
@@ -72,7 +72,7 @@ impl RowStore {
         };
         let horizon = horizon.unwrap_or_default();
         self.memtable.advance_complete_from(&horizon);
-        self.memtable.set_dropping(self.get(&self.meta, META_DROPPING, "dropped range")?);
+        self.memtable.set_range_being_dropped(self.get(&self.meta, META_DROPPING, "dropped range")?);
         *self.purged.tombstones.write() = horizon;
         Ok(())
     }
@@ -116,7 +116,7 @@ impl RowWriter {
         batch.commit().map_err(self.store.store_error("change"))?;
         self.store.sync()?;
         *self.store.purged.stage.write() = stage;
-        if let Err(error) = formats::write_rows_format(&self.store.path, ROWS_FORMAT) {
+        if let Err(error) = format_versions::write_rows_format(&self.store.path, ROWS_FORMAT) {
             tracing::warn!(%error, "failed to update the file that records the data format version; retrying at the next start");
         }
         Ok(())
@@ -171,15 +171,15 @@ impl RowWriter {
 
     /// Estimates how many bytes of garbage the deletions in the memtable will create.
     pub(crate) fn unflushed_garbage(&self) -> Result<u64, RowStoreError> {
-        self.store.memtable.inspect_active(|table| self.store.estimate_deleted_bytes(table))
+        self.store.memtable.with_active_memtable(|table| self.store.estimate_deleted_bytes(table))
     }
 
     /// Returns whether the live rows take at most `bytes_max` bytes.
     pub(crate) fn live_rows_fit(&self, bytes_max: u64) -> Result<bool, RowStoreError> {
-        self.live_bytes_within(self.store.latest.iter(), bytes_max)
+        self.live_rows_fit_within(self.store.latest.iter(), bytes_max)
     }
 
-    fn live_bytes_within(&self, rows: fjall::Iter, bytes_max: u64) -> Result<bool, RowStoreError> {
+    fn live_rows_fit_within(&self, rows: fjall::Iter, bytes_max: u64) -> Result<bool, RowStoreError> {
         let (horizon, mut bytes) = (self.store.horizon(), 0);
         for guard in rows {
             let (key, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
@@ -202,7 +202,10 @@ impl RowWriter {
 
     /// Deletes the SSTables within a key range if the range has no live rows. Unlike a compaction, this needs
     /// almost no free space.
-    pub(crate) fn drop_if_garbage(&mut self, range: &RangeInclusive<Key>) -> Result<(), RowStoreError> {
+    pub(crate) fn drop_range_if_all_garbage(
+        &mut self,
+        range: &RangeInclusive<Key>,
+    ) -> Result<(), RowStoreError> {
         self.finish_range_drop()?;
         let (first, last) = (&range.start()[..], &range.end()[..]);
         let (mut overlapping, mut within) = (0, false);
@@ -213,7 +216,7 @@ impl RowWriter {
         }
         if !within
             || overlapping > SEARCHED_BYTES_MAX
-            || !self.live_bytes_within(self.store.latest.range(first..=last), 0)?
+            || !self.live_rows_fit_within(self.store.latest.range(first..=last), 0)?
         {
             return Ok(());
         }
@@ -231,7 +234,7 @@ impl RowWriter {
             .insert(META_DROPPING, &encode(&bounds)[..])
             .map_err(self.store.store_error("change"))?;
         self.store.sync()?;
-        self.store.memtable.set_dropping(Some(bounds));
+        self.store.memtable.set_range_being_dropped(Some(bounds));
         let dropped = self.store.latest.tree.drop_range(&range.start()[..]..=&range.end()[..]);
         dropped.map_err(|error| self.store.store_error("trim")(error.into()))
     }
@@ -255,7 +258,7 @@ impl RowWriter {
         ingestion.map_or(Ok(()), |ingestion| ingestion.finish()).map_err(&failed)?;
         self.store.meta.remove(META_DROPPING).map_err(&failed)?;
         self.store.sync()?;
-        self.store.memtable.set_dropping(None);
+        self.store.memtable.set_range_being_dropped(None);
         Ok(())
     }
 }

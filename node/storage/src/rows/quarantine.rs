@@ -64,12 +64,12 @@ impl Quarantine {
     }
     /// Quarantines a write that the row store cannot store. An empty key stands for the unreadable part of a
     /// large transaction.
-    pub(crate) fn add_unstorable(&self, txn: TxnId, key: &Key) {
+    pub(crate) fn add_unstorable_write(&self, txn: TxnId, key: &Key) {
         self.insert(QuarantinedWrite { txn, key: key.clone(), unexpected: false });
     }
     /// Quarantines a write on which the row store failed. Returns false if the quarantine list is full,
     /// because so many failures suggest that the individual writes are not the cause.
-    pub(super) fn add_failed(&self, txn: TxnId, key: &Key) -> bool {
+    pub(super) fn add_failed_write(&self, txn: TxnId, key: &Key) -> bool {
         self.insert(QuarantinedWrite { txn, key: key.clone(), unexpected: true });
         self.has_failed(key)
     }

@@ -8,13 +8,13 @@ use super::{META_RETAINED_FROM, RowStoreError, RowWriter, encode, keys};
 /// Files of dropped transaction records are deleted once the dropped records amount to `1 / TRIM_DIVISOR` of
 /// the retention limit.
 const TRIM_DIVISOR: u64 = 16;
-/// Maximum number of transaction records, and of bytes, that are tracked together as one [`RetainedRecords`]
+/// Maximum number of transaction records, and of bytes, that are tracked together as one [`RetainedTxnRecordGroup`]
 /// group.
 const RECORDS_PER_ENTRY: usize = 256;
 const BYTES_PER_ENTRY: u64 = 4 << 20;
 
 /// A group of consecutive transaction records of one writer slot.
-pub(super) struct RetainedRecords {
+pub(super) struct RetainedTxnRecordGroup {
     last: TxnId,
     records: usize,
     bytes: u64,
@@ -27,10 +27,13 @@ impl RowWriter {
             self.retained.iter_mut().rev().take(4).find(|entry| entry.last.writer_slot == txn.writer_slot);
         match newest {
             Some(entry) if entry.records < RECORDS_PER_ENTRY && entry.bytes < BYTES_PER_ENTRY => {
-                *entry =
-                    RetainedRecords { last: txn, records: entry.records + 1, bytes: entry.bytes + bytes };
+                *entry = RetainedTxnRecordGroup {
+                    last: txn,
+                    records: entry.records + 1,
+                    bytes: entry.bytes + bytes,
+                };
             }
-            _ => self.retained.push_back(RetainedRecords { last: txn, records: 1, bytes }),
+            _ => self.retained.push_back(RetainedTxnRecordGroup { last: txn, records: 1, bytes }),
         }
     }
 
@@ -67,7 +70,7 @@ impl RowWriter {
         let before = self.retained_bytes;
         while self.retained_bytes > bytes_max
             && self.retained.len() > 1
-            && let Some(RetainedRecords { last, bytes, .. }) =
+            && let Some(RetainedTxnRecordGroup { last, bytes, .. }) =
                 self.retained.pop_front_if(|entry| is_droppable(entry.last))
         {
             self.retained_bytes -= bytes;
@@ -87,7 +90,7 @@ impl RowWriter {
         noted.map_err(self.store.store_error("change"))?;
         self.store.memtable.set_retained_from(self.retained_from.clone());
         self.store.sync()?;
-        *self.store.purged.records.write() = as_vector(&self.retained_from);
+        *self.store.purged.records.write() = to_version_vector(&self.retained_from);
         Ok(())
     }
 
@@ -108,7 +111,7 @@ impl RowWriter {
     }
 }
 
-pub(super) fn as_vector(positions: &[(WriterSlot, StreamPosition)]) -> VersionVector {
+pub(super) fn to_version_vector(positions: &[(WriterSlot, StreamPosition)]) -> VersionVector {
     let mut vector = VersionVector::new();
     for (writer_slot, position) in positions {
         vector.advance(*writer_slot, *position);

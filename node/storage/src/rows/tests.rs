@@ -25,7 +25,12 @@ fn key(text: &str) -> Key {
     Bytes::copy_from_slice(text.as_bytes())
 }
 
-fn put(writer_slot: u16, seq: u64, deps: &[(u16, u64)], rows: &[(&str, u64, Option<&str>)]) -> FeedItem {
+fn put(
+    writer_slot: u16,
+    seq: u64,
+    deps: &[(u16, u64)],
+    rows: &[(&str, u64, Option<&str>)],
+) -> ChangeFeedItem {
     let writes = rows.iter().map(|(name, height, value)| Write {
         key: key(name),
         // The row store ignores which transaction wrote the base version.
@@ -33,7 +38,12 @@ fn put(writer_slot: u16, seq: u64, deps: &[(u16, u64)], rows: &[(&str, u64, Opti
         value: value.map(key),
     });
     let writes = writes.collect();
-    FeedItem::Commit(Arc::new(Txn { id: id(writer_slot, seq), deps: vector(deps), writes, ..Txn::default() }))
+    ChangeFeedItem::Commit(Arc::new(Txn {
+        id: id(writer_slot, seq),
+        deps: vector(deps),
+        writes,
+        ..Txn::default()
+    }))
 }
 
 fn read(start: &str, end: Option<&str>) -> BlockRequest {
@@ -70,7 +80,7 @@ impl TestRowStore {
         drop((store, writer));
         TestRowStore::open_in(dir)
     }
-    fn apply(&mut self, items: &[FeedItem], low: &[(u16, u64)]) {
+    fn apply(&mut self, items: &[ChangeFeedItem], low: &[(u16, u64)]) {
         self.writer.apply(items, &vector(low));
         self.writer.flush_if_due().expect("apply");
     }
@@ -177,7 +187,7 @@ fn keys_with_zero_bytes_keep_their_versions_apart() {
     }
 }
 
-fn read_full_backlog(store: &RowStore, from: &VersionVector, batch_bytes: usize) -> Vec<FeedItem> {
+fn read_full_backlog(store: &RowStore, from: &VersionVector, batch_bytes: usize) -> Vec<ChangeFeedItem> {
     let mut at = from.clone();
     let mut all = Vec::new();
     loop {
@@ -195,7 +205,10 @@ fn backlog_order_respects_dependencies_and_aborted_transactions() {
     let mut rows = TestRowStore::open();
     let items = [
         put(1, 2, &[], &[("a", 1, Some("x"))]), // transaction 1 aborted
-        FeedItem::Advance { writer_slot: WriterSlot(1), to: StreamPosition { epoch: Epoch(1), seq: Seq(3) } },
+        ChangeFeedItem::Advance {
+            writer_slot: WriterSlot(1),
+            to: StreamPosition { epoch: Epoch(1), seq: Seq(3) },
+        },
         put(0, 1, &[(1, 3)], &[("a", 2, Some("y"))]), // depends on an aborted position
         put(1, 4, &[(0, 1)], &[("b", 1, Some("z"))]),
         put(0, 2, &[(1, 4)], &[("b", 2, Some("w"))]),
@@ -204,22 +217,24 @@ fn backlog_order_respects_dependencies_and_aborted_transactions() {
     for batch_bytes in [1, 1 << 20] {
         let mut seen = Vec::new();
         for item in read_full_backlog(&rows.store, &VersionVector::new(), batch_bytes) {
-            if let FeedItem::Commit(txn) = item {
+            if let ChangeFeedItem::Commit(txn) = item {
                 seen.push(txn.id);
             }
         }
         assert_eq!(seen, vec![id(1, 2), id(0, 1), id(1, 4), id(0, 2)], "in pieces of {batch_bytes}");
     }
     let rest = read_full_backlog(&rows.store, &vector(&[(0, 1), (1, 3)]), 1 << 20);
-    assert_eq!(rest.iter().filter(|item| matches!(item, FeedItem::Commit(_))).count(), 2);
+    assert_eq!(rest.iter().filter(|item| matches!(item, ChangeFeedItem::Commit(_))).count(), 2);
     assert!(read_full_backlog(&rows.store, &vector(&[(0, 2), (1, 4)]), 1 << 20).is_empty());
 }
 
 #[test]
 fn records_since_a_vector_are_found_before_and_after_a_flush_and_a_restart() {
     let mut rows = TestRowStore::open();
-    let aborted =
-        FeedItem::Advance { writer_slot: WriterSlot(1), to: StreamPosition { epoch: Epoch(1), seq: Seq(2) } };
+    let aborted = ChangeFeedItem::Advance {
+        writer_slot: WriterSlot(1),
+        to: StreamPosition { epoch: Epoch(1), seq: Seq(2) },
+    };
     let write = |writer_slot, seq, name| put(writer_slot, seq, &[], &[(name, 1, Some("x"))]);
     rows.apply(&[write(0, 1, "a"), write(0, 2, "b"), write(1, 1, "c"), aborted], &[]);
     let since = |rows: &TestRowStore, bytes_max| {
@@ -292,7 +307,7 @@ fn dropped_records_free_disk_space_and_stay_dropped_after_restart() {
             let value = noise(seq * 2 + u64::from(writer_slot), 32 << 10);
             let write = Write { key: Bytes::from_static(b"row"), base: None, value: Some(value) };
             let txn = Txn { id: id(writer_slot, seq), writes: vec![write], ..Txn::default() };
-            rows.apply(&[FeedItem::Commit(Arc::new(txn))], &[(0, seq), (1, seq)]);
+            rows.apply(&[ChangeFeedItem::Commit(Arc::new(txn))], &[(0, seq), (1, seq)]);
         }
     }
     // 94 MiB of records were written.
@@ -312,7 +327,7 @@ fn huge_transaction_becomes_visible_atomically() {
     let before = [("a", 1, Some("old")), ("b", 1, Some("old"))];
     rows.apply(&[put(0, 1, &[], &before)], &[]);
     let large = put(0, 2, &[], &[("a", 2, Some("new")), ("b", 2, None), ("c", 1, Some("new"))]);
-    let FeedItem::Commit(txn) = &large else { panic!("it commits") };
+    let ChangeFeedItem::Commit(txn) = &large else { panic!("it commits") };
     let seen = |rows: &TestRowStore, reverse: bool| -> Vec<(Key, Option<Key>)> {
         let block = rows.read(BlockRequest { reverse, newest: true, ..read("", None) });
         block.rows.into_iter().map(|row| (row.key, row.versions[0].value.clone())).collect()
@@ -328,7 +343,7 @@ fn huge_transaction_becomes_visible_atomically() {
         let mut parts = [&txn.writes[..2], &txn.writes[2..], &[]].into_iter();
         let mut next_part = || Ok(parts.next().expect("one more").to_vec());
         let written = rows.writer.write_to_sstables(txn.id, &mut Key::new(), &mut next_part);
-        assert_eq!(written.expect("write"), DirectWriteProgress::Complete);
+        assert_eq!(written.expect("write"), SstableWriteProgress::Complete);
     };
     write(&mut rows);
     assert_eq!((seen(&rows, false), seen(&rows, true)), (old.clone(), old.clone()));
@@ -364,12 +379,12 @@ fn huge_transaction_spanning_several_sstables_is_atomic() {
         let mut next_part = || Ok(next.next().map(large).into_iter().collect());
         calls += 1;
         match rows.writer.write_to_sstables(txn, &mut last, &mut next_part).expect("write") {
-            DirectWriteProgress::Partial => assert_eq!(row_keys(&rows.read(read("", None))), ["row-05"]),
-            end => break assert_eq!(end, DirectWriteProgress::Complete),
+            SstableWriteProgress::Partial => assert_eq!(row_keys(&rows.read(read("", None))), ["row-05"]),
+            end => break assert_eq!(end, SstableWriteProgress::Complete),
         }
     }
     assert_eq!(calls, 3, "of 80 MiB");
-    rows.apply(&[FeedItem::Advance { writer_slot: WriterSlot(0), to: txn.position() }], &[]);
+    rows.apply(&[ChangeFeedItem::Advance { writer_slot: WriterSlot(0), to: txn.position() }], &[]);
     let read = rows.read(BlockRequest { newest: true, ..read("row-05", Some("row-06")) });
     assert_eq!(read.rows[0].versions[0].ver.txn, txn);
     assert_eq!(rows.store.latest.iter().count(), 20);
@@ -433,9 +448,9 @@ fn huge_transaction_skips_unstorable_writes() {
     let mut next_part = || Ok(parts.next().expect("one more"));
     assert_eq!(
         rows.writer.write_to_sstables(txn, &mut Key::new(), &mut next_part).expect("write"),
-        DirectWriteProgress::Complete
+        SstableWriteProgress::Complete
     );
-    rows.apply(&[FeedItem::Advance { writer_slot: WriterSlot(0), to: txn.position() }], &[]);
+    rows.apply(&[ChangeFeedItem::Advance { writer_slot: WriterSlot(0), to: txn.position() }], &[]);
     assert_eq!(row_keys(&rows.read(read("", None))), ["a", "d", "e"]);
     assert_eq!(quarantined(&rows).len(), 3);
 }

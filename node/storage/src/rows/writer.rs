@@ -8,17 +8,17 @@ use bytes::BytesMut;
 use fjall::{OwnedWriteBatch, UserKey};
 use node_core::connected_instances::is_version_needed;
 use node_core::ids::{Height, Key, KeyVersion, StreamPosition, TxnId, VersionVector, WriterSlot};
-use node_core::purge::{PurgeStage, is_above_floor, is_floor};
+use node_core::purge::{PurgeStage, is_purge_floor_version, replaces_purge_floor};
 use node_core::storable;
 use node_core::txn::{SharedTxn, Write};
-use node_core::wire::{FeedItem, RowVersion, RowVersions, Wire, WireWriter};
+use node_core::wire::{ChangeFeedItem, RowVersion, RowVersions, Wire, WireWriter};
 
-use crate::formats::{ROWS_FORMAT, UNPURGED_ROWS_FORMAT};
+use crate::format_versions::{ROWS_FORMAT, UNPURGED_ROWS_FORMAT};
 
 use super::compaction::Compaction;
 use super::memtable::{FrozenMemtable, MemtableData};
 use super::purge::{GarbageEstimate, TOMBSTONE_BYTES};
-use super::retention::{RetainedRecords, as_vector};
+use super::retention::{RetainedTxnRecordGroup, to_version_vector};
 use super::sorted_lookup::SortedLookup;
 use super::{
     META_APPLIED, META_COMPLETE_FROM, META_FORMAT, META_GARBAGE, META_PURGED, META_QUARANTINE, META_REACHED,
@@ -41,7 +41,7 @@ const DELETE_BATCH_SIZE: usize = 4_096;
 
 /// The progress of writing a transaction that is too large for the memtable directly to SSTables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DirectWriteProgress {
+pub(crate) enum SstableWriteProgress {
     /// More writes remain.
     Partial,
     /// All writes are in the LSM tree.
@@ -88,7 +88,7 @@ pub(crate) struct RowWriter {
     complete_from: VersionVector,
     /// The superseded versions in the LSM tree that await deletion.
     superseded: VecDeque<SupersededVersion>,
-    pub(super) retained: VecDeque<RetainedRecords>,
+    pub(super) retained: VecDeque<RetainedTxnRecordGroup>,
     pub(super) retained_bytes: u64,
     pub(super) retained_limit: u64,
     pub(super) retained_from: Vec<(WriterSlot, StreamPosition)>,
@@ -105,11 +105,12 @@ pub(crate) struct RowWriter {
 impl RowWriter {
     pub(super) fn new(store: RowStore) -> Result<RowWriter, RowStoreError> {
         let (applied, retained_from) = (store.memtable.applied(), store.memtable.retained_from());
-        let (durable, reached) = (store.stored_vector()?, store.read_meta(META_REACHED, "reached vector")?);
+        let (durable, reached) =
+            (store.durable_version_vector()?, store.read_meta(META_REACHED, "reached vector")?);
         let mut garbage = GarbageEstimate::default();
         garbage.add(&durable, store.read_meta(META_GARBAGE, "amount of garbage")?);
         let noted: Vec<(WriterSlot, StreamPosition)> = store.read_meta(META_RETAINED_FROM, "retention")?;
-        *store.purged.records.write() = as_vector(&noted);
+        *store.purged.records.write() = to_version_vector(&noted);
         let mut writer = RowWriter {
             compaction: None,
             garbage,
@@ -130,12 +131,12 @@ impl RowWriter {
             untrimmed: 0,
             dirty: false,
         };
-        writer.load_tracking_state()?;
+        writer.load_retention_state()?;
         Ok(writer)
     }
 
     /// Rebuilds the lists of superseded versions and retained records after a restart.
-    fn load_tracking_state(&mut self) -> Result<(), RowStoreError> {
+    fn load_retention_state(&mut self) -> Result<(), RowStoreError> {
         let mut found: HashMap<TxnId, Option<Vec<Vec<u8>>>> = HashMap::new();
         for guard in self.store.history.iter() {
             let (key, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
@@ -156,7 +157,7 @@ impl RowWriter {
         }
         superseded.sort_by_key(|entry| entry.by.position());
         self.superseded = superseded.into();
-        let (mut records, dropped) = (Vec::new(), as_vector(&self.retained_from));
+        let (mut records, dropped) = (Vec::new(), to_version_vector(&self.retained_from));
         for guard in self.store.txns.iter() {
             let (_, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
             let head = &value[..value.len().min(VALUE_HEADER_BYTES_MAX)];
@@ -193,16 +194,16 @@ impl RowWriter {
 
     /// Applies decided transactions to the memtable in order, skipping those already applied. `low` is the
     /// low-water mark: the oldest snapshot still in use.
-    pub(crate) fn apply(&mut self, items: &[FeedItem], low: &VersionVector) {
+    pub(crate) fn apply(&mut self, items: &[ChangeFeedItem], low: &VersionVector) {
         let mut new = Vec::new();
         for item in items {
             match item {
-                FeedItem::Commit(txn) if self.applied.sees(txn.id) => {}
-                FeedItem::Commit(txn) => {
+                ChangeFeedItem::Commit(txn) if self.applied.sees(txn.id) => {}
+                ChangeFeedItem::Commit(txn) => {
                     self.advance(txn.id.writer_slot, txn.id.position());
                     new.push(txn);
                 }
-                FeedItem::Advance { writer_slot, to } => self.advance(*writer_slot, *to),
+                ChangeFeedItem::Advance { writer_slot, to } => self.advance(*writer_slot, *to),
             }
         }
         self.low.join(low);
@@ -228,7 +229,7 @@ impl RowWriter {
             if part.is_empty() {
                 return Ok(());
             }
-            self.store.memtable.insert_invisible(txn, &part, low);
+            self.store.memtable.stage_writes(txn, &part, low);
         }
     }
 
@@ -239,12 +240,12 @@ impl RowWriter {
         txn: TxnId,
         last: &mut Key,
         next_batch: &mut dyn FnMut() -> Result<Vec<Write>, RowStoreError>,
-    ) -> Result<DirectWriteProgress, RowStoreError> {
+    ) -> Result<SstableWriteProgress, RowStoreError> {
         if last.is_empty() {
             // Flush first, so that the versions this transaction replaces are in the LSM tree.
             self.persist()?;
             self.reached.advance(txn.writer_slot, txn.position());
-            self.persist_reached()?;
+            self.persist_max_written_position()?;
             self.store.memtable.mark_written_directly(txn);
         }
         let (latest, quarantine) = (self.store.latest.clone(), self.store.quarantine());
@@ -256,22 +257,23 @@ impl RowWriter {
             let mut batch = self.store.db.batch();
             for write in part {
                 if !storable::is_storable(&write) || write.key <= *last {
-                    quarantine.add_unstorable(txn, &write.key);
+                    quarantine.add_unstorable_write(txn, &write.key);
                     continue;
                 }
                 *last = write.key.clone();
                 let version = RowVersion { ver: write.version(txn), value: write.value };
-                let stored =
-                    if write.base.is_some() && !is_floor(write.base) || self.store.memtable.is_copying() {
-                        self.read_latest(&write.key)?
-                    } else {
-                        None
-                    };
+                let stored = if write.base.is_some() && !is_purge_floor_version(write.base)
+                    || self.store.memtable.is_copying()
+                {
+                    self.read_latest(&write.key)?
+                } else {
+                    None
+                };
                 match stored {
                     // The write was already applied, or a newer version has been copied from a peer.
                     Some(stored) if stored.ver.height >= version.ver.height => continue,
                     Some(stored) => {
-                        self.add_superseded(&mut batch, &write.key, &stored, txn);
+                        self.add_superseded_version(&mut batch, &write.key, &stored, txn);
                         if version.value.is_none() {
                             deleted += 2 * write.key.len() + version_bytes(&stored) + TOMBSTONE_BYTES;
                         }
@@ -280,7 +282,7 @@ impl RowWriter {
                 }
                 let value = encode(&version);
                 if !self.ingest(txn, &write.key, || ingestion.write(&write.key[..], &value[..]))? {
-                    return Ok(DirectWriteProgress::Restart);
+                    return Ok(SstableWriteProgress::Restart);
                 }
                 bytes += write.key.len() + value.len();
             }
@@ -292,10 +294,10 @@ impl RowWriter {
         }
         self.dirty = true;
         if !complete {
-            return Ok(DirectWriteProgress::Partial);
+            return Ok(SstableWriteProgress::Partial);
         }
         self.superseded.push_back(SupersededVersion { by: txn, key: None });
-        Ok(DirectWriteProgress::Complete)
+        Ok(SstableWriteProgress::Complete)
     }
 
     /// Flushes the memtable if a flush is due or an earlier one is unfinished.
@@ -303,7 +305,7 @@ impl RowWriter {
         let due = self.store.memtable.bytes() >= FLUSH_BYTES || self.epochs >= FLUSH_EPOCHS;
         let waits = self.deferred.as_ref().is_some_and(|until| !self.low.covers(until));
         if self.store.memtable.is_flushing() && (due || !waits) {
-            self.flush_oldest()?;
+            self.flush_oldest_memtable()?;
         }
         if due { self.flush_or_defer() } else { Ok(()) }
     }
@@ -316,7 +318,7 @@ impl RowWriter {
             2 * table.rows.values().filter(|chain| chain[0].value.is_none()).count() > table.rows.len()
         };
         let memory = &self.store.memtable;
-        if memory.is_flushing() || self.low.covers(&self.applied) || !memory.inspect_active(deletes) {
+        if memory.is_flushing() || self.low.covers(&self.applied) || !memory.with_active_memtable(deletes) {
             return self.persist();
         }
         self.deferred = Some(memory.freeze().0.applied);
@@ -331,12 +333,12 @@ impl RowWriter {
 
     /// Flushes all memtables, making everything applied so far durable.
     pub(crate) fn persist(&mut self) -> Result<(), RowStoreError> {
-        while !self.flush_oldest()? {}
+        while !self.flush_oldest_memtable()? {}
         Ok(())
     }
 
     /// Completes an unfinished flush and returns false, or else flushes the active memtable and returns true.
-    fn flush_oldest(&mut self) -> Result<bool, RowStoreError> {
+    fn flush_oldest_memtable(&mut self) -> Result<bool, RowStoreError> {
         self.finish_range_drop()?;
         self.deferred = None;
         let (FrozenMemtable { table, applied }, all) = self.store.memtable.freeze();
@@ -354,7 +356,7 @@ impl RowWriter {
 
     fn flush(&mut self, table: &MemtableData, applied: &VersionVector) -> Result<(), RowStoreError> {
         self.reached.join(applied);
-        self.persist_reached()?;
+        self.persist_max_written_position()?;
         let deleted = if self.purge_stage() == PurgeStage::Active {
             self.store.estimate_deleted_bytes(table)?
         } else {
@@ -372,7 +374,7 @@ impl RowWriter {
         }
         ingestion.finish().map_err(self.store.store_error("change"))?;
         // If a row cannot be written, it is quarantined and all other rows are written again.
-        while !self.write_latest(table, &overtaken)? {}
+        while !self.write_latest_versions(table, &overtaken)? {}
 
         for (txn, bytes) in records {
             self.track_retained_record(txn, bytes);
@@ -397,7 +399,11 @@ impl RowWriter {
 
     /// Writes the newest version of each row. Returns false if the LSM tree failed on a row, which is now
     /// quarantined.
-    fn write_latest(&self, table: &MemtableData, overtaken: &HashSet<Key>) -> Result<bool, RowStoreError> {
+    fn write_latest_versions(
+        &self,
+        table: &MemtableData,
+        overtaken: &HashSet<Key>,
+    ) -> Result<bool, RowStoreError> {
         let failed: HashSet<Key> = self.store.quarantine().failed_keys().collect();
         let mut ingestion = self.store.latest.start_ingestion().map_err(self.store.store_error("change"))?;
         let mut value = BytesMut::new();
@@ -424,14 +430,14 @@ impl RowWriter {
     ) -> Result<bool, RowStoreError> {
         match catch_unwind(AssertUnwindSafe(write)) {
             Ok(written) => written.map(|()| true).map_err(self.store.store_error("change")),
-            Err(_) if self.store.quarantine().add_failed(by, key) => Ok(false),
+            Err(_) if self.store.quarantine().add_failed_write(by, key) => Ok(false),
             Err(panic) => resume_unwind(panic),
         }
     }
 
     /// Durably stores `reached`, the version vector up to which data may be on disk. It must be stored before
     /// that data, so that after a crash the rows are not assumed to be older than they are.
-    fn persist_reached(&self) -> Result<(), RowStoreError> {
+    fn persist_max_written_position(&self) -> Result<(), RowStoreError> {
         self.store
             .meta
             .insert(META_REACHED, &encode(&self.reached)[..])
@@ -440,7 +446,7 @@ impl RowWriter {
     }
 
     /// Adds a superseded version to the write batch.
-    fn add_superseded(
+    fn add_superseded_version(
         &self,
         batch: &mut OwnedWriteBatch,
         key: &Key,
@@ -463,7 +469,7 @@ impl RowWriter {
         let (mut batch, mut stored) = (self.store.db.batch(), SortedLookup::new(&self.store));
         for (key, chain) in &table.rows {
             for pair in chain.windows(2).filter(|pair| is_version_needed(&self.low, pair[0].ver.txn)) {
-                superseded.push(self.add_superseded(&mut batch, key, &pair[1], pair[0].ver.txn));
+                superseded.push(self.add_superseded_version(&mut batch, key, &pair[1], pair[0].ver.txn));
             }
             let oldest = &chain[chain.len() - 1];
             let visible_to_all = !is_version_needed(&self.low, oldest.ver.txn);
@@ -473,7 +479,7 @@ impl RowWriter {
             // A write based on a floor assumes that the key was deleted and may have been purged. Its
             // predecessor can only be a tombstone, which need not be stored: readers infer the tombstone from
             // the row version that it deleted.
-            let on_floor = |txn: &SharedTxn| is_above_floor(oldest.ver.height, &txn.deps);
+            let on_floor = |txn: &SharedTxn| replaces_purge_floor(oldest.ver.height, &txn.deps);
             if !copying && table.txns.get(&oldest.ver.txn).is_some_and(on_floor) {
                 continue;
             }
@@ -481,7 +487,7 @@ impl RowWriter {
             if stored.ver.height > chain[0].ver.height {
                 overtaken.insert(key.clone());
             } else if !visible_to_all && stored.ver.height < oldest.ver.height {
-                superseded.push(self.add_superseded(&mut batch, key, &stored, oldest.ver.txn));
+                superseded.push(self.add_superseded_version(&mut batch, key, &stored, oldest.ver.txn));
             }
         }
         batch.commit().map_err(self.store.store_error("change"))?;
@@ -511,14 +517,14 @@ impl RowWriter {
         {
             match entry.key {
                 Some(key) => batch.remove(&self.store.history, key),
-                None => self.remove_superseded(entry.by)?,
+                None => self.remove_superseded_versions(entry.by)?,
             }
         }
         batch.commit().map_err(self.store.store_error("change"))
     }
 
     /// Deletes every version that a transaction superseded.
-    fn remove_superseded(&self, by: TxnId) -> Result<(), RowStoreError> {
+    fn remove_superseded_versions(&self, by: TxnId) -> Result<(), RowStoreError> {
         let mut keys = Vec::new();
         let remove = |keys: &mut Vec<_>| {
             let mut batch = self.store.db.batch();

@@ -12,9 +12,9 @@ use tokio::sync::{mpsc, oneshot};
 use super::ScrubThrottle;
 use crate::connection::Connection;
 use crate::damage;
+use crate::node_context::StorageContext;
 use crate::reads::error_chain;
 use crate::rows::{RangeDigest, RowRepair, RowStoreError, RowStoreHandle, digest, row_bytes};
-use crate::shared::StorageContext;
 use crate::status::add_to_counter;
 
 /// Approximate size of one compared range.
@@ -41,10 +41,10 @@ const WORK_MAX: Duration = Duration::from_millis(100);
 const REPAIRS_MAX: usize = 1_000;
 
 pub(super) async fn scrub_rows(shared: &Arc<StorageContext>, throttle: &mut ScrubThrottle) {
-    let mut pass = RowComparison { shared: shared.clone(), next_id: 0, repaired: 0 };
+    let mut pass = PeerRowComparer { shared: shared.clone(), next_id: 0, repaired: 0 };
     let mut start = Bytes::new();
     while !shared.stop.is_cancelled() {
-        let mut checked = ComparisonOutcome::Inconclusive(None);
+        let mut checked = RangeComparisonOutcome::Inconclusive(None);
         let mut repairs = 0;
         for _ in 0..ATTEMPTS_MAX {
             let began = Instant::now();
@@ -52,7 +52,7 @@ pub(super) async fn scrub_rows(shared: &Arc<StorageContext>, throttle: &mut Scru
             let took = began.elapsed().min(WORK_MAX);
             // Every attempt counts against the rate limit, because under heavy writes most ranges need
             // several.
-            let bytes = if let ComparisonOutcome::Compared(bytes, _) = &checked {
+            let bytes = if let RangeComparisonOutcome::Compared(bytes, _) = &checked {
                 *bytes
             } else {
                 RANGE_BYTES as usize
@@ -60,21 +60,21 @@ pub(super) async fn scrub_rows(shared: &Arc<StorageContext>, throttle: &mut Scru
             throttle.wait_for_budget(bytes, shared.config.peers.len()).await;
             tokio::time::sleep(COOLDOWN_FACTOR * took).await;
             match &checked {
-                ComparisonOutcome::Repaired(_) => repairs += 1,
-                ComparisonOutcome::Inconclusive(_) => tokio::time::sleep(RETRY_DELAY).await,
-                ComparisonOutcome::Compared(..) | ComparisonOutcome::Aborted => break,
+                RangeComparisonOutcome::Repaired(_) => repairs += 1,
+                RangeComparisonOutcome::Inconclusive(_) => tokio::time::sleep(RETRY_DELAY).await,
+                RangeComparisonOutcome::Compared(..) | RangeComparisonOutcome::Aborted => break,
             }
         }
         if repairs == ATTEMPTS_MAX {
             let reason = format!(
                 "the rows starting at {start:?} still differ from those on most storage nodes after repeated repairs"
             );
-            return damage::stop_for_damage(shared, reason);
+            return damage::mark_damaged_and_stop(shared, reason);
         }
         let end = match checked {
-            ComparisonOutcome::Aborted => return,
-            ComparisonOutcome::Compared(_, end) => end,
-            ComparisonOutcome::Inconclusive(end) | ComparisonOutcome::Repaired(end) => {
+            RangeComparisonOutcome::Aborted => return,
+            RangeComparisonOutcome::Compared(_, end) => end,
+            RangeComparisonOutcome::Inconclusive(end) | RangeComparisonOutcome::Repaired(end) => {
                 add_to_counter(&shared.counters.scrub_ranges_skipped, 1);
                 end
             }
@@ -88,7 +88,7 @@ pub(super) async fn scrub_rows(shared: &Arc<StorageContext>, throttle: &mut Scru
 }
 
 /// The result of comparing one range, with the start key of the next range.
-enum ComparisonOutcome {
+enum RangeComparisonOutcome {
     /// The range was compared. Holds the size of its local rows in bytes.
     Compared(usize, Option<Key>),
     /// The range differed and was repaired, so it must be compared again.
@@ -99,7 +99,7 @@ enum ComparisonOutcome {
     Aborted,
 }
 
-struct RowComparison {
+struct PeerRowComparer {
     shared: Arc<StorageContext>,
     next_id: u64,
     repaired: usize,
@@ -107,11 +107,11 @@ struct RowComparison {
 
 type DigestReply = (Option<RangeDigest>, Vec<RowVersions>);
 
-impl RowComparison {
+impl PeerRowComparer {
     /// Compares the range that begins at `start`, and repairs it locally if necessary.
-    async fn compare_range(&mut self, start: &Key) -> ComparisonOutcome {
+    async fn compare_range(&mut self, start: &Key) -> RangeComparisonOutcome {
         if !self.shared.is_member() {
-            return ComparisonOutcome::Aborted;
+            return RangeComparisonOutcome::Aborted;
         }
         let request = BlockRequest {
             start: start.clone(),
@@ -125,9 +125,9 @@ impl RowComparison {
             // The row store is damaged or temporarily closed.
             Some(Err(error)) => {
                 damage::stop_if_damaged(&self.shared, &error);
-                return ComparisonOutcome::Aborted;
+                return RangeComparisonOutcome::Aborted;
             }
-            None => return ComparisonOutcome::Aborted,
+            None => return RangeComparisonOutcome::Aborted,
         };
         let (end, local_digest) = (local.end.clone(), digest(&local.rows));
         let bytes = local.rows.iter().map(row_bytes).sum();
@@ -138,17 +138,17 @@ impl RowComparison {
         }
         let total: usize = votes.values().sum();
         if total < DIGESTS_MIN {
-            return ComparisonOutcome::Inconclusive(end);
+            return RangeComparisonOutcome::Inconclusive(end);
         }
         let majority = votes.iter().find(|(_, count)| **count * 2 > total).map(|(digest, _)| *digest);
         match majority {
             Some(majority) if majority == local_digest => {
                 self.report_diverged_peers(start, &replies, majority);
-                ComparisonOutcome::Compared(bytes, end)
+                RangeComparisonOutcome::Compared(bytes, end)
             }
             Some(majority) => {
                 let peer = replies.iter().find(|(_, (digest, _))| *digest == Some(majority));
-                let Some((peer, _)) = peer else { return ComparisonOutcome::Inconclusive(end) };
+                let Some((peer, _)) = peer else { return RangeComparisonOutcome::Inconclusive(end) };
                 self.repair_range(start, local, majority, *peer).await
             }
             None => {
@@ -157,7 +157,7 @@ impl RowComparison {
                 );
                 tracing::error!(%finding, "rows differ between the storage nodes and cannot be repaired, because no version has a majority");
                 self.shared.scrub.record_finding(finding, &self.shared.counters.scrub_ranges_undecided);
-                ComparisonOutcome::Compared(bytes, end)
+                RangeComparisonOutcome::Compared(bytes, end)
             }
         }
     }
@@ -185,17 +185,17 @@ impl RowComparison {
         local: RowBlock,
         majority: RangeDigest,
         peer: StorageId,
-    ) -> ComparisonOutcome {
+    ) -> RangeComparisonOutcome {
         let end = local.end.clone();
         let peer_rows = self.query_peers(start, &local, Some(peer)).await.remove(&peer);
         let Some((_, peer_rows)) = peer_rows.filter(|(_, rows)| digest(rows) == majority) else {
-            return ComparisonOutcome::Inconclusive(end);
+            return RangeComparisonOutcome::Inconclusive(end);
         };
         let mut fixes = diff_rows(&local.rows, &peer_rows);
         // Skip quarantined rows, which are known to be missing and cannot be stored.
         fixes.retain(|fix| !self.shared.quarantine.has_failed(&fix.key));
         if fixes.is_empty() {
-            return ComparisonOutcome::Compared(local.rows.iter().map(row_bytes).sum(), end);
+            return RangeComparisonOutcome::Compared(local.rows.iter().map(row_bytes).sum(), end);
         }
         let wrong = fixes.len();
         let finding = format!(
@@ -206,20 +206,20 @@ impl RowComparison {
         self.shared.scrub.record_finding(finding.clone(), &self.shared.counters.scrub_ranges_wrong);
         self.repaired += wrong;
         if self.repaired > REPAIRS_MAX {
-            damage::stop_for_damage(
+            damage::mark_damaged_and_stop(
                 &self.shared,
                 format!("too many rows differ from those on most storage nodes; last finding: {finding}"),
             );
-            return ComparisonOutcome::Aborted;
+            return RangeComparisonOutcome::Aborted;
         }
         let (reply, repaired) = oneshot::channel();
         self.shared.apply_queue.request_repair(fixes, reply);
         match repaired.await {
             Ok(repaired) => {
                 add_to_counter(&self.shared.counters.scrub_rows_repaired, repaired as u64);
-                ComparisonOutcome::Repaired(end)
+                RangeComparisonOutcome::Repaired(end)
             }
-            Err(_) => ComparisonOutcome::Aborted,
+            Err(_) => RangeComparisonOutcome::Aborted,
         }
     }
 
@@ -309,7 +309,9 @@ pub(crate) fn handle_digest_request(
     let found = match rows.read(|store| store.read_range_at(start, end.as_ref(), at, REPLY_BYTES_MAX, live)) {
         Ok(found) => found,
         Err(RowStoreError::Closed { .. }) => return,
-        Err(error) if error.is_corruption() => return damage::stop_for_damage(shared, error_chain(&error)),
+        Err(error) if error.is_corruption() => {
+            return damage::mark_damaged_and_stop(shared, error_chain(&error));
+        }
         Err(error) => {
             return tracing::error!(error = %error_chain(&error), "failed to read rows to compare them with another storage node's rows");
         }

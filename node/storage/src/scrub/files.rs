@@ -12,7 +12,7 @@ use super::{READ_BYTES, ScrubThrottle};
 use crate::accept_log::{Segment, find_damage};
 use crate::damage;
 use crate::disk;
-use crate::shared::{StorageContext, StorageInput};
+use crate::node_context::{StorageContext, StorageThreadMessage};
 
 /// Number of times a file must fail verification before it is reported as damaged.
 const READ_ATTEMPTS: usize = 2;
@@ -68,7 +68,7 @@ async fn run_blocking<T: Send + 'static>(
 /// Verifies every live segment of the accept log, and has damaged ones replaced.
 pub(super) async fn scrub_log(shared: &Arc<StorageContext>, throttle: &mut ScrubThrottle) {
     let (answer, segments) = oneshot::channel();
-    shared.inbox.push(StorageInput::ListLogSegments(answer));
+    shared.inbox.push(StorageThreadMessage::ListLogSegments(answer));
     // The storage thread does not reply if the node is stopping.
     let Ok(segments) = segments.await else { return };
     for segment in segments {
@@ -79,7 +79,9 @@ pub(super) async fn scrub_log(shared: &Arc<StorageContext>, throttle: &mut Scrub
                 let finding =
                     format!("{path} is damaged at byte {at}; no data is lost, because it is also in memory");
                 let (answer, replaced) = oneshot::channel();
-                shared.inbox.push(StorageInput::LogDamaged { generation: segment.generation, reply: answer });
+                shared
+                    .inbox
+                    .push(StorageThreadMessage::LogDamaged { generation: segment.generation, reply: answer });
                 // A reply of `false` means that the segment is no longer part of the accept log. Its file may
                 // have been reused while it was read, so the mismatch is not damage.
                 if replaced.await == Ok(true) {
@@ -129,7 +131,7 @@ pub(super) async fn scrub_sstables(shared: &Arc<StorageContext>, throttle: &mut 
         {
             let finding = format!("the checksum of {} is wrong", path.display());
             shared.scrub.record_finding(finding.clone(), &shared.counters.scrub_tables_damaged);
-            return damage::stop_for_damage(shared, finding);
+            return damage::mark_damaged_and_stop(shared, finding);
         }
     }
 }

@@ -31,12 +31,12 @@ const RECORD_BYTES_MAX: usize = (16 << 10) + 512;
 /// The receiver's TLS state, with the socket bytes that are, or may be, encrypted.
 pub(super) struct TlsState {
     pub(super) bytes: BytesMut,
-    stage: TlsStage,
+    stage: TlsConnectionStage,
     /// The certificate that the peer presented.
     certificate: Option<CertificateDer<'static>>,
 }
 
-enum TlsStage {
+enum TlsConnectionStage {
     /// TLS was offered, and the client's first bytes will show whether it uses it.
     Offered(Arc<Certificates>),
     Handshake(Box<Handshake>),
@@ -46,12 +46,12 @@ enum TlsStage {
 }
 
 impl TlsState {
-    fn new(bytes: BytesMut, stage: TlsStage) -> Box<TlsState> {
+    fn new(bytes: BytesMut, stage: TlsConnectionStage) -> Box<TlsState> {
         Box::new(TlsState { bytes, stage, certificate: None })
     }
     /// Creates the state for a server that offers TLS.
     pub(super) fn offered(certificates: Arc<Certificates>) -> Box<TlsState> {
-        TlsState::new(BytesMut::new(), TlsStage::Offered(certificates))
+        TlsState::new(BytesMut::new(), TlsConnectionStage::Offered(certificates))
     }
 }
 
@@ -59,7 +59,7 @@ impl<M: Wire> Receiver<M> {
     /// Decrypts the received bytes into the frame buffer.
     pub(super) fn decrypt_received(&mut self) -> io::Result<()> {
         let Some(tls) = &mut self.tls else { return Ok(()) };
-        if let TlsStage::Offered(certificates) = &tls.stage {
+        if let TlsConnectionStage::Offered(certificates) = &tls.stage {
             match detect_protocol(&tls.bytes) {
                 DetectedProtocol::Undetermined => return Ok(()),
                 // TLS is required, so plaintext frames are never accepted, however often this is called.
@@ -75,13 +75,14 @@ impl<M: Wire> Receiver<M> {
                 }
                 DetectedProtocol::Handshake => {
                     let side = TlsSide::Server(certificates.accept().map_err(io::Error::other)?);
-                    tls.stage = TlsStage::Handshake(Box::new(Handshake { side, fed_bytes: 0 }));
+                    tls.stage = TlsConnectionStage::Handshake(Box::new(Handshake { side, fed_bytes: 0 }));
                     self.outbox.queued.lock().handshaking = true;
                 }
             }
         }
         self.advance_handshake()?;
-        let Some(TlsState { bytes, stage: TlsStage::Established(decryptor), .. }) = self.tls.as_deref_mut()
+        let Some(TlsState { bytes, stage: TlsConnectionStage::Established(decryptor), .. }) =
+            self.tls.as_deref_mut()
         else {
             return Ok(());
         };
@@ -90,16 +91,17 @@ impl<M: Wire> Receiver<M> {
     /// Advances a handshake in progress as far as the received bytes allow.
     fn advance_handshake(&mut self) -> io::Result<()> {
         let Some(tls) = &mut self.tls else { return Ok(()) };
-        let TlsStage::Handshake(handshake) = &mut tls.stage else { return Ok(()) };
+        let TlsConnectionStage::Handshake(handshake) = &mut tls.stage else { return Ok(()) };
         let mut queued = self.outbox.queued.lock();
         let done = handshake.advance(&mut tls.bytes, &mut queued.write_buffer);
         if !matches!(done, Ok(false))
-            && let TlsStage::Handshake(handshake) = std::mem::replace(&mut tls.stage, TlsStage::Failed)
+            && let TlsConnectionStage::Handshake(handshake) =
+                std::mem::replace(&mut tls.stage, TlsConnectionStage::Failed)
             && done.is_ok()
         {
             tls.certificate = handshake.certificate();
             let (encryptor, decryptor) = handshake.into_ciphers().map_err(io::Error::other)?;
-            tls.stage = TlsStage::Established(decryptor);
+            tls.stage = TlsConnectionStage::Established(decryptor);
             (queued.encryptor, queued.handshaking) = (Some(Box::new(encryptor)), false);
         }
         // Flush even after an error, so that the peer receives the TLS alert.
@@ -114,11 +116,11 @@ impl<M: Wire> Receiver<M> {
     pub(super) async fn start_tls(&mut self, certificates: &Certificates, role: NodeRole) -> io::Result<()> {
         self.buffer.advance(TLS_OFFER.len());
         let side = TlsSide::Client(certificates.connect(role).map_err(io::Error::other)?);
-        let stage = TlsStage::Handshake(Box::new(Handshake { side, fed_bytes: 0 }));
+        let stage = TlsConnectionStage::Handshake(Box::new(Handshake { side, fed_bytes: 0 }));
         self.tls = Some(TlsState::new(std::mem::take(&mut self.buffer), stage));
         self.outbox.queued.lock().handshaking = true;
         self.decrypt_received()?;
-        while self.tls.as_ref().is_some_and(|tls| !matches!(tls.stage, TlsStage::Established(_))) {
+        while self.tls.as_ref().is_some_and(|tls| !matches!(tls.stage, TlsConnectionStage::Established(_))) {
             if self.fill_buffer().await? == 0 {
                 return Err(io::ErrorKind::ConnectionAborted.into());
             }
@@ -213,7 +215,7 @@ impl Handshake {
                 (first, TrafficSecrets::Server(secrets))
             }
         };
-        tls_records::record_ciphers(first, secrets)
+        tls_records::new_record_ciphers(first, secrets)
     }
 }
 

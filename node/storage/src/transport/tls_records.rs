@@ -54,7 +54,7 @@ impl TrafficSecrets {
 }
 
 /// Creates the encryptor and decryptor for a connection whose handshake is complete.
-pub(super) fn record_ciphers(
+pub(super) fn new_record_ciphers(
     first: ExtractedSecrets,
     secrets: TrafficSecrets,
 ) -> Result<(RecordEncryptor, RecordDecryptor), Error> {

@@ -5,7 +5,8 @@ use std::path::Path;
 use bytes::Bytes;
 use node_core::ids::{Epoch, TxnOutcome, VersionVector};
 use node_core::wire::{
-    FeedItem, InstanceInfo, InstanceRole, Membership, Reply, Request, SettledOutcome, Vote, WIRE_VERSION,
+    ChangeFeedItem, InstanceInfo, InstanceRole, Membership, RecordedTxnOutcome, Reply, Request, Vote,
+    WIRE_VERSION,
 };
 use node_storage::{ScrubConfig, StorageStatus, transport};
 
@@ -33,7 +34,7 @@ async fn votes_and_rows_survive_a_restart_of_the_whole_volume() {
     // The vote survives, and its write intent still blocks conflicting transactions.
     assert_eq!(client.vote(&second).await, Vote::Accept);
     assert_eq!(client.vote(&txn(3, "a", Some((1, 1)))).await, Vote::Locked { by: id(2) });
-    assert_eq!(client.settled(&first).await, SettledOutcome::Decided(TxnOutcome::Commit));
+    assert_eq!(client.settled(&first).await, RecordedTxnOutcome::Decided(TxnOutcome::Commit));
     assert_eq!(client.rows(at(1)).await, vec![(Bytes::from("a"), Some(Bytes::from("value 1")))]);
     stop(nodes).await;
 }
@@ -124,7 +125,7 @@ async fn a_node_with_an_emptied_disk_copies_the_volume_and_votes_again() {
     let mut other = TestClient::connect(&nodes[0]).await;
     let mut client = TestClient::connect(&back).await;
     for client in [&mut client, &mut other] {
-        assert_eq!(client.settled(&chosen).await, SettledOutcome::Decided(TxnOutcome::Commit));
+        assert_eq!(client.settled(&chosen).await, RecordedTxnOutcome::Decided(TxnOutcome::Commit));
         let next = txn(COUNT + 2, "chosen", Some((1, COUNT + 1)));
         assert_eq!(client.vote(&next).await, Vote::Accept);
         client.decide(&next);
@@ -190,7 +191,7 @@ async fn subscriber_receives_the_feed_in_order_from_its_position() {
     while seqs.last() != Some(&4) {
         let items = client.expect("feed", match_reply!(Reply::Feed { items, .. } => items.clone()));
         for item in items.await {
-            if let FeedItem::Commit(txn) = item {
+            if let ChangeFeedItem::Commit(txn) = item {
                 seqs.push(txn.id.seq.0);
             }
         }

@@ -13,7 +13,7 @@ use node_core::ids::{
 use node_core::quorum::ClusterMode;
 use node_core::txn::{SharedTxn, Txn, Write};
 use node_core::wire::{
-    BlockRequest, EpochClosure, PeerIdentity, Reply, Request, RowBlock, SettledOutcome, Vote,
+    BlockRequest, EpochClosure, PeerIdentity, RecordedTxnOutcome, Reply, Request, RowBlock, Vote,
 };
 use node_storage::transport::{self, Receiver, Sender};
 use node_storage::{
@@ -268,7 +268,7 @@ impl TestClient {
         self.expect("index", index).await
     }
     /// Returns the outcome of a transaction that is already decided.
-    pub(crate) async fn settled(&mut self, txn: &SharedTxn) -> SettledOutcome {
+    pub(crate) async fn settled(&mut self, txn: &SharedTxn) -> RecordedTxnOutcome {
         self.send(Request::Propose(txn.clone()));
         self.expect("settled", match_reply!(Reply::Settled { txn: of, settled } if *of == txn.id => *settled))
             .await

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_core::ids::{Height, KeyVersion};
-use node_core::purge::base_on_floor;
+use node_core::purge::use_purge_floor_as_base;
 use node_core::txn::{SharedTxn, Txn, Write};
 use node_core::wire::Vote;
 use node_storage::{ScrubConfig, StorageStatus};
@@ -22,7 +22,7 @@ const FAST: ScrubConfig = ScrubConfig {
 /// base, it uses the floor.
 fn change(seq: u64, seen: u64, base: Option<KeyVersion>, value: Option<&'static str>) -> SharedTxn {
     let mut writes = vec![Write { key: Bytes::from("a"), base, value: value.map(Bytes::from) }];
-    base_on_floor(&mut writes, &mut [], &at(seen));
+    use_purge_floor_as_base(&mut writes, &mut [], &at(seen));
     Arc::new(Txn { id: id(seq), deps: at(seen), writes, ..Txn::default() })
 }
 

@@ -8,7 +8,7 @@ use node_base_backup::BaseBackup;
 use node_core::txn::SharedTxn;
 use node_core::wire::Membership;
 use node_storage::{
-    ArchiveCommand, ArchiveConfig, ArchiveRequest, ArchiveStatus, DiskBootstrap, StandaloneArchive,
+    ArchiveCommand, ArchiveConfig, ArchiveRequest, ArchiveStatus, DiskBootstrap, StandaloneArchiveListeners,
     error_chain, run_archive,
 };
 use tokio::net::TcpListener;
@@ -45,7 +45,7 @@ impl TestArchive {
         let (requests, request_receiver) = mpsc::channel(1);
         let ran = run_archive(
             config,
-            Some(StandaloneArchive { listener, requests: request_receiver }),
+            Some(StandaloneArchiveListeners { listener, requests: request_receiver }),
             stop.clone(),
             status_sender,
         );

@@ -15,7 +15,7 @@ use super::{
     ActiveComponents, DesiredObject, ObservedBuildInputs, OwnerCluster, merge_overrides, new_object,
     node_tls, object_store, owned_metadata, pod, service, volume_snapshots,
 };
-use crate::children::ChildKind;
+use crate::child_cache::ChildKind;
 use crate::context::OperatorSettings;
 
 /// Annotation of the archive StatefulSet with the size in its immutable volume claim template.

@@ -31,7 +31,7 @@ const BASE_TEMPLATES_MAX: usize = 3;
 #[serde(default)]
 pub(crate) struct BaseTemplates {
     /// One base template per image. The last entry is the current one.
-    images: Vec<ImageTemplate>,
+    images: Vec<PodTemplateForImage>,
     /// The revision assumed for pods without a revision annotation, which an older operator created.
     #[serde(rename = "unmarked")]
     pub(crate) legacy_revision: Option<String>,
@@ -39,7 +39,7 @@ pub(crate) struct BaseTemplates {
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-struct ImageTemplate {
+struct PodTemplateForImage {
     image: String,
     #[serde(rename = "frame")]
     base_template: Value,
@@ -66,7 +66,7 @@ impl BaseTemplates {
         let as_specified = unchanged || is_canonically_equal(&rendered, template);
         let legacy_revision = as_specified.then(|| pod_revision(desired, component, &image));
         BaseTemplates {
-            images: vec![ImageTemplate { image, base_template: template.clone() }],
+            images: vec![PodTemplateForImage { image, base_template: template.clone() }],
             legacy_revision,
         }
     }
@@ -101,9 +101,9 @@ impl BaseTemplates {
             Some(known) => self.images.remove(known),
             // An unknown image is assumed to accept the same arguments as the image that it replaces.
             None if image != operator_image && !self.images.is_empty() => {
-                ImageTemplate { image: image.to_owned(), base_template: self.current_template() }
+                PodTemplateForImage { image: image.to_owned(), base_template: self.current_template() }
             }
-            None => ImageTemplate { image: image.to_owned(), base_template: new() },
+            None => PodTemplateForImage { image: image.to_owned(), base_template: new() },
         };
         self.images.push(entry);
         let old = self.images.len().saturating_sub(BASE_TEMPLATES_MAX);

@@ -5,7 +5,7 @@
 use crds::names::ClusterName;
 use crds::tls::NodeTlsMode;
 use node_api::ARCHIVE_PORT;
-use node_api::command::{BootstrapCommand, CommandLine, NodeTlsOptions};
+use node_api::command::{BootstrapStorageCommand, CommandLine, NodeTlsOptions};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -54,7 +54,7 @@ pub(super) fn add_bootstrap_container(template: &mut Value, bootstrap: Option<&D
         template["metadata"]["labels"][LABEL_BACKTRACK] = json!(bootstrap.backtrack_label());
     }
     let pod = &mut template["spec"];
-    let command = BootstrapCommand {
+    let command = BootstrapStorageCommand {
         cluster: cluster.to_string(),
         archive: format!("{}:{ARCHIVE_PORT}", cluster.archive()),
         target_time: *target_time,

@@ -6,10 +6,10 @@ use crds::validate::ValidatedCluster;
 use serde_json::json;
 
 use super::{DesiredObject, OwnerCluster, new_object, owned_metadata};
-use crate::children::ChildKind;
+use crate::child_cache::ChildKind;
 
 /// Builds the budget that preserves a write quorum of storage nodes: 4 of 6, or 2 of 3.
-pub(super) fn storage_budget(desired: &ValidatedCluster, owner: &OwnerCluster) -> DesiredObject {
+pub(super) fn storage_disruption_budget(desired: &ValidatedCluster, owner: &OwnerCluster) -> DesiredObject {
     disruption_budget(
         desired,
         owner,
@@ -31,7 +31,7 @@ pub(crate) fn write_quorum(desired: &ValidatedCluster) -> u8 {
 
 /// Builds the PodDisruptionBudget that allows one instance to be evicted at a time. Even a cluster's only
 /// instance may be evicted, so that a node drain never hangs.
-pub(super) fn instance_budget(desired: &ValidatedCluster, owner: &OwnerCluster) -> DesiredObject {
+pub(super) fn instance_disruption_budget(desired: &ValidatedCluster, owner: &OwnerCluster) -> DesiredObject {
     disruption_budget(desired, owner, Component::Instance, &desired.name.instances(), 1)
 }
 

@@ -8,7 +8,7 @@ use node_api::MYSQL_PORT;
 use serde_json::{Value, json};
 
 use super::{DesiredObject, OwnerCluster, new_object, owned_metadata};
-use crate::children::{ChildKind, LABEL_SLICE_MANAGER, ObservedPod};
+use crate::child_cache::{ChildKind, LABEL_SLICE_MANAGER, ObservedPod};
 
 /// Annotation of the cluster endpoint's EndpointSlice with the writer's pod name and address.
 pub(crate) const ANNOTATION_WRITER: &str = "borealis.dev/writer";

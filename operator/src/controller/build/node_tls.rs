@@ -12,7 +12,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{DesiredObject, OwnerCluster, new_object, owned_metadata};
-use crate::children::ChildKind;
+use crate::child_cache::ChildKind;
 
 /// Annotation of the certificate Secret with the time after which the certificates are renewed.
 pub(crate) const ANNOTATION_RENEW: &str = "borealis.dev/renew-after";

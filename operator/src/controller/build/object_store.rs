@@ -3,7 +3,9 @@
 
 use crds::backup::{ObjectStoreBackup, S3Spec};
 use crds::bootstrap::ObjectStoreRestore;
-use node_api::command::{BackupOptions, BackupOwnership, BucketOptions, RecoverCommand, RecoverSource};
+use node_api::command::{
+    BackupOptions, BackupSource, BackupTakeoverPolicy, BucketOptions, RecoverFromBackupCommand,
+};
 use serde_json::{Value, json};
 
 use super::bootstrap;
@@ -14,7 +16,7 @@ pub(super) const RESTORE_DIR: &str = "/data/archive/recovered";
 const BACKUP_CREDENTIALS_VOLUME: &str = "store";
 
 /// The options, mounts and volumes that a container needs to access a bucket.
-struct BucketAccess {
+struct BucketContainerConfig {
     options: BucketOptions,
     mounts: Vec<Value>,
     volumes: Vec<Value>,
@@ -22,8 +24,9 @@ struct BucketAccess {
 
 /// Returns the settings for accessing a bucket. `name` is the name of the credentials volume. If the Secret
 /// is missing or wrong, the pod still starts and reports the error.
-fn bucket_access(s3: &S3Spec, name: &str) -> BucketAccess {
-    let mut access = BucketAccess { options: s3.bucket_options(None), mounts: vec![], volumes: vec![] };
+fn bucket_access(s3: &S3Spec, name: &str) -> BucketContainerConfig {
+    let mut access =
+        BucketContainerConfig { options: s3.bucket_options(None), mounts: vec![], volumes: vec![] };
     if let Some(secret) = &s3.secret_name {
         let dir = format!("/etc/borealis/{name}");
         access.options.credentials = Some(dir.clone().into());
@@ -42,12 +45,12 @@ pub(super) fn extend_json_array(list: &mut Value, more: Vec<Value>) {
 /// Returns the archive's command-line options for the backup to object storage.
 pub(super) fn backup_options(backup: &ObjectStoreBackup) -> BackupOptions {
     let bucket = bucket_access(&backup.s3, BACKUP_CREDENTIALS_VOLUME).options;
-    BackupOptions { bucket, retention: backup.retention, ownership: BackupOwnership::WhenFree }
+    BackupOptions { bucket, retention: backup.retention, ownership: BackupTakeoverPolicy::WhenFree }
 }
 
 /// Mounts the credentials that [`backup_options`] refers to into the archive container.
 pub(super) fn mount_backup_credentials(pod: &mut Value, backup: &ObjectStoreBackup) {
-    let BucketAccess { mounts, volumes, .. } = bucket_access(&backup.s3, BACKUP_CREDENTIALS_VOLUME);
+    let BucketContainerConfig { mounts, volumes, .. } = bucket_access(&backup.s3, BACKUP_CREDENTIALS_VOLUME);
     let container = &mut pod["containers"][0];
     extend_json_array(&mut container["volumeMounts"], mounts);
     extend_json_array(&mut pod["volumes"], volumes);
@@ -58,12 +61,12 @@ pub(super) fn mount_backup_credentials(pod: &mut Value, backup: &ObjectStoreBack
 pub(super) fn add_restore_container(pod: &mut Value, recovery: &ObjectStoreRestore, restore_id: &str) {
     let ObjectStoreRestore { cluster, moment: target_time, snapshot, volume, s3 } = recovery;
     let Some(s3) = s3 else { return };
-    let BucketAccess { options, mut mounts, volumes } = bucket_access(s3, "origin-store");
-    let command = RecoverCommand {
+    let BucketContainerConfig { options, mut mounts, volumes } = bucket_access(s3, "origin-store");
+    let command = RecoverFromBackupCommand {
         cluster: cluster.clone(),
         into: RESTORE_DIR.into(),
         restore_id: Some(restore_id.to_owned()),
-        source: RecoverSource::Bucket { bucket: options, target_time: *target_time, volume: volume.clone() },
+        source: BackupSource::Bucket { bucket: options, target_time: *target_time, volume: volume.clone() },
         snapshot: snapshot.clone(),
     };
     mounts.push(json!({ "name": "data", "mountPath": "/data" }));

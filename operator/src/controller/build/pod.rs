@@ -177,7 +177,7 @@ fn add_container_defaults(mut container: Value) -> Value {
             "failureThreshold": failures,
         })
     };
-    container["env"] = json!([zone_variable()]);
+    container["env"] = json!([zone_env_var()]);
     container["readinessProbe"] = probe("/readyz", 2, 2);
     // Liveness checks only that the process responds. Restarting a node that has no quorum would not help.
     container["livenessProbe"] = probe("/livez", 10, 6);
@@ -323,7 +323,7 @@ pub(crate) fn parse_parameters(command: &[String]) -> BTreeMap<String, String> {
 
 /// Returns the environment variable with the pod's zone. Kubernetes 1.35 and later copy the node's zone label
 /// to the pod; on older versions the variable is empty.
-fn zone_variable() -> Value {
+fn zone_env_var() -> Value {
     let path = "metadata.labels['topology.kubernetes.io/zone']";
     json!({ "name": "BOREALIS_ZONE", "valueFrom": { "fieldRef": { "fieldPath": path } } })
 }

@@ -13,7 +13,7 @@ use node_api::MYSQL_PORT;
 use serde_json::json;
 
 use super::{DesiredObject, OwnerCluster, new_object, owned_metadata};
-use crate::children::ChildKind;
+use crate::child_cache::ChildKind;
 
 pub(crate) const DEFAULT_ADMIN_USER: &str = "admin";
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::bootstrap::LABEL_BACKTRACK;
 use super::{DesiredObject, ObservedBuildInputs, OwnerCluster, new_object, owned_metadata};
-use crate::children::ChildKind;
+use crate::child_cache::ChildKind;
 
 /// Builds the headless Service through which nodes find the storage nodes, including those that are not
 /// ready.

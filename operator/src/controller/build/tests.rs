@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::*;
-use crate::children::ObservedPod;
+use crate::child_cache::ObservedPod;
 
 pub(crate) fn shop(change: impl FnOnce(&mut AuroraClusterSpec)) -> ValidatedCluster {
     let mut spec = AuroraClusterSpec::default();
@@ -284,7 +284,7 @@ fn user_labels_cannot_override_selector_labels() {
 fn disruption_budget_preserves_write_quorum() {
     for (nodes, spare) in [(6, 2), (3, 1)] {
         let desired = shop(|spec| spec.storage.nodes = nodes);
-        let budget = disruption_budget::storage_budget(&desired, &owner());
+        let budget = disruption_budget::storage_disruption_budget(&desired, &owner());
         assert_eq!(budget.body["spec"]["maxUnavailable"], spare);
     }
 }

@@ -4,14 +4,14 @@
 use crds::names::ANNOTATION_SNAPSHOT;
 use crds::validate::ValidatedCluster;
 use node_api::SnapshotStatus;
-use node_api::command::{RecoverCommand, RecoverSource};
+use node_api::command::{BackupSource, RecoverFromBackupCommand};
 use serde_json::{Value, json};
 
 use super::object_store::RESTORE_DIR;
 use super::{
     DesiredObject, ObservedBuildInputs, OwnerCluster, archive, bootstrap, new_object, owned_metadata,
 };
-use crate::children::ChildKind;
+use crate::child_cache::ChildKind;
 use crate::controller::volume_snapshots::{GROUP, volume_snapshot_name};
 
 /// Annotation of a PVC that was restored from a VolumeSnapshot: the UID of the cluster it was created for. A
@@ -87,11 +87,11 @@ pub(super) fn add_restore_container(
     pinned: &ObservedBuildInputs,
     restore_id: &str,
 ) {
-    let command = RecoverCommand {
+    let command = RecoverFromBackupCommand {
         cluster: cluster.to_owned(),
         into: RESTORE_DIR.into(),
         restore_id: Some(restore_id.to_owned()),
-        source: RecoverSource::ArchiveCopy(ARCHIVE_DIR.into()),
+        source: BackupSource::ArchiveCopy(ARCHIVE_DIR.into()),
         snapshot: pinned.snapshot.clone(),
     };
     bootstrap::set_init_container(

@@ -9,7 +9,7 @@ use super::{
     ActiveComponents, DesiredObject, ObservedBuildInputs, OwnerCluster, bootstrap, new_object,
     owned_metadata, pod,
 };
-use crate::children::ChildKind;
+use crate::child_cache::ChildKind;
 use crate::context::OperatorSettings;
 
 /// Builds the storage StatefulSet with its volume claim template.

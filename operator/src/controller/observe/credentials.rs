@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 
 use super::{ObserveError, random_token};
-use crate::children::{ChildKind, ChildRef, ClusterRef, ObjectVersion, ObservedChild, owner_uid};
+use crate::child_cache::{ChildKind, ChildRef, ClusterRef, ObjectVersion, ObservedChild, owner_uid};
 use crate::context::{CachedSecret, Context, ReconcileCache};
 use crate::controller::build::GeneratedCredentials;
 

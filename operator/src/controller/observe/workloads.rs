@@ -10,7 +10,7 @@ use kube::Api;
 use kube::api::{ApiResource, DynamicObject};
 
 use super::{ObserveError, ObservedInstance};
-use crate::children::{ChildKind, ChildRef, ClusterRef, ObservedChild};
+use crate::child_cache::{ChildKind, ChildRef, ClusterRef, ObservedChild};
 use crate::context::Context;
 use crate::controller::build::archive::ANNOTATION_SIZE;
 use crate::controller::build::base_templates::ANNOTATION_BASE_TEMPLATES;

@@ -22,8 +22,8 @@ use kube::runtime::events::EventType;
 
 use super::requests::mark_handled;
 use super::snapshots::archived_snapshots;
-use super::{PlanStep, ReconcilePlan};
-use crate::children::ObservedPod;
+use super::{ReconcilePlan, ReconcileStep};
+use crate::child_cache::ObservedPod;
 use crate::controller::build::bootstrap::{DiskBootstrap, LABEL_BACKTRACK, LABEL_VOLUME_FORMED};
 use crate::controller::build::disruption_budget::{max_unavailable_storage_nodes, write_quorum};
 use crate::controller::observe::{ObservedCluster, ObservedStorageNode};
@@ -60,7 +60,7 @@ enum BacktrackError {
 pub(super) fn steps(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
-) -> (Vec<PlanStep>, Option<RequestedBacktrack>) {
+) -> (Vec<ReconcileStep>, Option<RequestedBacktrack>) {
     let handled = || mark_handled(observed, ANNOTATION_BACKTRACK_TO);
     match (&observed.backtrack_to, &observed.status.requested_backtrack) {
         (None, None) => (evict_failing_storage_pods(observed), None),
@@ -78,9 +78,9 @@ pub(super) fn steps(
     }
 }
 
-pub(crate) fn rejection_event(cause: impl std::fmt::Display) -> PlanStep {
+pub(crate) fn rejection_event(cause: impl std::fmt::Display) -> ReconcileStep {
     let text = format!("{cause}; no data was changed");
-    PlanStep::EmitEvent(ClusterEvent {
+    ReconcileStep::EmitEvent(ClusterEvent {
         kind: EventType::Warning,
         reason: EventReason::BacktrackRefused,
         message: text,
@@ -130,7 +130,7 @@ fn advance_backtrack(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     request: &RequestedBacktrack,
-) -> (Vec<PlanStep>, Option<RequestedBacktrack>) {
+) -> (Vec<ReconcileStep>, Option<RequestedBacktrack>) {
     let enter =
         |stage| Some(RequestedBacktrack { stage, since: observed.now.to_string(), ..request.clone() });
     let same = || Some(request.clone());
@@ -148,7 +148,7 @@ fn advance_backtrack(
             let target_time = u64::try_from(request.moment).unwrap_or_default();
             (
                 address
-                    .map(|archive| PlanStep::PrepareRestorePoint { archive, target_time })
+                    .map(|archive| ReconcileStep::PrepareRestorePoint { archive, target_time })
                     .into_iter()
                     .collect(),
                 same(),
@@ -198,7 +198,7 @@ fn advance_backtrack(
             };
             let text = format!("backtracked the cluster to {}{without}", request.to);
             (
-                vec![PlanStep::EmitEvent(ClusterEvent {
+                vec![ReconcileStep::EmitEvent(ClusterEvent {
                     kind: EventType::Normal,
                     reason: EventReason::Backtracked,
                     message: text,
@@ -300,14 +300,14 @@ pub(crate) fn required_backtrack(observed: &ObservedCluster) -> Option<&Requeste
 
 /// Evicts failing storage pods that were created during a backtrack, before the other nodes had formed the
 /// restored volume. The restore point that these pods request may have expired.
-fn evict_failing_storage_pods(observed: &ObservedCluster) -> Vec<PlanStep> {
+fn evict_failing_storage_pods(observed: &ObservedCluster) -> Vec<ReconcileStep> {
     let late = observed
         .storage
         .iter()
         .filter(|node| observed.status.incomplete_backtrack.is_some() && !node.is_voting());
     late.filter_map(|node| node.pod.as_ref())
         .filter(|pod| !pod.deleting && pod.failure.is_some() && !pod.labels.contains_key(LABEL_VOLUME_FORMED))
-        .map(|pod| PlanStep::EvictPod { pod: pod.name.clone(), uid: pod.uid.clone() })
+        .map(|pod| ReconcileStep::EvictPod { pod: pod.name.clone(), uid: pod.uid.clone() })
         .collect()
 }
 
@@ -332,7 +332,10 @@ pub(crate) fn resume_backtrack(
 
 /// Returns the value of [`LABEL_BACKTRACK`] that the storage Service must select, so that no client reaches a
 /// storage node with data from before the backtrack.
-pub(crate) fn storage_fence_label(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<String> {
+pub(crate) fn backtrack_selector_label(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+) -> Option<String> {
     if active_backtrack(observed).is_some_and(|request| request.stage == BacktrackStage::Replacing) {
         return Some("none".to_owned());
     }

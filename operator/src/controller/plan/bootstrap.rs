@@ -7,7 +7,7 @@ use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
-use super::{PlanStep, ReconcilePlan};
+use super::{ReconcilePlan, ReconcileStep};
 use crate::controller::build::{self, bootstrap::DiskBootstrap};
 use crate::controller::observe::ObservedCluster;
 use crate::controller::status::bootstrap::is_bootstrapped;
@@ -41,7 +41,7 @@ fn restore_state(
     source: &RecoverySource,
 ) -> BootstrapState {
     let wait = |cause: &str| BootstrapState::Wait(cause.to_owned());
-    match (restored_time(observed), source, &observed.source_volume_snapshot) {
+    match (restored_point_in_time(observed), source, &observed.source_volume_snapshot) {
         (None, RecoverySource::Store(ObjectStoreRestore { s3: None, .. }), _) => {
             wait("no bucket to restore from: set spec.bootstrap.store.s3 or spec.backup.store.s3")
         }
@@ -72,7 +72,7 @@ fn restore_state(
 
 /// Returns the point in time to which the archive has restored the data. Once that time is recorded in the
 /// cluster's status, it is read from there instead of from the archive.
-pub(crate) fn restored_time(observed: &ObservedCluster) -> Option<u64> {
+pub(crate) fn restored_point_in_time(observed: &ObservedCluster) -> Option<u64> {
     let reported: Option<Timestamp> =
         observed.status.bootstrap_time.as_ref().and_then(|time| time.parse().ok());
     let reported = reported.and_then(|time| u64::try_from(time.as_millisecond()).ok());
@@ -151,7 +151,7 @@ impl BootstrapState {
     }
 
     /// Returns the plan to run instead of creating the cluster's objects, or `None` if they can be created.
-    pub(crate) fn override_plan(
+    pub(crate) fn replacement_plan(
         &self,
         desired: &ValidatedCluster,
         observed: &ObservedCluster,
@@ -169,10 +169,11 @@ impl BootstrapState {
                     from,
                     snapshot.as_deref(),
                 );
-                plan.steps.push(PlanStep::Create(claim));
+                plan.steps.push(ReconcileStep::Create(claim));
             }
             BootstrapState::PinTargetTime { field, time } => {
-                plan.steps.push(PlanStep::PatchSpec(json!({ "bootstrap": { *field: { "time": time } } })));
+                plan.steps
+                    .push(ReconcileStep::PatchSpec(json!({ "bootstrap": { *field: { "time": time } } })));
             }
         }
         Some(plan)

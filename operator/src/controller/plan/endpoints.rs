@@ -9,8 +9,8 @@ use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use node_api::Role;
 
-use super::{PlanStep, needs_apply};
-use crate::children::{ChildKind, ChildRef, ObservedPod};
+use super::{ReconcileStep, needs_apply};
+use crate::child_cache::{ChildKind, ChildRef, ObservedPod};
 use crate::controller::build::{ANNOTATION_WRITER, EndpointBackend, endpoint_slice};
 use crate::controller::observe::{ObservedCluster, ObservedInstance};
 
@@ -28,7 +28,7 @@ struct PublishedWriter {
     writer: String,
 }
 
-pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
+pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<ReconcileStep> {
     match desired.mode {
         ClusterMode::SingleMaster => single_master_steps(desired, observed),
         ClusterMode::MultiMaster => {
@@ -39,7 +39,7 @@ pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
     }
 }
 
-fn single_master_steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
+fn single_master_steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<ReconcileStep> {
     let published = published_writer(desired, observed);
     // Ignore a writer whose epoch is older than that of the writer that the cluster endpoint points to. The
     // storage nodes reject its writes too.
@@ -95,7 +95,7 @@ fn plan_endpoint_slices(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     writer: Option<&ObservedInstance>,
-) -> Vec<PlanStep> {
+) -> Vec<ReconcileStep> {
     if !observed.reaches_any_instance() {
         return vec![];
     }
@@ -117,10 +117,10 @@ fn apply_slice_if_changed(
     observed: &ObservedCluster,
     service: &str,
     backends: &[EndpointBackend],
-) -> Option<PlanStep> {
+) -> Option<ReconcileStep> {
     let object =
         endpoint_slice(&desired.name, &observed.owner, service, backends, None, uses_ipv6(observed)?);
-    needs_apply(observed, &object).then_some(PlanStep::Apply(object))
+    needs_apply(observed, &object).then_some(ReconcileStep::Apply(object))
 }
 
 /// Plans a custom endpoint's slice, which contains the ready instances that the endpoint includes.
@@ -129,7 +129,7 @@ fn plan_custom_slice(
     observed: &ObservedCluster,
     custom: &CustomEndpoint,
     writer: Option<&ObservedInstance>,
-) -> Option<PlanStep> {
+) -> Option<ReconcileStep> {
     let chosen = observed.instances.iter().filter(|instance| {
         let writes = writer.is_some_and(|writer| writer.name == instance.name);
         instance.ordinal < desired.instances
@@ -149,7 +149,7 @@ fn plan_instance_slice(
     observed: &ObservedCluster,
     instance: &ObservedInstance,
     writer: Option<&ObservedInstance>,
-) -> Option<PlanStep> {
+) -> Option<ReconcileStep> {
     let is_writer = writer.is_some_and(|writer| writer.name == instance.name);
     let serves = |pod: &&ObservedPod| {
         let ready = pod.ready || instance.live_status().is_some_and(|status| status.ready);
@@ -171,13 +171,13 @@ fn role(instance: &ObservedInstance, writer: &str) -> Option<Role> {
 fn role_label_steps(
     observed: &ObservedCluster,
     desired_label: impl Fn(&ObservedInstance) -> Option<&'static str>,
-) -> Vec<PlanStep> {
+) -> Vec<ReconcileStep> {
     let running = observed.instances.iter().filter(|i| i.pod.as_ref().is_some_and(|pod| pod.alive));
-    let changed = running.filter(|instance| desired_label(instance) != current_label(instance));
-    changed.map(|i| PlanStep::SetRoleLabel { pod: i.name.clone(), role: desired_label(i) }).collect()
+    let changed = running.filter(|instance| desired_label(instance) != current_role_label(instance));
+    changed.map(|i| ReconcileStep::SetRoleLabel { pod: i.name.clone(), role: desired_label(i) }).collect()
 }
 
-fn current_label(instance: &ObservedInstance) -> Option<&'static str> {
+fn current_role_label(instance: &ObservedInstance) -> Option<&'static str> {
     [ROLE_WRITER, ROLE_READER].into_iter().find(|role| has_label(instance, role))
 }
 
@@ -204,7 +204,7 @@ fn plan_reader_slice(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     writer: Option<&ObservedInstance>,
-) -> Option<PlanStep> {
+) -> Option<ReconcileStep> {
     let is_writer = |instance: &ObservedInstance| writer.is_some_and(|writer| writer.name == instance.name);
     let replicas = observed.instances.iter().filter(|instance| {
         let reads = instance.live_status().is_some_and(|status| status.ready && status.role == Role::Reader);

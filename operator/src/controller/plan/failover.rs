@@ -11,7 +11,7 @@ use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::runtime::events::EventType;
 
-use super::PlanStep;
+use super::ReconcileStep;
 use super::requests::mark_handled;
 use crate::controller::observe::ObservedCluster;
 use crate::controller::status::ClusterEvent;
@@ -40,7 +40,7 @@ pub(super) enum FailoverError {
 pub(super) fn steps(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
-) -> (Vec<PlanStep>, Option<RequestedFailover>) {
+) -> (Vec<ReconcileStep>, Option<RequestedFailover>) {
     match (&observed.failover_to, &observed.status.requested_failover) {
         (Some(to), None) => start_failover(desired, observed, to),
         (_, Some(request)) => track_failover(desired, observed, request),
@@ -52,7 +52,7 @@ fn start_failover(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     to: &str,
-) -> (Vec<PlanStep>, Option<RequestedFailover>) {
+) -> (Vec<ReconcileStep>, Option<RequestedFailover>) {
     let handled = mark_handled(observed, ANNOTATION_FAILOVER_TO);
     match plan_switchover(desired, observed, to) {
         Ok((steps, request)) => ([handled].into_iter().chain(steps).collect(), Some(request)),
@@ -62,7 +62,7 @@ fn start_failover(
                 reason: EventReason::FailoverRefused,
                 message: cause.to_string(),
             };
-            (vec![handled, PlanStep::EmitEvent(event)], None)
+            (vec![handled, ReconcileStep::EmitEvent(event)], None)
         }
     }
 }
@@ -72,7 +72,7 @@ pub(super) fn plan_switchover(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     to: &str,
-) -> Result<(Vec<PlanStep>, RequestedFailover), FailoverError> {
+) -> Result<(Vec<ReconcileStep>, RequestedFailover), FailoverError> {
     if desired.mode == ClusterMode::MultiMaster {
         return Err(FailoverError::MultiMaster);
     }
@@ -106,15 +106,15 @@ pub(super) fn plan_switchover(
     };
     let rest = observed.instances.iter().filter(|i| target.is_some() && i.name != writer.name);
     let others = rest.filter_map(|i| i.pod.as_ref()?.address).collect();
-    let resign = PlanStep::StepDown { writer: address, epoch, others, to: target };
-    Ok((vec![PlanStep::EmitEvent(event), resign], request))
+    let resign = ReconcileStep::StepDown { writer: address, epoch, others, to: target };
+    Ok((vec![ReconcileStep::EmitEvent(event), resign], request))
 }
 
 fn track_failover(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     request: &RequestedFailover,
-) -> (Vec<PlanStep>, Option<RequestedFailover>) {
+) -> (Vec<ReconcileStep>, Option<RequestedFailover>) {
     let promoted = observed
         .writer(desired)
         .is_some_and(|(_, epoch)| i64::try_from(epoch).unwrap_or(i64::MAX) > request.from_epoch);
@@ -130,5 +130,5 @@ fn track_failover(
     let text = "the requested failover timed out: no other instance was promoted".to_owned();
     let event =
         ClusterEvent { kind: EventType::Warning, reason: EventReason::FailoverTimedOut, message: text };
-    (vec![PlanStep::EmitEvent(event)], None)
+    (vec![ReconcileStep::EmitEvent(event)], None)
 }

@@ -7,7 +7,7 @@ use crds::validate::ValidatedCluster;
 use kube::runtime::events::EventType;
 use serde_json::json;
 
-use super::PlanStep;
+use super::ReconcileStep;
 use crate::controller::observe::ObservedCluster;
 use crate::controller::status::ClusterEvent;
 
@@ -27,16 +27,16 @@ pub(crate) fn choose_image(
 }
 
 /// Plans a patch that writes the image in `desired` to the cluster's spec, if the spec has a different one.
-pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
+pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<ReconcileStep> {
     let Some(image) = desired.image.as_ref().filter(|image| observed.image.as_ref() != Some(image)) else {
         return vec![];
     };
-    let set = PlanStep::PatchSpec(json!({ "image": image }));
+    let set = ReconcileStep::PatchSpec(json!({ "image": image }));
     let Some(old) = &observed.image else { return vec![set] };
     let text = format!("starting an automatic upgrade from {old} to {image} in the maintenance window");
     vec![
         set,
-        PlanStep::EmitEvent(ClusterEvent {
+        ReconcileStep::EmitEvent(ClusterEvent {
             kind: EventType::Normal,
             reason: EventReason::AutoUpgrade,
             message: text,

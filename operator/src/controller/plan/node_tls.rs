@@ -6,12 +6,12 @@ use crds::validate::ValidatedCluster;
 use node_api::NodeStatus;
 use serde_json::json;
 
-use super::PlanStep;
+use super::ReconcileStep;
 use crate::controller::observe::ObservedCluster;
 
 /// Returns the TLS mode for new pods that is compatible with all running nodes. The choice uses the modes
 /// that the nodes report, because an old image does not encrypt regardless of its pod's settings.
-pub(crate) fn choose_mode(
+pub(crate) fn choose_tls_mode(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     operator_image: &str,
@@ -19,7 +19,7 @@ pub(crate) fn choose_mode(
     // An image other than the operator's may not support TLS between nodes.
     let is_new_with_operator_image =
         observed.workloads.is_new_cluster() && desired.image.as_deref() == Some(operator_image);
-    let target = target_mode(observed).unwrap_or(if is_new_with_operator_image {
+    let target = target_tls_mode(observed).unwrap_or(if is_new_with_operator_image {
         NodeTlsMode::Required
     } else {
         NodeTlsMode::Disabled
@@ -29,28 +29,28 @@ pub(crate) fn choose_mode(
         NodeTlsMode::Preferred => return target,
         NodeTlsMode::Required => NodeTlsMode::Disabled,
     };
-    if reported_modes(observed).any(|mode| mode == opposite) { NodeTlsMode::Preferred } else { target }
+    if reported_tls_modes(observed).any(|mode| mode == opposite) { NodeTlsMode::Preferred } else { target }
 }
 
 /// Returns the mode in the spec, or `Required` if the spec has none and some node already uses TLS.
-fn target_mode(observed: &ObservedCluster) -> Option<NodeTlsMode> {
-    let encrypts = || reported_modes(observed).any(|mode| mode != NodeTlsMode::Disabled);
+fn target_tls_mode(observed: &ObservedCluster) -> Option<NodeTlsMode> {
+    let encrypts = || reported_tls_modes(observed).any(|mode| mode != NodeTlsMode::Disabled);
     observed.specified_between_nodes.or_else(|| encrypts().then_some(NodeTlsMode::Required))
 }
 
 /// Plans a patch that writes the chosen TLS mode to `spec.tls.betweenNodes` if that is unset. This happens
 /// before any object is created, because a reconciliation of a stale resource would otherwise mistake a new
 /// cluster for an existing one.
-pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<PlanStep> {
+pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<ReconcileStep> {
     let decided = desired.between_nodes.filter(|_| observed.specified_between_nodes.is_none())?;
     // Never write `Preferred` to the spec: when the operator chooses that TLS mode, it is only a step on the
     // way to `Required`.
     let target = if decided == NodeTlsMode::Disabled { decided } else { NodeTlsMode::Required };
-    Some(PlanStep::PatchSpec(json!({ "tls": { "betweenNodes": target } })))
+    Some(ReconcileStep::PatchSpec(json!({ "tls": { "betweenNodes": target } })))
 }
 
 /// Returns the TLS modes that the nodes report.
-fn reported_modes(observed: &ObservedCluster) -> impl Iterator<Item = NodeTlsMode> {
+fn reported_tls_modes(observed: &ObservedCluster) -> impl Iterator<Item = NodeTlsMode> {
     let instances = observed.instances.iter().filter(|one| one.pod.is_some()).map(|one| &one.node);
     let storage = observed.storage.iter().filter(|one| one.pod.is_some()).map(|one| &one.node);
     instances.chain(storage).filter_map(|node| node.status.as_ref()).map(|status| match status {
@@ -84,9 +84,9 @@ mod tests {
         observed.specified_between_nodes = Some(to);
         let mut chosen = Vec::new();
         while chosen.last() != Some(&to) {
-            chosen.push(choose_mode(&desired, observed, IMAGE));
+            chosen.push(choose_tls_mode(&desired, observed, IMAGE));
             for pod in 0..9 {
-                let now = choose_mode(&desired, observed, IMAGE);
+                let now = choose_tls_mode(&desired, observed, IMAGE);
                 assert_eq!(Some(&now), chosen.last(), "it changes before all pods have changed");
                 set_reported_mode(observed, pod, chosen[chosen.len() - 1]);
             }
@@ -107,15 +107,15 @@ mod tests {
     }
 
     /// Returns the mode chosen for a cluster whose spec has none, and the step that writes it to the spec.
-    fn decide(observed: &ObservedCluster, operator_image: &str) -> (NodeTlsMode, Option<PlanStep>) {
+    fn decide(observed: &ObservedCluster, operator_image: &str) -> (NodeTlsMode, Option<ReconcileStep>) {
         let mut desired = default_spec();
-        let decided = choose_mode(&desired, observed, operator_image);
+        let decided = choose_tls_mode(&desired, observed, operator_image);
         desired.between_nodes = Some(decided);
         (decided, steps(&desired, observed))
     }
 
-    fn spec_patch(mode: &str) -> Option<PlanStep> {
-        Some(PlanStep::PatchSpec(json!({ "tls": { "betweenNodes": mode } })))
+    fn spec_patch(mode: &str) -> Option<ReconcileStep> {
+        Some(ReconcileStep::PatchSpec(json!({ "tls": { "betweenNodes": mode } })))
     }
 
     #[test]

@@ -4,7 +4,7 @@ use crds::conditions::EventReason;
 use crds::names::{ANNOTATION_BACKTRACK_TO, ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_FAILOVER_TO};
 use kube::runtime::events::EventType;
 
-use super::PlanStep;
+use super::ReconcileStep;
 use crate::controller::observe::ObservedCluster;
 use crate::controller::status::ClusterEvent;
 use crate::requests::handled_values;
@@ -14,10 +14,10 @@ use crate::requests::handled_values;
 const RECORDED_MAX: usize = 32;
 
 /// Returns the step that marks the annotation's current request as handled.
-pub(super) fn mark_handled(observed: &ObservedCluster, annotation: &'static str) -> PlanStep {
+pub(super) fn mark_handled(observed: &ObservedCluster, annotation: &'static str) -> ReconcileStep {
     match observed.manifest.present.get(annotation) {
         Some(value) => record_handled(observed, annotation, value),
-        None => PlanStep::RemoveAnnotation(annotation),
+        None => ReconcileStep::RemoveAnnotation(annotation),
     }
 }
 
@@ -30,18 +30,18 @@ pub(super) fn is_handled(observed: &ObservedCluster, annotation: &str) -> bool {
         .is_some_and(|value| handled_values(&observed.status, annotation).contains(value))
 }
 
-fn record_handled(observed: &ObservedCluster, annotation: &'static str, value: &str) -> PlanStep {
+fn record_handled(observed: &ObservedCluster, annotation: &'static str, value: &str) -> ReconcileStep {
     // Repeating a failover loses no data, so remember only the last failover target. A manifest can then move
     // the writer back and forth.
     let limit = if annotation == ANNOTATION_FAILOVER_TO { 1 } else { RECORDED_MAX };
     let others = handled_values(&observed.status, annotation).iter().filter(|other| *other != value);
     let mut values: Vec<String> = others.cloned().chain([value.to_owned()]).collect();
     values.drain(..values.len().saturating_sub(limit));
-    PlanStep::RecordHandled { annotation, values }
+    ReconcileStep::RecordHandled { annotation, values }
 }
 
 /// Updates the record of handled values for annotations that have no pending request.
-pub(super) fn steps(observed: &ObservedCluster) -> Vec<PlanStep> {
+pub(super) fn steps(observed: &ObservedCluster) -> Vec<ReconcileStep> {
     let mut steps = Vec::new();
     // Earlier operator releases removed a handled annotation without recording its value, so record those
     // that the last applied manifest still contains.
@@ -62,7 +62,10 @@ pub(super) fn steps(observed: &ObservedCluster) -> Vec<PlanStep> {
         let event =
             ClusterEvent { kind: EventType::Warning, reason: EventReason::BacktrackIgnored, message: text };
         // Recording the value as the most recent one makes the warning appear only once.
-        steps.extend([record_handled(observed, ANNOTATION_BACKTRACK_TO, value), PlanStep::EmitEvent(event)]);
+        steps.extend([
+            record_handled(observed, ANNOTATION_BACKTRACK_TO, value),
+            ReconcileStep::EmitEvent(event),
+        ]);
     }
     steps
 }

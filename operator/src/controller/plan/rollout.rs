@@ -13,8 +13,8 @@ use crds::status::RequestedFailover;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::SignedDuration;
 
-use super::{PlanStep, failover, settings, volumes};
-use crate::children::ObservedPod;
+use super::{ReconcileStep, failover, settings, volumes};
+use crate::child_cache::ObservedPod;
 use crate::controller::build::BaseTemplates;
 use crate::controller::build::base_templates::pod_revision;
 use crate::controller::observe::{ObservedCluster, ObservedInstance, ObservedStorageNode};
@@ -59,7 +59,7 @@ pub(super) fn steps(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     failover: Option<RequestedFailover>,
-) -> (Vec<PlanStep>, Option<RequestedFailover>, Option<RolloutProgress>) {
+) -> (Vec<ReconcileStep>, Option<RequestedFailover>, Option<RolloutProgress>) {
     if desired.hibernated {
         return (vec![], failover, None);
     }
@@ -78,7 +78,7 @@ pub(super) fn steps(
         RolloutAction::Replace(pod) => {
             let (name, uid) = (pod.name.clone(), pod.uid.clone());
             let message = format!("replacing pod {name}");
-            (vec![PlanStep::EvictPod { pod: name, uid }], failover, rollout(message, false))
+            (vec![ReconcileStep::EvictPod { pod: name, uid }], failover, rollout(message, false))
         }
         RolloutAction::Switchover { to } => match failover::plan_switchover(desired, observed, to) {
             Ok((steps, request)) => (steps, Some(request), rollout(format!("failing over to {to}"), false)),
@@ -196,7 +196,7 @@ fn instance_pods<'a>(
         name: &instance.name,
         pod: instance.pod.as_ref(),
         up_to_date: is_up_to_date(instance.pod.as_ref(), &observed.workloads.instances, &target_revision)
-            && settings::needs_no_restart(desired, observed, instance),
+            && settings::can_apply_settings_live(desired, observed, instance),
         is_healthy: instance.is_ready(),
         is_writer: writer == Some(instance.ordinal),
     })

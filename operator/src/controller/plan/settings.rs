@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crds::validate::ValidatedCluster;
 use node_api::InstanceSettings;
 
-use super::PlanStep;
+use super::ReconcileStep;
 use crate::controller::observe::{ObservedCluster, ObservedInstance};
 
 /// Returns the settings that the instance with this ordinal should have.
@@ -15,19 +15,19 @@ fn desired_settings(desired: &ValidatedCluster, ordinal: u16) -> InstanceSetting
 }
 
 /// Plans a settings update for each ready instance whose settings differ from the spec.
-pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
+pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<ReconcileStep> {
     let outdated = |instance: &ObservedInstance| {
         let settings = desired_settings(desired, instance.ordinal);
         let status = instance.live_status().filter(|status| status.ready)?;
         let differs = status.settings.as_ref()?.told != settings;
         let address = instance.pod.as_ref()?.address.filter(|_| differs)?;
-        Some(PlanStep::SendSettings { instance: address, settings })
+        Some(ReconcileStep::SendSettings { instance: address, settings })
     };
     observed.instances.iter().filter_map(outdated).collect()
 }
 
 /// Returns whether an instance has the desired settings, or can apply them without a restart.
-pub(super) fn needs_no_restart(
+pub(super) fn can_apply_settings_live(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     instance: &ObservedInstance,
@@ -93,7 +93,7 @@ mod tests {
     }
 
     fn none_needs_restart(desired: &ValidatedCluster, observed: &ObservedCluster) -> bool {
-        observed.instances.iter().all(|instance| needs_no_restart(desired, observed, instance))
+        observed.instances.iter().all(|instance| can_apply_settings_live(desired, observed, instance))
     }
 
     #[test]

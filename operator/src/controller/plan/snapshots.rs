@@ -7,7 +7,7 @@ use crds::snapshots::{DueSnapshots, is_valid_name, scheduled_at};
 use crds::validate::ValidatedCluster;
 use node_api::SnapshotStatus;
 
-use super::PlanStep;
+use super::ReconcileStep;
 use super::requests::{is_handled, mark_handled};
 use crate::controller::build::{self, DesiredObject};
 use crate::controller::observe::ObservedCluster;
@@ -60,32 +60,32 @@ fn pending_snapshot(observed: &ObservedCluster) -> Option<String> {
 
 /// Returns the names of the manual and scheduled snapshots that are due now.
 pub(crate) fn snapshots_to_create(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<String> {
-    pending_snapshot(observed).into_iter().chain(scheduled_changes(desired, observed).make).collect()
+    pending_snapshot(observed).into_iter().chain(due_snapshot_changes(desired, observed).make).collect()
 }
 
-fn scheduled_changes(desired: &ValidatedCluster, observed: &ObservedCluster) -> DueSnapshots {
+fn due_snapshot_changes(desired: &ValidatedCluster, observed: &ObservedCluster) -> DueSnapshots {
     let names = archived_snapshots(observed).unwrap_or_default().iter().map(|one| one.name.as_str());
     desired.snapshots.as_ref().map(|schedule| schedule.due(names, observed.now)).unwrap_or_default()
 }
 
-pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
+pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<ReconcileStep> {
     let address = observed.archive.as_ref().and_then(|archive| archive.pod.address);
     let (Some(archive), Some(archived)) = (address, archived_snapshots(observed)) else { return vec![] };
     // Defer snapshots during a backtrack: the archive is busy, and the cluster's data is in transition.
     if observed.status.requested_backtrack.is_some() {
         return vec![];
     }
-    let DueSnapshots { make, remove } = scheduled_changes(desired, observed);
+    let DueSnapshots { make, remove } = due_snapshot_changes(desired, observed);
     let should_delete = |one: &&SnapshotStatus| {
         observed.delete_snapshot.as_ref() == Some(&one.name) || remove.contains(&one.name)
     };
-    let delete_step = |one: &SnapshotStatus| PlanStep::DeleteSnapshot {
+    let delete_step = |one: &SnapshotStatus| ReconcileStep::DeleteSnapshot {
         archive,
         name: one.name.clone(),
         volume_snapshot: may_have_volume_snapshot(desired, observed, one)
             .then(|| copy_name(desired, &one.name, one.time)),
     };
-    let mut steps: Vec<PlanStep> = archived.iter().filter(should_delete).map(delete_step).collect();
+    let mut steps: Vec<ReconcileStep> = archived.iter().filter(should_delete).map(delete_step).collect();
     // Remove the deletion annotation only after the snapshot has left the status. Clients assume that a
     // snapshot in the status exists unless that annotation names it.
     let reported = observed.status.snapshots.iter().map(|one| &one.name);
@@ -101,9 +101,11 @@ pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
         pending_snapshot(observed)
             .into_iter()
             .chain(make)
-            .map(|name| PlanStep::CreateSnapshot { archive, name }),
+            .map(|name| ReconcileStep::CreateSnapshot { archive, name }),
     );
-    steps.extend(next_volume_snapshot(desired, observed, should_delete).map(PlanStep::CreateVolumeSnapshot));
+    steps.extend(
+        next_volume_snapshot(desired, observed, should_delete).map(ReconcileStep::CreateVolumeSnapshot),
+    );
     steps
 }
 
@@ -157,7 +159,7 @@ pub(crate) mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::children::ObservedPod;
+    use crate::child_cache::ObservedPod;
     use crate::controller::apply::ReconcileOutcome;
     use crate::controller::build::tests::shop;
     use crate::controller::observe::ObservedArchive;
@@ -178,12 +180,12 @@ pub(crate) mod tests {
 
     fn summarize_steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> String {
         let words = steps(desired, observed).into_iter().map(|step| match step {
-            PlanStep::CreateSnapshot { name, .. } => format!("+{name}"),
-            PlanStep::DeleteSnapshot { name, volume_snapshot: copy, .. } => {
+            ReconcileStep::CreateSnapshot { name, .. } => format!("+{name}"),
+            ReconcileStep::DeleteSnapshot { name, volume_snapshot: copy, .. } => {
                 format!("-{name}{}", copy.map(|copy| format!(" with {copy}")).unwrap_or_default())
             }
-            PlanStep::CreateVolumeSnapshot(object) => format!("copy {}", object.child.name),
-            PlanStep::RemoveAnnotation(annotation) => format!("take {annotation}"),
+            ReconcileStep::CreateVolumeSnapshot(object) => format!("copy {}", object.child.name),
+            ReconcileStep::RemoveAnnotation(annotation) => format!("take {annotation}"),
             other => panic!("{other:?}"),
         });
         words.collect::<Vec<_>>().join(", ")

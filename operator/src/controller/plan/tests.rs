@@ -5,7 +5,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use node_api::{InstanceState, InstanceStatus, NodeStatus, Role, StorageStatus};
 
 use super::*;
-use crate::children::{ObjectVersion, ObservedChild, ObservedPod};
+use crate::child_cache::{ObjectVersion, ObservedChild, ObservedPod};
 use crate::controller::build::tests::{owner, settings, shop};
 use crate::controller::build::{
     ANNOTATION_WRITER, BaseTemplates, ExistingWorkloads, GeneratedCredentials, ObservedBuildInputs,
@@ -137,41 +137,41 @@ fn set_label(observed: &mut ObservedCluster, ordinal: usize, role: &str) {
     pod.labels.insert(LABEL_ROLE.to_owned(), role.to_owned());
 }
 
-fn steps(observed: &ObservedCluster) -> Vec<PlanStep> {
+fn steps(observed: &ObservedCluster) -> Vec<ReconcileStep> {
     plan(&default_spec(), observed, vec![]).steps
 }
 
 /// Returns a one-line summary of each step.
-fn summary(steps: &[PlanStep]) -> Vec<String> {
+fn summary(steps: &[ReconcileStep]) -> Vec<String> {
     let addresses = |object: &DesiredObject| {
         let endpoints = object.body["endpoints"].as_array().cloned().unwrap_or_default();
         let names = endpoints.iter().map(|e| e["targetRef"]["name"].as_str().unwrap_or("?").to_owned());
         names.collect::<Vec<_>>().join(",")
     };
     let each = steps.iter().map(|step| match step {
-        PlanStep::SetRoleLabel { pod, role } => format!("label {pod} {}", role.unwrap_or("none")),
-        PlanStep::SetZoneLabel { pod, zone } => format!("locate {pod} {zone}"),
-        PlanStep::Apply(object) => format!("apply {} {}", object.child.name, addresses(object)),
-        PlanStep::ApplyBestEffort(object) => format!("renew {}", object.child.name),
-        PlanStep::Create(object) => format!("create {}", object.child.name),
-        PlanStep::Delete(child) => format!("delete {}", child.name),
-        PlanStep::StepDown { writer, epoch, others, to } => {
+        ReconcileStep::SetRoleLabel { pod, role } => format!("label {pod} {}", role.unwrap_or("none")),
+        ReconcileStep::SetZoneLabel { pod, zone } => format!("locate {pod} {zone}"),
+        ReconcileStep::Apply(object) => format!("apply {} {}", object.child.name, addresses(object)),
+        ReconcileStep::ApplyBestEffort(object) => format!("renew {}", object.child.name),
+        ReconcileStep::Create(object) => format!("create {}", object.child.name),
+        ReconcileStep::Delete(child) => format!("delete {}", child.name),
+        ReconcileStep::StepDown { writer, epoch, others, to } => {
             format!("resign {writer} {epoch} {to:?} {others:?}")
         }
-        PlanStep::RecordHandled { annotation, .. } => format!("record {annotation}"),
-        PlanStep::SendSettings { instance, .. } => format!("configure {instance}"),
-        PlanStep::PatchSpec(spec) => format!("specify {spec}"),
-        PlanStep::EvictPod { pod, .. } => format!("replace {pod}"),
-        PlanStep::RefreshPod { pod } => format!("refresh {pod}"),
-        PlanStep::ExpandClaim { claim, .. } => format!("grow {claim}"),
-        PlanStep::AnnotateClaim { claim, .. } => format!("annotate {claim}"),
-        PlanStep::DeleteOrphaning(child) => format!("release {}", child.name),
-        PlanStep::RemoveAnnotation(annotation) => format!("take {annotation}"),
-        PlanStep::PrepareRestorePoint { target_time, .. } => format!("prepare {target_time}"),
-        PlanStep::CreateSnapshot { name, .. } => format!("snapshot {name}"),
-        PlanStep::DeleteSnapshot { name, .. } => format!("forget {name}"),
-        PlanStep::CreateVolumeSnapshot(object) => format!("copy {}", object.child.name),
-        PlanStep::EmitEvent(event) => format!("tell {}", event.reason),
+        ReconcileStep::RecordHandled { annotation, .. } => format!("record {annotation}"),
+        ReconcileStep::SendSettings { instance, .. } => format!("configure {instance}"),
+        ReconcileStep::PatchSpec(spec) => format!("specify {spec}"),
+        ReconcileStep::EvictPod { pod, .. } => format!("replace {pod}"),
+        ReconcileStep::RefreshPod { pod } => format!("refresh {pod}"),
+        ReconcileStep::ExpandClaim { claim, .. } => format!("grow {claim}"),
+        ReconcileStep::AnnotateClaim { claim, .. } => format!("annotate {claim}"),
+        ReconcileStep::DeleteOrphaning(child) => format!("release {}", child.name),
+        ReconcileStep::RemoveAnnotation(annotation) => format!("take {annotation}"),
+        ReconcileStep::PrepareRestorePoint { target_time, .. } => format!("prepare {target_time}"),
+        ReconcileStep::CreateSnapshot { name, .. } => format!("snapshot {name}"),
+        ReconcileStep::DeleteSnapshot { name, .. } => format!("forget {name}"),
+        ReconcileStep::CreateVolumeSnapshot(object) => format!("copy {}", object.child.name),
+        ReconcileStep::EmitEvent(event) => format!("tell {}", event.reason),
     });
     each.collect()
 }

@@ -5,25 +5,25 @@
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::SignedDuration;
 
-use super::PlanStep;
-use crate::children::{ChildKind, ChildRef};
+use super::ReconcileStep;
+use crate::child_cache::{ChildKind, ChildRef};
 use crate::controller::observe::{ObservedCluster, ObservedStorageNode};
 
 /// How long to wait for an online file system resize before restarting the pod. Without online resize
 /// support, the PVC would wait forever.
 const ONLINE_RESIZE_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
-pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
+pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<ReconcileStep> {
     let Some(volumes) = &observed.volumes else { return vec![] };
     let set = ChildRef { kind: ChildKind::StatefulSet, name: desired.name.storage() };
     if volumes.needs_new_template(desired) {
         let existing = observed.children.get(&set).is_some_and(|set| !set.deleting);
-        return if existing { vec![PlanStep::DeleteOrphaning(set)] } else { vec![] };
+        return if existing { vec![ReconcileStep::DeleteOrphaning(set)] } else { vec![] };
     }
     let to = &desired.storage_size;
     volumes
         .claims_to_expand(desired)
-        .map(|claim| PlanStep::ExpandClaim { claim: claim.name.clone(), to: to.clone() })
+        .map(|claim| ReconcileStep::ExpandClaim { claim: claim.name.clone(), to: to.clone() })
         .collect()
 }
 
@@ -42,19 +42,19 @@ pub(super) fn needs_pod_restart(observed: &ObservedCluster, node: &ObservedStora
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::children::ObservedChild;
+    use crate::child_cache::ObservedChild;
     use crate::controller::build::tests::{owner, settings, shop};
     use crate::controller::build::{self, ExistingWorkloads};
     use crate::controller::plan::tests::{IMAGE, observed_cluster};
-    use crate::controller::volumes::{ClaimSize, ObservedVolumes};
+    use crate::controller::volumes::{ObservedVolumes, VolumeClaimSize};
 
     fn larger() -> ValidatedCluster {
         shop(|spec| (spec.image, spec.storage.size) = (Some(IMAGE.to_owned()), "20Gi".to_owned()))
     }
 
-    fn claim(id: u8, requested: &str, capacity: &str) -> ClaimSize {
+    fn claim(id: u8, requested: &str, capacity: &str) -> VolumeClaimSize {
         let name = format!("data-shop-storage-{id}");
-        ClaimSize {
+        VolumeClaimSize {
             name,
             requested: requested.to_owned(),
             capacity: Some(capacity.to_owned()),
@@ -62,7 +62,7 @@ mod tests {
         }
     }
 
-    fn cluster_with_volumes(template: &str, claims: Vec<ClaimSize>) -> ObservedCluster {
+    fn cluster_with_volumes(template: &str, claims: Vec<VolumeClaimSize>) -> ObservedCluster {
         let mut observed = observed_cluster("Wrr");
         observed.volumes =
             Some(ObservedVolumes { template_size: template.to_owned(), claims, read_error: None });
@@ -76,11 +76,12 @@ mod tests {
         let grown = claim(0, "20Gi", "10Gi");
         let output =
             steps(&larger(), &cluster_with_volumes("10Gi", vec![grown.clone(), claim(1, "10Gi", "10Gi")]));
-        let grow = PlanStep::ExpandClaim { claim: "data-shop-storage-1".to_owned(), to: "20Gi".to_owned() };
+        let grow =
+            ReconcileStep::ExpandClaim { claim: "data-shop-storage-1".to_owned(), to: "20Gi".to_owned() };
         assert_eq!(output, [grow]);
         let mut observed = cluster_with_volumes("10Gi", vec![grown.clone()]);
         let set = ChildRef { kind: ChildKind::StatefulSet, name: "shop-storage".to_owned() };
-        assert_eq!(steps(&larger(), &observed), [PlanStep::DeleteOrphaning(set.clone())]);
+        assert_eq!(steps(&larger(), &observed), [ReconcileStep::DeleteOrphaning(set.clone())]);
         observed.children.get_mut(&set).expect("it is there").deleting = true;
         assert_eq!(steps(&larger(), &observed), []);
         assert_eq!(steps(&larger(), &cluster_with_volumes("20Gi", vec![grown])), []);

@@ -65,12 +65,18 @@ pub(super) fn restorable_times(
     let Some(archive_status) = observed.archive.as_ref().and_then(|archive| archive.live_status()) else {
         return (earliest_restorable_time.clone(), latest_restorable_time.clone());
     };
-    let latest = throttle_latest_time(latest_restorable_time.as_ref(), archive_status.latest_restorable_time);
-    (archive_status.earliest_restorable_time.map(format_rounded_up), latest)
+    let latest = throttle_latest_restorable_time(
+        latest_restorable_time.as_ref(),
+        archive_status.latest_restorable_time,
+    );
+    (archive_status.earliest_restorable_time.map(format_time_rounded_up), latest)
 }
 
 /// Returns the `latest` restorable time, or the previously reported one if the two are close.
-pub(super) fn throttle_latest_time(previous: Option<&String>, latest: Option<u64>) -> Option<String> {
+pub(super) fn throttle_latest_restorable_time(
+    previous: Option<&String>,
+    latest: Option<u64>,
+) -> Option<String> {
     let previous: Option<Timestamp> = previous.and_then(|time| time.parse().ok());
     let latest = latest.and_then(timestamp);
     let recent = |latest: &Timestamp| {
@@ -88,7 +94,7 @@ fn format_time(milliseconds: u64) -> String {
 }
 
 /// Formats a time rounded up to a whole second, so that the result is still restorable.
-pub(super) fn format_rounded_up(milliseconds: u64) -> String {
+pub(super) fn format_time_rounded_up(milliseconds: u64) -> String {
     format_time(milliseconds.div_ceil(1_000).saturating_mul(1_000))
 }
 

@@ -6,7 +6,7 @@ use crds::validate::ValidatedCluster;
 use node_api::ObjectStoreStatus;
 
 use super::ConditionDraft;
-use super::backtrack::{format_rounded_up, throttle_latest_time};
+use super::backtrack::{format_time_rounded_up, throttle_latest_restorable_time};
 use crate::controller::observe::ObservedCluster;
 
 fn backup_status(observed: &ObservedCluster) -> Option<&ObjectStoreStatus> {
@@ -57,8 +57,8 @@ pub(super) fn backup_summary(
     };
     let previous = previous.as_ref().and_then(|previous| previous.latest_restorable_time.as_ref());
     Some(BackupSummary {
-        earliest_restorable_time: current.earliest_restorable_time.map(format_rounded_up),
-        latest_restorable_time: throttle_latest_time(previous, current.latest_restorable_time),
+        earliest_restorable_time: current.earliest_restorable_time.map(format_time_rounded_up),
+        latest_restorable_time: throttle_latest_restorable_time(previous, current.latest_restorable_time),
     })
 }
 

@@ -8,7 +8,7 @@ use crds::validate::ValidatedCluster;
 
 use super::{ConditionDraft, find_condition};
 use crate::controller::observe::ObservedCluster;
-use crate::controller::plan::bootstrap::{BootstrapState, bootstrap_state, restored_time};
+use crate::controller::plan::bootstrap::{BootstrapState, bootstrap_state, restored_point_in_time};
 
 /// Returns whether the bootstrap has completed. From then on, a new disk copies the current data from its
 /// peers.
@@ -20,7 +20,7 @@ pub(crate) fn is_bootstrapped(observed: &ObservedCluster) -> bool {
 /// Returns the point in time that the archive has restored.
 pub(super) fn bootstrap_time(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<String> {
     desired.recovers.as_ref()?;
-    restored_time(observed).map(format_unix_ms)
+    restored_point_in_time(observed).map(format_unix_ms)
 }
 
 /// Returns the `Bootstrapped` condition, if the spec has a bootstrap source.

@@ -55,7 +55,7 @@ impl RestorableCluster for KubernetesCluster {
 
     /// Keeps the archive pod down while the action runs, by cordoning its Kubernetes node so that the pod
     /// cannot be rescheduled.
-    fn with_archive_down(&self, meanwhile: impl FnOnce()) -> Result<(), ClusterError> {
+    fn with_archiver_stopped(&self, meanwhile: impl FnOnce()) -> Result<(), ClusterError> {
         let archive = format!("{}-storage-log-0", self.cluster);
         let pod = self.kubectl_json(&["get", "pod", &archive])?;
         let kubernetes_node = pod["spec"]["nodeName"]

@@ -35,7 +35,7 @@ impl RestorableCluster for PlaygroundCluster {
         run(&mut self.command(&["backtrack", "--to", time])).map(drop)
     }
 
-    fn with_archive_down(&self, meanwhile: impl FnOnce()) -> Result<(), ClusterError> {
+    fn with_archiver_stopped(&self, meanwhile: impl FnOnce()) -> Result<(), ClusterError> {
         let archive = [name(&self.state()?["archive"]).ok_or_else(|| unexpected_state("an archive"))?];
         self.run_on_each("kill", &archive)?;
         meanwhile();

@@ -10,7 +10,7 @@ use node_core::txn::ReadCheck;
 
 use super::{
     LOCK_WAIT_TIMEOUT, ReadView, SessionWait, SimContext, SimInstance, SimTxn, StatementStopReason,
-    StepResult, TxnFailure, TxnScript, WorkloadOp, padding_key,
+    StepResult, TxnFailure, TxnScript, WorkloadOp, padding_row_key,
 };
 use crate::SimBug;
 
@@ -73,14 +73,18 @@ impl SimInstance {
         }
         self.await_read_index(txn, context)?;
         let owner = *txn.owner.get_or_insert_with(|| self.engine.register_lock_owner(txn.session));
-        match self.engine.locks.lock_range(owner, (&padding_key(first), Some(&padding_key(last + 1))), true) {
+        match self.engine.locks.lock_range(
+            owner,
+            (&padding_row_key(first), Some(&padding_row_key(last + 1))),
+            true,
+        ) {
             AcquireResult::Granted => {}
             AcquireResult::Deadlock => return Err(TxnFailure::Deadlock.into()),
             AcquireResult::Waiting => {
                 return Err(StatementStopReason::Wait(SessionWait::Lock(context.now + LOCK_WAIT_TIMEOUT)));
             }
         }
-        for key in (first..=last).skip(txn.found.len()).map(padding_key) {
+        for key in (first..=last).skip(txn.found.len()).map(padding_row_key) {
             let version = self.read_row(txn.session, &key, ReadView::Newest, context)?;
             self.ensure_not_doomed(txn)?;
             let live = version.filter(|version| version.value.is_some()).map(|version| version.ver);

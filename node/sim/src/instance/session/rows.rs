@@ -1,13 +1,13 @@
 //! Reads rows for a simulated session, from the instance's cache or from a storage node.
 
-use node_core::cache::{CacheGap, CacheLookup, FetchId, InstallError, ReadView};
+use node_core::cache::{BlockFetchId, BlockInstallError, CacheGap, CacheLookup, ReadView};
 use node_core::ids::Key;
 use node_core::instance::SessionRequest;
 use node_core::wire::{BlockRequest, RowBlock, RowVersion};
 
 use super::{POINT_BYTES, SessionWait, StatementStopReason, StepResult, TxnFailure};
 use crate::context::SimContext;
-use crate::instance::workload::table_end;
+use crate::instance::workload::table_end_key;
 use crate::instance::{PendingBlockRead, SimInstance};
 
 impl SimInstance {
@@ -36,7 +36,7 @@ impl SimInstance {
         bytes_max: u32,
         context: &mut SimContext,
     ) -> StepResult {
-        let border = table_end();
+        let border = table_end_key();
         if gap.start < border && gap.end.as_ref().is_none_or(|end| *end > border) {
             gap.end = Some(border);
         }
@@ -58,7 +58,7 @@ impl SimInstance {
     /// Handles the end of a block read. `block` is `None` if the read failed.
     pub(in crate::instance) fn on_fetch_complete(
         &mut self,
-        id: FetchId,
+        id: BlockFetchId,
         block: Option<RowBlock>,
         context: &mut SimContext,
     ) {
@@ -76,7 +76,7 @@ impl SimInstance {
             return;
         };
         match self.engine.install_block(id, block) {
-            Ok(()) | Err(InstallError::Invalidated) => {}
+            Ok(()) | Err(BlockInstallError::Invalidated) => {}
             Err(error) => panic!("instance {}: {error}", self.index),
         }
         // Let the waiting sessions read the fetched rows before the cache evicts anything, so that no fetch

@@ -75,7 +75,7 @@ struct AccountUsage {
 
 /// Resource usage of all accounts on this instance.
 #[derive(Default)]
-pub struct ResourceUsage(Mutex<HashMap<AccountName, AccountUsage>>);
+pub struct AccountUsageTracker(Mutex<HashMap<AccountName, AccountUsage>>);
 
 fn limit_exceeded_error(account: &AccountName, resource: &str, limit: u32) -> SqlError {
     let text =
@@ -83,7 +83,7 @@ fn limit_exceeded_error(account: &AccountName, resource: &str, limit: u32) -> Sq
     SqlError::new(1226, text)
 }
 
-impl ResourceUsage {
+impl AccountUsageTracker {
     fn with_usage<T>(&self, account: &AccountName, change: impl FnOnce(&mut AccountUsage) -> T) -> T {
         let mut all = self.0.lock();
         let used = all.entry(account.clone()).or_default();
@@ -93,7 +93,7 @@ impl ResourceUsage {
         }
         change(used)
     }
-    /// Counts a new connection, which must be released with [`ResourceUsage::close_connection`].
+    /// Counts a new connection, which must be released with [`AccountUsageTracker::close_connection`].
     ///
     /// # Errors
     ///
@@ -143,7 +143,7 @@ impl ResourceUsage {
         });
     }
     /// Returns the error message if the account is temporarily locked after failed logins.
-    pub fn blocked_message(&self, account: &AccountName, rules: &AccountPolicy) -> Option<String> {
+    pub fn login_lockout_message(&self, account: &AccountName, rules: &AccountPolicy) -> Option<String> {
         if rules.failed_logins == 0 {
             return None;
         }
@@ -178,7 +178,7 @@ mod tests {
 
     #[test]
     fn resource_limits_are_enforced() {
-        let (usage, account) = (ResourceUsage::default(), AccountName::new("bob", "%"));
+        let (usage, account) = (AccountUsageTracker::default(), AccountName::new("bob", "%"));
         let rules =
             AccountPolicy { user_connections: 1, questions: 2, updates: 1, ..AccountPolicy::default() };
         let code = |result: SqlResult<()>| result.map_err(|error| error.code);
@@ -202,13 +202,13 @@ mod tests {
 
     #[test]
     fn repeated_failed_logins_lock_the_account() {
-        let (usage, account) = (ResourceUsage::default(), AccountName::new("bob", "%"));
+        let (usage, account) = (AccountUsageTracker::default(), AccountName::new("bob", "%"));
         let rules = AccountPolicy { failed_logins: 2, lock_days: Some(3), ..AccountPolicy::default() };
         usage.record_failed_login(&account);
-        assert_eq!(usage.blocked_message(&account, &rules), None);
+        assert_eq!(usage.login_lockout_message(&account, &rules), None);
         usage.record_failed_login(&account);
         let why = "Account is blocked for 3 day(s) (3 day(s) remaining) due to 2 consecutive failed logins.";
-        assert_eq!(usage.blocked_message(&account, &rules).as_deref(), Some(why));
-        assert_eq!(usage.blocked_message(&account, &AccountPolicy::default()), None);
+        assert_eq!(usage.login_lockout_message(&account, &rules).as_deref(), Some(why));
+        assert_eq!(usage.login_lockout_message(&account, &AccountPolicy::default()), None);
     }
 }

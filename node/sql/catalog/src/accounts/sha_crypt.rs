@@ -57,12 +57,12 @@ impl SaltedHash {
 /// response. FLUSH PRIVILEGES clears the cache. A changed password has a new salted hash and therefore no
 /// cache entry.
 #[derive(Default)]
-pub struct LoginCache(Mutex<HashMap<SaltedHash, [u8; 32]>>);
+pub struct PasswordDigestCache(Mutex<HashMap<SaltedHash, [u8; 32]>>);
 
 /// The login cache is cleared when it reaches this many entries.
 const MAX_CACHED_LOGINS: usize = 10_000;
 
-impl LoginCache {
+impl PasswordDigestCache {
     /// Returns the cached SHA256(SHA256(password)), if any.
     pub fn cached_digest(&self, salted: &SaltedHash) -> Option<[u8; 32]> {
         self.0.lock().get(salted).copied()

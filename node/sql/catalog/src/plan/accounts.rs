@@ -15,7 +15,7 @@ pub struct AccountSpec {
     pub expired: Option<bool>,
     pub requires_tls: Option<bool>,
     /// The specified resource limits and password options.
-    pub policy_options: Vec<PolicyOption>,
+    pub policy_options: Vec<AccountPolicyOption>,
     pub attribute: Option<String>,
     /// The account's default roles, which only CREATE USER sets.
     pub default_roles: Vec<AccountName>,
@@ -23,7 +23,7 @@ pub struct AccountSpec {
 
 /// A resource limit or password option of CREATE USER or ALTER USER.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PolicyOption {
+pub enum AccountPolicyOption {
     Questions(u32),
     Updates(u32),
     Connections(u32),

@@ -113,7 +113,7 @@ impl Show {
         let row = |line: &str| line.split('|').map(str::to_owned).collect();
         let mut rows: Vec<Vec<String>> = include_str!("privileges.txt").lines().map(row).collect();
         // Dynamic privileges have no description.
-        let dynamic = Privileges::all_with_levels().filter(|(name, _)| name.contains('_'));
+        let dynamic = Privileges::all_with_grant_levels().filter(|(name, _)| name.contains('_'));
         rows.extend(dynamic.map(|(name, _)| [name, "Server Admin", ""].map(str::to_owned).to_vec()));
         Self::Rows { columns: &["Privilege", "Context", "Comment"], rows }
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use node_locks::Mutex;
-use node_sql_types::collation::{ComparisonRule, push_weights};
+use node_sql_types::collation::{CollationRule, push_weights};
 use node_sql_types::types::Value;
 use serde::{Deserialize, Serialize};
 
@@ -64,21 +64,21 @@ pub fn index_tokens<'t>(index: &IndexDef, text: &'t str) -> Vec<&'t str> {
 }
 
 /// Returns the rule by which a FULLTEXT index compares words. All columns of the index share one collation.
-pub fn comparison(table: &TableDef, index: &IndexDef) -> ComparisonRule {
+pub fn comparison(table: &TableDef, index: &IndexDef) -> CollationRule {
     let ty = index.columns.first().map(|column| &table.columns[*column].ty);
-    ty.and_then(|ty| ty.collation()).map_or(ComparisonRule::Binary, |collation| collation.info().comparison)
+    ty.and_then(|ty| ty.collation()).map_or(CollationRule::Binary, |collation| collation.info().comparison)
 }
 
 /// Normalizes a word so that words equal under the collation have equal bytes, and prefixes remain prefixes.
-pub fn normalize_word(comparison: ComparisonRule, word: &str) -> Vec<u8> {
+pub fn normalize_word(comparison: CollationRule, word: &str) -> Vec<u8> {
     let mut normalized = Vec::with_capacity(word.len());
     match comparison {
         // These collations put accent and case weights after the whole word, which would break prefix
         // matching.
-        ComparisonRule::Accents { case: true }
-        | ComparisonRule::AccentsPad
-        | ComparisonRule::LanguageAccents(_) => normalized.extend_from_slice(word.as_bytes()),
-        ComparisonRule::Accents { case: false } => {
+        CollationRule::Accents { case: true }
+        | CollationRule::AccentsPad
+        | CollationRule::LanguageAccents(_) => normalized.extend_from_slice(word.as_bytes()),
+        CollationRule::Accents { case: false } => {
             normalized.extend_from_slice(word.to_lowercase().as_bytes())
         }
         _ => push_weights(comparison, word.as_bytes(), &mut normalized),
@@ -133,11 +133,11 @@ pub struct FulltextSearch {
     pub table: String,
     /// The ID of the FULLTEXT index.
     pub index: u32,
-    pub mode: SearchMode,
+    pub mode: FulltextSearchMode,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SearchMode {
+pub enum FulltextSearchMode {
     Natural,
     /// WITH QUERY EXPANSION.
     Expanded,

@@ -7,11 +7,11 @@ use node_sql_types::types::{ColumnType, LobKind};
 use crate::catalog::{ColumnDef, IndexDef, TableDef, check_identifier_length};
 use crate::plan::IndexSpec;
 
-pub fn duplicate_key_name(name: &str) -> SqlError {
+pub fn duplicate_key_name_error(name: &str) -> SqlError {
     SqlError::new(1061, format!("Duplicate key name '{name}'"))
 }
 
-pub fn no_such_key(name: &str) -> SqlError {
+pub fn no_such_key_error(name: &str) -> SqlError {
     SqlError::new(1091, format!("Can't DROP '{name}'; check that column/key exists"))
 }
 
@@ -165,7 +165,7 @@ pub fn build_index_def(table: &TableDef, spec: &IndexSpec) -> SqlResult<IndexDef
     if let Some(name) = explicit_name {
         check_index_name(name)?;
         if table.index(name).is_some() {
-            return Err(duplicate_key_name(name));
+            return Err(duplicate_key_name_error(name));
         }
     }
     let position = |(name, _): &(String, Option<u32>)| {
@@ -207,13 +207,13 @@ pub fn build_index_def(table: &TableDef, spec: &IndexSpec) -> SqlResult<IndexDef
 }
 
 /// The properties that decide whether an index can replace a foreign key's implicit index.
-struct IndexCoverage {
+struct IndexRedundancyInfo {
     /// Lowercase names of the leading columns that are ascending and have no prefix length.
     columns: Vec<String>,
     generated: bool,
 }
 
-impl IndexCoverage {
+impl IndexRedundancyInfo {
     fn from_spec(spec: &IndexSpec) -> Self {
         let serves = |(part, (_, prefix)): &(usize, &(String, Option<u32>))| {
             !spec.fulltext && !spec.spatial && prefix.is_none() && spec.descending.get(*part) != Some(&true)
@@ -247,9 +247,9 @@ impl IndexCoverage {
 /// starts with its columns. Existing implicit indexes are dropped by the same rule before names are assigned,
 /// so their names can be reused.
 pub fn non_redundant_indexes<'s>(table: &mut TableDef, new: Vec<&'s IndexSpec>) -> Vec<&'s IndexSpec> {
-    let stored = table.indexes.iter().map(|index| IndexCoverage::from_index(table, index));
-    let all: Vec<IndexCoverage> =
-        stored.chain(new.iter().map(|spec| IndexCoverage::from_spec(spec))).collect();
+    let stored = table.indexes.iter().map(|index| IndexRedundancyInfo::from_index(table, index));
+    let all: Vec<IndexRedundancyInfo> =
+        stored.chain(new.iter().map(|spec| IndexRedundancyInfo::from_spec(spec))).collect();
     let old = table.indexes.len();
     let mut stay = all.iter().enumerate().map(|(at, own)| {
         let mut others = all.iter().enumerate().filter(|(other, _)| *other != at && at.max(*other) >= old);

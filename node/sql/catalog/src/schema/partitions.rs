@@ -33,7 +33,7 @@ impl PartitionMethod {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PartitionRule {
+pub struct PartitioningFunction {
     #[serde(rename = "by")]
     pub method: PartitionMethod,
     pub linear: bool,
@@ -67,11 +67,11 @@ pub struct Partition {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Partitioning {
-    pub rule: PartitionRule,
+    pub rule: PartitioningFunction,
     pub partitions: Vec<Partition>,
     /// SUBPARTITION BY.
     #[serde(rename = "within")]
-    pub subpartition_rule: Option<PartitionRule>,
+    pub subpartition_rule: Option<PartitioningFunction>,
     /// The partitions were named explicitly, so SHOW CREATE TABLE lists each one.
     #[serde(rename = "named")]
     pub explicit_names: bool,
@@ -83,7 +83,7 @@ pub struct Partitioning {
 pub const MAX_PARTITIONS: usize = 8192;
 pub const MAXVALUE: &str = "MAXVALUE";
 
-impl PartitionRule {
+impl PartitioningFunction {
     /// Returns the SQL expressions that are compared or hashed to choose a partition.
     fn partition_key_expressions(&self, table: &TableDef) -> Vec<String> {
         if let Some(expression) = &self.expression {
@@ -256,7 +256,7 @@ fn format_column_list(columns: &[String]) -> String {
     columns.iter().map(|name| quote_if_needed(name)).collect::<Vec<_>>().join(",")
 }
 
-impl Display for PartitionRule {
+impl Display for PartitioningFunction {
     fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
         let linear = if self.linear { "LINEAR " } else { "" };
         match &self.expression {

@@ -9,7 +9,7 @@ use node_locks::Mutex;
 use node_sql_types::types::{ColumnType, StorageClass};
 
 use crate::catalog::{IndexDef, TableDef};
-use crate::storage::catalog_rows::table_stamp;
+use crate::storage::catalog_rows::table_version_stamp;
 use crate::storage::encoding::{KEY_PREFIX_LEN, ROW_INDEX, index_range, prefix_range};
 use crate::storage::row_store::RowStore;
 
@@ -76,7 +76,7 @@ fn sample_rows_per_key(table: &TableDef, index: &IndexDef, store: &dyn RowStore)
     for key in &keys {
         let mut end = KEY_PREFIX_LEN;
         for (part, column) in parts.iter_mut().zip(&index.columns) {
-            end = column_end(key, end, &table.columns[*column].ty)?;
+            end = key_column_end_offset(key, end, &table.columns[*column].ty)?;
             let rows = store.estimate_rows(&prefix_range(key[..end].to_vec())).unwrap_or(1);
             *part += 1.0 / rows.max(1) as f64;
         }
@@ -85,7 +85,7 @@ fn sample_rows_per_key(table: &TableDef, index: &IndexDef, store: &dyn RowStore)
 }
 
 /// Returns the end offset of the key column that starts at `at`; see [`crate::storage::encoding::push_key`].
-fn column_end(key: &[u8], at: usize, ty: &ColumnType) -> Option<usize> {
+fn key_column_end_offset(key: &[u8], at: usize, ty: &ColumnType) -> Option<usize> {
     let (null, body) = (*key.get(at)? == 0, at + 1);
     let ended_by =
         |end: u8, from: usize| Some(from + key.get(from..)?.iter().position(|byte| *byte == end)? + 1);
@@ -131,7 +131,7 @@ impl StatisticsCache {
     }
     pub fn get(&self, table: &TableDef, store: &dyn RowStore) -> Arc<TableStatistics> {
         let rows = store.estimate_rows(&index_range(table.id, ROW_INDEX));
-        let stamp = table_stamp(table);
+        let stamp = table_version_stamp(table);
         if let Some(cached) = self.entries.lock().get(&table.id) {
             let (before, rows) = (cached.statistics.rows(), rows.unwrap_or(0));
             let similar_size = rows <= before.saturating_mul(2) && before <= rows.saturating_mul(2);
@@ -180,7 +180,7 @@ mod tests {
                 push_key(&value, &ty, None, &mut key);
                 let end = key.len();
                 key.extend_from_slice(&[1, 0xff, 0]);
-                assert_eq!(column_end(&key, KEY_PREFIX_LEN, &ty), Some(end), "{value:?}");
+                assert_eq!(key_column_end_offset(&key, KEY_PREFIX_LEN, &ty), Some(end), "{value:?}");
             }
         }
     }

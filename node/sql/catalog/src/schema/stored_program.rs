@@ -11,8 +11,8 @@ use node_sql_types::types::Value;
 
 use crate::accounts::AccountName;
 use crate::catalog::{ColumnDef, Routine};
+use crate::column_conversion::ColumnConverter;
 use crate::context::SessionContext;
-use crate::convert::ColumnConverter;
 use crate::plan::{StatementPlan, TableName};
 
 /// A local variable or parameter that is in scope for a SQL fragment.

@@ -32,7 +32,7 @@ use self::rows::{
 use crate::context::{KillSignal, SessionHost};
 use crate::session::table_locks::MetadataLockSet;
 use crate::storage::format_versions;
-use crate::storage::row_store::{Freshness, Isolation, Key, ReadMode, RowStore, StoreTxn, TxnOptions};
+use crate::storage::row_store::{Isolation, Key, ReadFreshness, ReadMode, RowStore, StoreTxn, TxnOptions};
 
 pub use self::agent::ClusterLockAgent;
 pub use self::kill::{CONNECTION_ID_STEP, KillOutcome, KillRequest};
@@ -147,7 +147,7 @@ impl ClusterLocks {
     pub fn is_supported(&self) -> bool {
         let deadline = Instant::now() + FORMAT_REPORT_TIMEOUT;
         loop {
-            let supported = self.host.all_support_format(format_versions::CLUSTER_LOCKS);
+            let supported = self.host.all_instances_support_format(format_versions::CLUSTER_LOCKS);
             if supported || self.has_older_release.load(Ordering::Relaxed) || Instant::now() >= deadline {
                 self.has_older_release.store(!supported, Ordering::Relaxed);
                 return supported;
@@ -189,7 +189,7 @@ impl ClusterLocks {
         self.check_table_locks(txn, metadata_locks)
     }
 
-    fn begin(&self, freshness: Freshness, killed: &Arc<AtomicBool>) -> SqlResult<Box<dyn StoreTxn>> {
+    fn begin(&self, freshness: ReadFreshness, killed: &Arc<AtomicBool>) -> SqlResult<Box<dyn StoreTxn>> {
         let mut txn = self.store.begin(TxnOptions {
             isolation: Isolation::ReadCommitted,
             freshness,
@@ -209,7 +209,7 @@ impl ClusterLocks {
     ) -> SqlResult<T> {
         let deadline = Instant::now() + UPDATE_TIMEOUT;
         loop {
-            let mut txn = self.begin(Freshness::Global, killed)?;
+            let mut txn = self.begin(ReadFreshness::Global, killed)?;
             match body(&mut *txn).and_then(|value| Ok(txn.commit().map(|()| value)?)) {
                 Err(error) if error.is_conflict() && Instant::now() < deadline => {}
                 Err(error) if error.is_conflict() => return Err(SqlError::lock_timeout()),
@@ -243,7 +243,7 @@ impl ClusterLocks {
     /// Returns this process's fence token, and creates the fence row if it is missing.
     fn fence_token(&self, killed: &Arc<AtomicBool>) -> SqlResult<u64> {
         loop {
-            let mut txn = self.begin(Freshness::Global, killed)?;
+            let mut txn = self.begin(ReadFreshness::Global, killed)?;
             match read_row::<FenceRow>(&mut *txn, &fence_key(self.process.ordinal), ReadMode::Snapshot)? {
                 Some(fence) if fence.process == self.process => return Ok(fence.token),
                 _ => self.register(killed)?,

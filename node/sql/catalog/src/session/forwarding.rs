@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::context::KillSignal;
 use crate::storage::catalog_rows::{decode, forwarding_endpoint_key, stamp};
-use crate::storage::row_store::{Freshness, ReadMode, RowStore, TxnOptions};
+use crate::storage::row_store::{ReadFreshness, ReadMode, RowStore, TxnOptions};
 
 /// The address and secret with which replicas forward writes to the writer. Stored in a catalog row that
 /// clients cannot read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ForwardingEndpoint {
+pub struct WriteForwardingEndpoint {
     /// The writer's `host:port`.
     pub address: String,
     /// The shared secret that authenticates replicas.
@@ -35,7 +35,7 @@ pub enum ForwardRequestError {
 }
 
 /// A session's connection to the writer. Dropping it rolls back any transaction open on the writer.
-pub trait Forwarder: Send {
+pub trait WriteForwarder: Send {
     /// Sends a request and passes each chunk of the response to `on_chunk`.
     fn send_request(
         &mut self,
@@ -57,7 +57,7 @@ pub struct ForwardedSession {
     pub source: (String, u64),
 }
 
-impl ForwardingEndpoint {
+impl WriteForwardingEndpoint {
     /// Creates an endpoint with a new random secret.
     pub fn new(address: String, writer_term: u64) -> SqlResult<Self> {
         let mut secret = [0_u8; 16];
@@ -66,7 +66,7 @@ impl ForwardingEndpoint {
     }
     /// Reads the current writer's endpoint from the catalog.
     pub fn read_current(store: &dyn RowStore, options: TxnOptions) -> SqlResult<Option<Self>> {
-        let mut txn = store.begin(TxnOptions { freshness: Freshness::Global, ..options });
+        let mut txn = store.begin(TxnOptions { freshness: ReadFreshness::Global, ..options });
         txn.begin_statement()?;
         let decode_endpoint = |row: Bytes| Ok(Self { writer_term: stamp(&row), ..decode(&row)? });
         txn.get(&forwarding_endpoint_key(), ReadMode::Latest)?.map(decode_endpoint).transpose()

@@ -25,12 +25,12 @@ pub struct UserVariableUndo {
 }
 
 impl UserVariableUndo {
-    fn current_start(&self) -> usize {
+    fn current_statement_start(&self) -> usize {
         self.statement_starts.last().copied().unwrap_or(0)
     }
     /// Records a variable's previous value, unless the current statement has already done so.
     fn record(&mut self, name: &str, value: Option<(Value, bool)>) {
-        let statement_entries = &self.entries[self.current_start()..];
+        let statement_entries = &self.entries[self.current_statement_start()..];
         if !self.statement_starts.is_empty() && !statement_entries.iter().any(|(known, _)| known == name) {
             self.entries.push((name.to_owned(), value));
         }
@@ -57,13 +57,15 @@ impl SessionState {
     /// Stops recording variable changes for the current statement, and merges its undo entries into those of
     /// the enclosing statement.
     pub fn end_retry_scope(&mut self) {
-        let statement_entries = self.variable_undo.entries.split_off(self.variable_undo.current_start());
+        let statement_entries =
+            self.variable_undo.entries.split_off(self.variable_undo.current_statement_start());
         self.variable_undo.statement_starts.pop();
         statement_entries.into_iter().for_each(|(name, value)| self.variable_undo.record(&name, value));
     }
     /// Prepares a retry: restores the user variables and clears the warnings.
-    pub fn undo_attempt(&mut self) {
-        let statement_entries = self.variable_undo.entries.split_off(self.variable_undo.current_start());
+    pub fn reset_for_retry(&mut self) {
+        let statement_entries =
+            self.variable_undo.entries.split_off(self.variable_undo.current_statement_start());
         for (name, value) in statement_entries {
             match value {
                 Some((value, decimal)) => self.put_user_variable(&name, value, decimal),

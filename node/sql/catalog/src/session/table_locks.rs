@@ -25,13 +25,13 @@ const KILL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Identifies a metadata lock by a hash of the table name. Tables whose hashes collide share a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LockKey(u64);
+pub struct MetadataLockKey(u64);
 
-impl LockKey {
+impl MetadataLockKey {
     /// Held by every statement that modifies rows. FLUSH TABLES WITH READ LOCK conflicts with it.
-    pub const GLOBAL_WRITE: LockKey = LockKey(0);
+    pub const GLOBAL_WRITE: MetadataLockKey = MetadataLockKey(0);
     /// Held by every DDL statement. LOCK INSTANCE FOR BACKUP conflicts with it.
-    pub const GLOBAL_DDL: LockKey = LockKey(1);
+    pub const GLOBAL_DDL: MetadataLockKey = MetadataLockKey(1);
 
     pub fn table(database: &str, table: &str) -> Self {
         let mut hasher = DefaultHasher::new();
@@ -74,7 +74,7 @@ impl MetadataLockMode {
             || self == MetadataLockMode::NoReadWrite && requested < MetadataLockMode::NoReadWrite
     }
     /// Returns whether a request in this mode must queue behind a waiting request.
-    fn yields_to(self, waiting: MetadataLockMode, key: LockKey) -> bool {
+    fn yields_to(self, waiting: MetadataLockMode, key: MetadataLockKey) -> bool {
         match waiting {
             MetadataLockMode::Exclusive => self != MetadataLockMode::Exclusive,
             MetadataLockMode::NoReadWrite => {
@@ -83,14 +83,14 @@ impl MetadataLockMode {
             MetadataLockMode::Write => self == MetadataLockMode::ReadOnly,
             // On the two global locks, new writes queue behind a waiting read-only lock request, which they
             // would otherwise starve.
-            MetadataLockMode::ReadOnly => self == MetadataLockMode::Write && key < LockKey(2),
+            MetadataLockMode::ReadOnly => self == MetadataLockMode::Write && key < MetadataLockKey(2),
             MetadataLockMode::Read | MetadataLockMode::Alter => false,
         }
     }
 }
 
 /// Lock keys with their requested modes.
-type LockRequests = SmallVec<[(LockKey, MetadataLockMode); 2]>;
+type MetadataLockRequests = SmallVec<[(MetadataLockKey, MetadataLockMode); 2]>;
 
 /// The conditions that end a wait for a metadata lock, and the connection that the wait is reported for.
 #[derive(Clone)]
@@ -113,9 +113,9 @@ impl LockWaitLimits {
     }
 }
 
-struct Waiter {
+struct MetadataLockWaiter {
     /// The locks that the waiting session has yet to acquire, in order. It is currently blocked on the first.
-    requested: LockRequests,
+    requested: MetadataLockRequests,
     /// The waiting session's connection ID.
     connection: u64,
     /// Chosen as a deadlock victim; the wait fails with error 1213.
@@ -124,8 +124,8 @@ struct Waiter {
 
 #[derive(Default)]
 struct MetadataLockState {
-    held: HashMap<LockKey, SmallVec<[(u64, MetadataLockMode); 2]>>,
-    waiting: HashMap<u64, Waiter>,
+    held: HashMap<MetadataLockKey, SmallVec<[(u64, MetadataLockMode); 2]>>,
+    waiting: HashMap<u64, MetadataLockWaiter>,
     /// Connections waiting for a schema change to finish, possibly one on another instance.
     ddl_waiters: Vec<u64>,
     /// The lock owners that act for a cluster-wide table lock request which is not granted yet.
@@ -133,14 +133,14 @@ struct MetadataLockState {
 }
 
 impl MetadataLockState {
-    fn held(&self, key: LockKey) -> &[(u64, MetadataLockMode)] {
+    fn held(&self, key: MetadataLockKey) -> &[(u64, MetadataLockMode)] {
         self.held.get(&key).map_or(&[], |held| held)
     }
     /// Returns the other owners that hold the lock in an incompatible mode.
     fn conflicting_holders(
         &self,
         owner: u64,
-        (key, requested): (LockKey, MetadataLockMode),
+        (key, requested): (MetadataLockKey, MetadataLockMode),
     ) -> impl Iterator<Item = u64> {
         let others = self.held(key).iter().filter(move |(holder, _)| *holder != owner);
         others.filter(move |(_, held)| !requested.is_compatible_with(*held)).map(|(holder, _)| *holder)
@@ -151,8 +151,8 @@ impl MetadataLockState {
     fn has_priority(
         &self,
         waiter: u64,
-        waiting_request: &Waiter,
-        (key, requested): (LockKey, MetadataLockMode),
+        waiting_request: &MetadataLockWaiter,
+        (key, requested): (MetadataLockKey, MetadataLockMode),
     ) -> bool {
         let at = waiting_request
             .requested
@@ -163,7 +163,7 @@ impl MetadataLockState {
         })
     }
     /// Returns the lock owners (sessions) that block this lock request of `owner`.
-    fn blockers(&self, owner: u64, (key, requested): (LockKey, MetadataLockMode)) -> Vec<u64> {
+    fn blockers(&self, owner: u64, (key, requested): (MetadataLockKey, MetadataLockMode)) -> Vec<u64> {
         if self.held(key).iter().any(|(holder, held)| *holder == owner && held.covers(requested)) {
             return Vec::new();
         }
@@ -173,7 +173,7 @@ impl MetadataLockState {
         });
         self.conflicting_holders(owner, (key, requested)).chain(first.map(|(waiter, _)| *waiter)).collect()
     }
-    fn release(&mut self, owner: u64, held: &[(LockKey, MetadataLockMode)]) {
+    fn release(&mut self, owner: u64, held: &[(MetadataLockKey, MetadataLockMode)]) {
         for (key, mode) in held {
             let Some(holders) = self.held.get_mut(key) else { continue };
             if let Some(at) = holders.iter().position(|holder| *holder == (owner, *mode)) {
@@ -222,9 +222,9 @@ impl MetadataLockManager {
     /// Returns the process list state of each waiting session, by connection ID.
     pub fn wait_states(&self) -> HashMap<u64, &'static str> {
         let state = self.state.lock();
-        let wait_state = |waiter: &Waiter| match waiter.requested[0].0 {
-            LockKey::GLOBAL_WRITE => "Waiting for global read lock",
-            LockKey::GLOBAL_DDL => "Waiting for backup lock",
+        let wait_state = |waiter: &MetadataLockWaiter| match waiter.requested[0].0 {
+            MetadataLockKey::GLOBAL_WRITE => "Waiting for global read lock",
+            MetadataLockKey::GLOBAL_DDL => "Waiting for backup lock",
             _ => TABLE_WAIT_STATE,
         };
         let ddl_waiters = state.ddl_waiters.iter().map(|connection| (*connection, TABLE_WAIT_STATE));
@@ -245,7 +245,7 @@ impl MetadataLockManager {
             MetadataLockMode::NoReadWrite => "SHARED_NO_READ_WRITE",
             MetadataLockMode::Exclusive => "EXCLUSIVE",
         };
-        self.state.lock().held(LockKey::table(database, table)).iter().map(kind).collect()
+        self.state.lock().held(MetadataLockKey::table(database, table)).iter().map(kind).collect()
     }
     /// Reports a session in [`MetadataLockManager::wait_states`] as waiting for a schema change, until the
     /// guard is dropped.
@@ -258,7 +258,7 @@ impl MetadataLockManager {
     fn acquire(
         &self,
         owner: u64,
-        all: &[(LockKey, MetadataLockMode)],
+        all: &[(MetadataLockKey, MetadataLockMode)],
         limits: &dyn Fn() -> LockWaitLimits,
     ) -> SqlResult<()> {
         let mut state = self.state.lock();
@@ -289,8 +289,8 @@ impl MetadataLockManager {
                 self.changed.notify_all();
                 return Err(error);
             }
-            let requested = LockRequests::from_slice(&all[taken..]);
-            state.waiting.insert(owner, Waiter { requested, connection, is_victim: false });
+            let requested = MetadataLockRequests::from_slice(&all[taken..]);
+            state.waiting.insert(owner, MetadataLockWaiter { requested, connection, is_victim: false });
             let cycle = state.find_deadlock(owner);
             if !cycle.is_empty() {
                 let is_dml = |one: &&u64| {
@@ -310,7 +310,7 @@ impl MetadataLockManager {
         }
     }
 
-    fn release(&self, owner: u64, held: &[(LockKey, MetadataLockMode)]) {
+    fn release(&self, owner: u64, held: &[(MetadataLockKey, MetadataLockMode)]) {
         if held.is_empty() {
             return;
         }
@@ -354,7 +354,7 @@ impl Drop for PendingInClusterGuard {
 pub struct MetadataLockSet {
     instance: Arc<InstanceState>,
     owner: u64,
-    held: SmallVec<[(LockKey, MetadataLockMode); 4]>,
+    held: SmallVec<[(MetadataLockKey, MetadataLockMode); 4]>,
 }
 
 impl MetadataLockSet {
@@ -367,7 +367,7 @@ impl MetadataLockSet {
     pub fn new_with_same_owner(&self) -> Self {
         Self { instance: self.instance.clone(), owner: self.owner, held: SmallVec::new() }
     }
-    fn holds_lock(&self, key: LockKey, requested: MetadataLockMode) -> bool {
+    fn holds_lock(&self, key: MetadataLockKey, requested: MetadataLockMode) -> bool {
         self.held.iter().any(|(held, mode)| *held == key && mode.covers(requested))
     }
     /// Acquires a lock unless this set already covers it.
@@ -377,7 +377,7 @@ impl MetadataLockSet {
     /// Error 1205 after `lock_wait_timeout`, 1213 on deadlock, 1317 if the statement is killed.
     pub fn acquire(
         &mut self,
-        key: LockKey,
+        key: MetadataLockKey,
         requested: MetadataLockMode,
         context: &SessionContext,
     ) -> SqlResult<()> {
@@ -392,7 +392,7 @@ impl MetadataLockSet {
     /// Acquires all the locks in order, or none of them.
     pub fn acquire_all(
         &mut self,
-        all: &[(LockKey, MetadataLockMode)],
+        all: &[(MetadataLockKey, MetadataLockMode)],
         context: &SessionContext,
     ) -> SqlResult<()> {
         self.instance.table_locks.acquire(self.owner, all, &|| LockWaitLimits::for_session(context))?;
@@ -402,7 +402,7 @@ impl MetadataLockSet {
     /// Like [`MetadataLockSet::acquire_all`], with explicit limits for the wait.
     pub(super) fn acquire_all_within(
         &mut self,
-        all: &[(LockKey, MetadataLockMode)],
+        all: &[(MetadataLockKey, MetadataLockMode)],
         limits: &LockWaitLimits,
     ) -> SqlResult<()> {
         self.instance.table_locks.acquire(self.owner, all, &|| limits.clone())?;
@@ -410,7 +410,7 @@ impl MetadataLockSet {
         Ok(())
     }
     /// Returns whether any lock set of this owner holds a lock that is incompatible with one of `locks`.
-    pub(super) fn owner_conflicts_with(&self, locks: &[(LockKey, MetadataLockMode)]) -> bool {
+    pub(super) fn owner_conflicts_with(&self, locks: &[(MetadataLockKey, MetadataLockMode)]) -> bool {
         let state = self.instance.table_locks.state.lock();
         locks.iter().any(|(key, mode)| {
             state
@@ -425,10 +425,11 @@ impl MetadataLockSet {
         PendingInClusterGuard { instance: self.instance.clone(), owner: self.owner }
     }
     /// Releases this set's locks on one key.
-    pub fn release_one(&mut self, key: LockKey) {
-        type LockList = SmallVec<[(LockKey, MetadataLockMode); 4]>;
+    pub fn release_key(&mut self, key: MetadataLockKey) {
+        type MetadataLockList = SmallVec<[(MetadataLockKey, MetadataLockMode); 4]>;
         let all = std::mem::take(&mut self.held);
-        let (released, held): (LockList, LockList) = all.into_iter().partition(|(held, _)| *held == key);
+        let (released, held): (MetadataLockList, MetadataLockList) =
+            all.into_iter().partition(|(held, _)| *held == key);
         self.held = held;
         self.instance.table_locks.release(self.owner, &released);
     }

@@ -73,12 +73,12 @@ pub fn databases_range() -> KeyRange {
     catalog_range(KIND_DATABASE, &[])
 }
 /// Returns the key of the row that schedules a dropped table's or index's keys for deletion.
-pub fn garbage_key(table: u32, index: Option<u32>) -> Key {
+pub fn pending_deletion_key(table: u32, index: Option<u32>) -> Key {
     catalog_key(KIND_GARBAGE, &[&table.to_be_bytes(), &index.unwrap_or(0).to_be_bytes()])
 }
 /// Returns the key range of the catalog rows that schedule dropped tables and indexes for deletion
-/// ([`GarbageKeys`]).
-pub fn garbage_range() -> KeyRange {
+/// ([`KeysPendingDeletion`]).
+pub fn pending_deletions_range() -> KeyRange {
     catalog_range(KIND_GARBAGE, &[])
 }
 /// Returns the key of the row that marks a schema change in progress on a table.
@@ -131,15 +131,15 @@ pub fn events_range(database: &str) -> KeyRange {
 
 /// The keys of a table or index that are scheduled for deletion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GarbageKeys {
+pub struct KeysPendingDeletion {
     pub table: u32,
     /// The index to delete; `None` means the whole table.
     pub index: Option<u32>,
 }
 
-impl GarbageKeys {
+impl KeysPendingDeletion {
     /// A placeholder that covers no keys.
-    pub const NONE: GarbageKeys = GarbageKeys { table: 0, index: Some(0) };
+    pub const NONE: KeysPendingDeletion = KeysPendingDeletion { table: 0, index: Some(0) };
 }
 
 /// A multi-transaction schema change in progress. Records what to undo if the instance running it fails.
@@ -155,11 +155,11 @@ pub struct PendingDdl {
     #[serde(rename = "run")]
     pub writer_term: u64,
     /// The table or index that the schema change has partly written. Its keys are deleted on rollback.
-    pub unfinished: GarbageKeys,
+    pub unfinished: KeysPendingDeletion,
     /// Other partly written tables or indexes, whose keys are also deleted on rollback.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "more")]
-    pub more_unfinished: Vec<GarbageKeys>,
+    pub more_unfinished: Vec<KeysPendingDeletion>,
     /// The schema change created the table, so a rollback drops it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "made")]
@@ -167,10 +167,10 @@ pub struct PendingDdl {
 }
 
 impl PendingDdl {
-    pub fn unfinished(&self) -> impl Iterator<Item = &GarbageKeys> {
+    pub fn unfinished(&self) -> impl Iterator<Item = &KeysPendingDeletion> {
         std::iter::once(&self.unfinished)
             .chain(&self.more_unfinished)
-            .filter(|one| **one != GarbageKeys::NONE)
+            .filter(|one| **one != KeysPendingDeletion::NONE)
     }
 }
 
@@ -214,13 +214,13 @@ pub fn decode<T: for<'a> Deserialize<'a>>(bytes: &[u8]) -> SqlResult<T> {
 }
 
 /// Returns the version stamp of a table definition, which changes whenever the definition does.
-pub fn table_stamp(table: &TableDef) -> u64 {
+pub fn table_version_stamp(table: &TableDef) -> u64 {
     (u64::from(table.id) << 32) | (table.version & 0xffff_ffff)
 }
 
 /// Returns whether a catalog value holds this version of the table definition.
 pub fn matches_table_version(bytes: &[u8], table: &TableDef) -> bool {
-    bytes.get(..8) == Some(table_stamp(table).to_be_bytes().as_slice())
+    bytes.get(..8) == Some(table_version_stamp(table).to_be_bytes().as_slice())
 }
 
 /// Reads all rows in a key range, in batches.

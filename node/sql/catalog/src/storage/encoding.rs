@@ -17,14 +17,14 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use node_core::storable::KEY_BYTES_MAX;
-use node_sql_types::collation::{ComparisonRule, push_weights};
+use node_sql_types::collation::{CollationRule, push_weights};
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::numeric_order::{leading_double, push_decimal_key, time_micros};
+use node_sql_types::numeric_order::{parse_leading_double, push_decimal_key, time_micros};
 use node_sql_types::types::{ColumnType, StorageClass, Value, format_double};
 use sha2::{Digest, Sha256};
 
 use crate::catalog::{ColumnDef, IndexDef, TableDef};
-use crate::convert::integer_value;
+use crate::column_conversion::integer_value;
 use crate::schema::fulltext;
 use crate::storage::row_store::{Key, KeyRange};
 
@@ -149,9 +149,9 @@ pub fn push_key(value: &Value, ty: &ColumnType, prefix: Option<u32>, out: &mut V
             if matches!(ty, ColumnType::Time(_)) {
                 return push_integer(time_micros(text.as_bytes()), out);
             }
-            let comparison = ty.collation().map_or(ComparisonRule::Binary, |c| c.info().comparison);
+            let comparison = ty.collation().map_or(CollationRule::Binary, |c| c.info().comparison);
             let text = truncate_to_prefix(&text, prefix);
-            if comparison == ComparisonRule::Binary {
+            if comparison == CollationRule::Binary {
                 push_escaped(text.as_bytes(), out);
             } else {
                 let mut weights = Vec::with_capacity(text.len() + 2);
@@ -393,7 +393,7 @@ fn skip_cell(bytes: &[u8], at: &mut usize) -> Option<()> {
 }
 
 /// Re-encodes a stored row without the values of dropped columns.
-pub(crate) fn retain_columns(table: &TableDef, row: &[u8]) -> SqlResult<Bytes> {
+pub(crate) fn strip_dropped_columns(table: &TableDef, row: &[u8]) -> SqlResult<Bytes> {
     if row.first() != Some(&ROW_VERSION) {
         return Err(corrupt_row_error());
     }
@@ -520,7 +520,7 @@ impl<'a> Cell<'a> {
             Self::Null => return None,
             Self::Int(value) => value as f64,
             Self::Double(value) => value,
-            Self::Text(bytes) | Self::Bytes(bytes) => leading_double(&String::from_utf8_lossy(bytes)),
+            Self::Text(bytes) | Self::Bytes(bytes) => parse_leading_double(&String::from_utf8_lossy(bytes)),
         })
     }
     /// Converts to an integer by rounding a number or parsing the numeric prefix of a string.
@@ -532,7 +532,7 @@ impl<'a> Cell<'a> {
             Self::Text(bytes) | Self::Bytes(bytes) => {
                 let text = String::from_utf8_lossy(bytes);
                 let integer = text.trim().parse::<i64>();
-                integer.unwrap_or_else(|_| leading_double(&text).round() as i64)
+                integer.unwrap_or_else(|_| parse_leading_double(&text).round() as i64)
             }
         })
     }

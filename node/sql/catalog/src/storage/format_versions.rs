@@ -12,7 +12,7 @@
 //! changing anything.
 //!
 //! Every instance advertises the highest version that it can read, and writes a version above 1 only if all
-//! other instances support it ([`crate::context::SessionHost::all_support_format`]). Instances can therefore be
+//! other instances support it ([`crate::context::SessionHost::all_instances_support_format`]). Instances can therefore be
 //! upgraded or downgraded one at a time.
 
 use node_sql_types::error::{SqlError, SqlResult};

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_sql_types::error::{ErrorEffect, RetryReason, SqlError};
+use node_sql_types::error::{ErrorTransactionEffect, RetryReason, SqlError};
 
 use crate::plan::IsolationLevel;
 
@@ -145,7 +145,7 @@ pub enum Isolation {
 
 /// Which commits a snapshot must include.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Freshness {
+pub enum ReadFreshness {
     /// Every commit that this instance has applied. Used by replicas and by the consistency level
     /// `INSTANCE_RAW` (read-after-write on one instance).
     #[default]
@@ -163,7 +163,7 @@ pub struct TxnOptions {
     /// multi-master mode, SERIALIZABLE also makes the commit validate every locking read.
     pub requested_isolation: IsolationLevel,
     /// Which commits the transaction's reads must see, both in snapshots and in reads of the latest version.
-    pub freshness: Freshness,
+    pub freshness: ReadFreshness,
     /// `innodb_snapshot_isolation`: locking or writing a row that changed after the snapshot is a conflict.
     pub snapshot_isolation: bool,
     /// START TRANSACTION READ ONLY.
@@ -175,7 +175,7 @@ pub struct TxnOptions {
     /// Set by KILL and checked during every wait.
     pub killed: Arc<AtomicBool>,
     /// The maximum transaction size.
-    pub limit: TransactionLimit,
+    pub limit: TransactionSizeLimit,
     /// The session's connection ID, reported in lock diagnostics.
     pub connection: u64,
 }
@@ -208,9 +208,9 @@ pub struct RowLock {
 /// `@@borealis_max_transaction_bytes`, shared by all open transactions. Raising it therefore lets a
 /// transaction that hit the limit continue.
 #[derive(Clone, Debug)]
-pub struct TransactionLimit(Arc<AtomicUsize>);
+pub struct TransactionSizeLimit(Arc<AtomicUsize>);
 
-impl TransactionLimit {
+impl TransactionSizeLimit {
     pub fn new(bytes: usize) -> Self {
         Self(Arc::new(AtomicUsize::new(bytes)))
     }
@@ -224,7 +224,7 @@ impl TransactionLimit {
     }
 }
 
-impl Default for TransactionLimit {
+impl Default for TransactionSizeLimit {
     /// Defaults to 1 GiB.
     fn default() -> Self {
         Self::new(1 << 30)
@@ -320,7 +320,7 @@ pub trait RowStore: Send + Sync + 'static {
 /// [`StoreError`].
 pub trait StoreTxn: Send {
     /// Starts a statement. Under READ COMMITTED the next read takes a new snapshot. With
-    /// [`Freshness::Global`], the statement's reads include every commit acknowledged by any instance so far.
+    /// [`ReadFreshness::Global`], the statement's reads include every commit acknowledged by any instance so far.
     ///
     /// # Errors
     ///
@@ -333,7 +333,7 @@ pub trait StoreTxn: Send {
     /// spurious; it is real only if the statement also fails without this option.
     fn allow_stale_reads(&mut self) {}
     /// Makes the statement's reads of the latest version include every commit acknowledged by other writers,
-    /// regardless of [`Freshness`] and [`StoreTxn::allow_stale_reads`].
+    /// regardless of [`ReadFreshness`] and [`StoreTxn::allow_stale_reads`].
     fn require_linearizable_reads(&mut self) -> Result<(), StoreError> {
         Ok(())
     }
@@ -435,7 +435,7 @@ impl From<StoreError> for SqlError {
         match error {
             StoreError::Conflict { .. } | StoreError::Deadlock => Self::deadlock(),
             StoreError::RowChanged => {
-                Self { effect: ErrorEffect::Retry(RetryReason::RowChanged), ..Self::deadlock() }
+                Self { effect: ErrorTransactionEffect::Retry(RetryReason::RowChanged), ..Self::deadlock() }
             }
             StoreError::LockTimeout => Self::lock_timeout(),
             StoreError::ReadOnly => Self::read_only_server(),
@@ -465,7 +465,10 @@ impl From<StoreError> for SqlError {
             ),
             StoreError::OutcomeUnknown { reason } => {
                 let text = "Query execution was interrupted: the outcome of the commit is unknown";
-                Self { effect: ErrorEffect::OutcomeUnknown, ..Self::new(3024, format!("{text}: {reason}")) }
+                Self {
+                    effect: ErrorTransactionEffect::OutcomeUnknown,
+                    ..Self::new(3024, format!("{text}: {reason}"))
+                }
             }
         }
     }

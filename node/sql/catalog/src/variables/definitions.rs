@@ -44,7 +44,7 @@ pub(super) enum VariableScopes {
 
 /// What happens when a variable is assigned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum AssignmentEffect {
+pub(super) enum VariableAssignmentEffect {
     /// The value takes effect.
     Applied,
     /// The variable can be set only as a cluster parameter, which takes effect when the instance starts. SET
@@ -69,7 +69,7 @@ pub(super) enum AssignmentEffect {
 pub(super) struct VariableDef {
     pub(super) name: &'static str,
     pub(super) scopes: VariableScopes,
-    pub(super) effect: AssignmentEffect,
+    pub(super) effect: VariableAssignmentEffect,
     pub(super) kind: VariableType,
     pub(super) default: &'static str,
     /// The variable for which this name is an alias.
@@ -109,16 +109,16 @@ fn parse_definition(line: &'static str) -> Option<VariableDef> {
         _ => return None,
     };
     let effect = match effect {
-        "acts" => AssignmentEffect::Applied,
-        "startup" => AssignmentEffect::AtStartup,
-        "permits" => AssignmentEffect::PermissionOnly,
-        "tunes" => AssignmentEffect::StoredOnly,
-        "ignored" => AssignmentEffect::Ignored,
-        "refused" => AssignmentEffect::Refused,
-        "state" => AssignmentEffect::InstanceState,
-        "fixed" => AssignmentEffect::ReadOnly,
+        "acts" => VariableAssignmentEffect::Applied,
+        "startup" => VariableAssignmentEffect::AtStartup,
+        "permits" => VariableAssignmentEffect::PermissionOnly,
+        "tunes" => VariableAssignmentEffect::StoredOnly,
+        "ignored" => VariableAssignmentEffect::Ignored,
+        "refused" => VariableAssignmentEffect::Refused,
+        "state" => VariableAssignmentEffect::InstanceState,
+        "fixed" => VariableAssignmentEffect::ReadOnly,
         "as" => {
-            let (effect, kind) = (AssignmentEffect::ReadOnly, VariableType::Text);
+            let (effect, kind) = (VariableAssignmentEffect::ReadOnly, VariableType::Text);
             return Some(VariableDef { name, scopes, effect, kind, default: "", alias_of: Some(rest) });
         }
         _ => return None,
@@ -211,7 +211,7 @@ pub(super) fn validate_value(variable: &VariableDef, value: &Value) -> SqlResult
             _ => shown.parse().map(Value::Double).map_err(|_| wrong_type()),
         },
         VariableType::Text => Ok(value.text().into_owned().into()),
-        VariableType::Flags => apply_flags(variable, variable.default, &shown),
+        VariableType::Flags => apply_flag_assignments(variable, variable.default, &shown),
         VariableType::Enum(choices) => {
             let choice = match value {
                 Value::Int(number) => usize::try_from(*number).ok().and_then(|n| choices.get(n)),
@@ -262,7 +262,7 @@ pub(super) fn validate_value(variable: &VariableDef, value: &Value) -> SqlResult
 
 /// Applies an assignment such as `name=on,other=off` to the previous value of a flag list variable. A bare
 /// `default` resets all flags.
-pub(super) fn apply_flags(variable: &VariableDef, before: &str, given: &str) -> SqlResult<Value> {
+pub(super) fn apply_flag_assignments(variable: &VariableDef, before: &str, given: &str) -> SqlResult<Value> {
     let mut all: Vec<(&str, &str)> = before.split(',').filter_map(|flag| flag.split_once('=')).collect();
     let default =
         |name: &str| variable.default.split(',').find_map(|flag| flag.strip_prefix(name)?.strip_prefix('='));

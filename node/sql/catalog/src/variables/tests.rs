@@ -132,7 +132,9 @@ fn ineffective_values_are_reported_by_set_and_parameters() {
         let (name, effect) = (variable.name, variable.effect);
         if matches!(
             effect,
-            AssignmentEffect::Applied | AssignmentEffect::AtStartup | AssignmentEffect::PermissionOnly
+            VariableAssignmentEffect::Applied
+                | VariableAssignmentEffect::AtStartup
+                | VariableAssignmentEffect::PermissionOnly
         ) {
             continue;
         }
@@ -145,14 +147,20 @@ fn ineffective_values_are_reported_by_set_and_parameters() {
         };
         match session.set(scope, name, AssignedValue::Value(value.as_str().into())) {
             Ok(warning) => {
-                assert!(matches!(effect, AssignmentEffect::StoredOnly | AssignmentEffect::Ignored), "{name}");
+                assert!(
+                    matches!(
+                        effect,
+                        VariableAssignmentEffect::StoredOnly | VariableAssignmentEffect::Ignored
+                    ),
+                    "{name}"
+                );
                 assert_eq!(warning.map(|warning| warning.code), Some(NO_EFFECT_WARNING), "{name}");
             }
             Err(error) => assert!(matches!(error.code, 1235 | 1238), "{name}: {error}"),
         }
         globals.set_parameter(name, Some(&value)).expect(name);
         assert!(globals.ineffective_parameters().contains_key(name), "{name}");
-        if effect != AssignmentEffect::StoredOnly {
+        if effect != VariableAssignmentEffect::StoredOnly {
             assert_eq!([globals.value(name), session.value(name)], [before.clone(), before], "{name}");
         }
         globals.set_parameter(name, None).expect(name);
@@ -205,6 +213,6 @@ fn multi_master_ignores_auto_increment_changes_and_accepts_serializable() {
 fn instance_raw_consistency_reads_locally() {
     let freshness =
         |parameters| SessionVariables::new(&started_with(true, parameters)).required_read_freshness(false);
-    assert_eq!(freshness(&[]), Freshness::Global);
-    assert_eq!(freshness(&[("aurora_mm_session_consistency_level", "INSTANCE_RAW")]), Freshness::Local);
+    assert_eq!(freshness(&[]), ReadFreshness::Global);
+    assert_eq!(freshness(&[("aurora_mm_session_consistency_level", "INSTANCE_RAW")]), ReadFreshness::Local);
 }

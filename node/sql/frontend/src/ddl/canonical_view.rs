@@ -7,7 +7,7 @@ use node_sql_parser::ast::{
     Expr, ExprKind, FrameBound, FunctionCall, IndexHint, JoinCondition, JoinKind, OrderItem, Query,
     QueryBody, Select, SelectListItem, SetOp, TableRef, Window,
 };
-use node_sql_parser::names::contains_ignore_case;
+use node_sql_parser::identifiers::contains_ignore_case;
 use node_sql_parser::parse;
 use node_sql_parser::print::{ExprPrinter, quote_string, try_join};
 use node_sql_types::literals::quote_identifier;
@@ -33,7 +33,7 @@ pub(crate) fn canonical_view_text(
     let names = columns.iter().map(|column| column.name.clone()).collect();
     let mode = binder.ctx.session.variables.sql_mode();
     let text = ViewPrinter { binder, scopes: Vec::new(), aliases: Vec::new(), item_count: 0 }
-        .print_query(query, ItemNaming::Explicit(names))?;
+        .print_query(query, SelectItemAliasMode::Explicit(names))?;
     // Every operator is parenthesized, so a long chain may be nested too deeply to parse again.
     parse(&text, mode).is_ok().then_some(text)
 }
@@ -98,7 +98,7 @@ fn set_operator(body: &QueryBody) -> Option<(SetOp, bool)> {
 
 /// How the items of a select list are named in the output.
 #[derive(Clone)]
-enum ItemNaming {
+enum SelectItemAliasMode {
     Explicit(Vec<String>),
     /// Each item is named by its alias or its source text.
     Default,
@@ -117,7 +117,7 @@ struct ViewPrinter<'b, 'a> {
 }
 
 /// A select item in its printed form.
-struct PrintedItem {
+struct PrintedSelectItem {
     text: String,
     name: Option<String>,
     /// Whether the item is a plain literal.
@@ -189,7 +189,7 @@ impl ExprPrinter for ViewPrinter<'_, '_> {
         Some(qualified_column_name(&scope.tables[position.0], scope.column_name(position)))
     }
     fn print_subquery(&mut self, query: &Query) -> Option<String> {
-        self.print_query(query, ItemNaming::AliasesOnly)
+        self.print_query(query, SelectItemAliasMode::AliasesOnly)
     }
     fn print_function(&mut self, call: &FunctionCall) -> Option<String> {
         let text = self.print_call(call)?;
@@ -284,7 +284,7 @@ impl ViewPrinter<'_, '_> {
     }
 
     /// Prints a query, naming its result columns according to `names`.
-    fn print_query(&mut self, query: &Query, names: ItemNaming) -> Option<String> {
+    fn print_query(&mut self, query: &Query, names: SelectItemAliasMode) -> Option<String> {
         if query.with.queries.is_empty() {
             return self.print_query_after_ctes(query, names);
         }
@@ -294,10 +294,10 @@ impl ViewPrinter<'_, '_> {
         text
     }
 
-    fn print_query_with_ctes(&mut self, query: &Query, names: ItemNaming) -> Option<String> {
+    fn print_query_with_ctes(&mut self, query: &Query, names: SelectItemAliasMode) -> Option<String> {
         self.binder.bind_with_clause(&query.with).ok()?;
         let parts = try_join(&query.with.queries, ", ", |cte| {
-            let text = self.print_query(&cte.query, ItemNaming::Default)?;
+            let text = self.print_query(&cte.query, SelectItemAliasMode::Default)?;
             Some(format!("{}{} as ({text})", quote_identifier(&cte.name), print_column_list(&cte.columns)))
         })?;
         let recursive = if query.with.recursive { "recursive " } else { "" };
@@ -305,8 +305,9 @@ impl ViewPrinter<'_, '_> {
     }
 
     /// Prints the part of a query that follows its WITH clause.
-    fn print_query_after_ctes(&mut self, query: &Query, names: ItemNaming) -> Option<String> {
-        let printed = if let ItemNaming::Explicit(names) = &names { names.clone() } else { Vec::new() };
+    fn print_query_after_ctes(&mut self, query: &Query, names: SelectItemAliasMode) -> Option<String> {
+        let printed =
+            if let SelectItemAliasMode::Explicit(names) = &names { names.clone() } else { Vec::new() };
         let mut text = match &query.body {
             QueryBody::Select(select) => return self.print_select(select, query, names),
             QueryBody::Nested(inner) if query.has_no_order_or_limit() => {
@@ -328,7 +329,7 @@ impl ViewPrinter<'_, '_> {
         Some(text + &self.print_limit(query)?)
     }
 
-    fn print_body(&mut self, body: &QueryBody, names: ItemNaming) -> Option<String> {
+    fn print_body(&mut self, body: &QueryBody, names: SelectItemAliasMode) -> Option<String> {
         match body {
             QueryBody::Select(select) => self.print_select(select, &Query::from_body(body.clone()), names),
             QueryBody::Nested(query) if query.has_no_order_or_limit() => self.print_query(query, names),
@@ -339,10 +340,10 @@ impl ViewPrinter<'_, '_> {
                     SetOp::Intersect => "intersect",
                     SetOp::Except => "except",
                 };
-                let others = if let ItemNaming::AliasesOnly = names {
-                    ItemNaming::AliasesOnly
+                let others = if let SelectItemAliasMode::AliasesOnly = names {
+                    SelectItemAliasMode::AliasesOnly
                 } else {
-                    ItemNaming::Default
+                    SelectItemAliasMode::Default
                 };
                 let parenthesize_if = |text: String, is: bool| if is { format!("({text})") } else { text };
                 let first = parenthesize_if(
@@ -372,7 +373,7 @@ impl ViewPrinter<'_, '_> {
 
     /// Prints ORDER BY or GROUP BY terms. A column position (`ORDER BY 2`) is printed as the select item that
     /// it refers to. A literal has no effect and is printed as `''`.
-    fn print_order_terms(&mut self, items: &[OrderItem], list: &[PrintedItem]) -> Option<String> {
+    fn print_order_terms(&mut self, items: &[OrderItem], list: &[PrintedSelectItem]) -> Option<String> {
         try_join(items, ",", |item| {
             let position = match item.expr.kind {
                 ExprKind::Int(n) => usize::try_from(n).ok().and_then(|n| list.get(n.checked_sub(1)?)),
@@ -408,7 +409,7 @@ impl ViewPrinter<'_, '_> {
         Some(if text.is_empty() { text } else { format!(" window {text}") })
     }
 
-    fn print_select(&mut self, select: &Select, query: &Query, names: ItemNaming) -> Option<String> {
+    fn print_select(&mut self, select: &Select, query: &Query, names: SelectItemAliasMode) -> Option<String> {
         if select.assigns_variables {
             return None;
         }
@@ -424,7 +425,12 @@ impl ViewPrinter<'_, '_> {
         text
     }
 
-    fn print_select_in_scope(&mut self, select: &Select, query: &Query, names: ItemNaming) -> Option<String> {
+    fn print_select_in_scope(
+        &mut self,
+        select: &Select,
+        query: &Query,
+        names: SelectItemAliasMode,
+    ) -> Option<String> {
         let from = match &select.from {
             Some(from) => format!(" from {}", self.print_table_ref(from, &mut 0)?),
             None if select.filter.is_some() => " from DUAL ".to_owned(),
@@ -442,7 +448,7 @@ impl ViewPrinter<'_, '_> {
             };
             let name = match (alias, &expr.kind) {
                 (Some(alias), _) => Some(alias.clone()),
-                (None, _) if matches!(names, ItemNaming::AliasesOnly) => None,
+                (None, _) if matches!(names, SelectItemAliasMode::AliasesOnly) => None,
                 (None, ExprKind::Column { name: text, .. } | ExprKind::Str(text)) => Some(text.clone()),
                 (None, _) => Some(self.binder.source_text(expr)),
             };
@@ -451,12 +457,12 @@ impl ViewPrinter<'_, '_> {
                 _ => name,
             });
             aliases.extend(alias.clone());
-            items.push(PrintedItem { text: self.print_expr(expr)?, name, literal: is_literal(expr) });
+            items.push(PrintedSelectItem { text: self.print_expr(expr)?, name, literal: is_literal(expr) });
         }
-        if let ItemNaming::Explicit(names) = names {
+        if let SelectItemAliasMode::Explicit(names) = names {
             items.iter_mut().zip(names).for_each(|(item, name)| item.name = Some(name));
         }
-        let printed = |item: &PrintedItem| match &item.name {
+        let printed = |item: &PrintedSelectItem| match &item.name {
             Some(name) => format!("{} AS {}", item.text, quote_identifier(name)),
             None => item.text.clone(),
         };
@@ -487,12 +493,12 @@ impl ViewPrinter<'_, '_> {
     }
 
     /// Expands `*` to the columns that the tables currently have.
-    fn expand_star(&self, qualifier: &[String]) -> Option<Vec<PrintedItem>> {
+    fn expand_star(&self, qualifier: &[String]) -> Option<Vec<PrintedSelectItem>> {
         let scope = self.scopes.last()?;
         let column = |position: (usize, usize)| {
             let name = scope.column_name(position);
             let text = qualified_column_name(&scope.tables[position.0], name);
-            PrintedItem { text, name: Some(name.to_owned()), literal: false }
+            PrintedSelectItem { text, name: Some(name.to_owned()), literal: false }
         };
         Some(scope.expand_star(qualifier).into_iter().map(column).collect())
     }
@@ -569,7 +575,7 @@ impl ViewPrinter<'_, '_> {
             TableRef::Derived { query, alias, columns, lateral } => {
                 // A derived table cannot see the other tables of its FROM clause unless it is LATERAL.
                 let hidden = if *lateral { None } else { Some(self.scopes.pop()?) };
-                let text = self.print_query(query, ItemNaming::Default);
+                let text = self.print_query(query, SelectItemAliasMode::Default);
                 self.scopes.extend(hidden);
                 let word = if *lateral { "lateral " } else { "" };
                 format!("{word}({}) {}{}", text?, quote_identifier(alias), print_column_list(columns))

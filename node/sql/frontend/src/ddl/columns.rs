@@ -3,10 +3,10 @@
 use std::collections::{HashMap, HashSet};
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault};
-use node_sql_catalog::convert::{ColumnConverter, default_literal, implicit_default};
+use node_sql_catalog::column_conversion::{ColumnConverter, implicit_default, parse_default_literal};
 use node_sql_parser::ast::ColumnSpec;
 use node_sql_parser::column_types::with_collation;
-use node_sql_parser::names::{check_name, contains_ignore_case};
+use node_sql_parser::identifiers::{check_name, contains_ignore_case};
 use node_sql_types::collation::{Collation, push_weights};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::AllowedZeroDates;
@@ -169,7 +169,7 @@ impl Binder<'_> {
             zero_dates: zeros,
             warn: &mut |_, _| {},
         };
-        let value = conversion.convert(default_literal(text, &column.ty), column);
+        let value = conversion.convert(parse_default_literal(text, &column.ty), column);
         // Numbers and temporal values are stored in the column's display format.
         Ok(Some(ColumnDefault::Literal(match value.map_err(|_| SqlError::invalid_default(name))? {
             Value::Int(0) if column.ty == ColumnType::Year => "0000".to_owned(),

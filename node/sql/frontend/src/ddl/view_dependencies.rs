@@ -33,7 +33,7 @@ pub fn view_dependencies(view: &View, database: &str) -> SqlResult<ViewDependenc
         let (statement, _) = parse(&view.query, SqlMode::from_stored(&view.sql_mode))?;
         let database = view.database.as_deref().unwrap_or(database);
         let mut walk =
-            DependencyCollector { database, ctes: Vec::new(), dependencies: ViewDependencies::default() };
+            ViewDependencyCollector { database, ctes: Vec::new(), dependencies: ViewDependencies::default() };
         if let Statement::Query(query) = &statement {
             walk.visit_query(query);
         }
@@ -41,7 +41,7 @@ pub fn view_dependencies(view: &View, database: &str) -> SqlResult<ViewDependenc
     })
 }
 
-struct DependencyCollector<'a> {
+struct ViewDependencyCollector<'a> {
     /// The database of unqualified names.
     database: &'a str,
     /// The common table expressions in scope, which hide tables with the same name.
@@ -49,7 +49,7 @@ struct DependencyCollector<'a> {
     dependencies: ViewDependencies,
 }
 
-impl<'a> DependencyCollector<'a> {
+impl<'a> ViewDependencyCollector<'a> {
     fn visit_query(&mut self, query: &'a Query) {
         let outside = self.ctes.len();
         for common in &query.with.queries {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::convert::u64_from_be_bytes;
+use node_sql_catalog::column_conversion::u64_from_be_bytes;
 use node_sql_parser::ast::{Expr, ExprKind, Query, QueryBody, SelectListItem};
 use node_sql_types::error::SqlResult;
 use node_sql_types::json;
@@ -38,7 +38,7 @@ impl Binder<'_> {
         let assigned = self.bind_operand(value)?;
         let is_column = assigned.is_column() || matches!(value.kind, ExprKind::Column { .. });
         Ok(self
-            .coerce_temporal_for_assignment(assigned, returns_an_operand(value), is_column, ty)
+            .coerce_temporal_for_assignment(assigned, returns_operand_unchanged(value), is_column, ty)
             .coerce_for_assignment(ty))
     }
 
@@ -77,8 +77,9 @@ impl Binder<'_> {
             QueryBody::Select(select) if !select.distinct && select.group_by.is_empty() => Some(select),
             _ => None,
         };
-        let is_chosen =
-            |n: usize| select.and_then(|select| select.items.get(n)?.expr()).is_some_and(returns_an_operand);
+        let is_chosen = |n: usize| {
+            select.and_then(|select| select.items.get(n)?.expr()).is_some_and(returns_operand_unchanged)
+        };
         let alias = self.new_alias("i");
         let (mut same, mut list) = (true, Vec::new());
         for (n, meta) in selected.columns.iter().enumerate() {
@@ -174,7 +175,7 @@ impl TypedExpr {
 }
 
 /// Returns whether an expression yields one of several values unchanged, as CASE, COALESCE and MAX do.
-fn returns_an_operand(value: &Expr) -> bool {
+fn returns_operand_unchanged(value: &Expr) -> bool {
     match &value.kind {
         ExprKind::Case { .. } | ExprKind::Subquery(_) => true,
         ExprKind::Function(call) => matches!(

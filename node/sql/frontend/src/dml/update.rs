@@ -2,12 +2,12 @@
 
 use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::plan::{Statement, Update, UpdateTarget};
-use node_sql_parser::ast::{Assignment, DmlClauses, ExprKind, TableRef};
+use node_sql_parser::ast::{Assignment, ExprKind, RowSelectionClauses, TableRef};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnMeta;
 
 use super::super::binder::Binder;
-use super::super::scope::{AliasLookup, BaseTable, ColumnOrigin, Scope, qualified_name};
+use super::super::scope::{BaseTable, ColumnOrigin, Scope, SelectAliasPriority, qualified_name};
 use super::super::sql::{Sql, sql};
 use super::row_key_meta;
 
@@ -25,7 +25,7 @@ struct AssignmentTarget {
 impl Binder<'_> {
     pub(crate) fn bind_update(
         &mut self,
-        rows: &DmlClauses,
+        rows: &RowSelectionClauses,
         assignments: &[Assignment],
     ) -> SqlResult<Statement> {
         let with = self.bind_with_clause(&rows.with)?;
@@ -39,7 +39,7 @@ impl Binder<'_> {
             return Err(SqlError::wrong_usage("UPDATE", "ORDER BY"));
         }
         let from = self.bind_dml_clauses(rows, changed.iter().map(|(at, _)| *at).collect(), "UPDATE")?;
-        self.enter_clause("field list", AliasLookup::No);
+        self.enter_clause("field list", SelectAliasPriority::No);
         let (mut list, mut metas, mut targets) = (Vec::new(), Vec::new(), Vec::new());
         for (at, base) in &changed {
             let BaseTable { table, key } = self.scope().tables[*at].bases[*base].clone();
@@ -89,7 +89,7 @@ impl Binder<'_> {
         let scope = self.scopes.pop().unwrap_or_default();
         self.locking = true;
         let mut select = self.finish_query(&sql!("{}SELECT {}{}", with, Sql::join(list, ","), from), metas);
-        select.require_index_tables = self.safe_update_tables(rows, &scope)?;
+        select.require_index_tables = self.tables_checked_by_safe_updates(rows, &scope)?;
         for (target, (at, base)) in targets.iter_mut().zip(&changed) {
             target.write_filter = self.plan_view_checks(&scope, *at, *base)?;
         }

@@ -1,20 +1,20 @@
 //! Binding of aggregate functions and window functions.
 
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
-use node_sql_parser::functions::MultiRowFunction;
+use node_sql_parser::functions::AggregateOrWindowKind;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, IntKind, LobKind, Value};
 
 use super::functions::argument_count_error;
 use super::quotient_scale;
 use super::type_rules::{
-    TypeClass, decimal, fixed_scale, max_char_length, operand_precision_and_scale, passthrough_type,
+    TypeClass, decimal, fixed_scale, max_char_length, operand_precision_and_scale, returned_argument_type,
     type_class,
 };
-use super::typed_expr::{DecimalScale, TypedExpr, TypedNode};
+use super::typed_expr::{DecimalScale, TypedExpr, TypedExprKind};
 use super::windows::find_window_function;
 use crate::binder::Binder;
-use crate::scope::{AliasLookup, Scope};
+use crate::scope::{Scope, SelectAliasPriority};
 use crate::sql::{Sql, quote_text, sql};
 
 /// Returns whether an expression calls an aggregate function, ignoring its subqueries.
@@ -28,7 +28,7 @@ pub(crate) fn has_aggregate_or_window(expr: &Expr) -> bool {
 }
 
 fn is_aggregate_or_window(call: &FunctionCall) -> bool {
-    MultiRowFunction::by_name(&call.name).is_some() && call.name != "any_value"
+    AggregateOrWindowKind::by_name(&call.name).is_some() && call.name != "any_value"
 }
 
 /// Returns the result type of a window function over `ty`: INT widens to BIGINT, and smaller integers to INT.
@@ -45,7 +45,7 @@ fn window_result_type(ty: ColumnType) -> ColumnType {
 /// Wraps an aggregate in a scalar subquery with the given FROM clause.
 fn wrap_in_subquery(value: TypedExpr, from: &'static str) -> TypedExpr {
     let sql = sql!("(SELECT {}{})", value.unrounded().sql(), Sql::text(from));
-    TypedExpr { node: TypedNode::Subquery { sql, reads_tables: !from.is_empty() }, ..value }
+    TypedExpr { node: TypedExprKind::Subquery { sql, reads_tables: !from.is_empty() }, ..value }
 }
 
 /// Converts a function argument to the value that MySQL would read back from a temporary table. For a window
@@ -56,14 +56,16 @@ fn as_read_from_temp_table(value: TypedExpr, over: bool) -> TypedExpr {
     let sql = if over { value.sql() } else { value.unrounded().sql() };
     let sql = match &value.node {
         _ if value.constant => return value,
-        TypedNode::Conditional(_) | TypedNode::StringWithNumber(..) | TypedNode::TemporalString { .. } => {
-            let as_text = value.has_separate_numeric_form() && type_class(&value.ty) == TypeClass::Text;
+        TypedExprKind::Conditional(_)
+        | TypedExprKind::StringWithNumber(..)
+        | TypedExprKind::TemporalString { .. } => {
+            let as_text = value.has_own_numeric_value() && type_class(&value.ty) == TypeClass::Text;
             if as_text { sql!("my_text({})", sql) } else { sql }
         }
         _ if digits == value.digits => return value,
         _ => sql,
     };
-    TypedExpr { node: TypedNode::Computed(sql), digits, ..value }
+    TypedExpr { node: TypedExprKind::Computed(sql), digits, ..value }
 }
 
 impl Binder<'_> {
@@ -71,7 +73,7 @@ impl Binder<'_> {
     pub(crate) fn bind_aggregate(
         &mut self,
         call: &FunctionCall,
-        function_kind: MultiRowFunction,
+        function_kind: AggregateOrWindowKind,
     ) -> SqlResult<TypedExpr> {
         self.check_window_function_placement(call, function_kind)?;
         let here = self.scopes.len().saturating_sub(1);
@@ -79,7 +81,8 @@ impl Binder<'_> {
         let referenced_scopes = std::mem::take(&mut self.referenced_scopes);
         let outer = std::mem::replace(&mut self.in_aggregate, call.over.is_none());
         // Names in the arguments resolve to columns before select-list aliases.
-        let alias_use = std::mem::replace(&mut self.scope_mut().alias_lookup, AliasLookup::AfterColumns);
+        let alias_use =
+            std::mem::replace(&mut self.scope_mut().alias_lookup, SelectAliasPriority::AfterColumns);
         let mut value = self.bind_aggregate_call(call, function_kind, None)?;
         // An aggregate belongs to the innermost query whose columns it references.
         let named = self.referenced_scopes & (u64::MAX >> (63 - here.min(63)));
@@ -136,9 +139,9 @@ impl Binder<'_> {
     fn check_window_function_placement(
         &self,
         call: &FunctionCall,
-        function_kind: MultiRowFunction,
+        function_kind: AggregateOrWindowKind,
     ) -> SqlResult<()> {
-        if function_kind == MultiRowFunction::Window && call.over.is_none() {
+        if function_kind == AggregateOrWindowKind::Window && call.over.is_none() {
             return Err(SqlError::new(
                 3579,
                 format!("Window function '{}' cannot be used without a window", call.name),
@@ -159,7 +162,7 @@ impl Binder<'_> {
     fn bind_aggregate_of_outer_columns(
         &mut self,
         call: &FunctionCall,
-        function_kind: MultiRowFunction,
+        function_kind: AggregateOrWindowKind,
     ) -> SqlResult<TypedExpr> {
         let anchor_column = self
             .scope()
@@ -182,7 +185,7 @@ impl Binder<'_> {
     fn bind_aggregate_call(
         &mut self,
         call: &FunctionCall,
-        function_kind: MultiRowFunction,
+        function_kind: AggregateOrWindowKind,
         anchor_column: Option<&Sql>,
     ) -> SqlResult<TypedExpr> {
         let over = call.over.as_ref().map(|w| self.bind_over(w)).transpose()?;
@@ -207,7 +210,7 @@ impl Binder<'_> {
             // and turns the results of IF and CASE into plain strings.
             args = args.into_iter().map(|arg| as_read_from_temp_table(arg, over.is_some())).collect();
         }
-        if function_kind == MultiRowFunction::Window {
+        if function_kind == AggregateOrWindowKind::Window {
             self.check_window_count_argument(call, &args)?;
             return Ok(self.bind_window_function(call, &args, &over.unwrap_or_default()));
         }
@@ -235,7 +238,7 @@ impl Binder<'_> {
         let distinct = Sql::text(if call.distinct { "DISTINCT " } else { "" });
         Ok(match call.name.as_str() {
             "count" => {
-                let operand = self.count_operand(call, args);
+                let operand = self.count_argument_sql(call, args);
                 TypedExpr::new(sql!("count({}{}){}", distinct, operand, over), ColumnType::BIGINT).not_null()
             }
             "sum" | "avg" => self.bind_sum_or_avg(call, first, over),
@@ -255,7 +258,7 @@ impl Binder<'_> {
                 TypedExpr::new(sql, ColumnType::VarBinary(length)).not_null()
             }
             "bit_and" | "bit_or" | "bit_xor" => {
-                let sql = sql!("my_{}({}){}", call.name.as_str(), first.as_bits(), over);
+                let sql = sql!("my_{}({}){}", call.name.as_str(), first.as_bitwise_operand(), over);
                 TypedExpr::new(sql, ColumnType::BIGINT_UNSIGNED).not_null()
             }
             "json_arrayagg" | "json_objectagg" => {
@@ -293,8 +296,9 @@ impl Binder<'_> {
         }
         let exact = value.unrounded().sql();
         let sql = sql!("{}({}{}){}", call.name.as_str(), &exact, collate_suffix(value), over);
-        let mut result = TypedExpr::from_node(TypedNode::SelectedOperand(sql), passthrough_type(&value.ty))
-            .with_scale_of(std::slice::from_ref(value));
+        let mut result =
+            TypedExpr::from_node(TypedExprKind::SelectedOperand(sql), returned_argument_type(&value.ty))
+                .with_scale_of(std::slice::from_ref(value));
         if value.ty == ColumnType::Year {
             result.ty = ColumnType::INT;
         } else if !over.is_empty() {
@@ -310,7 +314,7 @@ impl Binder<'_> {
         Ok(result.with_combined_coercibility(std::slice::from_ref(value)))
     }
 
-    fn count_operand(&self, call: &FunctionCall, args: &[TypedExpr]) -> Sql {
+    fn count_argument_sql(&self, call: &FunctionCall, args: &[TypedExpr]) -> Sql {
         if let [only] = args {
             let suffix = if call.distinct { collate_suffix(only) } else { Sql::default() };
             return sql!("{}{}", only.sql(), suffix);
@@ -414,7 +418,7 @@ impl Binder<'_> {
             let kind = LobKind::for_length(length.into()).max(LobKind::Normal);
             return Ok(TypedExpr::new(sql!("CAST({} AS BLOB)", sql), ColumnType::Blob(kind)));
         }
-        let result = self.string_result(sql.clone(), length, &args);
+        let result = self.derive_string_result(sql.clone(), length, &args);
         if result.collation().is_none() {
             return Ok(TypedExpr::new(sql, ColumnType::Blob(LobKind::Long)));
         }
@@ -438,7 +442,9 @@ impl Binder<'_> {
                 let value = self.ctx.session.user_variables.get(name);
                 matches!(value, Some(Value::Int(value)) if *value >= least)
             }
-            ExprKind::Column { qualifier, name } if self.find_local(qualifier, name).is_some() => true,
+            ExprKind::Column { qualifier, name } if self.find_local_variable(qualifier, name).is_some() => {
+                true
+            }
             ExprKind::Column { name, .. } if call.name != "nth_value" => {
                 return Err(SqlError::undeclared_variable(name));
             }
@@ -454,7 +460,7 @@ impl Binder<'_> {
             "percent_rank" | "cume_dist" => ColumnType::DOUBLE,
             _ => match args.first().map(|arg| &arg.ty) {
                 Some(ColumnType::Bit(_)) => ColumnType::BIGINT_UNSIGNED,
-                ty => ty.map_or(ColumnType::Null, |ty| window_result_type(passthrough_type(ty))),
+                ty => ty.map_or(ColumnType::Null, |ty| window_result_type(returned_argument_type(ty))),
             },
         };
         let mut result = TypedExpr::new(sql!("{}({}){}", call.name.as_str(), list, over), ty);

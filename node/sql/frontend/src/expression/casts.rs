@@ -37,10 +37,10 @@ impl TypedExpr {
         // When a conditional expression with a string result is cast to an integer, MySQL parses the string
         // instead of using the selected branch's numeric value.
         let is_text = matches!(type_class(&self.ty), TypeClass::Text | TypeClass::Blob);
-        let read = (self.has_separate_numeric_form() || self.has_separate_temporal_form())
+        let read = (self.has_own_numeric_value() || self.has_own_temporal_value())
             && is_text
             && ty.storage_class() == StorageClass::Integer;
-        if numeric && self.has_special_numeric_value() && !read {
+        if numeric && self.numeric_value_differs_from_text() && !read {
             return self.as_number().cast(ty);
         }
         // The string that CAST returns has implicit collation coercibility, like a column.
@@ -53,7 +53,7 @@ impl TypedExpr {
         let from = type_class(&self.ty);
         let is_typed = !self.is_parameter();
         let sql = match ty.storage_class() {
-            _ if (from == TypeClass::Time || self.has_separate_temporal_form())
+            _ if (from == TypeClass::Time || self.has_own_temporal_value())
                 && type_class(ty) != TypeClass::Time
                 && type_class(ty).is_temporal() =>
             {
@@ -223,7 +223,7 @@ impl Binder<'_> {
         Ok(TypedExpr {
             ty: varchar(length, collation),
             coercibility: Coercibility::Explicit,
-            ..value.into_computed()
+            ..value.without_source_column()
         })
     }
 }

@@ -3,32 +3,32 @@
 //! A value can be rendered in SQLite SQL in several forms: as displayed, unrounded, as a string, bytes,
 //! number, date or time, or as a given column type. Each consumer requests the form that MySQL would read.
 
-use node_sql_catalog::convert::u64_from_be_bytes;
-use node_sql_catalog::plan::BindSource;
+use node_sql_catalog::column_conversion::u64_from_be_bytes;
+use node_sql_catalog::plan::BindParameterSource;
 use node_sql_types::charset::Charset;
-use node_sql_types::numeric_order::leading_double;
+use node_sql_types::numeric_order::parse_leading_double;
 use node_sql_types::types::{ColumnType, INVALID_ENUM_MARKER, Value};
 
 use super::conditional::ConditionalExpr;
 use super::type_rules::{TypeClass, decimal, fsp, is_enum_or_set, precision_and_scale, type_class};
-use super::typed_expr::{DecimalScale, TypedExpr, TypedNode};
+use super::typed_expr::{DecimalScale, TypedExpr, TypedExprKind};
 use crate::sql::{Sql, quote_text, sql};
 
 impl TypedExpr {
     /// Returns the SQL of the value as displayed: a decimal is rounded to the scale of its type.
     pub(crate) fn sql(&self) -> Sql {
         let sql = match &self.node {
-            TypedNode::Literal(_) if self.is_null_literal() => Sql::null(),
-            TypedNode::Literal(bind) => Sql::from_shared_bind(bind.clone()),
-            TypedNode::Parameter(number) => Sql::from_bind(BindSource::Parameter(*number)),
-            TypedNode::Conditional(choice) => choice.sql().clone(),
-            TypedNode::TableColumn(sql, _)
-            | TypedNode::DerivedColumn(sql)
-            | TypedNode::Subquery { sql, .. }
-            | TypedNode::SelectedOperand(sql)
-            | TypedNode::StringWithNumber(sql, _)
-            | TypedNode::TemporalString { text: sql, .. }
-            | TypedNode::Computed(sql) => sql.clone(),
+            TypedExprKind::Literal(_) if self.is_null_literal() => Sql::null(),
+            TypedExprKind::Literal(bind) => Sql::from_shared_bind(bind.clone()),
+            TypedExprKind::Parameter(number) => Sql::from_bind(BindParameterSource::Parameter(*number)),
+            TypedExprKind::Conditional(choice) => choice.sql().clone(),
+            TypedExprKind::TableColumn(sql, _)
+            | TypedExprKind::DerivedColumn(sql)
+            | TypedExprKind::Subquery { sql, .. }
+            | TypedExprKind::SelectedOperand(sql)
+            | TypedExprKind::StringWithNumber(sql, _)
+            | TypedExprKind::TemporalString { text: sql, .. }
+            | TypedExprKind::Computed(sql) => sql.clone(),
         };
         match (self.digits, &self.ty) {
             (DecimalScale::Extended, ColumnType::Decimal { scale, .. }) => {
@@ -45,7 +45,7 @@ impl TypedExpr {
 
     fn as_conditional(&self) -> Option<&ConditionalExpr> {
         match &self.node {
-            TypedNode::Conditional(choice) => Some(choice),
+            TypedExprKind::Conditional(choice) => Some(choice),
             _ => None,
         }
     }
@@ -58,7 +58,7 @@ impl TypedExpr {
 
     pub(crate) fn branch_scale_sql(&self) -> Option<Sql> {
         let typed = type_class(&self.ty) == TypeClass::Decimal && !self.has_extended_scale();
-        self.as_conditional().filter(|_| typed)?.with_branch_scale()
+        self.as_conditional().filter(|_| typed)?.sql_keeping_branch_scale()
     }
 
     /// Returns the SQL of the value as a string argument. FLOAT needs formatting, because SQLite holds it as
@@ -105,20 +105,20 @@ impl TypedExpr {
 
     /// Returns whether the expression has a numeric value of its own, which numeric contexts use instead of
     /// parsing its string form.
-    pub(crate) fn has_separate_numeric_form(&self) -> bool {
+    pub(crate) fn has_own_numeric_value(&self) -> bool {
         match &self.node {
-            TypedNode::Conditional(choice) => choice.has_numeric_value(),
-            TypedNode::StringWithNumber(..) | TypedNode::TemporalString { .. } => true,
+            TypedExprKind::Conditional(choice) => choice.has_numeric_value(),
+            TypedExprKind::StringWithNumber(..) | TypedExprKind::TemporalString { .. } => true,
             _ => false,
         }
     }
 
     /// Returns whether the numeric value differs from the parsed string form, as for dates, ENUM members and
     /// hexadecimal literals.
-    pub(crate) fn has_special_numeric_value(&self) -> bool {
+    pub(crate) fn numeric_value_differs_from_text(&self) -> bool {
         type_class(&self.ty).is_temporal()
             || is_enum_or_set(&self.ty)
-            || self.has_separate_numeric_form()
+            || self.has_own_numeric_value()
             || self.is_bytes_literal()
     }
 
@@ -136,14 +136,14 @@ impl TypedExpr {
     /// Converts the value to a number, using `sql_function` to parse the numeric prefix of a string.
     fn as_number_with(&self, sql_function: &'static str) -> Self {
         match &self.node {
-            TypedNode::Conditional(choice) if choice.has_numeric_value() => {
+            TypedExprKind::Conditional(choice) if choice.has_numeric_value() => {
                 return choice.as_number(&self.ty);
             }
-            TypedNode::StringWithNumber(_, number) => return (**number).clone(),
-            TypedNode::TemporalString { text, .. } => {
+            TypedExprKind::StringWithNumber(_, number) => return (**number).clone(),
+            TypedExprKind::TemporalString { text, .. } => {
                 return Self::new(sql!("{}(temporal_number({}))", sql_function, text), ColumnType::DOUBLE);
             }
-            TypedNode::Parameter(_) => {
+            TypedExprKind::Parameter(_) => {
                 return Self::new(sql!("CAST({} AS NUMERIC)", self.sql()), ColumnType::DOUBLE);
             }
             _ => {}
@@ -165,7 +165,7 @@ impl TypedExpr {
     fn string_to_number(&self, sql_function: &'static str) -> Self {
         match self.literal_value() {
             Some(Value::Text(text)) if text.trim().is_empty() || text.trim().parse::<f64>().is_ok() => {
-                return Self::literal(Value::Double(leading_double(text)), ColumnType::DOUBLE);
+                return Self::literal(Value::Double(parse_leading_double(text)), ColumnType::DOUBLE);
             }
             Some(Value::Bytes(bytes)) => return integer_literal(u64_from_be_bytes(bytes)),
             _ => {}
@@ -178,14 +178,15 @@ impl TypedExpr {
             }
             ColumnType::Json => Self::new(sql!("{}(json_scalar({}))", sql_function, sql), ColumnType::DOUBLE),
             ty => {
-                let quiet = matches!(self.node, TypedNode::SelectedOperand(_) | TypedNode::Subquery { .. });
+                let quiet =
+                    matches!(self.node, TypedExprKind::SelectedOperand(_) | TypedExprKind::Subquery { .. });
                 let ignored_suffix =
-                    if quiet { ",'all'" } else { trailing_garbage_option(ty, self.is_table_column()) };
+                    if quiet { ",'all'" } else { numeric_suffix_tolerance(ty, self.is_table_column()) };
                 let number = sql!("{}({}{})", sql_function, sql, ignored_suffix);
                 let number = match self.string_literal() {
                     // An invalid numeric literal warns when it is evaluated, and is an error in DML under
                     // strict mode.
-                    Some(text) => number.with_invalid_number(text),
+                    Some(text) => number.mark_invalid_numeric_literal(text),
                     None => number,
                 };
                 Self::new(number, ColumnType::DOUBLE)
@@ -212,14 +213,14 @@ impl TypedExpr {
     }
 
     /// Returns the value's 64-bit pattern as a signed SQLite integer, for bit operators.
-    pub(crate) fn as_bits(&self) -> Sql {
-        if self.has_special_numeric_value() {
-            return self.as_number().as_bits();
+    pub(crate) fn as_bitwise_operand(&self) -> Sql {
+        if self.numeric_value_differs_from_text() {
+            return self.as_number().as_bitwise_operand();
         }
         match (type_class(&self.ty), self.as_conditional()) {
             // Convert each branch of a conditional expression separately, because the selected branch may
             // exceed the range of a signed integer.
-            (TypeClass::Decimal, Some(choice)) => choice.as_bits(),
+            (TypeClass::Decimal, Some(choice)) => choice.as_bitwise_operand(),
             (TypeClass::Int, _) if !self.ty.can_exceed_i64() && !self.is_parameter() => self.sql(),
             (TypeClass::Decimal, None) => sql!("cast_int({})", self.sql()),
             _ => sql!("to_bits({})", self.check_bigint_range(self.sql())),
@@ -235,21 +236,21 @@ impl TypedExpr {
 
     /// Returns whether the expression has a date or time value of its own, which date and time functions use
     /// instead of parsing its string form.
-    pub(crate) fn has_separate_temporal_form(&self) -> bool {
-        matches!(self.node, TypedNode::TemporalString { .. })
+    pub(crate) fn has_own_temporal_value(&self) -> bool {
+        matches!(self.node, TypedExprKind::TemporalString { .. })
             || self.as_conditional().is_some_and(ConditionalExpr::has_temporal_value)
     }
 
     pub(crate) fn has_temporal_value(&self) -> bool {
-        type_class(&self.ty).is_temporal() || self.has_separate_temporal_form()
+        type_class(&self.ty).is_temporal() || self.has_own_temporal_value()
     }
 
     /// Returns the SQL of the value as a datetime argument. A TIME value gets today's date, whereas the
     /// string `10:11:12` is parsed as the date 2010-11-12.
     pub(crate) fn as_datetime(&self) -> Sql {
         match &self.node {
-            TypedNode::TemporalString { date, .. } => date.clone(),
-            TypedNode::Conditional(choice) if choice.has_temporal_value() => choice.as_date(self),
+            TypedExprKind::TemporalString { date, .. } => date.clone(),
+            TypedExprKind::Conditional(choice) if choice.has_temporal_value() => choice.as_date(self),
             _ if type_class(&self.ty) == TypeClass::Time => sql!("of_today({})", self.sql()),
             _ => self.sql(),
         }
@@ -267,10 +268,10 @@ impl TypedExpr {
     /// Returns the SQL of the value as a time argument. The time of a DATE is midnight.
     pub(crate) fn as_time(&self) -> Sql {
         match &self.node {
-            TypedNode::TemporalString { time, .. } => time.clone(),
-            TypedNode::Conditional(choice) if choice.has_temporal_value() => choice.as_time(self),
+            TypedExprKind::TemporalString { time, .. } => time.clone(),
+            TypedExprKind::Conditional(choice) if choice.has_temporal_value() => choice.as_time(self),
             // When a subquery's result is used as a time, MySQL reads it as a string.
-            TypedNode::Subquery { reads_tables: true, .. } => self.sql(),
+            TypedExprKind::Subquery { reads_tables: true, .. } => self.sql(),
             _ if type_class(&self.ty) == TypeClass::Date => self.coerce_to(&ColumnType::DateTime(0)),
             _ => self.sql(),
         }
@@ -318,10 +319,10 @@ impl TypedExpr {
 /// empty member.
 fn enum_display_sql(ty: &ColumnType, sql: Sql) -> Sql {
     match ty {
-        ColumnType::Enum { .. } if ty.has_empty_member() => {
+        ColumnType::Enum { .. } if ty.has_empty_string_member() => {
             sql!("replace({},'{}','')", sql, INVALID_ENUM_MARKER)
         }
-        ColumnType::Set { .. } if ty.has_empty_member() => sql!("set_text({})", sql),
+        ColumnType::Set { .. } if ty.has_empty_string_member() => sql!("set_text({})", sql),
         _ => sql,
     }
 }
@@ -329,7 +330,7 @@ fn enum_display_sql(ty: &ColumnType, sql: Sql) -> Sql {
 /// Returns the option that tells the string-to-number function `my_num` how many trailing non-numeric
 /// characters MySQL ignores without a warning: any number in a TEXT column, and two bytes in a short VARCHAR
 /// column.
-pub(crate) fn trailing_garbage_option(ty: &ColumnType, is_column: bool) -> &'static str {
+pub(crate) fn numeric_suffix_tolerance(ty: &ColumnType, is_column: bool) -> &'static str {
     match ty {
         _ if !is_column => "",
         ty if ty.is_lob() => ",'all'",

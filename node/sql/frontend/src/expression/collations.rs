@@ -151,7 +151,7 @@ impl Binder<'_> {
     }
 
     /// Builds a string result whose collation and coercibility are derived from its operands.
-    pub(crate) fn string_result(
+    pub(crate) fn derive_string_result(
         &self,
         sql: Sql,
         length: u32,

@@ -2,8 +2,8 @@
 
 mod dates;
 mod in_predicates;
+mod like_and_between;
 mod numbers;
-mod patterns;
 mod rows;
 mod years;
 
@@ -57,10 +57,10 @@ impl Binder<'_> {
         if left.is_parameter() || right.is_parameter() {
             return Ok(self.compare_with_parameter(left, right));
         }
-        if let Some(other) = self.reinterpret_operand(right, left) {
+        if let Some(other) = self.convert_for_comparison_with(right, left) {
             return self.coerce_operands(left, &other);
         }
-        if let Some(other) = self.reinterpret_operand(left, right) {
+        if let Some(other) = self.convert_for_comparison_with(left, right) {
             return self.coerce_operands(&other, right);
         }
         match (l, r) {
@@ -90,7 +90,7 @@ impl Binder<'_> {
 
     /// Converts `value` to the type that MySQL gives it when it is compared with `other`. Returns `None` if
     /// no conversion is needed.
-    fn reinterpret_operand(&self, value: &TypedExpr, other: &TypedExpr) -> Option<TypedExpr> {
+    fn convert_for_comparison_with(&self, value: &TypedExpr, other: &TypedExpr) -> Option<TypedExpr> {
         if let Some(text) = hex_literal_as_string(value, other) {
             return Some(text);
         }
@@ -238,7 +238,7 @@ impl Binder<'_> {
             return Ok(());
         };
         let ty = varchar(max_char_length(&first.ty), collation);
-        all[0] = TypedExpr { ty, coercibility: lowest, ..all[0].clone().into_computed() };
+        all[0] = TypedExpr { ty, coercibility: lowest, ..all[0].clone().without_source_column() };
         Ok(())
     }
 }
@@ -270,8 +270,9 @@ fn apply_collation(left: &TypedExpr, right: &TypedExpr, required: &'static str) 
         let named = other.string_literal().is_some_and(|text| !text.is_empty());
         named && matches!(side.ty, ColumnType::Enum { .. })
     };
-    let needs_display_form =
-        |side: &TypedExpr, other: &TypedExpr| side.ty.has_empty_member() && !can_use_index(side, other);
+    let needs_display_form = |side: &TypedExpr, other: &TypedExpr| {
+        side.ty.has_empty_string_member() && !can_use_index(side, other)
+    };
     let form = |side: &TypedExpr, other: &TypedExpr| {
         if needs_display_form(side, other) { side.as_string() } else { side.sql() }
     };
@@ -306,12 +307,17 @@ fn hex_literal_as_string(bytes: &TypedExpr, other_operand: &TypedExpr) -> Option
 }
 
 /// Joins conditions with AND or OR. Long lists form a balanced tree, because SQLite limits expression depth.
-fn join_balanced(mut conditions: Vec<Sql>, separator: &'static str) -> Sql {
+fn join_as_balanced_tree(mut conditions: Vec<Sql>, separator: &'static str) -> Sql {
     if conditions.len() <= 16 {
         return Sql::join(conditions, separator);
     }
     let second = conditions.split_off(conditions.len() / 2);
-    sql!("({}){}({})", join_balanced(conditions, separator), separator, join_balanced(second, separator))
+    sql!(
+        "({}){}({})",
+        join_as_balanced_tree(conditions, separator),
+        separator,
+        join_as_balanced_tree(second, separator)
+    )
 }
 
 /// Converts TRUE or FALSE to a JSON boolean, instead of 1 or 0, when the other operand is JSON.

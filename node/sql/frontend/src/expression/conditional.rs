@@ -6,7 +6,7 @@
 use node_sql_types::types::ColumnType;
 
 use super::type_rules::{TypeClass, decimal, double_with_scale, fixed_scale, fsp, type_class};
-use super::typed_expr::{TypedExpr, TypedNode};
+use super::typed_expr::{TypedExpr, TypedExprKind};
 use crate::sql::{Sql, sql};
 
 /// An IF, CASE, NULLIF or ELT expression, with the values of its branches.
@@ -83,7 +83,7 @@ impl ConditionalExpr {
     }
     /// Returns the SQL of a decimal IF or CASE in which each branch keeps its own scale. String functions use
     /// this form.
-    pub(crate) fn with_branch_scale(&self) -> Option<Sql> {
+    pub(crate) fn sql_keeping_branch_scale(&self) -> Option<Sql> {
         let own = |value: &TypedExpr| match type_class(&value.ty) {
             // Convert an integer branch to text, because as a number it would be displayed with the scale of
             // the other branches.
@@ -117,8 +117,8 @@ impl ConditionalExpr {
         TypedExpr::new(self.selector.build_sql(self.values.iter().map(form)), number)
     }
     /// Converts the selected branch to a 64-bit integer for bit operators.
-    pub(crate) fn as_bits(&self) -> Sql {
-        self.selector.build_sql(self.values.iter().map(TypedExpr::as_bits))
+    pub(crate) fn as_bitwise_operand(&self) -> Sql {
+        self.selector.build_sql(self.values.iter().map(TypedExpr::as_bitwise_operand))
     }
     /// Converts the selected branch for a date function.
     pub(crate) fn as_date(&self, choice: &TypedExpr) -> Sql {
@@ -145,7 +145,7 @@ impl ConditionalExpr {
 fn as_whole_seconds(choice: &TypedExpr) -> Sql {
     match (type_class(&choice.ty), &choice.node) {
         (TypeClass::Decimal | TypeClass::Double, _) => choice.cast(&ColumnType::BIGINT).sql(),
-        (_, TypedNode::Conditional(own)) if own.has_numeric_value => {
+        (_, TypedExprKind::Conditional(own)) if own.has_numeric_value => {
             sql!("CAST({} AS INTEGER)", choice.as_number().sql())
         }
         _ => sql!("to_bits({})", choice.sql()),
@@ -158,9 +158,9 @@ fn is_string(ty: &ColumnType) -> bool {
 
 /// Returns whether converting a branch to the common type `ty` could change its numeric value.
 fn conversion_changes_number(values: &[TypedExpr], ty: &ColumnType) -> bool {
-    let is_plain = |value: &TypedExpr| value.ty == *ty && !value.has_separate_numeric_form();
+    let is_plain = |value: &TypedExpr| value.ty == *ty && !value.has_own_numeric_value();
     let is_number =
-        |value: &TypedExpr| value.has_special_numeric_value() || type_class(&value.ty).is_number();
+        |value: &TypedExpr| value.numeric_value_differs_from_text() || type_class(&value.ty).is_number();
     (is_string(ty) || type_class(ty).is_temporal())
         && !values.iter().all(is_plain)
         && values.iter().any(is_number)

@@ -1,7 +1,7 @@
 //! Binding of full-text searches (MATCH … AGAINST).
 
 use node_sql_catalog::catalog::IndexDef;
-use node_sql_catalog::schema::fulltext::{FulltextSearch, SearchMode};
+use node_sql_catalog::schema::fulltext::{FulltextSearch, FulltextSearchMode};
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Select};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, Value};
@@ -16,7 +16,7 @@ impl Binder<'_> {
         &mut self,
         columns: &[Expr],
         against: &Expr,
-        mode: SearchMode,
+        mode: FulltextSearchMode,
     ) -> SqlResult<TypedExpr> {
         let (arguments, key) = self.resolve_fulltext_search(columns, against, mode)?;
         Ok(TypedExpr::new(sql!("match_rank({},{})", arguments, key), ColumnType::DOUBLE).not_null())
@@ -47,7 +47,7 @@ impl Binder<'_> {
 
     /// Returns the implicit ORDER BY of a full-text search: descending relevance.
     pub(crate) fn order_by_relevance(&mut self, select: &Select) -> SqlResult<Sql> {
-        let found = select.filter.as_ref().and_then(first_required_match).map(|found| &found.kind);
+        let found = select.filter.as_ref().and_then(first_match_against_conjunct).map(|found| &found.kind);
         let Some(ExprKind::Match(columns, against, mode)) = found else { return Ok(Sql::default()) };
         let (arguments, key) = self.resolve_fulltext_search(columns, against, *mode)?;
         Ok(sql!(" ORDER BY match_rank({},{}) DESC,{}", arguments, &key, &key))
@@ -59,7 +59,7 @@ impl Binder<'_> {
         &mut self,
         columns: &[Expr],
         against: &Expr,
-        mode: SearchMode,
+        mode: FulltextSearchMode,
     ) -> SqlResult<(Sql, Sql)> {
         let no_index = SqlError::no_fulltext_index;
         let (mut searched, mut ordinals) = (None, Vec::new());
@@ -87,7 +87,7 @@ impl Binder<'_> {
                 && index.columns.iter().all(|column| ordinals.contains(&(base_index, *column)))
         };
         let index = base.table.indexes.iter().find(is_matching_index).ok_or_else(no_index)?;
-        let is_column = |part: &Expr| matches!(&part.kind, ExprKind::Column { qualifier, name } if self.find_local(qualifier, name).is_none());
+        let is_column = |part: &Expr| matches!(&part.kind, ExprKind::Column { qualifier, name } if self.find_local_variable(qualifier, name).is_none());
         if against.contains(is_column) {
             return Err(SqlError::wrong_arguments("AGAINST"));
         }
@@ -115,11 +115,11 @@ fn excludes_zero_relevance(threshold: &Expr, or_zero: bool) -> bool {
 }
 
 /// Returns the first MATCH … AGAINST among the AND-ed terms of a condition.
-fn first_required_match(filter: &Expr) -> Option<&Expr> {
+fn first_match_against_conjunct(filter: &Expr) -> Option<&Expr> {
     match &filter.kind {
         ExprKind::Match(..) => Some(filter),
         ExprKind::Binary(BinaryOp::And, left, right) => {
-            first_required_match(left).or_else(|| first_required_match(right))
+            first_match_against_conjunct(left).or_else(|| first_match_against_conjunct(right))
         }
         _ => None,
     }

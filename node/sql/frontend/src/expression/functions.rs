@@ -13,11 +13,11 @@ use std::collections::HashMap;
 use std::sync::OnceLock;
 
 use node_sql_functions::{
-    ArgType, MAX_DIRECT_ARGS, MaxLengthFn, Nullability, OperandInfo, Operands, ResultLength, ResultMetadata,
-    ReturnType, Signature, UNLIMITED_ARGS, is_session_dependent, signatures,
+    ArgType, MAX_DIRECT_ARGS, MaxLengthFn, MaxResultLength, Nullability, OperandInfo, Operands,
+    ResultMetadata, ReturnType, Signature, UNLIMITED_ARGS, is_session_dependent, signatures,
 };
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
-use node_sql_parser::functions::{MultiRowFunction, is_boolean_expr, is_space_sensitive_function};
+use node_sql_parser::functions::{AggregateOrWindowKind, is_boolean_expr, is_space_sensitive_function};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -29,41 +29,41 @@ use crate::binder::Binder;
 use crate::sql::{Sql, quote_text, sql};
 
 /// A built-in function with custom binding logic.
-struct CustomBoundFunction {
+struct SpecialCaseFunction {
     /// The function's name and its synonyms, separated by spaces.
     names: &'static str,
     /// The minimum and maximum number of arguments.
     arity: (usize, usize),
-    translate: BindFn,
+    translate: BindCallFn,
     result_properties: ResultMetadata,
 }
 
-type BindFn = fn(&mut Binder<'_>, &FunctionCall) -> SqlResult<TypedExpr>;
+type BindCallFn = fn(&mut Binder<'_>, &FunctionCall) -> SqlResult<TypedExpr>;
 
-const fn custom_bound(
+const fn special_case_function(
     names: &'static str,
     arguments: (usize, usize),
-    translate: BindFn,
-) -> CustomBoundFunction {
-    CustomBoundFunction { names, arity: arguments, translate, result_properties: ResultMetadata::UNKNOWN }
+    translate: BindCallFn,
+) -> SpecialCaseFunction {
+    SpecialCaseFunction { names, arity: arguments, translate, result_properties: ResultMetadata::UNKNOWN }
 }
 
-impl CustomBoundFunction {
-    const fn length(mut self, length: ResultLength) -> Self {
+impl SpecialCaseFunction {
+    const fn length(mut self, length: MaxResultLength) -> Self {
         self.result_properties.length = length;
         self
     }
     const fn digits(self, digits: u32) -> Self {
-        self.length(ResultLength::Digits(digits))
+        self.length(MaxResultLength::Digits(digits))
     }
     /// Gives an integer result the display length of the longest operand.
     const fn length_of_longest_operand(self) -> Self {
-        self.length(ResultLength::IntegerFn(|operands| {
+        self.length(MaxResultLength::IntegerFn(|operands| {
             operands.iter().map(|operand| operand.characters).max()
         }))
     }
     const fn length_of_first_operand(self) -> Self {
-        self.length(ResultLength::IntegerFn(|operands| Some(operands.first()?.characters)))
+        self.length(MaxResultLength::IntegerFn(|operands| Some(operands.first()?.characters)))
     }
     const fn null_if_any_operand_null(mut self) -> Self {
         self.result_properties.nullable = Nullability::IfAnyArgNullable;
@@ -76,8 +76,8 @@ impl CustomBoundFunction {
 }
 
 /// Returns all built-in functions that have custom binding logic, indexed by name.
-fn custom_bound_functions() -> &'static HashMap<&'static str, &'static CustomBoundFunction> {
-    static ALL: OnceLock<HashMap<&'static str, &'static CustomBoundFunction>> = OnceLock::new();
+fn special_case_functions() -> &'static HashMap<&'static str, &'static SpecialCaseFunction> {
+    static ALL: OnceLock<HashMap<&'static str, &'static SpecialCaseFunction>> = OnceLock::new();
     ALL.get_or_init(|| {
         let all = [
             control_flow::FUNCTIONS,
@@ -88,43 +88,48 @@ fn custom_bound_functions() -> &'static HashMap<&'static str, &'static CustomBou
         ];
         all.into_iter()
             .flatten()
-            .flat_map(|custom_bound| custom_bound.names.split(' ').map(move |name| (name, custom_bound)))
+            .flat_map(|special_case_function| {
+                special_case_function.names.split(' ').map(move |name| (name, special_case_function))
+            })
             .collect()
     })
 }
 
 /// Returns whether a lower-case name is one of MySQL's built-in functions.
 pub(crate) fn is_builtin(name: &str) -> bool {
-    custom_bound_functions().contains_key(name)
+    special_case_functions().contains_key(name)
         || signatures().contains_key(name)
-        || MultiRowFunction::by_name(name).is_some()
+        || AggregateOrWindowKind::by_name(name).is_some()
 }
 
 /// Returns all built-in functions except aggregates, with their minimum and maximum number of arguments.
 pub fn builtin_functions() -> impl Iterator<Item = (&'static str, (usize, usize))> {
-    let custom_bound =
-        custom_bound_functions().iter().map(|(name, custom_bound)| (*name, custom_bound.arity));
-    let others = signatures().iter().filter(|(name, _)| !custom_bound_functions().contains_key(*name));
-    custom_bound.chain(others.map(|(name, signature)| (*name, signature.arg_count)))
+    let special_case_function = special_case_functions()
+        .iter()
+        .map(|(name, special_case_function)| (*name, special_case_function.arity));
+    let others = signatures().iter().filter(|(name, _)| !special_case_functions().contains_key(*name));
+    special_case_function.chain(others.map(|(name, signature)| (*name, signature.arg_count)))
 }
 
-const MISC_FUNCTIONS: &[CustomBoundFunction] = &[
-    custom_bound("grouping", (1, UNLIMITED_ARGS), |binder, call| binder.bind_grouping_function(call)),
-    custom_bound("name_const", (2, 2), |binder, call| match binder.bind_args(call)?.as_slice() {
+const MISC_FUNCTIONS: &[SpecialCaseFunction] = &[
+    special_case_function("grouping", (1, UNLIMITED_ARGS), |binder, call| {
+        binder.bind_grouping_function(call)
+    }),
+    special_case_function("name_const", (2, 2), |binder, call| match binder.bind_args(call)?.as_slice() {
         // NAME_CONST returns its second argument. The first only names the result column; see `source_text`.
         [name, value] if name.is_literal() && value.is_literal() && !type_class(&value.ty).is_temporal() => {
             Ok(value.clone())
         }
         _ => Err(SqlError::wrong_arguments("NAME_CONST")),
     }),
-    custom_bound("json_quote", (1, 1), |binder, call| {
+    special_case_function("json_quote", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         if is_number_or_temporal(&args[0]) || args[0].ty == ColumnType::Json {
             return Err(SqlError::incorrect_type());
         }
         binder.bind_by_signature(call, args)
     }),
-    custom_bound("json_valid", (1, 1), |binder, call| {
+    special_case_function("json_valid", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         if is_number_or_temporal(&args[0]) {
             return Ok(super::coerce::integer_literal(0));
@@ -133,14 +138,14 @@ const MISC_FUNCTIONS: &[CustomBoundFunction] = &[
     }),
     // The parser rewrites `JSON_VALUE(… RETURNING type)` as a call with a single argument: a CAST of the call
     // without RETURNING.
-    custom_bound("json_value", (1, 2), |binder, call| match call.args.as_slice() {
+    special_case_function("json_value", (1, 2), |binder, call| match call.args.as_slice() {
         [value] => binder.bind_expr(value),
         _ => {
             let args = binder.bind_args(call)?;
             binder.bind_by_signature(call, args)
         }
     }),
-    custom_bound("version", (0, 0), |binder, call| {
+    special_case_function("version", (0, 0), |binder, call| {
         let length = binder.ctx.session.variables.get("version")?.text().len() as u32;
         let version = binder.bind_by_signature(call, Vec::new())?;
         Ok(TypedExpr { ty: varchar(length, Collation::system()), ..version })
@@ -156,7 +161,11 @@ const UNSUPPORTED_FUNCTIONS: &str = "distance gtid_subset gtid_subtract json_sch
 pub(crate) fn result_properties(name: &str) -> ResultMetadata {
     let known = signatures().get(name).map(|signature| signature.metadata);
     known
-        .or_else(|| custom_bound_functions().get(name).map(|custom_bound| custom_bound.result_properties))
+        .or_else(|| {
+            special_case_functions()
+                .get(name)
+                .map(|special_case_function| special_case_function.result_properties)
+        })
         .unwrap_or(ResultMetadata::UNKNOWN)
 }
 
@@ -167,8 +176,12 @@ pub(crate) fn argument_count_error(name: &str) -> SqlError {
 
 /// Returns whether a function's result depends on the time or on the session.
 pub(crate) fn is_volatile(name: &str, arguments: usize) -> bool {
-    let is_niladic_form = |custom_bound: &CustomBoundFunction| {
-        custom_bound.arity.0 == 0 && custom_bound.names.split(' ').any(|custom_bound| custom_bound == name)
+    let is_niladic_form = |special_case_function: &SpecialCaseFunction| {
+        special_case_function.arity.0 == 0
+            && special_case_function
+                .names
+                .split(' ')
+                .any(|special_case_function| special_case_function == name)
     };
     let reads_clock = || temporal::FUNCTIONS.iter().any(is_niladic_form);
     is_session_dependent(name) || reads_clock() && (name != "unix_timestamp" || arguments == 0)
@@ -216,12 +229,12 @@ fn coerce_argument(arg_type: ArgType, value: &TypedExpr, written: Option<&Expr>)
     match arg_type {
         ArgType::Text => value.as_string(),
         ArgType::Bytes => value.as_bytes(),
-        ArgType::Integer if value.has_special_numeric_value() => value.as_number().sql(),
+        ArgType::Integer if value.numeric_value_differs_from_text() => value.as_number().sql(),
         ArgType::Integer if is_text && type_class(&value.ty) == TypeClass::Text => {
             sql!("to_bits({})", value.sql())
         }
         ArgType::Integer => value.as_string(),
-        ArgType::Real if is_text || value.has_special_numeric_value() => value.as_number().sql(),
+        ArgType::Real if is_text || value.numeric_value_differs_from_text() => value.as_number().sql(),
         ArgType::Real => value.unrounded().sql(),
         ArgType::Date if matches!(type_class(&value.ty), TypeClass::Decimal | TypeClass::Double) => {
             value.as_date()
@@ -268,21 +281,21 @@ impl Binder<'_> {
         if call.args.len() > MAX_DIRECT_ARGS && matches!(&*call.name, "coalesce" | "greatest" | "least") {
             return self.bind_call(&nest_excess_arguments(call));
         }
-        if let Some(grouping) = MultiRowFunction::by_name(&call.name) {
+        if let Some(grouping) = AggregateOrWindowKind::by_name(&call.name) {
             return self.bind_aggregate(call, grouping);
         }
         if call.over.is_some() || call.distinct || call.star {
             return Err(SqlError::syntax(&call.name, 1));
         }
-        let custom_bound = custom_bound_functions().get(&*call.name);
-        let known = custom_bound.map(|custom_bound| custom_bound.arity);
+        let special_case_function = special_case_functions().get(&*call.name);
+        let known = special_case_function.map(|special_case_function| special_case_function.arity);
         let known = known.or_else(|| signatures().get(&*call.name).map(|signature| signature.arg_count));
         let Some((min_args, max_args)) = known else { return self.bind_stored_function(call) };
         if call.args.len() < min_args || call.args.len() > max_args {
             return Err(argument_count_error(&call.name));
         }
-        if let Some(custom_bound) = custom_bound {
-            return (custom_bound.translate)(self, call);
+        if let Some(special_case_function) = special_case_function {
+            return (special_case_function.translate)(self, call);
         }
         let args = self.bind_args(call)?;
         let value = self.bind_by_signature(call, args)?;
@@ -325,7 +338,7 @@ impl Binder<'_> {
         let form =
             |(at, arg): (usize, &TypedExpr)| coerce_argument(signature.arg_types(at), arg, call.args.get(at));
         let sql = build_call_sql(format!("my_{}", call.name), args.iter().enumerate().map(form));
-        Ok(self.typed_result(signature, sql, &args))
+        Ok(self.typed_call_result(signature, sql, &args))
     }
 
     /// Converts binary string arguments to strings in the connection's character set.
@@ -340,7 +353,7 @@ impl Binder<'_> {
 
     /// Builds the typed expression of a function call from its SQL and the result type that its signature
     /// declares.
-    fn typed_result(&self, signature: &Signature, sql: Sql, args: &[TypedExpr]) -> TypedExpr {
+    fn typed_call_result(&self, signature: &Signature, sql: Sql, args: &[TypedExpr]) -> TypedExpr {
         let binary = if signature.any_binary {
             args.iter().any(is_binary)
         } else {
@@ -349,7 +362,7 @@ impl Binder<'_> {
         let collation_sources = if signature.binary_follows_first_arg { &args[..1] } else { args };
         let length = || match signature.metadata.length {
             _ if signature.max_chars.is_some() => signature.max_chars,
-            ResultLength::TextFn(length) => {
+            MaxResultLength::TextFn(length) => {
                 max_result_chars(length, &args.iter().map(TypedExpr::operand_properties).collect::<Vec<_>>())
             }
             _ => args
@@ -367,7 +380,7 @@ impl Binder<'_> {
                 TypedExpr::new(sql!("CAST({} AS BLOB)", sql), text(Collation::binary()))
             }
             ReturnType::SameAsInput | ReturnType::DerivedText => {
-                self.string_result(sql, length().unwrap_or(u32::MAX / 4), collation_sources)
+                self.derive_string_result(sql, length().unwrap_or(u32::MAX / 4), collation_sources)
             }
             ReturnType::Blob => TypedExpr::new(sql, ColumnType::Blob(LobKind::Long)),
             ReturnType::Date => TypedExpr::new(sql, ColumnType::Date),

@@ -7,7 +7,7 @@ use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
 use node_sql_parser::stack_guard::with_stack_for_statement;
 use node_sql_types::error::SqlResult;
 
-use super::typed_expr::{TypedExpr, TypedNode};
+use super::typed_expr::{TypedExpr, TypedExprKind};
 use crate::binder::Binder;
 use crate::sql::{Sql, sql};
 
@@ -36,7 +36,7 @@ fn evaluates_both_operands(expr: &Expr) -> bool {
 
 impl Binder<'_> {
     /// Binds an expression, splitting it into segments if it is the root of a long operator chain.
-    pub(crate) fn bind_in_segments(
+    pub(crate) fn bind_splitting_long_chain(
         &mut self,
         expr: &Expr,
         translate: impl FnOnce(&mut Self) -> SqlResult<TypedExpr>,
@@ -59,7 +59,7 @@ impl Binder<'_> {
             let steps = std::mem::replace(&mut self.chain.saved_values, saved_values);
             if !steps.is_empty() {
                 let last = sql!("last_of({},{})", Sql::join(steps, ","), value.unrounded().sql());
-                value = TypedExpr { node: TypedNode::Computed(last), ..value };
+                value = TypedExpr { node: TypedExprKind::Computed(last), ..value };
             }
         }
         // The height of an operator chain is that of its deepest operand.
@@ -73,6 +73,6 @@ impl Binder<'_> {
         let chain = &mut self.chain;
         chain.saved_count += 1;
         chain.saved_values.push(sql!("keep({},{})", chain.saved_count, value.unrounded().sql()));
-        TypedExpr { node: TypedNode::Computed(sql!("kept({})", chain.saved_count)), ..value }
+        TypedExpr { node: TypedExprKind::Computed(sql!("kept({})", chain.saved_count)), ..value }
     }
 }

@@ -95,7 +95,7 @@ impl Binder<'_> {
             let sql = sql!("binary_bits('~',{},{})", value.sql(), value.sql());
             return Ok(TypedExpr::new(sql, ColumnType::VarBinary(max_char_length(&value.ty))));
         }
-        Ok(TypedExpr::new(sql!("of_bits(~{})", value.as_bits()), ColumnType::BIGINT_UNSIGNED))
+        Ok(TypedExpr::new(sql!("of_bits(~{})", value.as_bitwise_operand()), ColumnType::BIGINT_UNSIGNED))
     }
 
     pub(super) fn bind_negate(&mut self, inner: &Expr) -> SqlResult<TypedExpr> {
@@ -163,7 +163,7 @@ impl Binder<'_> {
             BinaryOp::Concat => {
                 self.require_common_collation(&[&l, &r], "concat", false)?;
                 let length = l.max_chars().saturating_add(r.max_chars());
-                Ok(self.string_result(
+                Ok(self.derive_string_result(
                     sql!("my_concat({},{})", l.as_string(), r.as_string()),
                     length,
                     &[&l, &r],
@@ -281,7 +281,7 @@ fn bit_operation(op: BinaryOp, left: &TypedExpr, right: &TypedExpr) -> TypedExpr
         return TypedExpr::new(sql, ColumnType::VarBinary(length));
     }
     let small = |value: &TypedExpr| value.integer_literal().is_some_and(|value| value >= 0);
-    let (l, r) = (left.as_bits(), right.as_bits());
+    let (l, r) = (left.as_bitwise_operand(), right.as_bitwise_operand());
     let sql = match op {
         BinaryOp::BitAnd if small(left) || small(right) => sql!("({} & {})", l, r),
         BinaryOp::BitAnd => sql!("of_bits(({} & {}))", l, r),

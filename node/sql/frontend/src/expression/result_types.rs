@@ -4,15 +4,15 @@
 //! MySQL chooses this type from the value's maximum length and nullability, both of which are derived from
 //! the expression's operands and function.
 
-use node_sql_functions::{Nullability, OperandInfo, ResultLength};
+use node_sql_functions::{MaxResultLength, Nullability, OperandInfo};
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, FunctionCall, QueryBody};
-use node_sql_parser::functions::MultiRowFunction;
+use node_sql_parser::functions::AggregateOrWindowKind;
 use node_sql_types::collation::Collation;
 use node_sql_types::types::{ColumnType, IntKind, LobKind};
 
 use super::functions::{max_result_chars, result_properties};
 use super::type_rules::{TypeClass, precision_and_scale, type_class};
-use super::typed_expr::{TypedExpr, TypedNode};
+use super::typed_expr::{TypedExpr, TypedExprKind};
 
 impl TypedExpr {
     /// Returns the properties that an enclosing expression needs to derive its own length and nullability.
@@ -37,7 +37,7 @@ impl TypedExpr {
             },
             constant: self.constant,
             literal: match &self.node {
-                TypedNode::Literal(bind) => Some(bind.clone()),
+                TypedExprKind::Literal(bind) => Some(bind.clone()),
                 _ => None,
             },
         }
@@ -63,7 +63,7 @@ pub(crate) fn is_constant(expr: &Expr, operands: &[OperandInfo]) -> bool {
                 && matches!(&query.body, QueryBody::Select(select) if select.from.is_none())
         }
         ExprKind::Function(call) => {
-            call.database.is_none() && MultiRowFunction::by_name(&call.name).is_none()
+            call.database.is_none() && AggregateOrWindowKind::by_name(&call.name).is_none()
         }
         _ => true,
     };
@@ -209,10 +209,10 @@ fn max_call_length(call: &FunctionCall, value: &TypedExpr, operands: &[OperandIn
         _ if is_integer && matches!(&*call.name, "min" | "max" | "any_value") => {
             operands.iter().map(|operand| operand.characters).max()
         }
-        ResultLength::Explicit => value.length,
-        ResultLength::Digits(digits) if is_integer => Some(digits),
-        ResultLength::IntegerFn(length) if is_integer => length(operands),
-        ResultLength::TextFn(length) if !is_integer => max_result_chars(length, operands),
+        MaxResultLength::Explicit => value.length,
+        MaxResultLength::Digits(digits) if is_integer => Some(digits),
+        MaxResultLength::IntegerFn(length) if is_integer => length(operands),
+        MaxResultLength::TextFn(length) if !is_integer => max_result_chars(length, operands),
         _ => is_integer.then_some(BIGINT_DISPLAY_CHARS),
     }
 }

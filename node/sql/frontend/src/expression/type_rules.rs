@@ -80,7 +80,7 @@ pub(crate) fn double_with_scale(digits: Option<u32>) -> ColumnType {
 }
 
 /// Returns the result type of a function that returns an argument of type `ty`. ENUM and SET become VARCHAR.
-pub(crate) fn passthrough_type(ty: &ColumnType) -> ColumnType {
+pub(crate) fn returned_argument_type(ty: &ColumnType) -> ColumnType {
     match ty.collation() {
         Some(collation) if is_enum_or_set(ty) => varchar(max_char_length(ty), collation),
         _ => without_zerofill(ty.clone()),
@@ -256,7 +256,7 @@ impl Binder<'_> {
 
 fn unify_integers(typed: &[&TypedExpr]) -> ColumnType {
     let unsigned = typed.iter().filter(|b| b.ty.is_unsigned()).count();
-    if unsigned > 0 && unsigned < typed.len() && typed.iter().any(|b| is_big_unsigned(&b.ty)) {
+    if unsigned > 0 && unsigned < typed.len() && typed.iter().any(|b| is_unsigned_bigint(&b.ty)) {
         return decimal(20, 0);
     }
     let kind = typed
@@ -272,6 +272,6 @@ fn unify_integers(typed: &[&TypedExpr]) -> ColumnType {
     ColumnType::Int { kind, unsigned: unsigned == typed.len(), width: None }
 }
 
-fn is_big_unsigned(ty: &ColumnType) -> bool {
+fn is_unsigned_bigint(ty: &ColumnType) -> bool {
     matches!(ty, ColumnType::Int { kind: IntKind::Big, unsigned: true, .. })
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::plan::BindSource;
+use node_sql_catalog::plan::BindParameterSource;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value, flags};
@@ -15,7 +15,7 @@ use crate::sql::{Sql, sql};
 /// numbers, strings and dates.
 #[derive(Clone, Debug)]
 pub(crate) struct TypedExpr {
-    pub(crate) node: TypedNode,
+    pub(crate) node: TypedExprKind,
     pub(crate) ty: ColumnType,
     pub(crate) digits: DecimalScale,
     pub(crate) coercibility: Coercibility,
@@ -30,9 +30,9 @@ pub(crate) struct TypedExpr {
 
 /// The kinds of expression that affect how a value is converted or compared.
 #[derive(Clone, Debug)]
-pub(crate) enum TypedNode {
+pub(crate) enum TypedExprKind {
     /// A literal, which is always a [`Bind::Constant`].
-    Literal(Arc<BindSource>),
+    Literal(Arc<BindParameterSource>),
     /// A `?` parameter, whose type is not known at translation time.
     Parameter(usize),
     /// A direct reference to a stored table's column.
@@ -69,9 +69,9 @@ pub(crate) enum DecimalScale {
 
 impl TypedExpr {
     pub(crate) fn new(sql: impl Into<Sql>, ty: ColumnType) -> Self {
-        Self::from_node(TypedNode::Computed(sql.into()), ty)
+        Self::from_node(TypedExprKind::Computed(sql.into()), ty)
     }
-    pub(crate) fn from_node(node: TypedNode, ty: ColumnType) -> Self {
+    pub(crate) fn from_node(node: TypedExprKind, ty: ColumnType) -> Self {
         let coercibility = match ty.collation() {
             Some(_) => Coercibility::Coercible,
             None => Coercibility::Numeric,
@@ -89,14 +89,17 @@ impl TypedExpr {
     }
     pub(crate) fn literal(value: Value, ty: ColumnType) -> Self {
         let nullable = value.is_null();
-        Self { nullable, ..Self::from_node(TypedNode::Literal(Arc::new(BindSource::Constant(value))), ty) }
+        Self {
+            nullable,
+            ..Self::from_node(TypedExprKind::Literal(Arc::new(BindParameterSource::Constant(value))), ty)
+        }
     }
     pub(crate) fn null(ty: ColumnType) -> Self {
         Self::new(Sql::null(), ty)
     }
     /// Creates a reference to a result column of the subquery with alias `query`.
     pub(crate) fn derived_column(query: &str, ordinal: usize, meta: &ColumnMeta) -> Self {
-        Self::from_node(TypedNode::DerivedColumn(sql!("{}.c{}", query, ordinal)), meta.ty.clone())
+        Self::from_node(TypedExprKind::DerivedColumn(sql!("{}.c{}", query, ordinal)), meta.ty.clone())
             .with_coercibility(column_coercibility(meta))
     }
     /// Marks a decimal as having a higher scale than its type displays.
@@ -125,16 +128,16 @@ impl TypedExpr {
     }
     /// Replaces the expression's SQL, keeping its type, length and other properties.
     pub(crate) fn with_sql(self, sql: Sql) -> Self {
-        Self { node: TypedNode::Computed(sql), digits: DecimalScale::Declared, ..self }
+        Self { node: TypedExprKind::Computed(sql), digits: DecimalScale::Declared, ..self }
     }
 
     pub(crate) fn literal_value(&self) -> Option<&Value> {
         match &self.node {
-            TypedNode::Literal(bind) => match &**bind {
-                BindSource::Constant(value) => Some(value),
+            TypedExprKind::Literal(bind) => match &**bind {
+                BindParameterSource::Constant(value) => Some(value),
                 _ => None,
             },
-            TypedNode::TemporalString { folded, .. } => folded.as_ref(),
+            TypedExprKind::TemporalString { folded, .. } => folded.as_ref(),
             _ => None,
         }
     }
@@ -162,27 +165,27 @@ impl TypedExpr {
         matches!(self.literal_value(), Some(Value::Bytes(_)))
     }
     pub(crate) fn is_parameter(&self) -> bool {
-        matches!(self.node, TypedNode::Parameter(_))
+        matches!(self.node, TypedExprKind::Parameter(_))
     }
     pub(crate) fn table_column(&self) -> Option<&ColumnMeta> {
         match &self.node {
-            TypedNode::TableColumn(_, meta) => Some(meta),
+            TypedExprKind::TableColumn(_, meta) => Some(meta),
             _ => None,
         }
     }
     /// Returns whether the expression is a direct reference to a stored table's column.
     pub(crate) fn is_table_column(&self) -> bool {
-        matches!(self.node, TypedNode::TableColumn(..))
+        matches!(self.node, TypedExprKind::TableColumn(..))
     }
     /// Returns whether the expression is a direct reference to a column of a stored or derived table.
     pub(crate) fn is_column(&self) -> bool {
-        matches!(self.node, TypedNode::TableColumn(..) | TypedNode::DerivedColumn(_))
+        matches!(self.node, TypedExprKind::TableColumn(..) | TypedExprKind::DerivedColumn(_))
     }
     /// Turns a table column reference into a computed expression, so that it no longer has a source column or
     /// that column's SQLite collation.
-    pub(crate) fn into_computed(self) -> Self {
+    pub(crate) fn without_source_column(self) -> Self {
         match self.node {
-            TypedNode::TableColumn(sql, _) => Self { node: TypedNode::Computed(sql), ..self },
+            TypedExprKind::TableColumn(sql, _) => Self { node: TypedExprKind::Computed(sql), ..self },
             _ => self,
         }
     }

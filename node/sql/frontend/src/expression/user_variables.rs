@@ -36,14 +36,14 @@ struct VariableInitializers {
 
 /// Returns the aliases of the derived tables like `(SELECT @n := 0)` that can be moved to the front of the
 /// join: the first table, and those that are joined to all preceding tables without a condition.
-fn movable_initializers(from: &TableRef) -> Vec<String> {
+fn hoistable_variable_initializers(from: &TableRef) -> Vec<String> {
     match from {
         TableRef::Join { left, right, kind: kind @ (JoinKind::Inner | JoinKind::Left), condition } => {
-            let mut aliases = movable_initializers(left);
+            let mut aliases = hoistable_variable_initializers(left);
             if let (JoinKind::Inner, JoinCondition::None, TableRef::Derived { .. }) =
                 (kind, condition, &**right)
             {
-                aliases.extend(movable_initializers(right));
+                aliases.extend(hoistable_variable_initializers(right));
             }
             aliases
         }
@@ -97,13 +97,13 @@ impl Binder<'_> {
     }
 
     /// Binds a join, and moves the derived tables that initialize user variables to its front.
-    pub(crate) fn bind_join_variable_init_first(
+    pub(crate) fn bind_join_hoisting_initializers(
         &mut self,
         join: &TableRef,
         translate: impl FnOnce(&mut Self) -> SqlResult<Sql>,
     ) -> SqlResult<Sql> {
         let outermost = !self.assignments.names.is_empty() && self.assignments.initializers.is_none();
-        let aliases = if outermost { movable_initializers(join) } else { Vec::new() };
+        let aliases = if outermost { hoistable_variable_initializers(join) } else { Vec::new() };
         if aliases.is_empty() {
             return translate(self);
         }
@@ -115,7 +115,7 @@ impl Binder<'_> {
 
     /// Returns the SQL to emit at a derived table's position in the join. A table that initializes user
     /// variables is moved to the front of the join, and at most a placeholder remains here.
-    pub(crate) fn hoist_if_initializer(&mut self, alias: &str, table: Sql) -> Sql {
+    pub(crate) fn hoist_if_variable_initializer(&mut self, alias: &str, table: Sql) -> Sql {
         let moves =
             |initializers: &&mut VariableInitializers| initializers.aliases.iter().any(|it| it == alias);
         let Some(initializers) = self.assignments.initializers.as_mut().filter(moves) else { return table };

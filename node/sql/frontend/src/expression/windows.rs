@@ -7,7 +7,7 @@ use node_sql_types::types::ColumnType;
 
 use super::type_rules::{TypeClass, precision_and_scale, type_class};
 use crate::binder::Binder;
-use crate::scope::AliasLookup;
+use crate::scope::SelectAliasPriority;
 use crate::sql::{Sql, sql};
 
 /// The name that MySQL's error messages use for an unnamed window.
@@ -90,7 +90,7 @@ impl Binder<'_> {
             check_frame(frame, &window_name)?;
         }
         // Names in a window resolve only to columns, never to select-list aliases.
-        let alias_use = std::mem::replace(&mut self.scope_mut().alias_lookup, AliasLookup::No);
+        let alias_use = std::mem::replace(&mut self.scope_mut().alias_lookup, SelectAliasPriority::No);
         let mut parts = Vec::new();
         if !window.partition_by.is_empty() {
             self.scope_mut().window_clause = Some("window partition by");

@@ -4,7 +4,7 @@
 use node_sql_catalog::accounts::{AccountName, Grant, GrantLevel, Privileges};
 use node_sql_catalog::plan::{AccountChange, AccountSpec};
 use node_sql_parser::ast::QualifiedName;
-use node_sql_parser::names::canonical_database;
+use node_sql_parser::identifiers::canonical_database;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Principal;

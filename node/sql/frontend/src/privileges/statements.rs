@@ -13,7 +13,7 @@ use node_sql_catalog::plan::{
 };
 use node_sql_catalog::session::xa::XaStatement;
 use node_sql_parser::ast::{AlterItem, QualifiedName, ShowKind, Statement as Ast};
-use node_sql_parser::names::canonical_database;
+use node_sql_parser::identifiers::canonical_database;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::variables::{SET_GLOBAL, privileges_required_to_set};
@@ -29,7 +29,7 @@ const RENAME_TO: Privileges = Privileges::CREATE.union(Privileges::INSERT);
 
 /// Returns the error for a kind of plan that only the binder should build. If the parser ever built one
 /// directly, the plan would bypass the binder's privilege checks.
-fn missing_check_error() -> SqlResult<()> {
+fn missing_privilege_check_error() -> SqlResult<()> {
     Err(SqlError::internal("no privilege check is defined for this kind of statement"))
 }
 
@@ -86,15 +86,16 @@ impl Binder<'_> {
             }
             Ast::CreateTableLike { name, like, temporary, .. } => {
                 self.authorize_create_table(name, *temporary, Privileges::NONE)?;
-                self.check_unless_temporary(like, |like| {
+                self.authorize_unless_temporary(like, |like| {
                     principal()?.require_on_any_column(Privileges::SELECT, like)
                 })
             }
             Ast::AlterTable(name, items) => {
-                self.check_unless_temporary(name, |name| self.authorize_alter(name, items))
+                self.authorize_unless_temporary(name, |name| self.authorize_alter(name, items))
             }
-            Ast::ChangeIndex(name, _) => self
-                .check_unless_temporary(name, |name| principal()?.require_on_table(Privileges::INDEX, name)),
+            Ast::ChangeIndex(name, _) => self.authorize_unless_temporary(name, |name| {
+                principal()?.require_on_table(Privileges::INDEX, name)
+            }),
             Ast::CreateView(create) => {
                 let (principal, name) = (principal()?, self.resolve_table_name(&create.name)?);
                 principal.require_on_table(Privileges::CREATE_VIEW, &name)?;
@@ -110,18 +111,18 @@ impl Binder<'_> {
             }
             Ast::Event { event, create, .. } => self.authorize_event(&principal()?, event, create.is_some()),
             Ast::Checksum { tables, .. } => tables.iter().try_for_each(|name| {
-                self.check_unless_temporary(name, |name| {
+                self.authorize_unless_temporary(name, |name| {
                     match system_tables::is_public(&name.database, &name.table) {
                         true => Ok(()),
                         false => principal()?.require_on_any_column(Privileges::SELECT, name),
                     }
                 })
             }),
-            Ast::Histograms { table, .. } => self.check_unless_temporary(table, |name| {
+            Ast::Histograms { table, .. } => self.authorize_unless_temporary(table, |name| {
                 principal()?.require_on_any_column(SELECT_AND_INSERT, name)
             }),
             Ast::TableMaintenance { operation, tables, .. } => tables.iter().try_for_each(|name| {
-                self.check_unless_temporary(name, |name| match operation.as_str() {
+                self.authorize_unless_temporary(name, |name| match operation.as_str() {
                     "check" => principal()?.require_inspect_table(name),
                     _ => principal()?.require_on_any_column(SELECT_AND_INSERT, name),
                 })
@@ -230,7 +231,7 @@ impl Binder<'_> {
             | Statement::Instrumentation(_)
             | Statement::Histograms(_)
             | Statement::Checksum(_)
-            | Statement::GetDiagnostics(_) => missing_check_error(),
+            | Statement::GetDiagnostics(_) => missing_privilege_check_error(),
         }
     }
 
@@ -285,7 +286,7 @@ impl Binder<'_> {
             | Ddl::CreateTrigger { .. }
             | Ddl::CreateEvent { .. }
             | Ddl::AlterEvent(_)
-            | Ddl::Alter { .. } => missing_check_error(),
+            | Ddl::Alter { .. } => missing_privilege_check_error(),
         }
     }
 
@@ -306,13 +307,13 @@ impl Binder<'_> {
                 }
             }
             ShowKind::Columns(name, _) | ShowKind::Index(name) => {
-                self.check_unless_temporary(name, |name| principal.require_inspect_table(name))
+                self.authorize_unless_temporary(name, |name| principal.require_inspect_table(name))
             }
             ShowKind::CreateTable(name, true) => principal.require_on_any_column(
                 Privileges::SELECT.union(Privileges::SHOW_VIEW),
                 &self.resolve_table_name(name)?,
             ),
-            ShowKind::CreateTable(name, false) => self.check_unless_temporary(name, |name| {
+            ShowKind::CreateTable(name, false) => self.authorize_unless_temporary(name, |name| {
                 let TableName { database, table } = &canonical_table_name(name);
                 let granted = principal.privileges.on_table(database, table);
                 let any = if database == PERFORMANCE_SCHEMA {
@@ -393,11 +394,11 @@ impl Binder<'_> {
             | Show::Volume
             | Show::Help(_)
             | Show::Rows { .. } => Ok(()),
-            Show::CreateTable { .. } | Show::Maintenance { .. } => missing_check_error(),
+            Show::CreateTable { .. } | Show::Maintenance { .. } => missing_privilege_check_error(),
         }
     }
 
-    fn check_unless_temporary(
+    fn authorize_unless_temporary(
         &self,
         name: &QualifiedName,
         check: impl FnOnce(&TableName) -> SqlResult<()>,

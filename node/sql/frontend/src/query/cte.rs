@@ -88,7 +88,7 @@ impl Binder<'_> {
             dependencies: depends,
             reference_count: 0,
         });
-        let mut parts = vec![self.with_initial_level(first.sql, &columns)];
+        let mut parts = vec![self.with_initial_recursion_level(first.sql, &columns)];
         for (all, step) in steps.into_iter().rev() {
             let step = self.bind_recursive_member(step, name, alias, &columns)?;
             parts.push(sql!(" UNION {}{}", if all { "ALL " } else { "" }, step));
@@ -119,7 +119,7 @@ impl Binder<'_> {
                 let selected = self.bind_query_body(body, false, SelectOptions::default())?;
                 let rows = self.coerce_query_columns(selected.sql.clone(), &selected.columns, columns);
                 BoundQuery {
-                    sql: self.with_initial_level(rows, columns),
+                    sql: self.with_initial_recursion_level(rows, columns),
                     reads_recursive_cte: false,
                     ..selected
                 }
@@ -135,7 +135,7 @@ impl Binder<'_> {
     }
 
     /// Adds the iteration counter column `level`, with value 1, to the rows of a recursive CTE's anchor.
-    fn with_initial_level(&mut self, rows: Sql, columns: &[ColumnMeta]) -> Sql {
+    fn with_initial_recursion_level(&mut self, rows: Sql, columns: &[ColumnMeta]) -> Sql {
         let alias = self.new_alias("u");
         let column = |(n, column): (usize, &ColumnMeta)| {
             sql!("{}.c{}{} AS c{},", &alias, n, Sql::collation(column.ty.sqlite_collation()), n)

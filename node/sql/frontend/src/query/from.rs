@@ -23,8 +23,8 @@ use crate::ddl::views::invalid_view_error;
 use crate::expression::aggregates::has_aggregate;
 use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::TypedExpr;
-use crate::privileges::{AccessSet, TableUsage};
-use crate::scope::{AliasLookup, BaseTable, ColumnOrigin, Scope, ScopeTable};
+use crate::privileges::{AccessedObjects, TableUsage};
+use crate::scope::{BaseTable, ColumnOrigin, Scope, ScopeTable, SelectAliasPriority};
 use crate::sql::{Sql, sql};
 
 const MAX_VIEW_DEPTH: usize = 63;
@@ -70,11 +70,11 @@ impl Binder<'_> {
                     uses_declared_names: defined_names,
                     ..table
                 })?;
-                Ok(self.hoist_if_initializer(alias, sql!("({}) AS {}", selected.sql, name)))
+                Ok(self.hoist_if_variable_initializer(alias, sql!("({}) AS {}", selected.sql, name)))
             }
             TableRef::JsonTable { document, rows, alias } => self.bind_json_table(document, rows, alias),
             TableRef::Join { left, right, kind, condition } => self
-                .bind_join_variable_init_first(from, |binder| {
+                .bind_join_hoisting_initializers(from, |binder| {
                     binder.bind_join(left, right, *kind, condition, locking)
                 }),
         }
@@ -98,7 +98,7 @@ impl Binder<'_> {
     /// Binds a LATERAL derived table, which depends on a row of the preceding tables. SQLite allows this only
     /// for table-valued functions, so the rows are passed through a JSON array.
     fn bind_lateral(&mut self, query: &Query, alias: &str, columns: &[String]) -> SqlResult<Sql> {
-        self.enter_clause("from clause", AliasLookup::No);
+        self.enter_clause("from clause", SelectAliasPriority::No);
         let selected = self.bind_derived_query(query, SelectOptions::default())?;
         let metas = apply_column_names(selected.columns, columns)?;
         let (rows, name) = (self.new_alias("t"), self.new_alias("t"));
@@ -126,7 +126,7 @@ impl Binder<'_> {
 
     /// Binds JSON_TABLE, whose document may reference the preceding tables.
     fn bind_json_table(&mut self, document: &Expr, rows: &JsonTableSpec, alias: &str) -> SqlResult<Sql> {
-        self.enter_clause("a table function argument", AliasLookup::No);
+        self.enter_clause("a table function argument", SelectAliasPriority::No);
         let first = self.scope().tables.len() <= self.scope().hidden_prefix.0;
         let unknown = |error: SqlError| match &document.kind {
             ExprKind::Column { qualifier, .. } if first && error.code == 1054 && !qualifier.is_empty() => {
@@ -223,7 +223,7 @@ impl Binder<'_> {
         if let Some(view) = &table.view {
             return self.bind_view_reference(&table, view, visible_name, &sql_name, changed);
         }
-        self.reject_read_of_target(&table, visible_name)?;
+        self.reject_read_of_modified_table(&table, visible_name)?;
         let sql = self.register_table_use(&table, access, &sql_name);
         let scope_table = ScopeTable::stored(&table, visible_name, &sql_name, alias.is_none());
         let sql = match partitions {
@@ -242,7 +242,7 @@ impl Binder<'_> {
 
     /// Fails if a subquery reads a table that the statement modifies. INSERT allows this under a different
     /// alias.
-    fn reject_read_of_target(&self, table: &TableDef, visible_name: &str) -> SqlResult<()> {
+    fn reject_read_of_modified_table(&self, table: &TableDef, visible_name: &str) -> SqlResult<()> {
         let is_changed = |changed: &&TargetTable| {
             changed.id == table.id
                 && (changed.statement != "INSERT"
@@ -281,9 +281,9 @@ impl Binder<'_> {
         let mut own = Scope::new();
         own.push(scope_table.clone());
         self.scopes.push(own);
-        let muted = self.accesses.set_muted(true);
+        let muted = self.accesses.set_recording_disabled(true);
         let filter = self.bind_condition(&parse_expression_text(&condition)?);
-        self.accesses.set_muted(muted);
+        self.accesses.set_recording_disabled(muted);
         (self.scopes, self.locals) = (scopes, locals);
         let name = &scope_table.sql;
         Ok(sql!("(SELECT {}.*,{}._k FROM {} WHERE {}) AS {}", name, name, sql, filter?, name))
@@ -297,7 +297,7 @@ impl Binder<'_> {
         view: &View,
         visible_name: &str,
         changed: bool,
-    ) -> SqlResult<(BoundQuery, AccessSet)> {
+    ) -> SqlResult<(BoundQuery, AccessedObjects)> {
         // Check for KILL, because expanding nested views takes exponential time if each view references the
         // next one twice.
         self.ctx.session.kill.check()?;
@@ -317,7 +317,7 @@ impl Binder<'_> {
             QueryBody::Select(select) if merged && query.order_by.is_empty() => Some(&**select),
             _ => None,
         };
-        let accesses = std::mem::replace(&mut self.accesses, AccessSet::for_view(list));
+        let accesses = std::mem::replace(&mut self.accesses, AccessedObjects::for_view(list));
         let locals = std::mem::take(&mut self.locals);
         let definer = match view.invoker {
             true => self.definer.clone(),

@@ -16,8 +16,8 @@ use node_sql_types::error::{SqlError, SqlResult};
 use super::select::{BoundSelectItem, ColumnDependencies};
 use crate::binder::Binder;
 use crate::expression::aggregates::{has_aggregate, has_aggregate_or_window};
-use crate::expression::typed_expr::{TypedExpr, TypedNode};
-use crate::scope::{AliasLookup, ColumnRef, ColumnUse, Scope, ScopeTable};
+use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
+use crate::scope::{ColumnRef, Scope, ScopeTable, SelectAliasPriority, UnaggregatedColumnUse};
 use crate::sql::sql;
 
 /// Rows that agree on the `determinants` also agree on the `dependents`.
@@ -31,7 +31,7 @@ pub(crate) fn first_value_in_group(value: TypedExpr) -> TypedExpr {
     // Wrap the aggregate in a subquery, because it could not appear directly in another subquery's WHERE
     // clause.
     let sql = sql!("(SELECT my_any_value({}))", value.sql());
-    TypedExpr { node: TypedNode::Subquery { sql, reads_tables: false }, ..value }
+    TypedExpr { node: TypedExprKind::Subquery { sql, reads_tables: false }, ..value }
 }
 
 /// Returns the given columns and all columns that functionally depend on them.
@@ -108,7 +108,7 @@ impl Binder<'_> {
         }
         let alias = |item: &SelectListItem| item.alias().zip(item.expr().cloned());
         self.scope_mut().aliases = select.items.iter().filter_map(alias).collect();
-        self.enter_clause("group statement", AliasLookup::AfterColumns);
+        self.enter_clause("group statement", SelectAliasPriority::AfterColumns);
         for term in terms {
             let value = self.bind_expr(term)?;
             // Two subqueries are never considered the same expression.
@@ -152,7 +152,7 @@ impl Binder<'_> {
     /// Returns the column of the innermost query that the expression refers to, if it is a column reference.
     pub(crate) fn find_column_ref(&self, expr: &Expr) -> Option<ColumnRef> {
         match &expr.kind {
-            ExprKind::Column { qualifier, name } if self.find_local(qualifier, name).is_none() => {
+            ExprKind::Column { qualifier, name } if self.find_local_variable(qualifier, name).is_none() => {
                 self.scope().find_column(qualifier, name).ok().flatten()
             }
             _ => None,
@@ -314,7 +314,7 @@ impl Binder<'_> {
         let is_visible =
             |column| groups.contains(&column) || items.iter().any(|item| item.column_ref == Some(column));
         match having_use.find(|having_use| !is_visible(having_use.column)) {
-            Some(ColumnUse { column, .. }) => {
+            Some(UnaggregatedColumnUse { column, .. }) => {
                 Err(SqlError::unknown_column(scope.column_name(*column), "having clause"))
             }
             None => Ok(()),

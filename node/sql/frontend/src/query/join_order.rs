@@ -5,7 +5,9 @@
 //! MySQL's optimizer statistics are not available here, so among equally good candidates the table that is
 //! listed first is chosen.
 
-use node_sql_parser::ast::{BinaryOp, DmlClauses, Expr, ExprKind, JoinCondition, JoinKind, TableRef};
+use node_sql_parser::ast::{
+    BinaryOp, Expr, ExprKind, JoinCondition, JoinKind, RowSelectionClauses, TableRef,
+};
 
 use super::grouping::unique_keys;
 use crate::binder::Binder;
@@ -36,7 +38,11 @@ struct JoinPredicates {
 impl Binder<'_> {
     /// Returns the scope index of the table that MySQL would update while reading it. `assigned` lists the
     /// updated columns.
-    pub(crate) fn table_updated_in_place(&self, rows: &DmlClauses, assigned: &[ColumnRef]) -> Option<usize> {
+    pub(crate) fn table_updated_in_place(
+        &self,
+        rows: &RowSelectionClauses,
+        assigned: &[ColumnRef],
+    ) -> Option<usize> {
         let scope = self.scope();
         if scope.tables.len() == 1 {
             return Some(0);

@@ -61,7 +61,7 @@ fn extract_common_equalities(branches: &[Vec<&Expr>]) -> Option<Expr> {
 
 fn derive_per_table_filters(condition: &Expr, branches: &[Vec<&Expr>]) -> Option<Expr> {
     let mut tables: Vec<&[String]> = Vec::new();
-    for table in branches.first()?.iter().filter_map(|part| filtered_table(part)) {
+    for table in branches.first()?.iter().filter_map(|part| table_of_literal_equality(part)) {
         if !tables.contains(&table) {
             tables.push(table);
         }
@@ -71,7 +71,7 @@ fn derive_per_table_filters(condition: &Expr, branches: &[Vec<&Expr>]) -> Option
     }
     let filter_for = |table: &[String]| {
         let branch_filter = |branch: &Vec<&Expr>| {
-            let own = branch.iter().filter(|part| filtered_table(part) == Some(table));
+            let own = branch.iter().filter(|part| table_of_literal_equality(part) == Some(table));
             combine_all(BinaryOp::And, own.map(|part| (*part).clone()))
         };
         combine_all(
@@ -84,7 +84,7 @@ fn derive_per_table_filters(condition: &Expr, branches: &[Vec<&Expr>]) -> Option
 }
 
 /// Returns the table qualifier if the condition has the form `table.column = literal`.
-fn filtered_table(part: &Expr) -> Option<&[String]> {
+fn table_of_literal_equality(part: &Expr) -> Option<&[String]> {
     match &part.kind {
         ExprKind::Binary(BinaryOp::Equal, column, value) => match (&column.kind, &value.kind) {
             (ExprKind::Column { qualifier, .. }, ExprKind::Int(_) | ExprKind::Str(_)) => {

@@ -6,17 +6,17 @@ mod rollup;
 mod union;
 
 use node_sql_parser::ast::{Expr, ExprKind, Limit, Query, QueryBody, Select, TableRef};
-use node_sql_parser::functions::MultiRowFunction;
+use node_sql_parser::functions::AggregateOrWindowKind;
 use node_sql_parser::stack_guard::with_stack_for_statement;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, Value};
 
 use super::or_factoring::factor_disjunctions;
-use crate::binder::{Binder, ViewBaseMapping};
+use crate::binder::{Binder, ViewBaseTableMapping};
 use crate::expression::aggregates::{collate_suffix, has_aggregate};
 use crate::expression::typed_expr::TypedExpr;
-use crate::scope::{AliasLookup, ColumnOrigin, Scope, ScopeColumn, ScopeTable};
+use crate::scope::{ColumnOrigin, Scope, ScopeColumn, ScopeTable, SelectAliasPriority};
 use crate::sql::{Sql, sql};
 
 pub(crate) use items::BoundSelectItem;
@@ -34,7 +34,7 @@ pub(crate) struct BoundQuery {
     /// Whether MySQL would merge the query into the outer query instead of materializing it.
     pub(crate) merged: bool,
     pub(crate) column_dependencies: ColumnDependencies,
-    pub(crate) base_mapping: Option<ViewBaseMapping>,
+    pub(crate) base_mapping: Option<ViewBaseTableMapping>,
     /// For a recursive member: whether it reads the rows of the previous iteration.
     pub(crate) reads_recursive_cte: bool,
 }
@@ -225,7 +225,9 @@ impl Binder<'_> {
                     let n = i64::try_from(*n).unwrap_or(i64::MAX);
                     TypedExpr::literal(Value::Int(n), ColumnType::BIGINT)
                 }
-                ExprKind::Column { qualifier, name } if self.find_local(qualifier, name).is_none() => {
+                ExprKind::Column { qualifier, name }
+                    if self.find_local_variable(qualifier, name).is_none() =>
+                {
                     return Err(SqlError::undeclared_variable(name));
                 }
                 _ => self.bind_expr(expr)?,
@@ -268,7 +270,7 @@ impl Binder<'_> {
 
     /// Records which clause of the innermost query is being bound, and whether that clause can reference
     /// select-list aliases.
-    pub(crate) fn enter_clause(&mut self, clause: &'static str, alias_use: AliasLookup) {
+    pub(crate) fn enter_clause(&mut self, clause: &'static str, alias_use: SelectAliasPriority) {
         let scope = self.scope_mut();
         (scope.clause, scope.alias_lookup) = (clause, alias_use);
     }
@@ -279,7 +281,7 @@ impl Binder<'_> {
         let locking = context.query.and_then(|q| q.locking.as_ref());
         let from = select.from.as_ref().map(|from| self.bind_from_with_locking(from, locking)).transpose()?;
         let from = Sql::clause("FROM", from.as_ref());
-        self.enter_clause("where clause", AliasLookup::No);
+        self.enter_clause("where clause", SelectAliasPriority::No);
         let filter = select.filter.as_ref().filter(|_| !options.unfiltered).map(factor_disjunctions);
         let filter = self.bind_where_clause(select.from.as_ref(), filter.as_deref())?;
         let filter = match (filter, self.correlation_condition(select)) {
@@ -287,7 +289,7 @@ impl Binder<'_> {
             (filter, correlated) => filter.or(correlated),
         };
         self.record_group_expressions(select)?;
-        self.enter_clause("field list", AliasLookup::No);
+        self.enter_clause("field list", SelectAliasPriority::No);
         let outer = self.rollup.clone();
         let keys = match context.rollup_level {
             Some(rollup_level) => self.begin_rollup_level(select, rollup_level)?,
@@ -314,7 +316,7 @@ impl Binder<'_> {
         }
         self.rollup = outer;
         let base_mapping = (options.expose_bases && clauses.is_plain_scan)
-            .then(|| self.expose_base_tables(&items, &mut list));
+            .then(|| self.map_view_to_base_tables(&items, &mut list));
         let level = context.recursion.map(|recursion| self.next_level(recursion.cte_name));
         let reads_recursive_cte = matches!(level, Some(Some(_)));
         // A SELECT in a recursive CTE that does not read the CTE is not recursive, so its iteration counter
@@ -358,7 +360,7 @@ impl Binder<'_> {
         from: Sql,
         mut filter: Option<Sql>,
     ) -> SqlResult<BoundClauses> {
-        self.enter_clause("group statement", AliasLookup::AfterColumns);
+        self.enter_clause("group statement", SelectAliasPriority::AfterColumns);
         let rollup_level = context.rollup_level.unwrap_or(select.group_by.len());
         let group = self.bind_group_by(
             &select.group_by[..rollup_level],
@@ -366,13 +368,13 @@ impl Binder<'_> {
             items,
         )?;
         let aggregates = self.has_aggregates();
-        self.enter_clause("having clause", AliasLookup::BeforeColumns);
+        self.enter_clause("having clause", SelectAliasPriority::BeforeColumns);
         let mut having = select.having.as_ref().map(|h| self.bind_having(select, h)).transpose()?;
         self.check_having(select, items)?;
         // SQLite treats a query without GROUP BY as aggregated only if its select list has an aggregate.
         let aggregates_only_in_having =
             group.is_empty() && having.is_some() && !aggregates && self.has_aggregates();
-        self.enter_clause("order clause", AliasLookup::AfterColumns);
+        self.enter_clause("order clause", SelectAliasPriority::AfterColumns);
         let is_plain_scan = group.is_empty()
             && having.is_none()
             && select.windows.is_empty()
@@ -419,7 +421,7 @@ impl Binder<'_> {
         let mut columns: Vec<ColumnMeta> = items.iter().map(|item| item.meta.clone()).collect();
         // MySQL stores an aggregate's result in a temporary table, so the result has the collation
         // coercibility of a column.
-        let is_aggregate = |expr: &Expr| matches!(&expr.kind, ExprKind::Function(call) if call.over.is_none() && MultiRowFunction::by_name(&call.name).is_some());
+        let is_aggregate = |expr: &Expr| matches!(&expr.kind, ExprKind::Function(call) if call.over.is_none() && AggregateOrWindowKind::by_name(&call.name).is_some());
         for (meta, item) in columns.iter_mut().zip(items).filter(|_| is_derived) {
             if item.expr.as_ref().is_some_and(is_aggregate) {
                 meta.coercibility = meta.coercibility.map(|own| own.min(Coercibility::Implicit));
@@ -485,7 +487,7 @@ impl Binder<'_> {
                 None if exact => value.unrounded().sql(),
                 // ENUM and SET values are sent in their display form, and IF and CASE with the scale of the
                 // selected branch.
-                None if is_client_result && value.ty.has_empty_member() => value.as_string(),
+                None if is_client_result && value.ty.has_empty_string_member() => value.as_string(),
                 None if (is_client_result || is_derived) && !stored => value.sql_with_branch_scale(),
                 None => value.sql(),
             };
@@ -506,7 +508,7 @@ impl Binder<'_> {
         let filter = Sql::clause("WHERE", clauses.filter.as_ref());
         let from = self
             .wrap_in_ordered_subquery(&sql!("{}{}{}", &clauses.from, filter, &clauses.order), &clauses.limit);
-        self.enter_clause("field list", AliasLookup::No);
+        self.enter_clause("field list", SelectAliasPriority::No);
         let items = self.bind_select_list(select)?;
         let each = |(n, item): (usize, &BoundSelectItem)| sql!("{} AS c{}", item.value.sql(), n);
         Ok(sql!("SELECT {}{}", Sql::join(items.iter().enumerate().map(each), ","), from))
@@ -535,8 +537,12 @@ impl Binder<'_> {
     }
 
     /// Maps a view's columns to its base tables, and appends their row keys to the select list.
-    fn expose_base_tables(&self, items: &[BoundSelectItem], list: &mut Vec<Sql>) -> ViewBaseMapping {
-        let (mut base_mapping, mut base_columns) = (ViewBaseMapping::default(), Vec::new());
+    fn map_view_to_base_tables(
+        &self,
+        items: &[BoundSelectItem],
+        list: &mut Vec<Sql>,
+    ) -> ViewBaseTableMapping {
+        let (mut base_mapping, mut base_columns) = (ViewBaseTableMapping::default(), Vec::new());
         for table in &self.scope().tables {
             let first = base_mapping.bases.len();
             for base in &table.bases {

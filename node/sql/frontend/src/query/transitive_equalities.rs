@@ -43,7 +43,7 @@ impl Binder<'_> {
             for (n, &key) in keys.iter().enumerate() {
                 for &other in equal.iter().filter(|other| other.0 != key.0 && !keys[..n].contains(other)) {
                     if !explicit.contains(&(key, other)) && !explicit.contains(&(other, key)) {
-                        let other = self.column_at(other);
+                        let other = self.column_expr_at(other);
                         found.push(self.build_equality(key, &other)?);
                     }
                 }
@@ -61,10 +61,10 @@ impl Binder<'_> {
     }
 
     fn build_equality(&mut self, column: ColumnRef, value: &TypedExpr) -> SqlResult<Sql> {
-        self.compare_values(BinaryOp::Equal, &self.column_at(column), value).map(|test| test.sql())
+        self.compare_values(BinaryOp::Equal, &self.column_expr_at(column), value).map(|test| test.sql())
     }
 
-    fn column_at(&self, (table, column): ColumnRef) -> TypedExpr {
+    fn column_expr_at(&self, (table, column): ColumnRef) -> TypedExpr {
         self.scopes[self.scopes.len() - 1].tables[table].column(column)
     }
 
@@ -76,7 +76,7 @@ impl Binder<'_> {
     /// Returns whether the types of two columns make equality transitive, so that `one = other` and `other =
     /// x` imply `one = x`.
     fn is_equality_transitive(&self, one: ColumnRef, other: ColumnRef) -> bool {
-        let (one, other) = (self.column_at(one).ty, self.column_at(other).ty);
+        let (one, other) = (self.column_expr_at(one).ty, self.column_expr_at(other).ty);
         let number = |ty: &ColumnType| matches!(ty, ColumnType::Int { .. });
         number(&one) && number(&other) || one == other
     }

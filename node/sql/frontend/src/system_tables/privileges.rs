@@ -6,7 +6,7 @@ use node_sql_catalog::accounts::Privileges;
 
 /// The privileges required to read one system table.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ReadRequirement {
+pub(crate) struct SystemTableReadPrivileges {
     /// Whether the table can be read without SELECT.
     pub(crate) public: bool,
     /// A global privilege that is also required.
@@ -18,14 +18,14 @@ pub(crate) struct ReadRequirement {
 }
 
 /// Parses `privileges.txt` into a map keyed by database and table.
-pub(super) fn load_requirements() -> HashMap<(&'static str, &'static str), ReadRequirement> {
+pub(super) fn load_read_privileges() -> HashMap<(&'static str, &'static str), SystemTableReadPrivileges> {
     let lines =
         include_str!("privileges.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     let declaration = |line: &'static str| {
         let (name, words) = line
             .split_once(' ')
             .expect("each line of privileges.txt should have a table name followed by its requirements");
-        let mut required = ReadRequirement::default();
+        let mut required = SystemTableReadPrivileges::default();
         for word in words.split_whitespace() {
             match word {
                 "public" => required.public = true,

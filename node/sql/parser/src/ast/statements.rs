@@ -2,9 +2,9 @@
 
 use node_sql_catalog::accounts::{AccountName, Privileges};
 use node_sql_catalog::catalog::{
-    CheckConstraint, CheckOption, ColumnDef, ForeignKey, Routine, Trigger, ViewAlgorithm,
+    CheckConstraint, ColumnDef, ForeignKey, Routine, Trigger, ViewAlgorithm, ViewCheckOption,
 };
-use node_sql_catalog::load_data::FileFormat;
+use node_sql_catalog::load_data::LoadDataFormat;
 use node_sql_catalog::plan::{
     self, AlterAction, ColumnPosition, Ddl, DiagnosticItem, EventSpec, ExplainFormat, Show, VariableScope,
 };
@@ -40,7 +40,7 @@ pub enum InsertValues {
 /// The input file of LOAD DATA and the mapping of its fields to columns.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LoadDataSource {
-    pub format: FileFormat,
+    pub format: LoadDataFormat,
     /// LOCAL: the file is read from the client.
     pub local: bool,
     /// The column or variable that receives each field. `None` means all columns of the table.
@@ -50,7 +50,7 @@ pub struct LoadDataSource {
 
 /// The clauses that select the rows of an UPDATE or DELETE.
 #[derive(Clone, Debug, PartialEq)]
-pub struct DmlClauses {
+pub struct RowSelectionClauses {
     pub ignore: bool,
     pub with: WithClause,
     pub tables: TableRef,
@@ -193,7 +193,7 @@ pub enum SetAssignment {
 
 /// The ALGORITHM, DEFINER and SQL SECURITY clauses of a view or stored program.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ProgramOptions {
+pub struct ViewOrProgramOptions {
     /// The DEFINER; `None` means the current user.
     pub definer: Option<AccountName>,
     /// True for SQL SECURITY INVOKER, false for DEFINER, `None` if unspecified.
@@ -212,8 +212,8 @@ pub struct CreateView {
     pub query: Query,
     /// The source text of the query.
     pub text: String,
-    pub options: ProgramOptions,
-    pub check: Option<CheckOption>,
+    pub options: ViewOrProgramOptions,
+    pub check: Option<ViewCheckOption>,
 }
 
 #[derive(Clone, Debug)]
@@ -233,9 +233,9 @@ pub enum Statement {
     AlterDatabase(Option<String>, CollationSpec),
     Query(Box<Query>),
     Insert(Box<InsertStatement>),
-    Update(Box<DmlClauses>, Vec<Assignment>),
+    Update(Box<RowSelectionClauses>, Vec<Assignment>),
     /// DELETE, with the names or aliases of its target tables. The list is empty for a single-table DELETE.
-    Delete(Box<DmlClauses>, Vec<QualifiedName>),
+    Delete(Box<RowSelectionClauses>, Vec<QualifiedName>),
     Explain(ExplainFormat, Box<Statement>),
     CreateDatabase {
         name: String,

@@ -1,7 +1,7 @@
 //! Parsing of account management statements, such as CREATE USER and GRANT.
 
 use node_sql_catalog::accounts::{AccountName, Credential, IAM_PLUGIN, Privileges};
-use node_sql_catalog::plan::{AccountChange, AccountSpec, Ddl, PolicyOption, RoleSelection};
+use node_sql_catalog::plan::{AccountChange, AccountPolicyOption, AccountSpec, Ddl, RoleSelection};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::Json;
 
@@ -24,7 +24,7 @@ fn account_statement(change: AccountChange) -> Statement {
 impl Parser<'_> {
     /// Parses `'user'@'host'`, `user` or `CURRENT_USER()`. The current user is returned as an empty name.
     pub(crate) fn parse_account_name(&mut self) -> SqlResult<AccountName> {
-        if self.skip_any(&["CURRENT_USER", "USER"]).is_some() {
+        if self.skip_any_keyword(&["CURRENT_USER", "USER"]).is_some() {
             if self.skip_op("(") {
                 self.expect_op(")")?;
             }
@@ -166,7 +166,8 @@ impl Parser<'_> {
 
     fn parse_account_option(&mut self, spec: &mut AccountSpec) -> SqlResult<()> {
         if self.skip_word("REQUIRE") {
-            let requirement = self.expect_any(&["NONE", "SSL", "X509", "CIPHER", "ISSUER", "SUBJECT"])?;
+            let requirement =
+                self.expect_any_keyword(&["NONE", "SSL", "X509", "CIPHER", "ISSUER", "SUBJECT"])?;
             if !matches!(requirement, "NONE" | "SSL") {
                 return Err(SqlError::unsupported(
                     "client certificates (REQUIRE X509, CIPHER, ISSUER or SUBJECT)",
@@ -182,23 +183,23 @@ impl Parser<'_> {
                 self.expect_word("DAY")?;
             }
             spec.expired = Some(days.is_none());
-            spec.policy_options.extend(days.map(PolicyOption::PasswordDays));
-        } else if let Some(kind) = self.skip_any(&["COMMENT", "ATTRIBUTE"]) {
+            spec.policy_options.extend(days.map(AccountPolicyOption::PasswordDays));
+        } else if let Some(kind) = self.skip_any_keyword(&["COMMENT", "ATTRIBUTE"]) {
             let text = self.parse_string()?;
             let attribute = match kind {
                 "COMMENT" => serde_json::json!({ "comment": text }).to_string(),
                 _ => text,
             };
             spec.attribute = Some(Json::parse(&attribute).map_or(attribute, |json| json.to_string()));
-        } else if self.skip_any(DEFAULT_PASSWORD_POLICIES).is_some() {
+        } else if self.skip_any_keyword(DEFAULT_PASSWORD_POLICIES).is_some() {
             // These account options only select the default behaviour, which imposes no restriction.
         } else if self.skip_word("WITH") {
             self.parse_resource_limits(spec)?;
         } else if self.skip_word("FAILED_LOGIN_ATTEMPTS") {
-            spec.policy_options.push(PolicyOption::FailedLogins(self.parse_account_limit()?));
+            spec.policy_options.push(AccountPolicyOption::FailedLogins(self.parse_account_limit()?));
         } else if self.skip_word("PASSWORD_LOCK_TIME") {
             let days = if self.skip_word("UNBOUNDED") { None } else { Some(self.parse_account_limit()?) };
-            spec.policy_options.push(PolicyOption::LockDays(days));
+            spec.policy_options.push(AccountPolicyOption::LockDays(days));
         } else if self.is_word("PASSWORD") {
             return Err(SqlError::unsupported(
                 "PASSWORD HISTORY, PASSWORD REUSE INTERVAL and PASSWORD REQUIRE CURRENT",
@@ -215,12 +216,12 @@ impl Parser<'_> {
 
     /// Parses one or more resource limits after WITH.
     fn parse_resource_limits(&mut self, spec: &mut AccountSpec) -> SqlResult<()> {
-        type Limit = fn(u32) -> PolicyOption;
-        const LIMITS: [(&str, Limit); 4] = [
-            ("MAX_QUERIES_PER_HOUR", PolicyOption::Questions),
-            ("MAX_UPDATES_PER_HOUR", PolicyOption::Updates),
-            ("MAX_CONNECTIONS_PER_HOUR", PolicyOption::Connections),
-            ("MAX_USER_CONNECTIONS", PolicyOption::UserConnections),
+        type PolicyOptionConstructor = fn(u32) -> AccountPolicyOption;
+        const LIMITS: [(&str, PolicyOptionConstructor); 4] = [
+            ("MAX_QUERIES_PER_HOUR", AccountPolicyOption::Questions),
+            ("MAX_UPDATES_PER_HOUR", AccountPolicyOption::Updates),
+            ("MAX_CONNECTIONS_PER_HOUR", AccountPolicyOption::Connections),
+            ("MAX_USER_CONNECTIONS", AccountPolicyOption::UserConnections),
         ];
         let before = spec.policy_options.len();
         while let Some(rule) = self.skip_one_of(&LIMITS) {
@@ -243,7 +244,7 @@ impl Parser<'_> {
 
     /// Parses `ALL [EXCEPT …]`, `NONE`, `DEFAULT` or a list of roles.
     pub(crate) fn parse_role_selection(&mut self) -> SqlResult<RoleSelection> {
-        Ok(match self.skip_any(&["ALL", "NONE", "DEFAULT"]) {
+        Ok(match self.skip_any_keyword(&["ALL", "NONE", "DEFAULT"]) {
             Some("ALL") => {
                 RoleSelection::AllExcept(self.parse_list_if_keyword("EXCEPT", Self::parse_account_name)?)
             }
@@ -311,7 +312,7 @@ impl Parser<'_> {
         let start = self.start();
         let mut words = Vec::new();
         while let TokenKind::Word(word) = self.peek()
-            && !self.is_any(&["ON", "TO", "FROM"])
+            && !self.is_any_keyword(&["ON", "TO", "FROM"])
         {
             words.push(word.to_ascii_uppercase());
             self.advance();

@@ -5,7 +5,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Parser;
 use super::ddl::VISIBILITY;
-use crate::ast::{AlterItem, CollationSpec, ProgramOptions, Statement, TableElement};
+use crate::ast::{AlterItem, CollationSpec, Statement, TableElement, ViewOrProgramOptions};
 
 /// The keywords that start an ALTER TABLE clause other than a table option.
 const ALTER_ACTION_KEYWORDS: &[&str] =
@@ -29,8 +29,9 @@ impl Parser<'_> {
         if self.skip_word("USER") {
             return self.parse_alter_accounts();
         }
-        if self.skip_any(&["DATABASE", "SCHEMA"]).is_some() {
-            let named = !self.is_any(&["CHARACTER", "CHARSET", "COLLATE", "DEFAULT", "ENCRYPTION", "READ"]);
+        if self.skip_any_keyword(&["DATABASE", "SCHEMA"]).is_some() {
+            let named =
+                !self.is_any_keyword(&["CHARACTER", "CHARSET", "COLLATE", "DEFAULT", "ENCRYPTION", "READ"]);
             let name = if named { Some(self.parse_identifier()?) } else { None };
             let collation = self.parse_table_options()?.unwrap_or_default().collation;
             if self.skip_word("READ ONLY") {
@@ -41,25 +42,25 @@ impl Parser<'_> {
         if self.is_word("INSTANCE") {
             return Err(SqlError::unsupported("ALTER INSTANCE"));
         }
-        if let Some(kind) = self.skip_any(&["PROCEDURE", "FUNCTION"]) {
+        if let Some(kind) = self.skip_any_keyword(&["PROCEDURE", "FUNCTION"]) {
             let (database, name) = self.parse_qualified_name()?.into_parts();
             let (function, characteristics) = (kind == "FUNCTION", self.parse_characteristics()?);
             return Ok(Ddl::AlterRoutine { database, name, function, characteristics }.into());
         }
         let options = self.parse_program_options()?;
         if self.skip_word("VIEW") {
-            return self.parse_create_view(true, ProgramOptions { is_alter: true, ..options });
+            return self.parse_create_view(true, ViewOrProgramOptions { is_alter: true, ..options });
         }
         if self.skip_word("EVENT") {
             return self.parse_event(false, options.definer);
         }
         let table = self.parse_after_keyword("TABLE", Self::parse_qualified_name)?;
         if self.is_word_at(1, "PARTITION")
-            && let Some(word) = self.skip_any(&["ANALYZE", "CHECK", "OPTIMIZE", "REPAIR"])
+            && let Some(word) = self.skip_any_keyword(&["ANALYZE", "CHECK", "OPTIMIZE", "REPAIR"])
         {
-            self.skip_token().skip_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
+            self.skip_token().skip_any_keyword(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
             let partitions = Some(self.parse_partition_names()?);
-            self.skip_rest();
+            self.skip_to_statement_end();
             let (operation, tables) = (word.to_ascii_lowercase(), vec![table]);
             return Ok(Statement::TableMaintenance { operation, tables, partitions });
         }
@@ -88,10 +89,10 @@ impl Parser<'_> {
         if self.skip_word("ADD") {
             return self.parse_alter_add();
         }
-        if let Some(word) = self.skip_any(&["DISCARD", "IMPORT"]) {
+        if let Some(word) = self.skip_any_keyword(&["DISCARD", "IMPORT"]) {
             return Err(SqlError::unsupported(format!("{word} TABLESPACE")));
         }
-        if let Some(word) = self.skip_any(&["MODIFY", "CHANGE"]) {
+        if let Some(word) = self.skip_any_keyword(&["MODIFY", "CHANGE"]) {
             self.skip_word("COLUMN");
             let old_name = if word == "CHANGE" { Some(self.parse_identifier()?) } else { None };
             let spec = Box::new(self.parse_column_spec()?);
@@ -99,8 +100,8 @@ impl Parser<'_> {
             return Ok(AlterItem::Modify(old_name, spec, self.parse_column_position()?));
         }
         if self.skip_word("RENAME") {
-            let Some(object_kind) = self.skip_any(&["COLUMN", "INDEX", "KEY"]) else {
-                self.skip_any(&["TO", "AS"]);
+            let Some(object_kind) = self.skip_any_keyword(&["COLUMN", "INDEX", "KEY"]) else {
+                self.skip_any_keyword(&["TO", "AS"]);
                 return Ok(AlterItem::Rename(self.parse_qualified_name()?));
             };
             let (old_name, new_name) =
@@ -124,8 +125,10 @@ impl Parser<'_> {
             let mut columns = Vec::new();
             loop {
                 columns.push(self.parse_column_name()?.1);
-                self.skip_any(&["ASC", "DESC"]);
-                if !self.is_op(",") || self.is_any_at(1, ALTER_ACTION_KEYWORDS) || self.is_table_option_at(1)
+                self.skip_any_keyword(&["ASC", "DESC"]);
+                if !self.is_op(",")
+                    || self.is_any_keyword_at(1, ALTER_ACTION_KEYWORDS)
+                    || self.is_table_option_at(1)
                 {
                     return Ok(AlterItem::OrderBy(columns));
                 }
@@ -138,7 +141,7 @@ impl Parser<'_> {
     fn parse_alter_add(&mut self) -> SqlResult<AlterItem> {
         let words =
             ["CONSTRAINT", "PRIMARY", "UNIQUE", "KEY", "INDEX", "FOREIGN", "CHECK", "FULLTEXT", "SPATIAL"];
-        if self.is_any(&words) {
+        if self.is_any_keyword(&words) {
             let item = self.parse_table_element()?;
             self.reject_if(matches!(item, TableElement::Column(_)))?;
             return Ok(to_add_clause(item));
@@ -196,7 +199,7 @@ impl Parser<'_> {
         code: u16,
         object_kind: &str,
     ) -> SqlResult<&'static str> {
-        if let Some(chosen) = self.skip_any(allowed) {
+        if let Some(chosen) = self.skip_any_keyword(allowed) {
             return Ok(chosen);
         }
         Err(SqlError::new(code, format!("Unknown {object_kind} '{}'", self.parse_identifier()?)))
@@ -210,10 +213,10 @@ impl Parser<'_> {
         if self.skip_word("FOREIGN KEY") {
             return Ok(AlterAction::DropForeignKey(self.parse_identifier()?));
         }
-        if self.skip_any(&["INDEX", "KEY"]).is_some() {
+        if self.skip_any_keyword(&["INDEX", "KEY"]).is_some() {
             return Ok(index(self.parse_identifier()?));
         }
-        if let Some(word) = self.skip_any(&["CONSTRAINT", "CHECK"]) {
+        if let Some(word) = self.skip_any_keyword(&["CONSTRAINT", "CHECK"]) {
             return Ok(AlterAction::DropConstraint {
                 name: self.parse_identifier()?,
                 check: word == "CHECK",
@@ -222,7 +225,7 @@ impl Parser<'_> {
         self.skip_word("COLUMN");
         let name = self.parse_identifier()?;
         // RESTRICT and CASCADE are accepted and ignored, as in MySQL.
-        self.skip_any(&["RESTRICT", "CASCADE"]);
+        self.skip_any_keyword(&["RESTRICT", "CASCADE"]);
         Ok(AlterAction::DropColumn { name })
     }
 

@@ -2,11 +2,11 @@
 
 use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::catalog::{
-    CheckConstraint, CheckOption, ColumnDef, ColumnDefault, FUNCTIONAL_COLUMN_PREFIX, ForeignKey,
-    GeneratedColumn, ParameterMode, Routine, RoutineCharacteristics, RoutineParameter, Trigger, TriggerEvent,
-    ViewAlgorithm,
+    CheckConstraint, ColumnDef, ColumnDefault, FUNCTIONAL_COLUMN_PREFIX, ForeignKey, GeneratedColumn,
+    ParameterMode, Routine, RoutineCharacteristics, RoutineParameter, Trigger, TriggerEvent, ViewAlgorithm,
+    ViewCheckOption,
 };
-use node_sql_catalog::convert::u64_from_be_bytes;
+use node_sql_catalog::column_conversion::u64_from_be_bytes;
 use node_sql_catalog::plan::{AlterAction, Ddl, IndexSpec, InsertKind, TableName};
 use node_sql_geometry::SpatialReferenceSystem;
 use node_sql_types::collation::{Collation, charset_default_collation};
@@ -16,12 +16,12 @@ use node_sql_types::types::{ColumnType, StorageClass, format_double};
 
 use super::Parser;
 use crate::ast::{
-    AlterItem, ColumnSpec, CreateTable, CreateView, ForeignKeySpec, ProgramOptions, Statement, TableElement,
-    TableOptions,
+    AlterItem, ColumnSpec, CreateTable, CreateView, ForeignKeySpec, Statement, TableElement, TableOptions,
+    ViewOrProgramOptions,
 };
 use crate::column_types::with_collation;
+use crate::identifiers::check_database_name;
 use crate::lexer::TokenKind;
-use crate::names::check_database_name;
 use crate::print::print_definition_expr;
 
 /// The names of the current time in DEFAULT and ON UPDATE clauses.
@@ -66,16 +66,16 @@ const IGNORED_TABLE_OPTIONS: &[&str] = &[
 
 impl Parser<'_> {
     pub(crate) fn parse_create(&mut self) -> SqlResult<Statement> {
-        if self.skip_any(&["DATABASE", "SCHEMA"]).is_some() {
+        if self.skip_any_keyword(&["DATABASE", "SCHEMA"]).is_some() {
             let if_not_exists = self.skip_word("IF NOT EXISTS");
             let (name, collation) =
                 (self.parse_identifier()?, self.parse_table_options()?.unwrap_or_default().collation);
             return Ok(Statement::CreateDatabase { name, if_not_exists, collation });
         }
-        if self.is_any(&["UNIQUE", "INDEX", "FULLTEXT", "SPATIAL"]) {
+        if self.is_any_keyword(&["UNIQUE", "INDEX", "FULLTEXT", "SPATIAL"]) {
             return self.parse_create_index();
         }
-        if let Some(kind) = self.skip_any(&["USER", "ROLE"]) {
+        if let Some(kind) = self.skip_any_keyword(&["USER", "ROLE"]) {
             return self.parse_create_accounts(kind == "ROLE");
         }
         if self.skip_word("TEMPORARY") {
@@ -87,7 +87,7 @@ impl Parser<'_> {
             return self.parse_create_view(replace, options);
         }
         self.reject_if(replace)?;
-        if let Some(word) = self.skip_any(&["FUNCTION", "PROCEDURE"]) {
+        if let Some(word) = self.skip_any_keyword(&["FUNCTION", "PROCEDURE"]) {
             return self.parse_create_routine(word == "FUNCTION", options.definer);
         }
         if self.skip_word("TRIGGER") {
@@ -127,8 +127,8 @@ impl Parser<'_> {
     }
 
     /// Parses `ALGORITHM = …`, `DEFINER = user@host` and `SQL SECURITY …`.
-    pub(super) fn parse_program_options(&mut self) -> SqlResult<ProgramOptions> {
-        let mut options = ProgramOptions::default();
+    pub(super) fn parse_program_options(&mut self) -> SqlResult<ViewOrProgramOptions> {
+        let mut options = ViewOrProgramOptions::default();
         if self.skip_word("ALGORITHM") {
             self.expect_op("=")?;
             let all = [ViewAlgorithm::Undefined, ViewAlgorithm::Merge, ViewAlgorithm::Temptable];
@@ -148,7 +148,7 @@ impl Parser<'_> {
     pub(super) fn parse_create_view(
         &mut self,
         replace: bool,
-        options: ProgramOptions,
+        options: ViewOrProgramOptions,
     ) -> SqlResult<Statement> {
         let name = self.parse_qualified_name()?;
         let columns = self.parse_optional_paren_list(Self::parse_identifier)?;
@@ -157,9 +157,9 @@ impl Parser<'_> {
         let query = self.parse_query()?;
         let text = self.text[start..self.end()].to_owned();
         let check = self.parse_if_keyword("WITH", |p| {
-            let local = p.skip_any(&["CASCADED", "LOCAL"]) == Some("LOCAL");
+            let local = p.skip_any_keyword(&["CASCADED", "LOCAL"]) == Some("LOCAL");
             p.expect_word("CHECK OPTION")?;
-            Ok(if local { CheckOption::Local } else { CheckOption::Cascaded })
+            Ok(if local { ViewCheckOption::Local } else { ViewCheckOption::Cascaded })
         })?;
         let create = CreateView { name, replace, columns, query, text, options, check };
         Ok(Statement::CreateView(Box::new(create)))
@@ -196,7 +196,7 @@ impl Parser<'_> {
         loop {
             if self.skip_word("COMMENT") {
                 all.comment = Some(self.parse_comment()?);
-            } else if let Some(data) = self.skip_any(DATA) {
+            } else if let Some(data) = self.skip_any_keyword(DATA) {
                 all.data = Some(data);
             } else if self.skip_word("SQL SECURITY") {
                 all.invoker = Some(self.expect_one_of(SQL_SECURITY)?);
@@ -255,7 +255,7 @@ impl Parser<'_> {
     }
 
     fn parse_create_index(&mut self) -> SqlResult<Statement> {
-        let kind = self.skip_any(&["UNIQUE", "FULLTEXT", "SPATIAL"]);
+        let kind = self.skip_any_keyword(&["UNIQUE", "FULLTEXT", "SPATIAL"]);
         let (unique, fulltext) = (kind == Some("UNIQUE"), kind == Some("FULLTEXT"));
         let name = Some(self.parse_after_keyword("INDEX", Self::parse_identifier)?);
         let btree = self.parse_index_type()?;
@@ -342,7 +342,8 @@ impl Parser<'_> {
     }
 
     pub(super) fn parse_table_element(&mut self) -> SqlResult<TableElement> {
-        let named = self.skip_word("CONSTRAINT") && !self.is_any(&["PRIMARY", "UNIQUE", "FOREIGN", "CHECK"]);
+        let named =
+            self.skip_word("CONSTRAINT") && !self.is_any_keyword(&["PRIMARY", "UNIQUE", "FOREIGN", "CHECK"]);
         let constraint = if named { Some(self.parse_identifier()?) } else { None };
         if self.skip_word("PRIMARY KEY") {
             // A primary key is always named PRIMARY, so any other name is ignored.
@@ -362,7 +363,7 @@ impl Parser<'_> {
         let unique = self.skip_word("UNIQUE");
         let fulltext = !unique && self.skip_word("FULLTEXT");
         let spatial = !unique && self.skip_word("SPATIAL");
-        let key = self.skip_any(&["KEY", "INDEX"]).is_some();
+        let key = self.skip_any_keyword(&["KEY", "INDEX"]).is_some();
         if unique || fulltext || spatial || key {
             let name = self.parse_index_name()?.or(constraint);
             return Ok(TableElement::Index(IndexSpec {
@@ -417,9 +418,14 @@ impl Parser<'_> {
         while self.skip_word("ON") {
             let action = if self.is_word("DELETE") { &mut on_delete } else { &mut on_update };
             self.reject_if(action.is_some())?;
-            self.expect_any(&["DELETE", "UPDATE"])?;
-            *action =
-                Some(self.expect_any(&["SET NULL", "SET DEFAULT", "NO ACTION", "RESTRICT", "CASCADE"])?);
+            self.expect_any_keyword(&["DELETE", "UPDATE"])?;
+            *action = Some(self.expect_any_keyword(&[
+                "SET NULL",
+                "SET DEFAULT",
+                "NO ACTION",
+                "RESTRICT",
+                "CASCADE",
+            ])?);
         }
         let [on_delete, on_update] = [on_delete, on_update].map(|it| it.unwrap_or("NO ACTION").to_owned());
         let name = String::new();
@@ -492,9 +498,9 @@ impl Parser<'_> {
                 }));
             }
             let expression = self.parse_expression_source()?;
-            let stored = self.skip_any(&["VIRTUAL", "STORED"]) == Some("STORED");
+            let stored = self.skip_any_keyword(&["VIRTUAL", "STORED"]) == Some("STORED");
             spec.column.generated = Some(GeneratedColumn { expression, stored });
-        } else if self.is_any(&["CHECK", "CONSTRAINT"]) {
+        } else if self.is_any_keyword(&["CHECK", "CONSTRAINT"]) {
             let named = self.skip_word("CONSTRAINT") && !self.is_word("CHECK");
             let name = if named { Some(self.parse_identifier()?) } else { None };
             spec.checks.push(self.parse_check_constraint(name)?);
@@ -513,7 +519,7 @@ impl Parser<'_> {
     fn parse_current_timestamp(&mut self) -> SqlResult<u64> {
         // Without parentheses, NOW is an ordinary identifier.
         self.reject_if(self.is_word("NOW") && !self.is_op_at(1, "("))?;
-        self.expect_any(CURRENT_TIMESTAMP_SYNONYMS)?;
+        self.expect_any_keyword(CURRENT_TIMESTAMP_SYNONYMS)?;
         if !self.is_op("(") {
             return Ok(0);
         }
@@ -527,10 +533,10 @@ impl Parser<'_> {
             StorageClass::Integer | StorageClass::Real | StorageClass::Decimal
         );
         let invalid = || Err(SqlError::invalid_default(&column.name));
-        let is_temporal_literal =
-            self.is_any(&["DATE", "TIME", "TIMESTAMP"]) && matches!(self.peek_ahead(1), TokenKind::Str(_));
+        let is_temporal_literal = self.is_any_keyword(&["DATE", "TIME", "TIMESTAMP"])
+            && matches!(self.peek_ahead(1), TokenKind::Str(_));
         let literal = match self.peek() {
-            _ if self.is_any(CURRENT_TIMESTAMP_SYNONYMS) => {
+            _ if self.is_any_keyword(CURRENT_TIMESTAMP_SYNONYMS) => {
                 let fits = is_timestamp_with_precision(&column.ty, self.parse_current_timestamp()?);
                 return if fits { Ok(ColumnDefault::CurrentTimestamp) } else { invalid() };
             }
@@ -631,7 +637,7 @@ impl Parser<'_> {
             } else if self.skip_option_name("ENGINE") {
                 options.engine = Some(self.parse_identifier_or_string()?);
             } else if let Some((name, zero)) = OPTIONS.iter().find(|(name, _)| self.skip_option_name(name)) {
-                self.reject_if(self.at_end() || *name == "ROW_FORMAT" && !self.is_any(ROW_FORMATS))?;
+                self.reject_if(self.at_end() || *name == "ROW_FORMAT" && !self.is_any_keyword(ROW_FORMATS))?;
                 let value = self.capture_source(|p| Ok(p.advance()))?.to_owned();
                 let value = if value.starts_with('\'') { value } else { value.to_ascii_uppercase() };
                 // MySQL caps MIN_ROWS and MAX_ROWS at 2^32 - 1.
@@ -652,13 +658,13 @@ impl Parser<'_> {
     }
 
     pub(crate) fn parse_drop(&mut self) -> SqlResult<Statement> {
-        if self.skip_any(&["DATABASE", "SCHEMA"]).is_some() {
+        if self.skip_any_keyword(&["DATABASE", "SCHEMA"]).is_some() {
             let if_exists = self.skip_word("IF EXISTS");
             let name = self.parse_identifier()?;
             check_database_name(&name)?;
             return Ok(Ddl::DropDatabase { name, if_exists }.into());
         }
-        if let Some(kind) = self.skip_any(&["USER", "ROLE"]) {
+        if let Some(kind) = self.skip_any_keyword(&["USER", "ROLE"]) {
             return self.parse_drop_accounts(kind == "ROLE");
         }
         if self.is_word("PREPARE") {
@@ -667,17 +673,17 @@ impl Parser<'_> {
         if self.skip_word("INDEX") {
             let name = self.parse_any_identifier()?;
             let table = self.parse_after_keyword("ON", Self::parse_qualified_name)?;
-            self.skip_rest();
+            self.skip_to_statement_end();
             let action = AlterAction::DropIndex { name, if_exists: false };
             return Ok(Statement::ChangeIndex(table, AlterItem::Action(action)));
         }
         if self.skip_word("VIEW") {
             let if_exists = self.skip_word("IF EXISTS");
             let views = self.parse_list(Self::parse_table_name)?;
-            self.skip_any(&["RESTRICT", "CASCADE"]);
+            self.skip_any_keyword(&["RESTRICT", "CASCADE"]);
             return Ok(Ddl::DropView { views, if_exists }.into());
         }
-        if let Some(kind) = self.skip_any(&["PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"]) {
+        if let Some(kind) = self.skip_any_keyword(&["PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"]) {
             let if_exists = self.skip_word("IF EXISTS");
             let ((database, name), function) =
                 (self.parse_qualified_name()?.into_parts(), kind == "FUNCTION");
@@ -689,10 +695,10 @@ impl Parser<'_> {
             .into());
         }
         let temporary = self.skip_word("TEMPORARY");
-        self.expect_any(&["TABLE", "TABLES"])?;
+        self.expect_any_keyword(&["TABLE", "TABLES"])?;
         let if_exists = self.skip_word("IF EXISTS");
         let tables = self.parse_list(Self::parse_table_name)?;
-        self.skip_any(&["RESTRICT", "CASCADE"]);
+        self.skip_any_keyword(&["RESTRICT", "CASCADE"]);
         Ok(Ddl::DropTable { tables, if_exists, temporary }.into())
     }
 }

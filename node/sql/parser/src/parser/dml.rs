@@ -1,6 +1,6 @@
 //! Parsing of INSERT, REPLACE, LOAD DATA, UPDATE and DELETE.
 
-use node_sql_catalog::load_data::FileFormat;
+use node_sql_catalog::load_data::LoadDataFormat;
 use node_sql_catalog::plan::InsertKind;
 use node_sql_types::charset::Charset;
 use node_sql_types::collation::charset_default_collation;
@@ -8,14 +8,14 @@ use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Parser;
 use crate::ast::{
-    Assignment, CollationSpec, DmlClauses, ExprKind, InsertStatement, InsertValues, IntoTarget,
-    LoadDataSource, QualifiedName, Statement, TableRef, WithClause,
+    Assignment, CollationSpec, ExprKind, InsertStatement, InsertValues, IntoTarget, LoadDataSource,
+    QualifiedName, RowSelectionClauses, Statement, TableRef, WithClause,
 };
 
 impl Parser<'_> {
     /// Parses the rest of INSERT or REPLACE.
     pub(crate) fn parse_insert(&mut self, replace: bool) -> SqlResult<Statement> {
-        self.skip_any(&["LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY"]);
+        self.skip_any_keyword(&["LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY"]);
         let ignore = self.skip_word("IGNORE");
         self.skip_word("INTO");
         let table = self.parse_qualified_name()?;
@@ -29,7 +29,7 @@ impl Parser<'_> {
                 self.parse_list(Self::parse_assignment)?.into_iter().map(|a| (a.column, a.value)).unzip();
             columns = Some(names);
             InsertValues::Rows(vec![values])
-        } else if self.skip_any(&["VALUES", "VALUE"]).is_some() {
+        } else if self.skip_any_keyword(&["VALUES", "VALUE"]).is_some() {
             let row = self.is_word("ROW");
             InsertValues::Rows(self.parse_list(|p| {
                 if row {
@@ -64,7 +64,7 @@ impl Parser<'_> {
             return Err(SqlError::unsupported("LOAD XML"));
         }
         self.expect_word("DATA")?;
-        self.skip_any(&["LOW_PRIORITY", "CONCURRENT"]);
+        self.skip_any_keyword(&["LOW_PRIORITY", "CONCURRENT"]);
         let local = self.skip_word("LOCAL");
         if self.skip_word("FROM") {
             return Err(SqlError::unsupported("LOAD DATA FROM S3"));
@@ -72,7 +72,7 @@ impl Parser<'_> {
         let file = self.parse_after_keyword("INFILE", Self::parse_string)?;
         // As in MySQL's LOAD DATA LOCAL, duplicate rows are ignored unless REPLACE is given, because the
         // server cannot interrupt the client's upload.
-        let ignore = self.skip_any(&["REPLACE", "IGNORE"]) != Some("REPLACE");
+        let ignore = self.skip_any_keyword(&["REPLACE", "IGNORE"]) != Some("REPLACE");
         let table = self.parse_after_keyword("INTO TABLE", Self::parse_qualified_name)?;
         let partitions = self.parse_partition_selection()?;
         let mut spec = CollationSpec::default();
@@ -112,11 +112,11 @@ impl Parser<'_> {
         &mut self,
         name: String,
         charset: Option<Charset>,
-    ) -> SqlResult<FileFormat> {
-        let mut format = FileFormat::new(name, charset);
-        if self.skip_any(&["FIELDS", "COLUMNS"]).is_some() {
+    ) -> SqlResult<LoadDataFormat> {
+        let mut format = LoadDataFormat::new(name, charset);
+        if self.skip_any_keyword(&["FIELDS", "COLUMNS"]).is_some() {
             let parts = ["TERMINATED BY", "OPTIONALLY ENCLOSED BY", "ENCLOSED BY", "ESCAPED BY"];
-            while let Some(part) = self.skip_any(&parts) {
+            while let Some(part) = self.skip_any_keyword(&parts) {
                 match part {
                     "TERMINATED BY" => format.field_terminator = self.parse_separator()?,
                     "ESCAPED BY" => format.escape = self.parse_single_byte_separator()?,
@@ -135,7 +135,7 @@ impl Parser<'_> {
         }
         if self.skip_word("IGNORE") {
             format.ignore_lines = self.parse_unsigned()?;
-            self.expect_any(&["LINES", "ROWS"])?;
+            self.expect_any_keyword(&["LINES", "ROWS"])?;
         }
         Ok(format)
     }
@@ -174,14 +174,17 @@ impl Parser<'_> {
         let tables = self.parse_table_refs()?;
         self.expect_word("SET")?;
         let (assignments, assigns) = self.track_assignments(|p| p.parse_list(Self::parse_assignment))?;
-        let rows = DmlClauses { assigns_variables: assigns, ..self.parse_dml_clauses(ignore, with, tables)? };
+        let rows = RowSelectionClauses {
+            assigns_variables: assigns,
+            ..self.parse_dml_clauses(ignore, with, tables)?
+        };
         Ok(Statement::Update(Box::new(rows), assignments))
     }
 
     /// Parses the rest of DELETE.
     pub(crate) fn parse_delete(&mut self, with: WithClause) -> SqlResult<Statement> {
         let mut ignore = false;
-        while let Some(word) = self.skip_any(&["LOW_PRIORITY", "QUICK", "IGNORE"]) {
+        while let Some(word) = self.skip_any_keyword(&["LOW_PRIORITY", "QUICK", "IGNORE"]) {
             ignore |= word == "IGNORE";
         }
         let (from, position) = (self.skip_word("FROM"), self.position());
@@ -201,7 +204,7 @@ impl Parser<'_> {
         );
         // A multi-table DELETE allows neither ORDER BY nor LIMIT.
         let filter = self.parse_if_keyword("WHERE", Self::parse_expr)?;
-        let rows = DmlClauses {
+        let rows = RowSelectionClauses {
             ignore,
             with,
             tables,
@@ -219,11 +222,11 @@ impl Parser<'_> {
         ignore: bool,
         with: WithClause,
         tables: TableRef,
-    ) -> SqlResult<DmlClauses> {
+    ) -> SqlResult<RowSelectionClauses> {
         let filter = self.parse_if_keyword("WHERE", Self::parse_expr)?;
         let order_by = self.parse_order_by()?;
         let limit = self.parse_limit()?;
-        Ok(DmlClauses { ignore, with, tables, filter, order_by, limit, assigns_variables: false })
+        Ok(RowSelectionClauses { ignore, with, tables, filter, order_by, limit, assigns_variables: false })
     }
 
     /// Parses `[db.]table[.*]`.

@@ -1,7 +1,7 @@
 //! Parsing of expressions, with MySQL's operator precedence.
 
 use node_sql_catalog::plan::VariableScope;
-use node_sql_catalog::schema::fulltext::SearchMode;
+use node_sql_catalog::schema::fulltext::FulltextSearchMode;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::interval::unit_components;
 use node_sql_types::keywords::{is_non_function_keyword, is_reserved};
@@ -11,7 +11,7 @@ use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
 use node_sql_types::types::ColumnType;
 
 use super::Parser;
-use super::function::new_call;
+use super::function::new_function_call;
 use super::query::reject_top_level_options;
 use crate::ast::{BinaryOp, Expr, ExprKind, FunctionCall, Interval, OrderItem, Query};
 use crate::functions::is_reserved_function_name;
@@ -44,11 +44,11 @@ impl Parser<'_> {
     }
 
     pub(crate) fn parse_expr(&mut self) -> SqlResult<Expr> {
-        self.parse_sibling(|p| {
+        self.parse_sibling_expr(|p| {
             let (min_precedence, max_precedence) = (BinaryOp::Or.precedence(), BinaryOp::And.precedence());
             let expr =
                 p.nested(|p| p.parse_binary_operators(min_precedence, max_precedence, Self::parse_not_expr))?;
-            p.add_height(1)?;
+            p.add_expression_height(1)?;
             Ok(expr)
         })
     }
@@ -77,21 +77,21 @@ impl Parser<'_> {
                 let mut parts = vec![left];
                 while self.peek_binary_operator() == Some(op) {
                     self.advance();
-                    parts.push(self.parse_sibling(|p| {
+                    parts.push(self.parse_sibling_expr(|p| {
                         p.parse_binary_operators(op.precedence() + 1, max_precedence, operand)
                     })?);
                 }
-                self.add_height(parts.len().min(2 * MAX_LINEAR_CHAIN))?;
+                self.add_expression_height(parts.len().min(2 * MAX_LINEAR_CHAIN))?;
                 left = build_balanced_chain(op, parts);
                 continue;
             }
             self.advance();
-            self.add_height(1)?;
+            self.add_expression_height(1)?;
             let start = left.start;
             let kind = if matches!(op, BinaryOp::Add | BinaryOp::Subtract) && self.at_interval() {
                 ExprKind::DateAdd(Box::new(left), Box::new(self.parse_interval()?), op == BinaryOp::Subtract)
             } else {
-                let right = self.parse_sibling(|p| {
+                let right = self.parse_sibling_expr(|p| {
                     p.parse_binary_operators(op.precedence() + 1, max_precedence, operand)
                 })?;
                 ExprKind::Binary(op, Box::new(left), Box::new(right))
@@ -149,13 +149,19 @@ impl Parser<'_> {
         let mut left = self.parse_predicate()?;
         loop {
             let start = left.start;
-            self.add_height(usize::from(self.peek_binary_operator().is_some() || self.is_word("IS")))?;
+            self.add_expression_height(usize::from(
+                self.peek_binary_operator().is_some() || self.is_word("IS"),
+            ))?;
             let kind = if let Some(op) = self.peek_binary_operator().filter(|op| op.is_comparison()) {
-                if let Some(all) = self.skip_token().skip_any(&["ALL", "ANY", "SOME"]) {
+                if let Some(all) = self.skip_token().skip_any_keyword(&["ALL", "ANY", "SOME"]) {
                     let query = Box::new(self.in_parens(Self::parse_query)?);
                     ExprKind::Quantified(op, Box::new(left), all == "ALL", query)
                 } else {
-                    ExprKind::Binary(op, Box::new(left), Box::new(self.parse_sibling(Self::parse_predicate)?))
+                    ExprKind::Binary(
+                        op,
+                        Box::new(left),
+                        Box::new(self.parse_sibling_expr(Self::parse_predicate)?),
+                    )
                 }
             } else if self.skip_word("IS") {
                 let not = self.skip_word("NOT");
@@ -183,8 +189,8 @@ impl Parser<'_> {
         let start = left.start;
         if self.skip_word("SOUNDS LIKE") {
             let right = self.parse_bit_expr()?;
-            let [left, right] =
-                [left, right].map(|side| self.make_call_expr(new_call("soundex", vec![side]), start));
+            let [left, right] = [left, right]
+                .map(|side| self.make_call_expr(new_function_call("soundex", vec![side]), start));
             return Ok(
                 self.make_expr(ExprKind::Binary(BinaryOp::Equal, Box::new(left), Box::new(right)), start)
             );
@@ -192,11 +198,11 @@ impl Parser<'_> {
         if self.is_word("MEMBER") && (self.is_word_at(1, "OF") || self.is_op_at(1, "(")) {
             self.skip_token().skip_word("OF");
             let array = self.in_parens(Self::parse_expr)?;
-            return Ok(self.make_call_expr(new_call("member_of", vec![array, left]), start));
+            return Ok(self.make_call_expr(new_function_call("member_of", vec![array, left]), start));
         }
         let words = ["IN", "BETWEEN", "LIKE", "REGEXP", "RLIKE"];
-        let not = self.is_any_at(1, &words) && self.skip_word("NOT");
-        let Some(word) = self.skip_any(&words) else { return Ok(left) };
+        let not = self.is_any_keyword_at(1, &words) && self.skip_word("NOT");
+        let Some(word) = self.skip_any_keyword(&words) else { return Ok(left) };
         let value = Box::new(left);
         let kind = match word {
             "IN" if self.at_query() => {
@@ -221,7 +227,7 @@ impl Parser<'_> {
     /// Returns whether a query starts at the current token, possibly inside parentheses.
     pub(crate) fn at_query(&self) -> bool {
         let open = (0..).take_while(|ahead| self.is_op_at(*ahead, "(")).count();
-        let begins = self.is_any_at(open, &["SELECT", "WITH", "TABLE"])
+        let begins = self.is_any_keyword_at(open, &["SELECT", "WITH", "TABLE"])
             || (self.is_word_at(open, "VALUES") && self.is_word_at(open + 1, "ROW"));
         // The variable `query` is the nesting depth of the outermost parentheses that are known to contain
         // only a query.
@@ -234,7 +240,7 @@ impl Parser<'_> {
                 // query decides.
                 _ if depth < query => {
                     let more = ["UNION", "EXCEPT", "INTERSECT", "ORDER", "LIMIT", "FOR", "LOCK", "INTO"];
-                    if !self.is_any_at(ahead, &more) {
+                    if !self.is_any_keyword_at(ahead, &more) {
                         return false;
                     }
                     query = depth;
@@ -281,16 +287,16 @@ impl Parser<'_> {
         let mut inner = self.parse_primary()?;
         loop {
             let start = inner.start;
-            self.add_height(1)?;
+            self.add_expression_height(1)?;
             if self.skip_word("COLLATE") {
                 let name = self.parse_identifier_or_string()?;
                 inner = self.make_expr(ExprKind::Collate(Box::new(inner), name), start);
             } else if self.is_op("->") || self.is_op("->>") {
                 let unquote = *self.advance() == TokenKind::Op("->>");
                 let path = self.parse_primary()?;
-                inner = self.make_call_expr(new_call("json_extract", vec![inner, path]), start);
+                inner = self.make_call_expr(new_function_call("json_extract", vec![inner, path]), start);
                 if unquote {
-                    inner = self.make_call_expr(new_call("json_unquote", vec![inner]), start);
+                    inner = self.make_call_expr(new_function_call("json_unquote", vec![inner]), start);
                 }
             } else {
                 return Ok(inner);
@@ -302,7 +308,7 @@ impl Parser<'_> {
         let start = self.start();
         let kind = match self.peek() {
             TokenKind::Op("(") => self.parse_parenthesized_expr()?,
-            TokenKind::Word(word) => self.parse_word_expr(word)?,
+            TokenKind::Word(word) => self.parse_identifier_or_keyword_expr(word)?,
             TokenKind::Quoted(_) => self.parse_column_or_call()?,
             _ => self.parse_literal_or_variable(start)?,
         };
@@ -384,7 +390,7 @@ impl Parser<'_> {
         Ok(if items.len() == 1 { items.remove(0).kind } else { ExprKind::Row(items) })
     }
 
-    fn parse_word_expr(&mut self, word: &str) -> SqlResult<ExprKind> {
+    fn parse_identifier_or_keyword_expr(&mut self, word: &str) -> SqlResult<ExprKind> {
         let upper = word.to_ascii_uppercase();
         let called = self.is_op_at(1, "(");
         let kind = match upper.as_str() {
@@ -404,7 +410,7 @@ impl Parser<'_> {
             | "LOCALTIMESTAMP" | "UTC_DATE" | "UTC_TIME" | "UTC_TIMESTAMP"
                 if !called =>
             {
-                ExprKind::Function(Box::new(new_call(&upper.to_ascii_lowercase(), Vec::new())))
+                ExprKind::Function(Box::new(new_function_call(&upper.to_ascii_lowercase(), Vec::new())))
             }
             "CASE" | "DEFAULT" | "MATCH" => return self.skip_token().parse_keyword_expr(&upper),
             "EXISTS" | "CAST" | "CONVERT" | "ROW" | "VALUES" if called => {
@@ -454,8 +460,10 @@ impl Parser<'_> {
             qualifier.push(std::mem::replace(&mut name, self.parse_any_identifier()?));
         }
         if self.is_op("(") && qualifier.len() < 2 {
-            let function =
-                new_call(&name.to_ascii_lowercase(), self.parse_paren_list_or_empty(Self::parse_expr)?);
+            let function = new_function_call(
+                &name.to_ascii_lowercase(),
+                self.parse_paren_list_or_empty(Self::parse_expr)?,
+            );
             let database = Some(qualifier.pop().unwrap_or_default());
             return Ok(ExprKind::Function(Box::new(FunctionCall { database, ..function })));
         }
@@ -485,11 +493,11 @@ impl Parser<'_> {
         let (against, mode) = self.in_parens(|p| {
             let against = p.parse_bit_expr()?;
             if p.skip_word("IN BOOLEAN MODE") {
-                return Ok((against, SearchMode::Boolean));
+                return Ok((against, FulltextSearchMode::Boolean));
             }
             p.skip_word("IN NATURAL LANGUAGE MODE");
             let expanded = p.skip_word("WITH QUERY EXPANSION");
-            Ok((against, if expanded { SearchMode::Expanded } else { SearchMode::Natural }))
+            Ok((against, if expanded { FulltextSearchMode::Expanded } else { FulltextSearchMode::Natural }))
         })?;
         Ok(ExprKind::Match(columns, Box::new(against), mode))
     }
@@ -563,7 +571,7 @@ impl Parser<'_> {
 
     /// Parses `[ASC | DESC]`, and returns true for DESC.
     pub(crate) fn parse_sort_direction(&mut self) -> bool {
-        self.skip_any(&["ASC", "DESC"]) == Some("DESC")
+        self.skip_any_keyword(&["ASC", "DESC"]) == Some("DESC")
     }
 }
 

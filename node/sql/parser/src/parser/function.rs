@@ -5,10 +5,10 @@ use node_sql_types::keywords::is_keyword;
 
 use super::Parser;
 use crate::ast::{Expr, ExprKind, FunctionCall, Interval};
-use crate::functions::MultiRowFunction;
+use crate::functions::AggregateOrWindowKind;
 use crate::lexer::TokenKind;
 
-pub(super) fn new_call(name: &str, args: Vec<Expr>) -> FunctionCall {
+pub(super) fn new_function_call(name: &str, args: Vec<Expr>) -> FunctionCall {
     FunctionCall { name: name.to_owned(), args, ..FunctionCall::default() }
 }
 
@@ -18,15 +18,15 @@ impl Parser<'_> {
         if matches!(name.as_str(), "date_add" | "adddate" | "date_sub" | "subdate") {
             return self.in_parens(|p| p.parse_date_add(name.contains("sub")));
         }
-        let mut function = Box::new(new_call(&name, Vec::new()));
-        let grouping = MultiRowFunction::by_name(&name).filter(|_| name != "any_value");
+        let mut function = Box::new(new_function_call(&name, Vec::new()));
+        let grouping = AggregateOrWindowKind::by_name(&name).filter(|_| name != "any_value");
         self.in_parens(|p| match grouping {
-            Some(MultiRowFunction::Aggregate) => p.parse_aggregate_arguments(&mut function),
-            Some(MultiRowFunction::Window) => p.parse_window_arguments(&mut function),
-            None if p.parse_special_arguments(&mut function)? || p.is_op(")") => Ok(()),
+            Some(AggregateOrWindowKind::Aggregate) => p.parse_aggregate_arguments(&mut function),
+            Some(AggregateOrWindowKind::Window) => p.parse_window_arguments(&mut function),
+            None if p.try_parse_keyword_arguments(&mut function)? || p.is_op(")") => Ok(()),
             None => p.parse_generic_arguments(&mut function),
         })?;
-        if grouping == Some(MultiRowFunction::Window) {
+        if grouping == Some(AggregateOrWindowKind::Window) {
             self.parse_null_treatment(&name)?;
             function.over = Some(self.parse_after_keyword("OVER", Self::parse_over)?);
         } else if grouping.is_some() {
@@ -41,7 +41,7 @@ impl Parser<'_> {
             self.expect_word("LAST")?;
             return Err(SqlError::unsupported("FROM LAST"));
         }
-        if let Some(word) = self.skip_any(&["RESPECT", "IGNORE"]) {
+        if let Some(word) = self.skip_any_keyword(&["RESPECT", "IGNORE"]) {
             self.expect_word("NULLS")?;
             if word == "IGNORE" {
                 return Err(SqlError::unsupported("IGNORE NULLS"));
@@ -51,7 +51,7 @@ impl Parser<'_> {
     }
 
     /// Parses a literal, variable or name. Computed expressions are rejected.
-    pub(super) fn parse_simple_value(&mut self) -> SqlResult<Expr> {
+    pub(super) fn parse_literal_variable_or_name(&mut self) -> SqlResult<Expr> {
         self.reject_if(matches!(self.peek(), TokenKind::Op(_) | TokenKind::End))?;
         if self.is_op_at(1, "(") || self.is_op_at(1, ":=") {
             return Err(self.skip_token().unexpected());
@@ -72,7 +72,7 @@ impl Parser<'_> {
     /// Parses arguments that involve keywords, as in EXTRACT or TRIM. Returns false for other functions. Not
     /// inlined, because its stack frame is large.
     #[inline(never)]
-    fn parse_special_arguments(&mut self, function: &mut FunctionCall) -> SqlResult<bool> {
+    fn try_parse_keyword_arguments(&mut self, function: &mut FunctionCall) -> SqlResult<bool> {
         match function.name.as_str() {
             "extract" => {
                 function.keyword = Some(self.parse_interval_unit()?);
@@ -84,7 +84,7 @@ impl Parser<'_> {
                 function.args = self.parse_list(Self::parse_expr)?;
             }
             "trim" => {
-                function.keyword = self.skip_any(&["LEADING", "TRAILING", "BOTH"]).map(str::to_owned);
+                function.keyword = self.skip_any_keyword(&["LEADING", "TRAILING", "BOTH"]).map(str::to_owned);
                 // `TRIM(LEADING FROM x)` has nothing before FROM.
                 let bare = function.keyword.is_some() && self.skip_word("FROM");
                 function.args.push(self.parse_expr()?);
@@ -120,15 +120,15 @@ impl Parser<'_> {
                     function.args = vec![self.make_expr(ExprKind::Cast(Box::new(value), ty), 0)];
                 }
                 for _ in 0..2 {
-                    let plain = self.skip_any(&["NULL ON EMPTY", "NULL ON ERROR"]).is_some();
-                    if !plain && self.is_any(&["DEFAULT", "ERROR"]) {
+                    let plain = self.skip_any_keyword(&["NULL ON EMPTY", "NULL ON ERROR"]).is_some();
+                    if !plain && self.is_any_keyword(&["DEFAULT", "ERROR"]) {
                         return Err(SqlError::unsupported("JSON_VALUE with DEFAULT or ERROR"));
                     }
                 }
             }
             "get_format" => {
                 function.keyword =
-                    self.skip_any(&["DATE", "TIME", "DATETIME", "TIMESTAMP"]).map(str::to_owned);
+                    self.skip_any_keyword(&["DATE", "TIME", "DATETIME", "TIMESTAMP"]).map(str::to_owned);
                 self.expect_op(",")?;
                 function.args.push(self.parse_expr()?);
             }
@@ -151,7 +151,7 @@ impl Parser<'_> {
         let name = function.name.as_str();
         let is_group_concat = name == "group_concat";
         let may_be_distinct = is_group_concat || matches!(name, "count" | "sum" | "avg" | "min" | "max");
-        function.distinct = may_be_distinct && self.skip_any(&["DISTINCT", "DISTINCTROW"]).is_some();
+        function.distinct = may_be_distinct && self.skip_any_keyword(&["DISTINCT", "DISTINCTROW"]).is_some();
         if !function.distinct {
             self.skip_word("ALL");
         }
@@ -187,7 +187,7 @@ impl Parser<'_> {
                 self.parse_unary()?
             } else {
                 self.reject_if(self.is_word("NULL"))?;
-                self.parse_simple_value()?
+                self.parse_literal_variable_or_name()?
             });
         }
         Ok(())

@@ -22,12 +22,12 @@ impl Parser<'_> {
     }
 
     fn parse_handler_read(&mut self, alias: String) -> SqlResult<HandlerRead> {
-        let index = if self.is_any(&["FIRST", "NEXT", "PREV", "LAST"]) {
+        let index = if self.is_any_keyword(&["FIRST", "NEXT", "PREV", "LAST"]) {
             None
         } else {
             Some(self.parse_identifier()?)
         };
-        let from = match self.skip_any(&["FIRST", "NEXT", "PREV", "LAST"]) {
+        let from = match self.skip_any_keyword(&["FIRST", "NEXT", "PREV", "LAST"]) {
             Some("FIRST") => HandlerPosition::First,
             Some("NEXT") => HandlerPosition::Next,
             Some("PREV") => HandlerPosition::Previous,

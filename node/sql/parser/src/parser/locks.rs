@@ -13,7 +13,7 @@ impl Parser<'_> {
         if self.skip_word("INSTANCE FOR BACKUP") {
             return Ok(plan::Statement::Locking(LockStatement::InstanceForBackup).into());
         }
-        self.expect_any(&["TABLE", "TABLES"])?;
+        self.expect_any_keyword(&["TABLE", "TABLES"])?;
         let tables = self.parse_list(|p| {
             let table = p.parse_table_name()?;
             let alias = p.parse_table_alias()?.unwrap_or_else(|| table.table.clone());
@@ -42,16 +42,16 @@ impl Parser<'_> {
     /// and grants, and there are no log files to reopen.
     pub(super) fn parse_flush(&mut self) -> SqlResult<Statement> {
         const RELOAD: Privileges = Privileges::RELOAD;
-        self.skip_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
-        if self.skip_any(&["TABLE", "TABLES"]).is_some() {
+        self.skip_any_keyword(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
+        if self.skip_any_keyword(&["TABLE", "TABLES"]).is_some() {
             return self.parse_flush_tables();
         }
         let (mut required, mut logins) = (Vec::new(), false);
         self.parse_list(|p| {
             let is_log_type =
-                p.skip_any(&["BINARY", "ENGINE", "ERROR", "GENERAL", "RELAY", "SLOW"]).is_some();
+                p.skip_any_keyword(&["BINARY", "ENGINE", "ERROR", "GENERAL", "RELAY", "SLOW"]).is_some();
             let all = ["PRIVILEGES", "LOGS", "HOSTS", "STATUS", "USER_RESOURCES", "OPTIMIZER_COSTS"];
-            let flush_option = p.expect_any(if is_log_type { &["LOGS"] } else { &all })?;
+            let flush_option = p.expect_any_keyword(if is_log_type { &["LOGS"] } else { &all })?;
             logins |= matches!(flush_option, "PRIVILEGES" | "USER_RESOURCES");
             required.push(match flush_option {
                 // FLUSH STATUS has no effect: it resets only per-session status counters, and Borealis has
@@ -90,8 +90,8 @@ impl Parser<'_> {
     /// persisted variable.
     pub(super) fn parse_reset_or_purge(&mut self, word: &str) -> SqlResult<Statement> {
         let required = if word == "PURGE" {
-            self.expect_any(&["BINARY", "MASTER"])?;
-            match self.parse_after_keyword("LOGS", |p| p.expect_any(&["TO", "BEFORE"]))? {
+            self.expect_any_keyword(&["BINARY", "MASTER"])?;
+            match self.parse_after_keyword("LOGS", |p| p.expect_any_keyword(&["TO", "BEFORE"]))? {
                 "TO" => _ = self.parse_string()?,
                 _ => _ = self.parse_expr()?,
             }
@@ -103,7 +103,7 @@ impl Parser<'_> {
             }
             Vec::new()
         } else {
-            self.expect_any(&["MASTER", "REPLICA ALL", "REPLICA", "SLAVE ALL", "SLAVE"])?;
+            self.expect_any_keyword(&["MASTER", "REPLICA ALL", "REPLICA", "SLAVE ALL", "SLAVE"])?;
             vec![Privileges::RELOAD]
         };
         Ok(plan::Statement::Flush { required_privileges: required, clears_login_cache: false }.into())

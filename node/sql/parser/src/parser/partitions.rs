@@ -2,7 +2,7 @@
 
 use node_sql_catalog::plan::PartitionChange;
 use node_sql_catalog::schema::partitions::{
-    MAX_PARTITIONS, MAXVALUE, Partition, PartitionMethod, PartitionRule, PartitionValues, Partitioning,
+    MAX_PARTITIONS, MAXVALUE, Partition, PartitionMethod, PartitionValues, Partitioning, PartitioningFunction,
 };
 use node_sql_types::error::{SqlError, SqlResult};
 
@@ -83,9 +83,9 @@ impl Parser<'_> {
         }
     }
 
-    fn parse_partition_method(&mut self) -> SqlResult<PartitionRule> {
+    fn parse_partition_method(&mut self) -> SqlResult<PartitioningFunction> {
         let linear = self.skip_word("LINEAR");
-        let by = match self.skip_any(&["RANGE", "LIST", "HASH", "KEY"]) {
+        let by = match self.skip_any_keyword(&["RANGE", "LIST", "HASH", "KEY"]) {
             Some("RANGE") if !linear => PartitionMethod::Range,
             Some("LIST") if !linear => PartitionMethod::List,
             Some("HASH") => PartitionMethod::Hash,
@@ -98,13 +98,13 @@ impl Parser<'_> {
         }
         if by == PartitionMethod::Key || by != PartitionMethod::Hash && self.skip_word("COLUMNS") {
             let columns = self.parse_paren_list_or_empty(Self::parse_identifier)?;
-            return Ok(PartitionRule { method: by, linear, expression: None, columns });
+            return Ok(PartitioningFunction { method: by, linear, expression: None, columns });
         }
         let expression = self.in_parens(Self::parse_expr)?;
         let printed =
             if is_valid_partition_expr(&expression) { print_definition_expr(&expression) } else { None };
         let expression = Some(printed.ok_or_else(SqlError::partition_function_is_not_allowed)?);
-        Ok(PartitionRule { method: by, linear, expression, columns: Vec::new() })
+        Ok(PartitioningFunction { method: by, linear, expression, columns: Vec::new() })
     }
 
     /// Parses `PARTITION name VALUES …`.
@@ -133,7 +133,7 @@ impl Parser<'_> {
             self.skip_word("STORAGE");
             if self.skip_option_name("COMMENT") {
                 comment = self.parse_comment()?;
-            } else if self.skip_any(&["DATA", "INDEX"]).is_some() {
+            } else if self.skip_any_keyword(&["DATA", "INDEX"]).is_some() {
                 self.expect_word("DIRECTORY")?;
                 self.skip_op("=");
                 self.parse_string()?;
@@ -172,10 +172,11 @@ impl Parser<'_> {
         }
         let unsupported = ["ANALYZE", "CHECK", "OPTIMIZE", "REPAIR", "EXCHANGE", "DISCARD", "IMPORT"];
         let supported = ["ADD", "DROP", "TRUNCATE", "REORGANIZE", "COALESCE", "REBUILD"];
-        let Some(word) = self.skip_any(&supported).or_else(|| self.skip_any(&unsupported)) else {
+        let Some(word) = self.skip_any_keyword(&supported).or_else(|| self.skip_any_keyword(&unsupported))
+        else {
             return Ok(None);
         };
-        self.skip_token().skip_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
+        self.skip_token().skip_any_keyword(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
         Ok(Some(match word {
             "ADD" => match self.parse_if_keyword("PARTITIONS", Self::parse_partition_count)? {
                 Some(count) => PartitionChange::AddCount(count),

@@ -86,7 +86,7 @@ impl Parser<'_> {
         scope: &mut ProgramScope,
     ) -> SqlResult<Vec<ProgramStatement>> {
         let mut steps = Vec::new();
-        while !self.is_any(ends) {
+        while !self.is_any_keyword(ends) {
             steps.push(self.parse_program_statement(scope)?);
             self.expect_op(";")?;
         }
@@ -122,7 +122,7 @@ impl Parser<'_> {
         if self.skip_word("BEGIN") {
             return self.parse_block(label, scope);
         }
-        if self.is_any(&["LOOP", "WHILE"]) || self.is_word("REPEAT") && !self.is_op_at(1, "(") {
+        if self.is_any_keyword(&["LOOP", "WHILE"]) || self.is_word("REPEAT") && !self.is_op_at(1, "(") {
             scope.labels.enter(label.as_ref(), true)?;
             let step = self.parse_loop(label.clone(), scope);
             scope.labels.leave(label.as_ref());
@@ -135,7 +135,7 @@ impl Parser<'_> {
         if self.skip_word("CASE") {
             return self.parse_case_statement(scope);
         }
-        if let Some(word) = self.skip_any(&["LEAVE", "ITERATE"]) {
+        if let Some(word) = self.skip_any_keyword(&["LEAVE", "ITERATE"]) {
             let label = self.parse_identifier()?.to_ascii_lowercase();
             scope.labels.check_jump_target(word, &label)?;
             return Ok(if word == "LEAVE" {
@@ -151,7 +151,7 @@ impl Parser<'_> {
             scope.has_return = true;
             return Ok(ProgramStatement::Return(self.parse_expression_as_query(scope)?));
         }
-        if let Some(word) = self.skip_any(&["OPEN", "CLOSE"]) {
+        if let Some(word) = self.skip_any_keyword(&["OPEN", "CLOSE"]) {
             let cursor = self.parse_cursor_name(scope)?;
             return Ok(if word == "OPEN" {
                 ProgramStatement::Open(cursor)
@@ -205,7 +205,7 @@ impl Parser<'_> {
     }
 
     fn parse_loop(&mut self, label: Option<String>, scope: &mut ProgramScope) -> SqlResult<ProgramStatement> {
-        let word = self.skip_any(&["LOOP", "WHILE", "REPEAT"]).unwrap_or_default();
+        let word = self.skip_any_keyword(&["LOOP", "WHILE", "REPEAT"]).unwrap_or_default();
         let condition = if word == "WHILE" { Some(self.parse_expression_as_query(scope)?) } else { None };
         if condition.is_some() {
             self.expect_word("DO")?;
@@ -239,7 +239,7 @@ impl Parser<'_> {
         let (mut variables, mut cursors, mut handlers) =
             (Vec::new(), Vec::new(), Vec::<ConditionHandler>::new());
         while self.skip_word("DECLARE") {
-            if let Some(word) = self.skip_any(&["CONTINUE", "EXIT"]) {
+            if let Some(word) = self.skip_any_keyword(&["CONTINUE", "EXIT"]) {
                 let conditions = self.parse_after_keyword("HANDLER FOR", |p| {
                     p.parse_list(|p| p.parse_handler_condition(scope))
                 })?;
@@ -338,14 +338,17 @@ impl Parser<'_> {
         };
         let mut items: Vec<(&str, SqlFragment)> = Vec::new();
         self.parse_list_if_keyword("SET", |p| {
-            let item = p.expect_any(&CONDITION_ITEMS[..12])?;
+            let item = p.expect_any_keyword(&CONDITION_ITEMS[..12])?;
             if items.iter().any(|(other, _)| *other == item) {
                 return Err(SqlError::dup_signal_set(item));
             }
             p.expect_op("=")?;
             items.push((
                 item,
-                scope.sql_fragment(format!("SELECT {}", p.capture_source(Self::parse_simple_value)?)),
+                scope.sql_fragment(format!(
+                    "SELECT {}",
+                    p.capture_source(Self::parse_literal_variable_or_name)?
+                )),
             ));
             Ok(())
         })?;

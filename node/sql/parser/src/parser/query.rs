@@ -78,7 +78,7 @@ impl Parser<'_> {
         if !into.is_empty() {
             return Err(SqlError::multiple_into_clauses());
         }
-        *into = match self.skip_any(&["OUTFILE", "DUMPFILE"]) {
+        *into = match self.skip_any_keyword(&["OUTFILE", "DUMPFILE"]) {
             Some(word) => {
                 let file = self.parse_string()?;
                 if word == "OUTFILE" {
@@ -149,7 +149,7 @@ impl Parser<'_> {
             if queries > MAX_SET_OPERANDS {
                 return Err(SqlError::nested_too_deeply());
             }
-            let all = self.skip_any(&["ALL", "DISTINCT"]) == Some("ALL");
+            let all = self.skip_any_keyword(&["ALL", "DISTINCT"]) == Some("ALL");
             let right = part(self, into)?;
             reject_top_level_options(&right)?;
             left = QueryBody::Set { op, all, left: Box::new(left), right: Box::new(right) };
@@ -183,7 +183,7 @@ impl Parser<'_> {
         self.expect_word("SELECT")?;
         let mut select = Select { time_limit: self.parse_time_limit_hint(), ..Select::default() };
         let mut all = false;
-        while let Some(option) = self.skip_any(&[
+        while let Some(option) = self.skip_any_keyword(&[
             "ALL",
             "DISTINCT",
             "DISTINCTROW",
@@ -288,7 +288,8 @@ impl Parser<'_> {
 
     fn parse_join_operator(&mut self) -> SqlResult<Option<(JoinKind, bool)>> {
         let natural = self.skip_word("NATURAL");
-        let kind = if self.skip_any(&["JOIN", "STRAIGHT_JOIN", "INNER JOIN", "CROSS JOIN"]).is_some() {
+        let kind = if self.skip_any_keyword(&["JOIN", "STRAIGHT_JOIN", "INNER JOIN", "CROSS JOIN"]).is_some()
+        {
             JoinKind::Inner
         } else if let Some(kind) = self.skip_one_of(&[("LEFT", JoinKind::Left), ("RIGHT", JoinKind::Right)]) {
             self.skip_word("OUTER");
@@ -354,7 +355,7 @@ impl Parser<'_> {
             return Ok(JsonTableColumn::Exists { name, ty, path });
         }
         let (mut on_empty, mut on_error) = (JsonTableFallback::Null, JsonTableFallback::Null);
-        while let Some(word) = self.skip_any(&["NULL", "DEFAULT", "ERROR"]) {
+        while let Some(word) = self.skip_any_keyword(&["NULL", "DEFAULT", "ERROR"]) {
             let fallback = match word {
                 "NULL" => JsonTableFallback::Null,
                 "ERROR" => JsonTableFallback::Error,
@@ -366,7 +367,7 @@ impl Parser<'_> {
                     return Err(SqlError::unsupported(construct));
                 }
             };
-            match self.parse_after_keyword("ON", |p| p.expect_any(&["EMPTY", "ERROR"]))? {
+            match self.parse_after_keyword("ON", |p| p.expect_any_keyword(&["EMPTY", "ERROR"]))? {
                 "EMPTY" => on_empty = fallback,
                 _ => on_error = fallback,
             }
@@ -423,13 +424,13 @@ impl Parser<'_> {
 
     fn parse_index_hints(&mut self) -> SqlResult<Vec<IndexHint>> {
         let mut hints = Vec::new();
-        while self.is_any_at(1, &["INDEX", "KEY"])
-            && let Some(word) = self.skip_any(&["USE", "FORCE", "IGNORE"])
+        while self.is_any_keyword_at(1, &["INDEX", "KEY"])
+            && let Some(word) = self.skip_any_keyword(&["USE", "FORCE", "IGNORE"])
         {
             let mut words = format!("{word} INDEX");
             self.advance();
             if self.skip_word("FOR") {
-                let construct = self.expect_any(&["JOIN", "ORDER", "GROUP"])?;
+                let construct = self.expect_any_keyword(&["JOIN", "ORDER", "GROUP"])?;
                 words.push_str(&format!(" FOR {construct}"));
                 if construct != "JOIN" {
                     self.expect_word("BY")?;

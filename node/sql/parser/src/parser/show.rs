@@ -42,7 +42,8 @@ const PROFILE_COLUMNS: [(&str, &str); 8] = [
 
 impl Parser<'_> {
     pub(crate) fn parse_show(&mut self) -> SqlResult<Statement> {
-        let unfiltered = self.is_any(&["PLUGINS", "PROCESSLIST"]) || self.is_word_at(1, "PROCESSLIST");
+        let unfiltered =
+            self.is_any_keyword(&["PLUGINS", "PROCESSLIST"]) || self.is_word_at(1, "PROCESSLIST");
         let kind = self.parse_show_kind()?;
         let like = if unfiltered { None } else { self.parse_if_keyword("LIKE", Self::parse_string)? };
         let ends = unfiltered || like.is_some();
@@ -53,11 +54,15 @@ impl Parser<'_> {
 
     /// Parses an optional `FROM database` or `IN database`.
     fn parse_from_database(&mut self) -> SqlResult<Option<String>> {
-        if self.skip_any(&["FROM", "IN"]).is_some() { self.parse_identifier().map(Some) } else { Ok(None) }
+        if self.skip_any_keyword(&["FROM", "IN"]).is_some() {
+            self.parse_identifier().map(Some)
+        } else {
+            Ok(None)
+        }
     }
 
     fn parse_from_table(&mut self) -> SqlResult<QualifiedName> {
-        self.expect_any(&["FROM", "IN"])?;
+        self.expect_any_keyword(&["FROM", "IN"])?;
         let table = self.parse_qualified_name()?;
         Ok(QualifiedName { database: self.parse_from_database()?.or(table.database), name: table.name })
     }
@@ -77,7 +82,7 @@ impl Parser<'_> {
             (Privileges::SUPER.union(Privileges::REPLICATION_CLIENT), Privileges::REPLICATION_SLAVE);
         self.skip_word("EXTENDED");
         let full = self.skip_word("FULL");
-        let global = self.skip_any(&["GLOBAL", "SESSION", "LOCAL"]) == Some("GLOBAL");
+        let global = self.skip_any_keyword(&["GLOBAL", "SESSION", "LOCAL"]) == Some("GLOBAL");
         let scope = if global { "global" } else { "session" };
         let start = self.start();
         let TokenKind::Word(word) = self.advance() else { return Err(syntax_error(self.text, start)) };
@@ -93,7 +98,7 @@ impl Parser<'_> {
             "ERRORS" => self.parse_show_warnings(true)?,
             "COUNT" => {
                 self.in_parens(|p| p.expect_op("*"))?;
-                let counted = self.expect_any(&["WARNINGS", "ERRORS"])?;
+                let counted = self.expect_any_keyword(&["WARNINGS", "ERRORS"])?;
                 ShowKind::Computed(Show::WarningCount { errors_only: counted == "ERRORS" })
             }
             "GRANTS" => {
@@ -117,7 +122,7 @@ impl Parser<'_> {
             "PROFILE" => ShowKind::Query(self.parse_show_profile()?, "Status"),
             "ENGINE" => {
                 let is_innodb_status = self.is_word("INNODB") && self.is_word_at(1, "STATUS");
-                self.skip_rest();
+                self.skip_to_statement_end();
                 if is_innodb_status {
                     ShowKind::Computed(Show::InnodbStatus)
                 } else {
@@ -125,7 +130,7 @@ impl Parser<'_> {
                 }
             }
             "BINLOG" | "RELAYLOG" if self.skip_word("EVENTS") => {
-                self.skip_rest();
+                self.skip_to_statement_end();
                 empty("Log_name Pos## Event_type Server_id# End_log_pos## Info", replica)
             }
             "OPEN" if self.skip_word("TABLES") => {
@@ -152,8 +157,8 @@ impl Parser<'_> {
             }
             "VOLUME" if self.skip_word("STATUS") => ShowKind::Computed(Show::Volume),
             "PRIVILEGES" => ShowKind::Computed(Show::privileges()),
-            "VARIABLES" => variables_query("variables", scope),
-            "STATUS" => variables_query("status", scope),
+            "VARIABLES" => show_variables_query("variables", scope),
+            "STATUS" => show_variables_query("status", scope),
             "DATABASES" | "SCHEMAS" => query(DATABASES, "Database"),
             "PROCESSLIST" => {
                 query(&PROCESSES.replace('?', if full { "INFO" } else { "LEFT(INFO, 100)" }), "Info")
@@ -191,17 +196,17 @@ impl Parser<'_> {
     }
 
     fn parse_show_create(&mut self) -> SqlResult<ShowKind> {
-        if let Some(kind) = self.skip_any(&["TABLE", "VIEW"]) {
+        if let Some(kind) = self.skip_any_keyword(&["TABLE", "VIEW"]) {
             return Ok(ShowKind::CreateTable(self.parse_qualified_name()?, kind == "VIEW"));
         }
-        if self.skip_any(&["DATABASE", "SCHEMA"]).is_some() {
+        if self.skip_any_keyword(&["DATABASE", "SCHEMA"]).is_some() {
             let if_not_exists = self.skip_word("IF NOT EXISTS");
             return Ok(ShowKind::Computed(Show::CreateDatabase {
                 name: self.parse_identifier()?,
                 if_not_exists,
             }));
         }
-        if let Some(kind) = self.skip_any(&["PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"]) {
+        if let Some(kind) = self.skip_any_keyword(&["PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"]) {
             let (database, name) = self.parse_qualified_name()?.into_parts();
             return Ok(ShowKind::Computed(Show::CreateProgram { kind, database, name }));
         }
@@ -211,7 +216,7 @@ impl Parser<'_> {
     }
 }
 
-fn variables_query(kind: &str, scope: &str) -> ShowKind {
+fn show_variables_query(kind: &str, scope: &str) -> ShowKind {
     // SHOW STATUS reads a hidden system table, which includes the `Com_` statement counters that the
     // `performance_schema` status tables omit.
     let hidden = if kind == "status" { "!" } else { "" };

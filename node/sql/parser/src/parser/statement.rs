@@ -16,8 +16,8 @@ use super::Parser;
 use crate::ast::{
     CollationSpec, Expr, ExprKind, IntoTarget, SetAssignment, ShowKind, ShowStatement, Statement,
 };
+use crate::identifiers::{canonical_database, check_database_name};
 use crate::lexer::TokenKind;
-use crate::names::{canonical_database, check_database_name};
 use crate::parse_program;
 use crate::program_rules::ProgramKind;
 
@@ -77,8 +77,8 @@ impl Parser<'_> {
                 }
             }
             // Binary log replication is never running, so STOP REPLICA only produces a warning.
-            "STOP" if self.is_any_at(1, &["REPLICA", "SLAVE"]) => {
-                self.skip_rest();
+            "STOP" if self.is_any_keyword_at(1, &["REPLICA", "SLAVE"]) => {
+                self.skip_to_statement_end();
                 let required = vec![Privileges::SUPER.union(Privileges::REPLICATION_SLAVE_ADMIN)];
                 Ok(Statement::Restricted { required, statement: Box::new(plan::Statement::NoOp.into()) })
             }
@@ -121,7 +121,7 @@ impl Parser<'_> {
                 Ok(plan::Statement::Execute { name, using }.into())
             }
             "KILL" => {
-                let connection = self.skip_any(&["CONNECTION", "QUERY"]) != Some("QUERY");
+                let connection = self.skip_any_keyword(&["CONNECTION", "QUERY"]) != Some("QUERY");
                 Ok(Statement::Kill { connection, id: self.parse_expr()? })
             }
             "BEGIN" | "START" | "COMMIT" | "ROLLBACK" | "SAVEPOINT" | "RELEASE" => {
@@ -145,9 +145,9 @@ impl Parser<'_> {
             "LOAD" => self.parse_load_data(),
             "XA" => Ok(plan::Statement::Xa(self.parse_xa()?).into()),
             "CHECKSUM" => {
-                self.expect_any(&["TABLE", "TABLES"])?;
+                self.expect_any_keyword(&["TABLE", "TABLES"])?;
                 let tables = self.parse_list(Self::parse_qualified_name)?;
-                let quick = self.skip_any(&["QUICK", "EXTENDED"]) == Some("QUICK");
+                let quick = self.skip_any_keyword(&["QUICK", "EXTENDED"]) == Some("QUICK");
                 Ok(Statement::Checksum { tables, quick })
             }
             "HELP" => Ok(plan::Statement::Show(Show::Help(self.parse_identifier_or_string()?)).into()),
@@ -167,7 +167,7 @@ impl Parser<'_> {
         };
         let before = self.position();
         let ends = self.skip_token().at_end();
-        Err(match self.skip_any(second_words) {
+        Err(match self.skip_any_keyword(second_words) {
             None if second_words.is_empty() && (ends || !matches!(word, "SHUTDOWN" | "RESTART")) => {
                 SqlError::unsupported(word)
             }
@@ -185,22 +185,22 @@ impl Parser<'_> {
     fn parse_standalone_signal(&mut self) -> SqlResult<StoredProgram> {
         let sql_mode = self.mode.intersection(SqlMode::NO_BACKSLASH_ESCAPES);
         let start = self.start();
-        self.skip_rest();
+        self.skip_to_statement_end();
         parse_program(&self.text[start..self.end()], sql_mode, None, &[], ProgramKind::Statement)
     }
 
     /// Parses the rest of GET DIAGNOSTICS.
     fn parse_get_diagnostics(&mut self) -> SqlResult<Statement> {
-        let stacked = self.skip_any(&["CURRENT", "STACKED"]) == Some("STACKED");
+        let stacked = self.skip_any_keyword(&["CURRENT", "STACKED"]) == Some("STACKED");
         self.expect_word("DIAGNOSTICS")?;
-        let condition = self.parse_if_keyword("CONDITION", Self::parse_simple_value)?;
+        let condition = self.parse_if_keyword("CONDITION", Self::parse_literal_variable_or_name)?;
         let items = self.parse_list(|p| {
             let into = match p.peek() {
                 TokenKind::UserVar(_) => IntoTarget::User(p.parse_user_variable()?),
                 _ => IntoTarget::Local(Vec::new(), p.parse_identifier()?),
             };
             p.expect_op("=")?;
-            let item = match p.expect_any(if condition.is_some() {
+            let item = match p.expect_any_keyword(if condition.is_some() {
                 CONDITION_ITEMS
             } else {
                 &["NUMBER", "ROW_COUNT"]
@@ -221,7 +221,7 @@ impl Parser<'_> {
         if self.skip_word("USER") {
             return self.parse_rename_accounts();
         }
-        self.expect_any(&["TABLE", "TABLES"])?;
+        self.expect_any_keyword(&["TABLE", "TABLES"])?;
         let pairs = self.parse_list(|p| {
             Ok((p.parse_table_name()?, p.parse_after_keyword("TO", Self::parse_table_name)?))
         })?;
@@ -246,7 +246,7 @@ impl Parser<'_> {
             };
         }
         let statement = ["SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE", "WITH", "TABLE"];
-        if self.is_any(&statement) || self.is_op("(") {
+        if self.is_any_keyword(&statement) || self.is_op("(") {
             return Ok(Statement::Explain(form, Box::new(self.nested(Self::parse_any_statement)?)));
         }
         let kind = ShowKind::Columns(self.parse_qualified_name()?, false);
@@ -306,7 +306,7 @@ impl Parser<'_> {
     /// Parses the rest of an XA statement.
     fn parse_xa(&mut self) -> SqlResult<XaStatement> {
         let words = ["START", "BEGIN", "END", "PREPARE", "COMMIT", "ROLLBACK", "RECOVER"];
-        let word = self.expect_any(&words)?;
+        let word = self.expect_any_keyword(&words)?;
         if word == "RECOVER" {
             return Ok(XaStatement::Recover { hex: self.skip_word("CONVERT XID") });
         }
@@ -314,7 +314,7 @@ impl Parser<'_> {
         Ok(match word {
             "END" => XaStatement::End {
                 xid,
-                suspend: self.skip_any(&["SUSPEND FOR MIGRATE", "SUSPEND"]).is_some(),
+                suspend: self.skip_any_keyword(&["SUSPEND FOR MIGRATE", "SUSPEND"]).is_some(),
             },
             "PREPARE" => XaStatement::Prepare(xid),
             "COMMIT" => XaStatement::Commit { xid, one_phase: self.skip_word("ONE PHASE") },
@@ -371,8 +371,8 @@ impl Parser<'_> {
     }
 
     fn parse_table_maintenance(&mut self, word: &str) -> SqlResult<Statement> {
-        self.skip_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
-        self.expect_any(&["TABLE", "TABLES"])?;
+        self.skip_any_keyword(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
+        self.expect_any_keyword(&["TABLE", "TABLES"])?;
         let mut tables = self.parse_list(Self::parse_qualified_name)?;
         let drops = self.skip_word("DROP HISTOGRAM ON");
         if word == "ANALYZE" && tables.len() == 1 && (drops || self.skip_word("UPDATE HISTOGRAM ON")) {
@@ -386,7 +386,7 @@ impl Parser<'_> {
             let buckets = (!drops).then_some(buckets as u32);
             return Ok(Statement::Histograms { table: tables.remove(0), columns, buckets });
         }
-        self.skip_rest();
+        self.skip_to_statement_end();
         Ok(Statement::TableMaintenance { operation: word.to_ascii_lowercase(), tables, partitions: None })
     }
 
@@ -467,7 +467,8 @@ impl Parser<'_> {
         } else {
             let assigned = self.is_op_at(1, "=") || self.is_op_at(1, ":=");
             if !assigned
-                && let Some(word) = self.skip_any(&["GLOBAL", "SESSION", "LOCAL", "PERSIST", "PERSIST_ONLY"])
+                && let Some(word) =
+                    self.skip_any_keyword(&["GLOBAL", "SESSION", "LOCAL", "PERSIST", "PERSIST_ONLY"])
             {
                 *scope = if matches!(word, "SESSION" | "LOCAL") {
                     VariableScope::Session
@@ -495,7 +496,7 @@ impl Parser<'_> {
             if self.skip_word("DEFAULT") {
                 return Ok(None);
             }
-            if !self.is_any(&["NULL", "TRUE", "FALSE"]) {
+            if !self.is_any_keyword(&["NULL", "TRUE", "FALSE"]) {
                 self.advance();
                 return Ok(Some(Expr { kind: ExprKind::Str(word.clone()), start, end: self.end() }));
             }

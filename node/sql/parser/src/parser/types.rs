@@ -62,7 +62,7 @@ impl Parser<'_> {
         })
     }
 
-    fn parse_fsp(&mut self) -> SqlResult<u8> {
+    fn parse_fractional_seconds_precision(&mut self) -> SqlResult<u8> {
         let digits = self.parse_optional_length()?.unwrap_or(0);
         if digits > 6 {
             return Err(self.precision_error(digits, 6));
@@ -73,7 +73,7 @@ impl Parser<'_> {
     /// Parses numeric attributes and returns `(unsigned, zerofill)`. ZEROFILL implies UNSIGNED.
     fn parse_unsigned_zerofill(&mut self) -> (bool, bool) {
         let (mut unsigned, mut zeros) = (false, false);
-        while let Some(word) = self.skip_any(&["UNSIGNED", "SIGNED", "ZEROFILL"]) {
+        while let Some(word) = self.skip_any_keyword(&["UNSIGNED", "SIGNED", "ZEROFILL"]) {
             unsigned |= word != "SIGNED";
             zeros |= word == "ZEROFILL";
         }
@@ -104,9 +104,9 @@ impl Parser<'_> {
                 self.parse_float_type(true)?
             }
             "DATE" => ColumnType::Date,
-            "TIME" => ColumnType::Time(self.parse_fsp()?),
-            "DATETIME" => ColumnType::DateTime(self.parse_fsp()?),
-            "TIMESTAMP" => ColumnType::Timestamp(self.parse_fsp()?),
+            "TIME" => ColumnType::Time(self.parse_fractional_seconds_precision()?),
+            "DATETIME" => ColumnType::DateTime(self.parse_fractional_seconds_precision()?),
+            "TIMESTAMP" => ColumnType::Timestamp(self.parse_fractional_seconds_precision()?),
             "YEAR" => {
                 if self.parse_optional_length()?.is_some_and(|digits| digits != 4) {
                     return Err(SqlError::invalid_year_column_length());
@@ -175,7 +175,7 @@ impl Parser<'_> {
             "CHAR" | "CHARACTER" if self.skip_word("BYTE") => ColumnType::Binary(1),
             "CHAR" | "CHARACTER" | "NCHAR" | "NATIONAL" => {
                 let is_national = word == "NATIONAL" || word == "NCHAR";
-                if is_national && self.skip_any(&["CHAR", "CHARACTER", "VARCHAR"]) == Some("VARCHAR")
+                if is_national && self.skip_any_keyword(&["CHAR", "CHARACTER", "VARCHAR"]) == Some("VARCHAR")
                     || self.skip_word("VARYING")
                 {
                     self.parse_varchar()?
@@ -241,7 +241,7 @@ impl Parser<'_> {
     fn parse_charset_attributes(&mut self, spec: &mut CollationSpec) -> SqlResult<()> {
         loop {
             while self.parse_charset_or_collate(spec)? {}
-            match self.skip_any(&["ASCII", "UNICODE", "BINARY", "BYTE"]) {
+            match self.skip_any_keyword(&["ASCII", "UNICODE", "BINARY", "BYTE"]) {
                 Some("BYTE") => spec.charset = Some("binary".to_owned()),
                 Some("ASCII") => spec.charset = Some("latin1".to_owned()),
                 Some("UNICODE") => spec.charset = Some("utf8mb4".to_owned()),
@@ -257,7 +257,7 @@ impl Parser<'_> {
         let TokenKind::Word(word) = self.advance() else { return Err(syntax_error(self.text, start)) };
         Ok(match word.to_ascii_uppercase().as_str() {
             sign @ ("SIGNED" | "UNSIGNED") => {
-                self.skip_any(&["INTEGER", "INT"]);
+                self.skip_any_keyword(&["INTEGER", "INT"]);
                 if sign == "SIGNED" { ColumnType::BIGINT } else { ColumnType::BIGINT_UNSIGNED }
             }
             "DECIMAL" | "DEC" => self.parse_decimal_type()?,
@@ -268,8 +268,8 @@ impl Parser<'_> {
             }
             "FLOAT" => self.parse_float_type(false)?,
             "DATE" => ColumnType::Date,
-            "TIME" => ColumnType::Time(self.parse_fsp()?),
-            "DATETIME" => ColumnType::DateTime(self.parse_fsp()?),
+            "TIME" => ColumnType::Time(self.parse_fractional_seconds_precision()?),
+            "DATETIME" => ColumnType::DateTime(self.parse_fractional_seconds_precision()?),
             "YEAR" => ColumnType::Year,
             "JSON" => ColumnType::Json,
             "BINARY" => match self.parse_optional_length()? {

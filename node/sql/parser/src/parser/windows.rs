@@ -30,7 +30,7 @@ impl Parser<'_> {
     }
 
     fn parse_frame(&mut self) -> SqlResult<Option<WindowFrame>> {
-        let Some(word) = self.skip_any(&["ROWS", "RANGE", "GROUPS"]) else { return Ok(None) };
+        let Some(word) = self.skip_any_keyword(&["ROWS", "RANGE", "GROUPS"]) else { return Ok(None) };
         let (start, end) = if self.skip_word("BETWEEN") {
             (self.parse_frame_bound(true)?, self.parse_after_keyword("AND", |p| p.parse_frame_bound(true))?)
         } else {

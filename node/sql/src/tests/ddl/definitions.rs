@@ -2,7 +2,7 @@
 
 use node_sql_catalog::catalog::{TableDef, TableState};
 use node_sql_catalog::storage::catalog_rows::{
-    GarbageKeys, PendingDdl, decode, encode, pending_ddl_key, table_key, table_stamp,
+    KeysPendingDeletion, PendingDdl, decode, encode, pending_ddl_key, table_key, table_version_stamp,
 };
 use node_sql_catalog::storage::encoding::{index_range, table_range};
 use node_sql_catalog::storage::row_store::{LockWait, RowStore};
@@ -64,13 +64,13 @@ fn simulate_unfinished_index_build(server: &TestServer, client: &TestClient, inc
     let mut table: TableDef = decode(&row).expect("a table");
     table.state = TableState::ReadOnly;
     table.version += 1;
-    txn.put(key, encode(table_stamp(&table), &table).expect("it can be written")).expect("a put");
+    txn.put(key, encode(table_version_stamp(&table), &table).expect("it can be written")).expect("a put");
     let pending = PendingDdl {
         database: "test".to_owned(),
         table: "t".to_owned(),
         owner: "shop-0".to_owned(),
         writer_term: incarnation,
-        unfinished: GarbageKeys { table: table.id, index: Some(7) },
+        unfinished: KeysPendingDeletion { table: table.id, index: Some(7) },
         more_unfinished: Vec::new(),
         created_table: false,
     };

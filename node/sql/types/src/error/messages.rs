@@ -24,7 +24,7 @@ messages! {
     1008 no_database_to_drop(name) "Can't drop database '{name}'; database doesn't exist"
     1031 illegal_ha(table) "Table storage engine for '{table}' doesn't have this option"
     /// The account may not access the database. `who` must already be quoted; see
-    /// `SessionState::account_for_errors`.
+    /// `SessionState::account_name_for_errors`.
     1044 database_denied(who, database) "Access denied for user {who} to database '{database}'"
     1045 access_denied_error(name) "Access denied for user {name} (using password: YES)"
     1046 no_database_selected() "No database selected"

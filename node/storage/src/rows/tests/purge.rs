@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use node_core::purge::base_on_floor;
+use node_core::purge::use_purge_floor_as_base;
 
 use super::*;
 use crate::bulk_payloads::BulkPayloadStore;
-use crate::reclaim::{ReclaimInputs, Reclaimer};
+use crate::space_reclamation::{Reclaimer, SpaceReclaimInputs};
 
 /// A purging row store with a single writer that treats every tombstone as already purged.
 struct TestVolume {
@@ -68,7 +68,7 @@ impl TestVolume {
         }
         let (id, deps) = (id(0, self.seq + 1), TestVolume::at(self.seq));
         if self.rows.store.purge_stage() == PurgeStage::Active {
-            base_on_floor(&mut writes, &mut [], &deps);
+            use_purge_floor_as_base(&mut writes, &mut [], &deps);
         }
         for write in &writes {
             match write.value {
@@ -80,7 +80,7 @@ impl TestVolume {
         let low = self.low();
         self.rows
             .writer
-            .apply(&[FeedItem::Commit(Arc::new(Txn { id, deps, writes, ..Txn::default() }))], &low);
+            .apply(&[ChangeFeedItem::Commit(Arc::new(Txn { id, deps, writes, ..Txn::default() }))], &low);
     }
     fn flush(&mut self) {
         self.rows.writer.persist().expect("flush");
@@ -135,7 +135,7 @@ impl TestVolume {
         let end = now + Duration::from_secs(300);
         while now < end {
             let (low, delivered) = (self.low(), delivered.clone());
-            let conditions = ReclaimInputs { now, low, delivered, free_bytes, reserve_bytes: 4 << 20 };
+            let conditions = SpaceReclaimInputs { now, low, delivered, free_bytes, reserve_bytes: 4 << 20 };
             now += reclaimer.step(&mut self.rows.writer, &records, &conditions).expect("step");
             self.rows.writer.await_compaction().expect("compaction");
             self.rows.store.meta.rotate_memtable_and_wait().expect("flush");
@@ -198,8 +198,9 @@ fn old_tombstones_are_removed_once_purging_is_active() {
     volume.flush();
     volume.commit((1..100).map(|number| name('t', number)), None);
     volume.flush();
-    let format =
-        |volume: &TestVolume| std::fs::read_to_string(volume.rows.dir.path().join(formats::ROWS_FORMAT_FILE));
+    let format = |volume: &TestVolume| {
+        std::fs::read_to_string(volume.rows.dir.path().join(format_versions::ROWS_FORMAT_FILE))
+    };
     for (stage, noted, kept) in [
         (PurgeStage::Inactive, "1\n", 100),
         (PurgeStage::Prepared, "2\n", 100),

@@ -6,11 +6,11 @@ use super::*;
 use crate::controller::apply::ReconcileOutcome;
 use crate::controller::build::tests::{owner, settings, shop};
 use crate::controller::build::{self, ObservedBuildInputs};
-use crate::controller::claims::{self, ObservedClaim};
 use crate::controller::observe::ObservedArchive;
 use crate::controller::plan::tests::{IMAGE, observed_cluster};
 use crate::controller::resolve::resolve;
 use crate::controller::status::next_status;
+use crate::controller::volume_claims::{self, ObservedVolumeClaim};
 use crate::node_status::ObservedNode;
 
 const TARGET: &str = "2023-11-14T22:00:00Z";
@@ -19,12 +19,12 @@ fn desired_spec() -> ValidatedCluster {
     shop(|spec| (spec.backtrack_window, spec.image) = (Some("24h".to_owned()), Some(IMAGE.to_owned())))
 }
 
-fn remove_annotation() -> PlanStep {
-    PlanStep::RemoveAnnotation(ANNOTATION_BACKTRACK_TO)
+fn remove_annotation() -> ReconcileStep {
+    ReconcileStep::RemoveAnnotation(ANNOTATION_BACKTRACK_TO)
 }
 
 /// Runs one reconciliation and stores its status for the next.
-fn reconcile(observed: &mut ObservedCluster) -> (Vec<PlanStep>, Option<BacktrackStage>) {
+fn reconcile(observed: &mut ObservedCluster) -> (Vec<ReconcileStep>, Option<BacktrackStage>) {
     let desired = resolve(&desired_spec(), observed, IMAGE).spec;
     let (steps, requested_backtrack) = steps(&desired, observed);
     if steps.contains(&remove_annotation()) {
@@ -69,7 +69,7 @@ fn make_unschedulable(node: &mut ObservedStorageNode) {
 fn final_event(observed: &mut ObservedCluster) -> String {
     match reconcile(observed) {
         (steps, None) => match &steps[..] {
-            [PlanStep::EmitEvent(event)] => format!("{}: {}", event.reason, event.message),
+            [ReconcileStep::EmitEvent(event)] => format!("{}: {}", event.reason, event.message),
             _ => panic!("{steps:?}"),
         },
         other => panic!("{other:?}"),
@@ -84,7 +84,7 @@ fn ready_message(observed: &ObservedCluster) -> &str {
 fn storage_objects(observed: &ObservedCluster) -> (Value, Value) {
     let pinned = ObservedBuildInputs {
         bootstrap: disk_bootstrap(&desired_spec(), observed),
-        storage_fence: storage_fence_label(&desired_spec(), observed),
+        storage_fence: backtrack_selector_label(&desired_spec(), observed),
         ..ObservedBuildInputs::default()
     };
     let objects = build::desired_objects(&desired_spec(), &owner(), &settings(), &pinned);
@@ -100,7 +100,7 @@ fn backtrack_advances_through_stages_using_only_status() {
     let (steps, stage) = reconcile(&mut observed);
     assert!(
         steps[0] == remove_annotation()
-            && matches!(steps[1], PlanStep::PrepareRestorePoint { .. })
+            && matches!(steps[1], ReconcileStep::PrepareRestorePoint { .. })
             && stage == Some(Preparing)
     );
     assert!(active_backtrack(&observed).is_none(), "the cluster serves");
@@ -129,7 +129,7 @@ fn invalid_backtrack_is_rejected_before_pods_stop() {
         let desired = shop(|spec| spec.backtrack_window = window.map(str::to_owned));
         let (steps, request) = steps(&desired, &observed);
         assert!(
-            matches!(&steps[..], [PlanStep::RemoveAnnotation(_), PlanStep::EmitEvent(_)])
+            matches!(&steps[..], [ReconcileStep::RemoveAnnotation(_), ReconcileStep::EmitEvent(_)])
                 && request.is_none(),
             "{to} {window:?}"
         );
@@ -177,7 +177,10 @@ fn backtrack_stuck_before_disk_changes_is_abandoned() {
         advance_clock(&mut observed, TERMINATION_TIMEOUT);
         assert!(final_event(&mut observed).starts_with("BacktrackRefused"));
         assert_eq!(
-            (disk_bootstrap(&desired_spec(), &observed), storage_fence_label(&desired_spec(), &observed)),
+            (
+                disk_bootstrap(&desired_spec(), &observed),
+                backtrack_selector_label(&desired_spec(), &observed)
+            ),
             (None, None)
         );
     }
@@ -205,7 +208,7 @@ fn stuck_terminating_pod_is_fenced_and_excluded_from_quorum() {
     assert!(selector[LABEL_BACKTRACK].is_string());
     assert_eq!(selector[LABEL_BACKTRACK], template["metadata"]["labels"][LABEL_BACKTRACK]);
     observed.storage[0].pod = None;
-    assert_eq!(storage_fence_label(&desired_spec(), &observed), None);
+    assert_eq!(backtrack_selector_label(&desired_spec(), &observed), None);
 }
 
 #[test]
@@ -220,7 +223,10 @@ fn quorum_completes_backtrack_and_missing_node_cannot_use_old_disk() {
     assert!(final_event(&mut observed).starts_with("Backtracked"));
 
     let (steps, _) = reconcile(&mut observed);
-    assert!(matches!(&steps[..], [PlanStep::EvictPod { pod, .. }] if pod == "shop-storage-0"), "{steps:?}");
+    assert!(
+        matches!(&steps[..], [ReconcileStep::EvictPod { pod, .. }] if pod == "shop-storage-0"),
+        "{steps:?}"
+    );
     assert_eq!(observed.status.phase, "Degraded");
     let later = disk_bootstrap(&desired_spec(), &observed).expect("the init container stays");
     assert_eq!((&later.name, first.volume_formed, later.volume_formed), (&first.name, false, true));
@@ -241,27 +247,28 @@ fn quorum_completes_backtrack_and_missing_node_cannot_use_old_disk() {
 #[test]
 fn recreated_resource_resumes_backtrack_from_claims() {
     let mut old = cluster_at_stage(Beginning);
-    let claim = ObservedClaim { name: "data-shop-storage-1".to_owned(), ..ObservedClaim::default() };
+    let claim =
+        ObservedVolumeClaim { name: "data-shop-storage-1".to_owned(), ..ObservedVolumeClaim::default() };
     old.claims = Some(vec![claim.clone()]);
-    let marks = claims::steps(&desired_spec(), &old);
-    let [PlanStep::AnnotateClaim { annotations, .. }] = &marks[..] else { panic!("{marks:?}") };
+    let marks = volume_claims::steps(&desired_spec(), &old);
+    let [ReconcileStep::AnnotateClaim { annotations, .. }] = &marks[..] else { panic!("{marks:?}") };
     let annotations = serde_json::from_value(annotations.clone()).expect("annotations");
 
     let mut new = ObservedCluster {
-        claims: Some(vec![ObservedClaim { annotations, ..claim }]),
+        claims: Some(vec![ObservedVolumeClaim { annotations, ..claim }]),
         ..observed_cluster("---")
     };
     assert_eq!(resume_backtrack(&desired_spec(), &new), None, "this cluster has its StatefulSets");
-    let cleared = claims::steps(&desired_spec(), &new);
+    let cleared = volume_claims::steps(&desired_spec(), &new);
     assert!(
-        matches!(&cleared[..], [PlanStep::AnnotateClaim { annotations, .. }] if annotations.to_string().contains("null"))
+        matches!(&cleared[..], [ReconcileStep::AnnotateClaim { annotations, .. }] if annotations.to_string().contains("null"))
     );
     new.workloads = build::ExistingWorkloads::default();
     new.status.requested_backtrack =
         resume_backtrack(&desired_spec(), &new).expect("it resumes").requested_backtrack;
     assert_eq!(disk_bootstrap(&desired_spec(), &new), disk_bootstrap(&desired_spec(), &old));
     assert_eq!(
-        (resume_backtrack(&desired_spec(), &new), claims::steps(&desired_spec(), &new)),
+        (resume_backtrack(&desired_spec(), &new), volume_claims::steps(&desired_spec(), &new)),
         (None, vec![])
     );
 }

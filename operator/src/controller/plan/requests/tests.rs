@@ -9,7 +9,7 @@ use crate::controller::plan::plan;
 use crate::controller::plan::snapshots::tests::cluster_with_snapshots;
 use crate::controller::status::next_status;
 use crate::requests::tests::{ANNOTATE, MANIFESTS, set_annotation};
-use crate::requests::{ManifestAnnotations, pending_request, unused_request_value};
+use crate::requests::{ManifestRequestAnnotations, pending_request, unique_request_annotation_value};
 
 const NOTHING: [&str; 0] = [];
 
@@ -43,7 +43,7 @@ impl TestCluster {
         let target = |annotation| pending_request(&self.cluster, annotation).map(str::to_owned);
         let observed = ObservedCluster {
             status: self.cluster.status.clone().unwrap_or_default(),
-            manifest: ManifestAnnotations::from_cluster(&self.cluster),
+            manifest: ManifestRequestAnnotations::from_cluster(&self.cluster),
             backtrack_to: target(ANNOTATION_BACKTRACK_TO),
             failover_to: target(ANNOTATION_FAILOVER_TO),
             delete_snapshot: target(ANNOTATION_DELETE_SNAPSHOT),
@@ -57,26 +57,28 @@ impl TestCluster {
         let mut actions = Vec::new();
         for step in plan.steps {
             match step {
-                PlanStep::RemoveAnnotation(annotation) => {
+                ReconcileStep::RemoveAnnotation(annotation) => {
                     _ = self.cluster.annotations_mut().remove(annotation)
                 }
-                PlanStep::RecordHandled { annotation, values } => {
+                ReconcileStep::RecordHandled { annotation, values } => {
                     status.handled_annotations.insert(annotation.to_owned(), values);
                 }
-                PlanStep::PrepareRestorePoint { .. } => {
+                ReconcileStep::PrepareRestorePoint { .. } => {
                     let request = status.requested_backtrack.take().expect("a backtrack is requested");
                     actions.push(format!("backtrack {}", request.to));
                 }
-                PlanStep::StepDown { to, .. } => actions.push(format!("failover {}", to.unwrap_or_default())),
-                PlanStep::CreateSnapshot { name, .. } => {
+                ReconcileStep::StepDown { to, .. } => {
+                    actions.push(format!("failover {}", to.unwrap_or_default()))
+                }
+                ReconcileStep::CreateSnapshot { name, .. } => {
                     actions.push(format!("snapshot {name}"));
                     self.snapshots.push(name);
                 }
-                PlanStep::DeleteSnapshot { name, .. } => {
+                ReconcileStep::DeleteSnapshot { name, .. } => {
                     actions.push(format!("delete {name}"));
                     self.snapshots.retain(|other| *other != name);
                 }
-                PlanStep::EmitEvent(event) if event.kind == EventType::Warning => {
+                ReconcileStep::EmitEvent(event) if event.kind == EventType::Warning => {
                     actions.push(event.reason.to_string())
                 }
                 _ => {}
@@ -101,7 +103,7 @@ fn manifest_request_runs_once_but_commands_can_repeat() {
             assert_eq!(applies, [format!("{action} {first}")], "{manifest:?}");
             assert_eq!(fixture.cluster.annotations()[annotation], first, "the manifest does not drift");
             for target in [second, second, first, first] {
-                let value = unused_request_value(&fixture.cluster, annotation, target);
+                let value = unique_request_annotation_value(&fixture.cluster, annotation, target);
                 assert_eq!(fixture.annotate(ANNOTATE, annotation, &value), [format!("{action} {target}")]);
                 assert!(!fixture.cluster.annotations().contains_key(annotation));
                 assert_eq!(fixture.annotate(manifest, annotation, first), NOTHING, "{manifest:?}");

@@ -17,12 +17,12 @@ fn upgrade(mode: ClusterMode, instances: i32) -> ValidatedCluster {
 fn simulate_steps(
     desired: &ValidatedCluster,
     observed: &mut ObservedCluster,
-    steps: Vec<PlanStep>,
+    steps: Vec<ReconcileStep>,
 ) -> Vec<String> {
     let mut actions = Vec::new();
     for step in steps {
         match step {
-            PlanStep::EvictPod { pod, .. } => {
+            ReconcileStep::EvictPod { pod, .. } => {
                 pod_of(observed, &pod).revision = Some(revision_for(desired, &pod));
                 pod_of(observed, &pod).ready = true;
                 for instance in observed.instances.iter_mut().filter(|instance| instance.name == pod) {
@@ -32,7 +32,7 @@ fn simulate_steps(
                 }
                 actions.push(pod);
             }
-            PlanStep::StepDown { to, epoch, .. } => {
+            ReconcileStep::StepDown { to, epoch, .. } => {
                 let to = to.expect("it names its successor");
                 for instance in &mut observed.instances {
                     if let Some(NodeStatus::Instance(status)) = &mut instance.node.status {

@@ -20,7 +20,7 @@ use super::tables::TableLockState;
 use super::{ClusterLocks, InstanceHealth, KillOutcome, KillRequest};
 use crate::context::InstanceState;
 use crate::session::table_locks::{LockWaitLimits, MetadataLockSet};
-use crate::storage::row_store::{Freshness, Key, ReadMode};
+use crate::storage::row_store::{Key, ReadFreshness, ReadMode};
 
 /// How often the agent checks for failed instances and retries failed work.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -132,7 +132,7 @@ impl AgentLoop {
         }
         locks.is_release_failing.store(false, Ordering::Relaxed);
         for request in &state.queue.requests {
-            let mut txn = locks.begin(Freshness::Local, &self.stop)?;
+            let mut txn = locks.begin(ReadFreshness::Local, &self.stop)?;
             if locks.request_health(&mut *txn, request)? == InstanceHealth::Failed {
                 return locks.evict(&table_queue_key(), request, &self.stop);
             }
@@ -150,7 +150,7 @@ impl AgentLoop {
         let locks = &self.locks;
         // List the requests first, so that none has a newer token than the snapshot.
         let requests: Vec<(u64, u64)> = locks.active_requests.lock().values().copied().collect();
-        let mut txn = locks.begin(Freshness::Local, &self.stop)?;
+        let mut txn = locks.begin(ReadFreshness::Local, &self.stop)?;
         let fence: Option<FenceRow> =
             read_row(&mut *txn, &fence_key(locks.process.ordinal), ReadMode::Snapshot)?;
         for (token, connection) in requests {

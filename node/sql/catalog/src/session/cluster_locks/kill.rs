@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::rows::{ParticipantRow, kill_key, kills_range, lock_row, participant_key, read_row, write_row};
 use super::{ClusterLocks, InstanceHealth, InstanceProcess, POLL_INTERVAL, random_id};
 use crate::storage::catalog_rows::{decode, scan_all};
-use crate::storage::row_store::{Freshness, Key, ReadMode};
+use crate::storage::row_store::{Key, ReadFreshness, ReadMode};
 
 /// The maximum number of instances. Connection IDs advance in steps of this size, starting at the instance's
 /// ordinal plus 1, so they are unique in the cluster.
@@ -64,7 +64,7 @@ impl ClusterLocks {
             return Ok(KillOutcome::UnknownConnection);
         };
         let participant: Option<ParticipantRow> = read_row(
-            &mut *self.begin(Freshness::Global, killed)?,
+            &mut *self.begin(ReadFreshness::Global, killed)?,
             &participant_key(ordinal),
             ReadMode::Snapshot,
         )?;
@@ -88,7 +88,7 @@ impl ClusterLocks {
         loop {
             let version = self.watches.tables.version();
             let row: Option<KillRow> =
-                read_row(&mut *self.begin(Freshness::Local, killed)?, key, ReadMode::Snapshot)?;
+                read_row(&mut *self.begin(ReadFreshness::Local, killed)?, key, ReadMode::Snapshot)?;
             if let Some(outcome) = row.and_then(|row| row.outcome) {
                 return Ok(outcome);
             }
@@ -115,7 +115,7 @@ impl ClusterLocks {
         stop: &Arc<AtomicBool>,
     ) -> SqlResult<()> {
         let range = kills_range(self.process.ordinal);
-        let rows = scan_all(&mut *self.begin(Freshness::Local, stop)?, &range, ReadMode::Snapshot)?;
+        let rows = scan_all(&mut *self.begin(ReadFreshness::Local, stop)?, &range, ReadMode::Snapshot)?;
         outcomes.retain(|key, _| rows.iter().any(|(other, _)| other == key));
         for (key, value) in rows {
             let listed: KillRow = decode(&value)?;

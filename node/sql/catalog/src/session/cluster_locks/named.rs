@@ -11,7 +11,7 @@ use super::rows::{named_queue_key, named_queues_range};
 use super::{ClusterLocks, InstanceHealth, POLL_INTERVAL, SessionClusterLocks, locks_lost};
 use crate::session::named_locks::named_lock_deadlock;
 use crate::storage::catalog_rows::{decode, scan_all};
-use crate::storage::row_store::{Freshness, Key, ReadMode};
+use crate::storage::row_store::{Key, ReadFreshness, ReadMode};
 
 impl SessionClusterLocks {
     /// Releases all named locks of the session, and returns the number of acquisitions released.
@@ -96,7 +96,7 @@ impl ClusterLocks {
     fn live_holder(&self, key: &Key, killed: &Arc<AtomicBool>) -> SqlResult<Option<LockRequest>> {
         loop {
             let version = self.watches.named.version();
-            let mut txn = self.begin(Freshness::Global, killed)?;
+            let mut txn = self.begin(ReadFreshness::Global, killed)?;
             let queue = LockQueue::read(&mut *txn, key)?;
             let Some(holder) = queue.requests.into_iter().next() else { return Ok(None) };
             match self.request_health(&mut *txn, &holder)? {
@@ -122,7 +122,7 @@ impl ClusterLocks {
         loop {
             let version = self.watches.named.version();
             // A snapshot that shows the previous holder's release also shows that holder's commits.
-            let mut txn = self.begin(Freshness::Local, killed)?;
+            let mut txn = self.begin(ReadFreshness::Local, killed)?;
             let queue = LockQueue::read(&mut *txn, key)?;
             if queue.find(request.id).is_none()
                 || self.request_health(&mut *txn, request)? == InstanceHealth::Failed
@@ -162,7 +162,7 @@ impl ClusterLocks {
     /// Evicts the failed holders of all named locks, so that names which are never used again leave no rows.
     pub(super) fn evict_failed_holders(&self, killed: &Arc<AtomicBool>) -> SqlResult<()> {
         let range = named_queues_range();
-        let rows = scan_all(&mut *self.begin(Freshness::Local, killed)?, &range, ReadMode::Snapshot)?;
+        let rows = scan_all(&mut *self.begin(ReadFreshness::Local, killed)?, &range, ReadMode::Snapshot)?;
         rows.iter().try_for_each(|(key, _)| self.live_holder(key, killed).map(drop))
     }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::rows::{lock_row, read_row, write_row};
 use super::{InstanceProcess, random_id};
-use crate::session::table_locks::{LockKey, MetadataLockMode};
+use crate::session::table_locks::{MetadataLockKey, MetadataLockMode};
 use crate::storage::row_store::{Key, ReadMode, StoreTxn};
 
 /// A table that LOCK TABLES locks.
@@ -40,13 +40,13 @@ impl TableLockScope {
     }
 
     /// Returns the metadata locks that enforce this lock on one instance.
-    pub(super) fn metadata_locks(&self) -> Vec<(LockKey, MetadataLockMode)> {
+    pub(super) fn metadata_locks(&self) -> Vec<(MetadataLockKey, MetadataLockMode)> {
         if *self == Self::GlobalRead {
-            return vec![(LockKey::GLOBAL_WRITE, MetadataLockMode::ReadOnly)];
+            return vec![(MetadataLockKey::GLOBAL_WRITE, MetadataLockMode::ReadOnly)];
         }
         let lock = |target: &TableLockTarget| {
             let mode = if target.write { MetadataLockMode::NoReadWrite } else { MetadataLockMode::ReadOnly };
-            (LockKey::table(&target.database, &target.table), mode)
+            (MetadataLockKey::table(&target.database, &target.table), mode)
         };
         self.targets().iter().map(lock).collect()
     }

@@ -20,7 +20,7 @@ use crate::session::table_locks::{LockWaitLimits, MetadataLockSet};
 use crate::storage::catalog_rows::{
     all_tables_range, databases_range, decode, next_table_id_key, scan_all, table_key,
 };
-use crate::storage::row_store::{Freshness, Key, ReadMode, StoreTxn};
+use crate::storage::row_store::{Key, ReadFreshness, ReadMode, StoreTxn};
 
 /// The table lock queue and the participant rows, from one snapshot.
 pub(super) struct TableLockState {
@@ -166,7 +166,7 @@ impl ClusterLocks {
         if let Some((_, state)) = self.table_state.lock().as_ref().filter(|(cached, _)| *cached == version) {
             return Ok(state.clone());
         }
-        let mut txn = self.begin(Freshness::Local, killed)?;
+        let mut txn = self.begin(ReadFreshness::Local, killed)?;
         let queue = LockQueue::read(&mut *txn, &table_queue_key())?;
         let rows = scan_all(&mut *txn, &participants_range(), ReadMode::Snapshot)?;
         let participants = rows.iter().map(|(_, row)| decode(row)).collect::<SqlResult<_>>()?;

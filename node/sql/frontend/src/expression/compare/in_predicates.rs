@@ -5,14 +5,14 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnType;
 
 use super::dates::{invalid_date_as_zero, is_date, truncate_string_to_date};
-use super::join_balanced;
+use super::join_as_balanced_tree;
 use super::numbers::fits_sqlite_integer;
 use super::rows::row_elements;
 use crate::binder::Binder;
 use crate::expression::aggregates::collate_suffix;
-use crate::expression::coerce::trailing_garbage_option;
+use crate::expression::coerce::numeric_suffix_tolerance;
 use crate::expression::type_rules::{TypeClass, is_enum_or_set, type_class};
-use crate::expression::typed_expr::{TypedExpr, TypedNode};
+use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::sql::{Sql, sql};
 
 fn reject_limit(query: &Query) -> SqlResult<()> {
@@ -22,15 +22,15 @@ fn reject_limit(query: &Query) -> SqlResult<()> {
     }
 }
 
-fn is_plain_text(value: &TypedExpr) -> bool {
+fn is_character_string(value: &TypedExpr) -> bool {
     type_class(&value.ty) == TypeClass::Text && !is_enum_or_set(&value.ty) && value.ty != ColumnType::Json
 }
 
 /// Converts a string to a number for comparison with a subquery, without a warning if it is not numeric.
 fn to_number_without_warning(text: &TypedExpr, other_operand: &TypedExpr) -> TypedExpr {
     let known = !text.is_literal() && !text.is_parameter() && !other_operand.is_parameter();
-    if !(known && is_plain_text(text) && type_class(&other_operand.ty).is_number())
-        || text.has_separate_numeric_form()
+    if !(known && is_character_string(text) && type_class(&other_operand.ty).is_number())
+        || text.has_own_numeric_value()
     {
         return text.clone();
     }
@@ -67,7 +67,7 @@ impl Binder<'_> {
                 }
             };
             return Ok(TypedExpr::new(
-                sql!("({}({}))", prefix, join_balanced(parts, " OR ")),
+                sql!("({}({}))", prefix, join_as_balanced_tree(parts, " OR ")),
                 ColumnType::BIGINT,
             ));
         }
@@ -110,7 +110,7 @@ impl Binder<'_> {
             sql!("({} {}IN ({}))", &pairs[0].0, prefix, list)
         } else {
             let list = pairs.iter().map(|(l, r)| sql!("({} = {})", l, r)).collect();
-            sql!("({}({}))", prefix, join_balanced(list, " OR "))
+            sql!("({}({}))", prefix, join_as_balanced_tree(list, " OR "))
         };
         Ok(TypedExpr::new(sql, ColumnType::BIGINT))
     }
@@ -130,7 +130,7 @@ impl Binder<'_> {
             let left = if type_class(&item.ty).is_number() { value } else { left };
             let integers = type_class(&left.ty) == TypeClass::Int && type_class(&item.ty) == TypeClass::Int;
             pairs.push(match varies && integers && (left.ty.can_exceed_i64() || item.ty.can_exceed_i64()) {
-                true => (left.as_bits(), item.as_bits()),
+                true => (left.as_bitwise_operand(), item.as_bitwise_operand()),
                 false => self.coerce_for_comparison(left, item)?,
             });
         }
@@ -196,13 +196,13 @@ impl Binder<'_> {
             let mut other = TypedExpr::derived_column(&alias, n, column);
             self.check_collations_compatible(&[value, &other], "=")?;
             let one = to_number_without_warning(value, &other);
-            if is_column && is_plain_text(&other) && type_class(&value.ty).is_number() {
+            if is_column && is_character_string(&other) && type_class(&value.ty).is_number() {
                 let sql_function = if fits_sqlite_integer(value) { "whole_num" } else { "my_num" };
                 let number = sql!(
                     "{}({}{})",
                     sql_function,
                     other.sql(),
-                    trailing_garbage_option(&other.ty, is_column)
+                    numeric_suffix_tolerance(&other.ty, is_column)
                 );
                 other = TypedExpr::new(number, ColumnType::DOUBLE);
             }
@@ -264,7 +264,7 @@ impl Binder<'_> {
         let mut compare = |op: BinaryOp, extreme: &'static str| {
             let sql = sql!("(SELECT {}({}{}) {})", extreme, other.sql(), &collation, &rows);
             let extreme =
-                TypedExpr::from_node(TypedNode::Subquery { sql, reads_tables: true }, other.ty.clone())
+                TypedExpr::from_node(TypedExprKind::Subquery { sql, reads_tables: true }, other.ty.clone())
                     .with_coercibility(coercibility);
             self.compare_values(op, &left, &extreme).map(|test| test.sql())
         };

@@ -6,7 +6,7 @@ use super::{apply_collation, years};
 use crate::binder::Binder;
 use crate::expression::coerce::integer_literal;
 use crate::expression::type_rules::{TypeClass, fsp, type_class};
-use crate::expression::typed_expr::{TypedExpr, TypedNode};
+use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::sql::{Sql, sql};
 
 /// Returns whether the value is an integer that fits SQLite's signed 64 bits. Wider integers are compared
@@ -61,7 +61,7 @@ fn as_decimal(value: &TypedExpr) -> TypedExpr {
         // SQLite propagates a column's collation through CAST, so override it.
         (None, TypeClass::Int) => {
             let text = sql!("CAST({} AS TEXT)", value.sql()).collate("dec");
-            TypedExpr { node: TypedNode::Computed(text), ..value.clone() }
+            TypedExpr { node: TypedExprKind::Computed(text), ..value.clone() }
         }
         _ => value.clone(),
     }

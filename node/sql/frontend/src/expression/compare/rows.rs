@@ -88,9 +88,11 @@ impl<'a> Binder<'a> {
             return right;
         }
         match (type_class(&left.ty), type_class(&right.ty)) {
-            (TypeClass::Int, TypeClass::Double) => TypedExpr::new(right.as_bits(), ColumnType::BIGINT),
-            (TypeClass::Int, TypeClass::Text) if right.has_separate_numeric_form() => {
-                TypedExpr::new(right.as_bits(), ColumnType::BIGINT)
+            (TypeClass::Int, TypeClass::Double) => {
+                TypedExpr::new(right.as_bitwise_operand(), ColumnType::BIGINT)
+            }
+            (TypeClass::Int, TypeClass::Text) if right.has_own_numeric_value() => {
+                TypedExpr::new(right.as_bitwise_operand(), ColumnType::BIGINT)
             }
             (TypeClass::Int, TypeClass::Decimal | TypeClass::Text) => right.cast(&ColumnType::BIGINT),
             (TypeClass::Text | TypeClass::Blob, r) if r.is_number() || r.is_temporal() => {

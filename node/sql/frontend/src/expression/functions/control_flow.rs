@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use node_sql_functions::{ResultLength, UNLIMITED_ARGS};
+use node_sql_functions::{MaxResultLength, UNLIMITED_ARGS};
 use node_sql_parser::ast::{BinaryOp, Expr, FunctionCall};
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
@@ -12,35 +12,40 @@ use node_sql_types::temporal::parse_datetime_prefix;
 use node_sql_types::types::{ColumnType, IntKind, LobKind};
 
 use super::temporal::string_fraction_digits;
-use super::{CustomBoundFunction, custom_bound};
+use super::{SpecialCaseFunction, special_case_function};
 use crate::binder::Binder;
 use crate::expression::compare::{bool_as_json, invalid_date_as_zero, is_date};
 use crate::expression::conditional::{BranchSelector, ConditionalExpr};
 use crate::expression::type_rules::{
-    TypeClass, fsp, max_char_length, passthrough_type, precision_and_scale, type_class, varchar,
+    TypeClass, fsp, max_char_length, precision_and_scale, returned_argument_type, type_class, varchar,
 };
-use crate::expression::typed_expr::{TypedExpr, TypedNode};
+use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::sql::{Sql, quote_text, sql};
 
-pub(super) const FUNCTIONS: &[CustomBoundFunction] = &[
-    custom_bound("coalesce", (1, UNLIMITED_ARGS), |binder, call| binder.bind_coalesce(call))
+pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
+    special_case_function("coalesce", (1, UNLIMITED_ARGS), |binder, call| binder.bind_coalesce(call))
         .length_of_longest_operand(),
-    custom_bound("elt", (2, UNLIMITED_ARGS), |binder, call| binder.bind_elt(call)),
-    custom_bound("greatest", (2, UNLIMITED_ARGS), |binder, call| binder.bind_greatest_or_least(call, "max"))
-        .length_of_longest_operand()
-        .null_if_any_operand_null(),
-    custom_bound("if", (3, 3), |binder, call| match call.args.as_slice() {
+    special_case_function("elt", (2, UNLIMITED_ARGS), |binder, call| binder.bind_elt(call)),
+    special_case_function("greatest", (2, UNLIMITED_ARGS), |binder, call| {
+        binder.bind_greatest_or_least(call, "max")
+    })
+    .length_of_longest_operand()
+    .null_if_any_operand_null(),
+    special_case_function("if", (3, 3), |binder, call| match call.args.as_slice() {
         [test, yes, no] => binder.bind_case(None, [(test, yes)], Some(no)),
         _ => Err(super::argument_count_error("if")),
     })
-    .length(ResultLength::IntegerFn(|operands| {
+    .length(MaxResultLength::IntegerFn(|operands| {
         operands.get(1..)?.iter().map(|operand| operand.characters).max()
     })),
-    custom_bound("ifnull", (2, 2), |binder, call| binder.bind_coalesce(call)),
-    custom_bound("least", (2, UNLIMITED_ARGS), |binder, call| binder.bind_greatest_or_least(call, "min"))
-        .length_of_longest_operand()
-        .null_if_any_operand_null(),
-    custom_bound("nullif", (2, 2), |binder, call| binder.bind_null_if(call)).length_of_first_operand(),
+    special_case_function("ifnull", (2, 2), |binder, call| binder.bind_coalesce(call)),
+    special_case_function("least", (2, UNLIMITED_ARGS), |binder, call| {
+        binder.bind_greatest_or_least(call, "min")
+    })
+    .length_of_longest_operand()
+    .null_if_any_operand_null(),
+    special_case_function("nullif", (2, 2), |binder, call| binder.bind_null_if(call))
+        .length_of_first_operand(),
 ];
 
 const INT_UNSIGNED: ColumnType = ColumnType::Int { kind: IntKind::Int, unsigned: true, width: None };
@@ -108,7 +113,7 @@ impl Binder<'_> {
         }
         let selector = BranchSelector::Case { tests, otherwise: otherwise.is_some() };
         let choice = ConditionalExpr::new(selector, values.clone(), &ty, forms);
-        let mut result = TypedExpr::from_node(TypedNode::Conditional(Arc::new(choice)), ty)
+        let mut result = TypedExpr::from_node(TypedExprKind::Conditional(Arc::new(choice)), ty)
             .with_scale_of(&values)
             .with_combined_coercibility(&values);
         result.nullable = nullable;
@@ -162,7 +167,7 @@ impl Binder<'_> {
                 Collation::by_name("latin1_swedish_ci").unwrap_or(self.collation),
             ),
             ColumnType::Year => INT_UNSIGNED,
-            ty => passthrough_type(ty),
+            ty => returned_argument_type(ty),
         };
         let choice = ConditionalExpr::new(
             BranchSelector::NullIf(test),
@@ -170,7 +175,7 @@ impl Binder<'_> {
             &ty,
             [value.unrounded().sql()],
         );
-        let result = TypedExpr::from_node(TypedNode::Conditional(Arc::new(choice)), ty);
+        let result = TypedExpr::from_node(TypedExprKind::Conditional(Arc::new(choice)), ty);
         if is_temporal {
             return Ok(result.with_coercibility(Coercibility::Numeric));
         }
@@ -196,8 +201,8 @@ impl Binder<'_> {
             self.require_common_collation(&args, &call.name, false)?;
         }
         let node = match forms.len() {
-            1 => TypedNode::Computed(forms.remove(0)),
-            _ => TypedNode::SelectedOperand(sql!("coalesce({})", Sql::join(forms, ","))),
+            1 => TypedExprKind::Computed(forms.remove(0)),
+            _ => TypedExprKind::SelectedOperand(sql!("coalesce({})", Sql::join(forms, ","))),
         };
         let mut result =
             TypedExpr::from_node(node, ty).with_scale_of(&args).with_combined_coercibility(&args);
@@ -209,13 +214,13 @@ impl Binder<'_> {
         let args = self.bind_args(call)?;
         let elements = args[1..].to_vec();
         let result = self.bind_by_signature(call, args.clone())?;
-        if !elements.iter().any(TypedExpr::has_special_numeric_value) {
+        if !elements.iter().any(TypedExpr::numeric_value_differs_from_text) {
             return Ok(result);
         }
         let position = super::coerce_argument(node_sql_functions::ArgType::Integer, &args[0], None);
         let forms: Vec<Sql> = elements.iter().map(TypedExpr::as_string).collect();
         let choice = ConditionalExpr::new(BranchSelector::Elt(position), elements, &result.ty, forms);
-        Ok(TypedExpr { node: TypedNode::Conditional(Arc::new(choice)), ..result })
+        Ok(TypedExpr { node: TypedExprKind::Conditional(Arc::new(choice)), ..result })
     }
 
     /// Binds GREATEST or LEAST. `sql_function` is SQLite's `max` or `min`.
@@ -241,7 +246,7 @@ impl Binder<'_> {
             forms[0] = forms[0].collate(collation);
         }
         let sql = sql!("{}({})", sql_function, Sql::join(forms, ","));
-        Ok(TypedExpr::from_node(TypedNode::SelectedOperand(sql), ty).with_combined_coercibility(&args))
+        Ok(TypedExpr::from_node(TypedExprKind::SelectedOperand(sql), ty).with_combined_coercibility(&args))
     }
 
     /// Binds GREATEST or LEAST of dates mixed with other types, which are read as dates where possible and as
@@ -276,7 +281,7 @@ impl Binder<'_> {
         let operands = sql!("('{}',{},{},{})", sql_function, digits, quote_text(collation), list);
         let date = sql!("extreme_date{}", &operands);
         let number = TypedExpr::new(sql!("extreme_date_number{}", operands), ColumnType::DOUBLE);
-        let result = self.string_result(date.clone(), length, &args);
-        Some(TypedExpr { node: TypedNode::StringWithNumber(date, Box::new(number)), ..result })
+        let result = self.derive_string_result(date.clone(), length, &args);
+        Some(TypedExpr { node: TypedExprKind::StringWithNumber(date, Box::new(number)), ..result })
     }
 }

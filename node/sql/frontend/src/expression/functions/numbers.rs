@@ -4,7 +4,7 @@ use node_sql_parser::ast::{BinaryOp, FunctionCall};
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::{ColumnType, IntKind, Value};
 
-use super::{CustomBoundFunction, custom_bound};
+use super::{SpecialCaseFunction, special_case_function};
 use crate::binder::Binder;
 use crate::expression::type_rules::{
     TypeClass, arithmetic_result_type, decimal, precision_and_scale, type_class,
@@ -12,8 +12,8 @@ use crate::expression::type_rules::{
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, sql};
 
-pub(super) const FUNCTIONS: &[CustomBoundFunction] = &[
-    custom_bound("abs", (1, 1), |binder, call| {
+pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
+    special_case_function("abs", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         let number = numeric_argument(&args[0], false);
         let sql = sql!("num_abs({})", number.sql());
@@ -21,36 +21,38 @@ pub(super) const FUNCTIONS: &[CustomBoundFunction] = &[
     })
     .length_of_first_operand()
     .null_if_any_operand_null(),
-    custom_bound("bin oct", (1, 1), |binder, call| binder.bind_base_conversion(call)),
-    custom_bound("bit_count", (1, 1), |binder, call| {
+    special_case_function("bin oct", (1, 1), |binder, call| binder.bind_base_conversion(call)),
+    special_case_function("bit_count", (1, 1), |binder, call| {
         let mut args = binder.bind_args(call)?;
         // For a binary string, BIT_COUNT counts the bits of all its bytes.
         if type_class(&args[0].ty) != TypeClass::Blob || args[0].is_literal() {
-            args[0] = TypedExpr::new(args[0].as_bits(), ColumnType::BIGINT);
+            args[0] = TypedExpr::new(args[0].as_bitwise_operand(), ColumnType::BIGINT);
         }
         binder.bind_by_signature(call, args)
     }),
-    custom_bound("ceil ceiling", (1, 1), |binder, call| binder.bind_floor_or_ceiling(call, "num_ceil"))
+    special_case_function("ceil ceiling", (1, 1), |binder, call| {
+        binder.bind_floor_or_ceiling(call, "num_ceil")
+    })
+    .null_if_any_operand_null(),
+    special_case_function("conv", (3, 3), |binder, call| binder.bind_base_conversion(call)),
+    special_case_function("floor", (1, 1), |binder, call| binder.bind_floor_or_ceiling(call, "num_floor"))
         .null_if_any_operand_null(),
-    custom_bound("conv", (3, 3), |binder, call| binder.bind_base_conversion(call)),
-    custom_bound("floor", (1, 1), |binder, call| binder.bind_floor_or_ceiling(call, "num_floor"))
-        .null_if_any_operand_null(),
-    custom_bound("format", (2, 3), |binder, call| {
+    special_case_function("format", (2, 3), |binder, call| {
         let mut args = binder.bind_args(call)?;
-        args[0] = format_operand(&args[0]);
+        args[0] = format_function_operand(&args[0]);
         binder.bind_by_signature(call, args)
     }),
-    custom_bound("mod", (2, 2), |binder, call| {
+    special_case_function("mod", (2, 2), |binder, call| {
         let args = binder.bind_args(call)?;
         binder.bind_arithmetic(BinaryOp::Modulo, &args[0], &args[1])
     })
     .length_of_first_operand(),
-    custom_bound("pi", (0, 0), |binder, call| {
+    special_case_function("pi", (0, 0), |binder, call| {
         // PI() is displayed with six decimals but computed at full precision.
         let ty = ColumnType::Double { unsigned: false, digits: Some((8, 6)), zerofill: false };
         Ok(TypedExpr { ty, ..binder.bind_by_signature(call, Vec::new())? })
     }),
-    custom_bound("rand", (0, 1), |binder, call| {
+    special_case_function("rand", (0, 1), |binder, call| {
         let mut args = binder.bind_args(call)?;
         if args.first().is_some_and(|seed| seed.is_literal() || seed.is_parameter()) {
             // RAND with a constant seed produces one random sequence for the whole statement. Number each
@@ -61,18 +63,20 @@ pub(super) const FUNCTIONS: &[CustomBoundFunction] = &[
         let list = Sql::join(args.iter().map(|arg| arg.unrounded().sql()), ",");
         Ok(TypedExpr::new(sql!("my_rand({})", list), ColumnType::DOUBLE))
     }),
-    custom_bound("round", (1, 2), |binder, call| binder.bind_round_or_truncate(call, "num_round"))
+    special_case_function("round", (1, 2), |binder, call| binder.bind_round_or_truncate(call, "num_round"))
         .null_if_any_operand_null(),
-    custom_bound("sign", (1, 1), |binder, call| {
+    special_case_function("sign", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         Ok(TypedExpr::new(sql!("num_sign({})", numeric_argument(&args[0], false).sql()), ColumnType::BIGINT))
     }),
-    custom_bound("truncate", (1, 2), |binder, call| binder.bind_round_or_truncate(call, "num_truncate"))
-        .null_if_any_operand_null(),
+    special_case_function("truncate", (1, 2), |binder, call| {
+        binder.bind_round_or_truncate(call, "num_truncate")
+    })
+    .null_if_any_operand_null(),
 ];
 
 /// Converts the first argument of FORMAT to the number that is formatted.
-fn format_operand(value: &TypedExpr) -> TypedExpr {
+fn format_function_operand(value: &TypedExpr) -> TypedExpr {
     match &value.ty {
         // Converting a FLOAT through its string form would round it differently.
         ColumnType::Float { .. } => TypedExpr::new(value.as_real(), ColumnType::DOUBLE),
@@ -115,7 +119,7 @@ impl Binder<'_> {
         let digits = u32::from(precision.saturating_sub(scale)) + 1;
         let sql = sql!("{}({})", sql_function, number.sql());
         Ok(match type_class(&number.ty) {
-            TypeClass::Int => number.into_computed(),
+            TypeClass::Int => number.without_source_column(),
             TypeClass::Double => TypedExpr::new(sql, ColumnType::DOUBLE),
             // A result that may not fit a BIGINT stays a decimal.
             TypeClass::Decimal if digits > 18 => {
@@ -144,7 +148,7 @@ impl Binder<'_> {
             Some(digits) if is_decimal && digits.integer_literal().is_some() => {
                 Sql::from(digits.integer_literal().unwrap_or(0).min(scale.into()))
             }
-            Some(digits) if digits.has_special_numeric_value() => digits.as_number().sql(),
+            Some(digits) if digits.numeric_value_differs_from_text() => digits.as_number().sql(),
             Some(digits) => digits.sql(),
         };
         let sql = sql!("{}({},{})", sql_function, number.sql(), digits);

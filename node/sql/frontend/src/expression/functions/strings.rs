@@ -7,62 +7,64 @@ use node_sql_types::collation::{Collation, charset_default_collation};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, LobKind, Value};
 
-use super::{CustomBoundFunction, build_call_sql, custom_bound};
+use super::{SpecialCaseFunction, build_call_sql, special_case_function};
 use crate::binder::Binder;
 use crate::expression::type_rules::{TypeClass, max_char_length, type_class, varchar};
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, quote_text, sql};
 
-pub(super) const FUNCTIONS: &[CustomBoundFunction] = &[
-    custom_bound("char", (1, UNLIMITED_ARGS), |binder, call| binder.bind_char_function(call)).never_null(),
-    custom_bound("charset collation", (1, 1), |binder, call| binder.bind_charset_or_collation(call))
+pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
+    special_case_function("char", (1, UNLIMITED_ARGS), |binder, call| binder.bind_char_function(call))
         .never_null(),
-    custom_bound("coercibility", (1, 1), |binder, call| {
+    special_case_function("charset collation", (1, 1), |binder, call| binder.bind_charset_or_collation(call))
+        .never_null(),
+    special_case_function("coercibility", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         let number = if args[0].is_null_literal() { Coercibility::Ignorable } else { args[0].coercibility };
-        Ok(binder.result_known_from_type(&args[0], Value::Int(number as i64), ColumnType::BIGINT))
+        Ok(binder.fold_type_dependent_result(&args[0], Value::Int(number as i64), ColumnType::BIGINT))
     })
     .digits(10)
     .never_null(),
-    custom_bound("concat", (1, UNLIMITED_ARGS), |binder, call| binder.bind_concat(call))
+    special_case_function("concat", (1, UNLIMITED_ARGS), |binder, call| binder.bind_concat(call))
         .null_if_any_operand_null(),
-    custom_bound("field", (2, UNLIMITED_ARGS), |binder, call| binder.bind_field_function(call)).digits(3),
-    custom_bound("find_in_set", (2, 2), |binder, call| binder.bind_find_in_set(call))
+    special_case_function("field", (2, UNLIMITED_ARGS), |binder, call| binder.bind_field_function(call))
+        .digits(3),
+    special_case_function("find_in_set", (2, 2), |binder, call| binder.bind_find_in_set(call))
         .digits(3)
         .null_if_any_operand_null(),
-    custom_bound("hex", (1, 1), |binder, call| {
+    special_case_function("hex", (1, 1), |binder, call| {
         let mut args = binder.bind_args(call)?;
         if !type_class(&args[0].ty).is_number() {
             return binder.bind_by_signature(call, args);
         }
         // HEX of a number converts its value, not its string form.
-        args[0] = TypedExpr::new(args[0].as_bits(), ColumnType::BIGINT);
+        args[0] = TypedExpr::new(args[0].as_bitwise_operand(), ColumnType::BIGINT);
         let digits = binder.bind_by_signature(call, args)?;
         Ok(TypedExpr { ty: varchar(16, binder.collation), ..digits })
     }),
-    custom_bound("instr", (2, 3), |binder, call| binder.bind_locate(call, 1, 0))
+    special_case_function("instr", (2, 3), |binder, call| binder.bind_locate(call, 1, 0))
         .digits(11)
         .null_if_any_operand_null(),
-    custom_bound("interval", (2, UNLIMITED_ARGS), |binder, call| {
+    special_case_function("interval", (2, UNLIMITED_ARGS), |binder, call| {
         let numbers = binder.bind_args(call)?.into_iter().map(|arg| arg.as_number().sql());
         Ok(TypedExpr::new(build_call_sql("my_interval", numbers), ColumnType::BIGINT).not_null())
     })
     .digits(2)
     .never_null(),
-    custom_bound("isnull", (1, 1), |binder, call| {
+    special_case_function("isnull", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         Ok(TypedExpr::new(sql!("(({}) IS NULL)", args[0].as_string()), ColumnType::BIGINT).not_null())
     })
     .digits(1)
     .never_null(),
-    custom_bound("locate", (2, 3), |binder, call| binder.bind_locate(call, 0, 1))
+    special_case_function("locate", (2, 3), |binder, call| binder.bind_locate(call, 0, 1))
         .digits(11)
         .null_if_any_operand_null(),
-    custom_bound("regexp_instr", (2, 6), |binder, call| binder.bind_regexp_call(call)),
-    custom_bound("regexp_like", (2, 3), |binder, call| binder.bind_regexp_call(call)).digits(1),
-    custom_bound("regexp_replace", (3, 6), |binder, call| binder.bind_regexp_call(call)),
-    custom_bound("regexp_substr", (2, 5), |binder, call| binder.bind_regexp_call(call)),
-    custom_bound("strcmp", (2, 2), |binder, call| {
+    special_case_function("regexp_instr", (2, 6), |binder, call| binder.bind_regexp_call(call)),
+    special_case_function("regexp_like", (2, 3), |binder, call| binder.bind_regexp_call(call)).digits(1),
+    special_case_function("regexp_replace", (3, 6), |binder, call| binder.bind_regexp_call(call)),
+    special_case_function("regexp_substr", (2, 5), |binder, call| binder.bind_regexp_call(call)),
+    special_case_function("strcmp", (2, 2), |binder, call| {
         let args = binder.bind_string_args(call)?;
         let collation = binder.argument_collation(call, &args, true)?;
         let list = Sql::join(args.iter().map(TypedExpr::as_string), ",");
@@ -70,16 +72,16 @@ pub(super) const FUNCTIONS: &[CustomBoundFunction] = &[
     })
     .digits(2)
     .null_if_any_operand_null(),
-    custom_bound("trim", (1, 2), |binder, call| binder.bind_trim(call)).null_if_any_operand_null(),
-    custom_bound("uuid", (0, 0), |binder, call| {
+    special_case_function("trim", (1, 2), |binder, call| binder.bind_trim(call)).null_if_any_operand_null(),
+    special_case_function("uuid", (0, 0), |binder, call| {
         let uuid = binder.bind_by_signature(call, Vec::new())?;
         Ok(TypedExpr { ty: varchar(36, Collation::system()), ..uuid })
     }),
-    custom_bound("uuid_to_bin", (1, 2), |binder, call| {
+    special_case_function("uuid_to_bin", (1, 2), |binder, call| {
         let list = Sql::join(binder.bind_args(call)?.iter().map(TypedExpr::as_string), ",");
         Ok(TypedExpr::new(sql!("uuid_to_bin({})", list), ColumnType::VarBinary(16)))
     }),
-    custom_bound("weight_string", (1, 1), |binder, call| {
+    special_case_function("weight_string", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         let collation =
             if any_binary(&args) { "BINARY" } else { binder.common_collation(&args).sqlite_name() };
@@ -126,7 +128,7 @@ impl Binder<'_> {
             return Ok(TypedExpr::new(sql!("CAST({} AS BLOB)", sql), varchar(length, Collation::binary())));
         }
         self.require_common_collation(&args, &call.name, false)?;
-        Ok(self.string_result(sql, length, &args))
+        Ok(self.derive_string_result(sql, length, &args))
     }
 
     /// Binds LOCATE or INSTR. `needle` and `text` are the indexes of the substring and of the string to
@@ -198,7 +200,7 @@ impl Binder<'_> {
         let length = max_char_length(&args[last].ty);
         Ok(match any_binary(&args) {
             true => TypedExpr::new(sql!("CAST({} AS BLOB)", trimmed), varchar(length, Collation::binary())),
-            false => self.string_result(trimmed, length, &args[last..]),
+            false => self.derive_string_result(trimmed, length, &args[last..]),
         })
     }
 
@@ -234,14 +236,14 @@ impl Binder<'_> {
             charset_collation.info().charset
         };
         let ty = varchar(64, Collation::system());
-        let result = self.result_known_from_type(&args[0], Value::Text(text.to_owned()), ty.clone());
+        let result = self.fold_type_dependent_result(&args[0], Value::Text(text.to_owned()), ty.clone());
         Ok(TypedExpr { stored_type: Some(ty), nullable: true, ..result })
     }
 
     /// Returns the result of a function such as CHARSET, which depends only on its operand's type. In a query
     /// with aggregates the operand is still evaluated, because removing an aggregate would change the number
     /// of result rows.
-    fn result_known_from_type(&self, operand: &TypedExpr, value: Value, ty: ColumnType) -> TypedExpr {
+    fn fold_type_dependent_result(&self, operand: &TypedExpr, value: Value, ty: ColumnType) -> TypedExpr {
         let literal = TypedExpr::literal(value, ty.clone());
         if !self.has_aggregates() || operand.is_literal() || operand.is_parameter() {
             return literal;
@@ -268,7 +270,7 @@ impl Binder<'_> {
         let sql = sql!("{}({},{})", call.name.as_str(), case_flag, list);
         Ok(match call.name.as_str() {
             "regexp_like" | "regexp_instr" => TypedExpr::new(sql, ColumnType::BIGINT),
-            _ => self.string_result(sql, u32::MAX / 4, &args[..2]),
+            _ => self.derive_string_result(sql, u32::MAX / 4, &args[..2]),
         })
     }
 }

@@ -1,31 +1,31 @@
 //! Date and time functions that need custom binding.
 
-use node_sql_functions::{ResultLength, max_formatted_length};
+use node_sql_functions::{MaxResultLength, max_formatted_length};
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall, Interval};
 use node_sql_parser::literals::fraction_digits;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::{parse_datetime_prefix, parse_time_prefix};
 use node_sql_types::types::{ColumnType, Value};
 
-use super::{CustomBoundFunction, argument_count_error, custom_bound};
+use super::{SpecialCaseFunction, argument_count_error, special_case_function};
 use crate::binder::Binder;
 use crate::expression::type_rules::{TypeClass, decimal, fsp, precision_and_scale, type_class, varchar};
-use crate::expression::typed_expr::{TypedExpr, TypedNode};
+use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::sql::{Sql, quote_text, sql};
 
-pub(super) const FUNCTIONS: &[CustomBoundFunction] = &[
-    custom_bound("addtime", (2, 2), |binder, call| binder.bind_add_time(call, 1)),
-    custom_bound("convert_tz", (3, 3), |binder, call| {
+pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
+    special_case_function("addtime", (2, 2), |binder, call| binder.bind_add_time(call, 1)),
+    special_case_function("convert_tz", (3, 3), |binder, call| {
         let args = binder.bind_temporal_args(call)?;
         let (at, digits) = (args[0].as_date(), argument_fraction_digits(&args[0]));
         let sql = sql!("to_datetime(convert_tz({},{},{}),{})", at, args[1].sql(), args[2].sql(), digits);
         Ok(TypedExpr::new(sql, ColumnType::DateTime(digits)))
     }),
-    custom_bound("curdate current_date", (0, 0), |_, _| Ok(current_date_call("my_curdate()"))),
-    custom_bound("curtime current_time", (0, 1), |_, call| {
+    special_case_function("curdate current_date", (0, 0), |_, _| Ok(current_date_call("my_curdate()"))),
+    special_case_function("curtime current_time", (0, 1), |_, call| {
         current_time_call(call, "my_curtime", ColumnType::Time)
     }),
-    custom_bound("dayname", (1, 1), |binder, call| {
+    special_case_function("dayname", (1, 1), |binder, call| {
         let args = binder.bind_args(call)?;
         let number = sql!(
             "CAST(my_weekday({}) AS REAL)",
@@ -33,51 +33,54 @@ pub(super) const FUNCTIONS: &[CustomBoundFunction] = &[
         );
         let name = binder.bind_by_signature(call, args)?;
         let number = Box::new(TypedExpr::new(number, ColumnType::DOUBLE));
-        Ok(TypedExpr { node: TypedNode::StringWithNumber(name.sql(), number), ..name })
+        Ok(TypedExpr { node: TypedExprKind::StringWithNumber(name.sql(), number), ..name })
     }),
-    custom_bound("extract", (1, 1), |binder, call| binder.bind_extract(call)).length(ResultLength::Explicit),
-    custom_bound("from_unixtime", (1, 2), |binder, call| binder.bind_from_unixtime(call))
-        .length(ResultLength::TextFn(max_formatted_length)),
-    custom_bound("get_format", (1, 1), |binder, call| {
+    special_case_function("extract", (1, 1), |binder, call| binder.bind_extract(call))
+        .length(MaxResultLength::Explicit),
+    special_case_function("from_unixtime", (1, 2), |binder, call| binder.bind_from_unixtime(call))
+        .length(MaxResultLength::TextFn(max_formatted_length)),
+    special_case_function("get_format", (1, 1), |binder, call| {
         let kind = quote_text(call.keyword.as_deref().unwrap_or_default());
         let args = binder.bind_temporal_args(call)?;
         Ok(TypedExpr::new(sql!("get_format({},{})", kind, args[0].sql()), varchar(17, binder.collation)))
     }),
-    custom_bound("maketime", (3, 3), |binder, call| {
+    special_case_function("maketime", (3, 3), |binder, call| {
         let args = binder.bind_seconds_args(call)?;
         let scale = seconds_fraction_digits(&args[2]);
         let list = Sql::join(args.iter().map(TypedExpr::sql), ",");
         Ok(TypedExpr::new(sql!("maketime({},{})", list, scale), ColumnType::Time(scale)))
     }),
-    custom_bound("now current_timestamp localtime localtimestamp", (0, 1), |_, call| {
+    special_case_function("now current_timestamp localtime localtimestamp", (0, 1), |_, call| {
         current_time_call(call, "my_now", ColumnType::DateTime)
     }),
-    custom_bound("sec_to_time", (1, 1), |binder, call| {
+    special_case_function("sec_to_time", (1, 1), |binder, call| {
         let args = binder.bind_seconds_args(call)?;
         let scale = seconds_fraction_digits(&args[0]);
         Ok(TypedExpr::new(sql!("sec_to_time({},{})", args[0].sql(), scale), ColumnType::Time(scale)))
     }),
-    custom_bound("str_to_date", (2, 2), |binder, call| binder.bind_str_to_date(call)),
-    custom_bound("subtime", (2, 2), |binder, call| binder.bind_add_time(call, -1)),
-    custom_bound("sysdate", (0, 1), |_, call| current_time_call(call, "my_sysdate", ColumnType::DateTime)),
-    custom_bound("time", (1, 1), |binder, call| {
+    special_case_function("str_to_date", (2, 2), |binder, call| binder.bind_str_to_date(call)),
+    special_case_function("subtime", (2, 2), |binder, call| binder.bind_add_time(call, -1)),
+    special_case_function("sysdate", (0, 1), |_, call| {
+        current_time_call(call, "my_sysdate", ColumnType::DateTime)
+    }),
+    special_case_function("time", (1, 1), |binder, call| {
         let args = binder.bind_temporal_args(call)?;
         let digits = argument_fraction_digits(&args[0]);
         Ok(TypedExpr::new(sql!("to_time({},{})", args[0].as_time(), digits), ColumnType::Time(digits)))
     }),
-    custom_bound("timediff", (2, 2), |binder, call| {
+    special_case_function("timediff", (2, 2), |binder, call| {
         let args = binder.bind_temporal_args(call)?;
         let digits = max_fsp(&args);
         let sql = sql!("time_diff({},{},{})", time_argument(&args[0]), time_argument(&args[1]), digits);
         Ok(TypedExpr::new(sql, ColumnType::Time(digits)))
     }),
-    custom_bound("timestamp", (1, 2), |binder, call| binder.bind_timestamp(call)),
-    custom_bound("timestampadd", (2, 2), |binder, call| {
+    special_case_function("timestamp", (1, 2), |binder, call| binder.bind_timestamp(call)),
+    special_case_function("timestampadd", (2, 2), |binder, call| {
         let [amount, base] = call.args.as_slice() else { return Err(argument_count_error("timestampadd")) };
         let unit = call.keyword.clone().unwrap_or_default();
         binder.bind_date_add(base, &Interval { amount: amount.clone(), unit }, false)
     }),
-    custom_bound("timestampdiff", (2, 2), |binder, call| {
+    special_case_function("timestampdiff", (2, 2), |binder, call| {
         let args = binder.bind_args(call)?;
         let unit = call.keyword.as_deref().unwrap_or_default();
         let has_date_unit = is_date_unit(unit);
@@ -87,11 +90,13 @@ pub(super) const FUNCTIONS: &[CustomBoundFunction] = &[
         let sql = sql!("timestamp_diff('{}',{},{})", unit, form(&args[0]), form(&args[1]));
         Ok(TypedExpr::new(sql, ColumnType::BIGINT))
     }),
-    custom_bound("unix_timestamp", (0, 1), |binder, call| binder.bind_unix_timestamp(call))
+    special_case_function("unix_timestamp", (0, 1), |binder, call| binder.bind_unix_timestamp(call))
         .null_if_any_operand_null(),
-    custom_bound("utc_date", (0, 0), |_, _| Ok(current_date_call("my_utc_date()"))),
-    custom_bound("utc_time", (0, 1), |_, call| current_time_call(call, "my_utc_time", ColumnType::Time)),
-    custom_bound("utc_timestamp", (0, 1), |_, call| {
+    special_case_function("utc_date", (0, 0), |_, _| Ok(current_date_call("my_utc_date()"))),
+    special_case_function("utc_time", (0, 1), |_, call| {
+        current_time_call(call, "my_utc_time", ColumnType::Time)
+    }),
+    special_case_function("utc_timestamp", (0, 1), |_, call| {
         current_time_call(call, "my_utc_timestamp", ColumnType::DateTime)
     }),
 ];
@@ -185,7 +190,8 @@ impl Binder<'_> {
 
     /// Binds the arguments of a temporal function that takes numbers.
     fn bind_seconds_args(&mut self, call: &FunctionCall) -> SqlResult<Vec<TypedExpr>> {
-        let number = |arg: TypedExpr| if arg.has_special_numeric_value() { arg.as_number() } else { arg };
+        let number =
+            |arg: TypedExpr| if arg.numeric_value_differs_from_text() { arg.as_number() } else { arg };
         Ok(self.bind_temporal_args(call)?.into_iter().map(number).collect())
     }
 
@@ -260,7 +266,7 @@ impl Binder<'_> {
         }
         let date = sql!("of_today({})", &time);
         Ok(TypedExpr::from_node(
-            TypedNode::TemporalString { text: time.clone(), date, time, folded: None },
+            TypedExprKind::TemporalString { text: time.clone(), date, time, folded: None },
             ty,
         ))
     }
@@ -326,7 +332,7 @@ impl Binder<'_> {
         let unit = interval.unit.as_str();
         let is_text =
             matches!(type_class(&amount.ty), TypeClass::Text | TypeClass::Blob) && !amount.is_literal();
-        if amount.has_special_numeric_value() && !unit.contains('_') {
+        if amount.numeric_value_differs_from_text() && !unit.contains('_') {
             amount = amount.as_number();
         } else if type_class(&amount.ty) == TypeClass::Text
             && !amount.is_parameter()
@@ -363,7 +369,7 @@ impl Binder<'_> {
             TypeClass::Text => {
                 let time = sql!("at_midnight({})", &sql);
                 TypedExpr::from_node(
-                    TypedNode::TemporalString { text: sql.clone(), date: sql, time, folded: None },
+                    TypedExprKind::TemporalString { text: sql.clone(), date: sql, time, folded: None },
                     ty,
                 )
             }

@@ -54,7 +54,8 @@ impl Binder<'_> {
         for item in &select.items {
             self.scope_mut().item_number = items.len() + 1;
             let deferred = defers && item.expr().is_none_or(|expr| self.find_column_ref(expr).is_some());
-            let muted = self.accesses.set_muted(deferred || self.accesses.is_muted());
+            let muted =
+                self.accesses.set_recording_disabled(deferred || self.accesses.is_recording_disabled());
             match item {
                 SelectListItem::Star(qualifier) => self.bind_star(qualifier, &mut items)?,
                 SelectListItem::Expr(expr, alias) => {
@@ -62,7 +63,7 @@ impl Binder<'_> {
                     items.push(item);
                 }
             }
-            self.accesses.set_muted(muted);
+            self.accesses.set_recording_disabled(muted);
         }
         if defers {
             let sources = items.iter().map(|item| self.column_source(item.column_ref?)).collect();

@@ -1,0 +1,186 @@
+//! Gives the SQL layer access to the state of the process and the cluster.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use node_core::ids::{Incarnation, VersionVector, WriterSlot};
+use node_core::wire::{InstanceInfo, InstanceRole};
+use node_mysql::ConnectionRegistry;
+use node_sql::context::{ProcessInfo, ReplicaHostStatus, SessionHost};
+use node_sql::error::{SqlError, SqlResult};
+use node_sql::fault_injection::InjectedFault;
+use node_sql::format_versions;
+use node_sql::forward::{WriteForwarder, WriteForwardingEndpoint};
+use tracing::warn;
+
+use super::forward::ForwardingConnections;
+use crate::engine::Engine;
+use crate::volume::VolumeHandle;
+
+/// Implements the SQL layer's host interface from the connection registry and the volume's status.
+pub(super) struct InstanceSqlHost {
+    pub(super) server_id: String,
+    pub(super) multi_master: bool,
+    pub(super) incarnation: Incarnation,
+    pub(super) volume: Arc<VolumeHandle>,
+    pub(super) engine: Arc<Engine>,
+    /// The connection registry, set as soon as the server is bound.
+    pub(super) registry: OnceLock<Arc<ConnectionRegistry>>,
+    pub(super) forwarding: Arc<ForwardingConnections>,
+}
+
+impl SessionHost for InstanceSqlHost {
+    fn server_id(&self) -> String {
+        self.server_id.clone()
+    }
+    fn multi_master(&self) -> bool {
+        self.multi_master
+    }
+    fn writer_term(&self) -> u64 {
+        // Use the epoch, because an instance that lost and regained the writer role counts as a new writer.
+        let writer_slot = self.volume.status().borrow().writer_slot;
+        if self.multi_master { self.incarnation.0 } else { writer_slot.map_or(0, |(_, epoch)| epoch.0) }
+    }
+    fn is_current_writer(&self, server_id: &str, reign: u64) -> bool {
+        if !self.multi_master || server_id == self.server_id {
+            return reign == self.writer_term();
+        }
+        let is = |info: &InstanceInfo| info.name == server_id && info.incarnation.0 == reign;
+        self.volume.status().borrow().instances.iter().any(is)
+    }
+    fn all_instances_support_format(&self, form: u8) -> bool {
+        let instances = self.volume.status().borrow().instances.clone();
+        !instances.is_empty() && instances.iter().all(|info| info.reads.max(format_versions::INITIAL) >= form)
+    }
+    fn any_writer_lacks_format(&self, format_version: u8) -> bool {
+        // An instance sends its format version before it reports its role.
+        self.volume
+            .status()
+            .borrow()
+            .instances
+            .iter()
+            .any(|info| info.role == InstanceRole::Writer && info.reads < format_version)
+    }
+    fn processes(&self) -> Vec<ProcessInfo> {
+        let all = self.registry.get().map(|registry| registry.processes()).unwrap_or_default();
+        all.into_iter().map(to_process_info).collect()
+    }
+    fn replicas(&self) -> Vec<ReplicaHostStatus> {
+        let status = self.volume.status().borrow().clone();
+        let writer = status.writer.as_ref().map(|(name, _)| name);
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let micros = i64::try_from(now.as_micros()).unwrap_or(i64::MAX);
+        let newest = status.instances.iter().fold(VersionVector::new(), |mut newest, info| {
+            newest.join(&info.applied);
+            newest
+        });
+        let row = |info: &InstanceInfo| {
+            let writes = self.multi_master || writer == Some(&info.name);
+            ReplicaHostStatus {
+                server_id: info.name.clone(),
+                session_id: if writes {
+                    "MASTER_SESSION_ID".to_owned()
+                } else {
+                    replica_session_id(info.incarnation)
+                },
+                last_update_micros: micros - i64::from(info.silent_ms) * 1000,
+                replica_lag_ms: if writes { 0.0 } else { f64::from(info.lag_us) / 1000.0 },
+                cpu: 0.0,
+                highest_lsn_received: newest.get(WriterSlot(0)).seq.0,
+            }
+        };
+        status.instances.iter().map(row).collect()
+    }
+    fn kill(&self, id: u64, connection: bool) -> bool {
+        let (Some(registry), Ok(id)) = (self.registry.get(), u32::try_from(id)) else { return false };
+        if connection { registry.kill_connection(id) } else { registry.kill_query(id) }
+    }
+    fn inject_fault(&self, fault: &InjectedFault) -> SqlResult<()> {
+        match fault {
+            InjectedFault::Crash => {
+                warn!("crashing this instance on purpose, as requested by ALTER SYSTEM CRASH");
+                std::process::abort();
+            }
+            InjectedFault::Disks(fault) => {
+                let last = self.volume.nodes - 1;
+                if fault.node.is_some_and(|node| node > last as u64) {
+                    return Err(SqlError::new(1105, format!("Disks are numbered from 0 to {last}")));
+                }
+                warn!(?fault, "ALTER SYSTEM is simulating a storage node fault on this instance");
+                self.volume.disk_faults.inject(fault.clone());
+                Ok(())
+            }
+            // Nothing to do here: a replica fault is written to the catalog, and reaches the replicas through
+            // replication.
+            InjectedFault::Replicas(_) => Ok(()),
+        }
+    }
+    fn storage_nodes(&self) -> u64 {
+        self.volume.nodes as u64
+    }
+    fn status(&self) -> Vec<(String, String)> {
+        let counters = self.volume.counters();
+        let mut all = vec![
+            ("Borealis_commits", counters.committed.load(Ordering::Relaxed)),
+            ("Borealis_conflicts", counters.conflicts.load(Ordering::Relaxed)),
+            ("Borealis_reproposals", counters.reproposed.load(Ordering::Relaxed)),
+            ("Borealis_read_indexes", counters.read_indexes.load(Ordering::Relaxed)),
+            ("Borealis_block_reads", counters.blocks.load(Ordering::Relaxed)),
+            ("Innodb_buffer_pool_reads", counters.blocks.load(Ordering::Relaxed)),
+            ("Innodb_log_writes", counters.committed.load(Ordering::Relaxed)),
+            ("Innodb_row_lock_current_waits", self.engine.stats().lock_waiters as u64),
+        ];
+        if let Some(registry) = self.registry.get() {
+            let running = registry
+                .processes()
+                .iter()
+                .filter(|to_process_info| to_process_info.command != "Sleep")
+                .count();
+            all.push(("Threads_connected", registry.len() as u64));
+            all.push(("Threads_running", running as u64));
+            all.push(("Connections", registry.accepted()));
+            all.push(("Max_used_connections", registry.peak_connections() as u64));
+            let (received, sent) = registry.traffic();
+            all.extend([("Bytes_received", received), ("Bytes_sent", sent)]);
+        }
+        all.into_iter().map(|(name, value)| (name.to_owned(), value.to_string())).collect()
+    }
+    fn connect_to_writer(&self, endpoint: &WriteForwardingEndpoint) -> SqlResult<Box<dyn WriteForwarder>> {
+        // Ignore a forwarding address from before the current writer's epoch. A clone inherits its source
+        // cluster's address, and that cluster's writer would accept the connection.
+        let writer = self.volume.status().borrow().writer.as_ref().map_or(u64::MAX, |(_, epoch)| epoch.0);
+        if (1..writer).contains(&endpoint.writer_term) {
+            return Err(SqlError::new(1429, "There is no writer yet"));
+        }
+        Ok(Box::new(self.forwarding.open(endpoint)?))
+    }
+}
+
+fn to_process_info(of: node_mysql::ProcessInfo) -> ProcessInfo {
+    ProcessInfo {
+        id: of.id.into(),
+        user: of.user,
+        host: of.host,
+        database: of.database,
+        command: of.command.to_owned(),
+        seconds: of.time.as_secs(),
+        info: of.info,
+        encrypted: of.encrypted,
+    }
+}
+
+/// Formats the random ID of a replica's process as a UUID, for use as its session id.
+fn replica_session_id(incarnation: Incarnation) -> String {
+    let incarnation = incarnation.0;
+    format!(
+        "{:08x}-{:04x}-4{:03x}-8000-{:012x}",
+        incarnation >> 32,
+        (incarnation >> 16) & 0xffff,
+        incarnation & 0xfff,
+        incarnation
+    )
+    .chars()
+    .take(36)
+    .collect()
+}

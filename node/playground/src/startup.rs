@@ -1,0 +1,262 @@
+//! The startup steps from a manifest to a running cluster, shared by `up` and the container.
+
+use std::net::{IpAddr, SocketAddr};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use crds::names::Component;
+use crds::tls::NodeTlsMode;
+use tokio::sync::watch;
+
+use crate::PlaygroundError;
+use crate::args::UpArgs;
+use crate::backup_commands;
+use crate::commands::{DEFAULT_USER, system_error};
+use crate::custom_endpoints::CustomEndpoints;
+use crate::data_dir::{self, DataDir, DataDirError, DataDirLock, PlaygroundMetadata};
+use crate::endpoint_routing::EndpointRoutes;
+use crate::endpoints::{self, EndpointKind};
+use crate::fault_proxy::ProxyNetwork;
+use crate::instance_list::{self, InstanceListEntry};
+use crate::manifest::{self, ValidatedManifest};
+use crate::object_store;
+use crate::ports::{self, PortBlock, PortsError};
+use crate::process;
+use crate::process_config::{self, AllocatedAddresses, ClusterSetup};
+use crate::snapshots::SnapshotDir;
+use crate::startup_progress::StartupProgress;
+use crate::status::Credentials;
+use crate::supervisor::{self, ShutdownCause};
+use crate::web_console::ConsoleListener;
+
+/// Time that processes get to shut down gracefully before they are killed.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(15);
+
+/// A cluster that has locked its data directory and reserved its ports, but has not started yet.
+/// Configuration errors are detected during this reservation.
+pub(crate) struct ReservedCluster {
+    accepted: ValidatedManifest,
+    previous_record: Option<PlaygroundMetadata>,
+    dir_lock: DataDirLock,
+    block: PortBlock,
+    address_plan: AllocatedAddresses,
+    console: std::net::TcpListener,
+    /// Whether the cluster is, or was originally, created from a snapshot.
+    from_snapshot: bool,
+    archive_port: Option<u16>,
+}
+
+/// A cluster whose processes can be started.
+pub(crate) struct PreparedCluster {
+    setup: ClusterSetup,
+    routes: watch::Receiver<EndpointRoutes>,
+    threads: Vec<JoinHandle<()>>,
+    /// Keeps the data directory locked until the cluster stops.
+    _dir_lock: DataDirLock,
+}
+
+impl ReservedCluster {
+    pub(crate) fn reserve(
+        args: &UpArgs,
+        layout: &DataDir,
+        mut accepted: ValidatedManifest,
+    ) -> Result<ReservedCluster, PlaygroundError> {
+        let dir_lock = layout.create_and_lock()?;
+        let previous_record = layout.record()?;
+        if let Some(previous_record) = &previous_record {
+            manifest::check_compatible_with_data(&accepted, layout, previous_record)?;
+        }
+        let bootstraps = args.from_snapshot.is_some() || args.store.from_store;
+        let from_snapshot =
+            previous_record.as_ref().map_or(bootstraps, |previous_record| previous_record.from_snapshot);
+        if from_snapshot {
+            // A copy of a cluster must not run the scheduled SQL events that the source cluster also runs.
+            let parameters = &mut accepted.cluster.parameters;
+            parameters.entry("event_scheduler".to_owned()).or_insert_with(|| "OFF".to_owned());
+        }
+        // If no random number is available, the search for free ports starts at the first port block.
+        let random = getrandom::u32().unwrap_or(0);
+        let mut block = PortBlock::reserve(
+            previous_record.as_ref().and_then(|previous_record| previous_record.port_block),
+            random,
+        )?;
+        let changed = previous_record
+            .as_ref()
+            .filter(|_| args.file.is_none())
+            .and_then(|previous_record| previous_record.roster.clone());
+        let instances = match changed {
+            Some(instances) => instances,
+            None if args.no_instances => Vec::new(),
+            None => instance_list::from_manifest(&accepted.cluster),
+        };
+        let address_plan =
+            process_config::allocate_addresses(&accepted.cluster, instances, args, &mut block)?;
+        let console = SocketAddr::new(args.bind_ip(), args.console.map_or_else(|| block.next_port(), Ok)?);
+        let console = ports::listen(console)?;
+        let archive_port =
+            accepted.cluster.effective_backtrack_window().is_some().then(|| block.next_port()).transpose()?;
+        if bootstraps && !args.supervise {
+            if previous_record.is_some() {
+                return Err(DataDirError::ClusterExists { path: layout.root().to_path_buf() }.into());
+            }
+            match &args.from_snapshot {
+                Some(snapshot_path) => backup_commands::bootstrap_from_snapshot(
+                    snapshot_path,
+                    args.skip_verification,
+                    layout,
+                    &accepted.cluster,
+                )?,
+                None => object_store::bootstrap_from_object_store(&args.store, layout, &accepted.cluster)?,
+            }
+        } else if !bootstraps && previous_record.is_none() && !layout.has_volume()? {
+            layout.discard_staged_backups()?;
+        }
+        Ok(ReservedCluster {
+            accepted,
+            previous_record,
+            dir_lock,
+            block,
+            address_plan,
+            console,
+            from_snapshot,
+            archive_port,
+        })
+    }
+
+    /// Writes the password and certificates that the processes read, and saves the cluster's configuration
+    /// for the next `up`.
+    pub(crate) fn prepare(
+        self,
+        args: UpArgs,
+        layout: DataDir,
+        user: &str,
+    ) -> Result<PreparedCluster, PlaygroundError> {
+        let ReservedCluster {
+            accepted: ValidatedManifest { manifest, cluster, .. },
+            previous_record,
+            dir_lock,
+            block,
+            address_plan: AllocatedAddresses { endpoints, instance_addresses, processes },
+            console,
+            from_snapshot,
+            archive_port,
+        } = self;
+        let (user, password, database) = (user.to_owned(), layout.password()?, cluster.database.clone());
+        let domain = args.domain.as_ref().map(|domain| domain.as_str().to_owned());
+        let mut names =
+            args.domain.as_ref().map(|domain| domain.certificate_names(&cluster.name)).unwrap_or_default();
+        names.extend(
+            args.bind.filter(|ip| !ip.is_unspecified() && !ip.is_loopback()).as_ref().map(IpAddr::to_string),
+        );
+        let instances = processes.iter().filter(|node_process| node_process.component == Component::Instance);
+        let changed = args.file.is_none()
+            && previous_record.as_ref().is_some_and(|previous_record| previous_record.roster.is_some());
+        let same_names = previous_record.is_some_and(|previous_record| {
+            previous_record.domain == domain && previous_record.bind == args.bind
+        });
+        layout.ensure_server_certificates(cluster.name.as_str(), names, same_names)?;
+        if cluster.between_nodes.is_some_and(|mode| mode != NodeTlsMode::Disabled) {
+            layout.issue_peer_certificates(cluster.name.as_str())?;
+        }
+        SnapshotDir::new(&layout).remove_incomplete();
+        let text = serde_json::to_string(&manifest).expect("plain data becomes JSON");
+        layout.write_metadata(&PlaygroundMetadata {
+            cluster: manifest.metadata.name,
+            spec: manifest.spec,
+            domain,
+            roster: (changed || args.no_instances)
+                .then(|| instances.map(InstanceListEntry::from_process).collect()),
+            user: Some(user.clone()).filter(|user| user != DEFAULT_USER),
+            bind: args.bind,
+            from_snapshot,
+            port_block: Some(block.first()),
+            control: layout.control_socket(),
+        })?;
+        let mut threads = Vec::new();
+        let mut network = None;
+        if args.partitionable {
+            let (links, thread) = ProxyNetwork::start(&processes)
+                .map_err(system_error("start the network proxies for --partitionable"))?;
+            network = Some(links);
+            threads.push(thread);
+        }
+        let (sender, routes) = watch::channel(EndpointRoutes::default());
+        let setup = ClusterSetup {
+            pending_restart: <_>::default(),
+            console: ConsoleListener {
+                listener: console,
+                key: data_dir::random_password()?,
+                read_only: args.read_only,
+            },
+            args,
+            layout,
+            cluster,
+            manifest: text,
+            credentials: Credentials { user, password, database },
+            binary: process::current_binary().map_err(system_error("locate the borealis-node binary"))?,
+            endpoints,
+            instance_addresses,
+            processes,
+            from_snapshot,
+            custom_endpoints: CustomEndpoints::default(),
+            port_block: block,
+            archive_port,
+            network,
+            routes: sender,
+            shutdown_grace_period: SHUTDOWN_GRACE_PERIOD,
+        };
+        Ok(PreparedCluster { setup, routes, threads, _dir_lock: dir_lock })
+    }
+}
+
+/// Endpoints that have addresses but are not listening yet.
+pub(crate) struct UnopenedEndpoints {
+    addresses: Vec<(SocketAddr, EndpointKind)>,
+    routes: watch::Receiver<EndpointRoutes>,
+}
+
+impl UnopenedEndpoints {
+    /// Returns whether the supervisor has exited.
+    pub(crate) fn is_cluster_stopped(&self) -> bool {
+        self.routes.has_changed().is_err()
+    }
+
+    pub(crate) fn open(self) -> Result<JoinHandle<()>, PlaygroundError> {
+        let listen = |(address, endpoint)| Ok((ports::listen(address)?, endpoint));
+        let listeners = self.addresses.into_iter().map(listen).collect::<Result<_, PortsError>>()?;
+        endpoints::start(listeners, &self.routes).map_err(system_error("start the endpoints"))
+    }
+}
+
+impl PreparedCluster {
+    pub(crate) fn pending_endpoints(&self) -> UnopenedEndpoints {
+        UnopenedEndpoints { addresses: self.setup.endpoint_addresses(), routes: self.routes.clone() }
+    }
+
+    /// Returns each instance's name and its direct local address, which bypasses the endpoints.
+    pub(crate) fn instance_addresses(&self) -> Vec<(String, SocketAddr)> {
+        let instances =
+            self.setup.processes.iter().filter(|node_process| node_process.component == Component::Instance);
+        instances.map(|node_process| (node_process.name.clone(), node_process.address)).collect()
+    }
+
+    /// Sets how long the instances, and then the storage nodes, may take to shut down before they are killed.
+    pub(crate) fn with_grace_period(mut self, limit: Duration) -> PreparedCluster {
+        self.setup.shutdown_grace_period = limit;
+        self
+    }
+
+    /// Runs the cluster until it is shut down. Must be called on the main thread.
+    pub(crate) fn run(self, progress: Option<StartupProgress>) -> Result<ShutdownCause, PlaygroundError> {
+        let PreparedCluster { setup, routes, threads, _dir_lock } = self;
+        drop(routes);
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let cause =
+            runtime.map_err(system_error("start the runtime"))?.block_on(supervisor::run(setup, progress))?;
+        // The thread that runs the network fault proxies exits because the supervisor has dropped them.
+        for thread in threads {
+            let _ = thread.join();
+        }
+        Ok(cause)
+    }
+}

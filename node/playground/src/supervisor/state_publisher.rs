@@ -1,0 +1,203 @@
+//! Publishes the cluster's state to the endpoints, the console and waiting control requests.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crds::cluster::ClusterMode;
+use crds::names::Component;
+use node_api::{NodeStatus, Role};
+use tracing::{info, warn};
+
+use super::archive::ArchiverProcess;
+use super::{CRASH_LOG_LINES, Supervisor};
+use crate::control::ControlResponse;
+use crate::endpoint_routing::{self, ObservedInstance, RouteTarget};
+use crate::fault_proxy::ProxyNetwork;
+use crate::managed_process::NodeProcess;
+use crate::ports;
+use crate::process_config::ClusterSetup;
+use crate::status::{EndpointAddress, HostEntry, InstanceReport, StatusReport, StorageReport};
+use crate::web_console;
+
+impl Supervisor {
+    /// Recomputes the routes, updates the console, and responds to requests that wait for a change or for
+    /// readiness.
+    pub(super) fn publish_state(&mut self) {
+        // Reap finished tasks so that they do not pile up.
+        while self.tasks.try_join_next().is_some() {}
+        while self.response_tasks.try_join_next().is_some() {}
+        let observed = observe_instances(&self.setup.processes);
+        if self.restoring && observed.is_empty() {
+            // A restored volume reuses old epoch numbers, so forget the highest epoch and the previous
+            // writer.
+            (self.highest_epoch, self.last_routed_writer) = (0, None);
+        }
+        self.highest_epoch = self.highest_epoch.max(endpoint_routing::highest_writer_epoch(&observed));
+        let mut routes = endpoint_routing::compute_routes(&observed, self.highest_epoch);
+        if self.setup.endpoints.is_empty() {
+            // Multi-master mode has no cluster or reader endpoint.
+            (routes.writer, routes.replicas) = (None, Vec::new());
+        }
+        routes.stale_writer = endpoint_routing::stale_writer_name(
+            &observed,
+            routes.writer.as_ref(),
+            self.last_routed_writer.as_deref(),
+        );
+        if let (Some(writer), None) = (&routes.writer, &routes.stale_writer) {
+            self.last_routed_writer = Some(writer.name.clone());
+        }
+        let epoch = self.highest_epoch;
+        self.setup.routes.send_if_modified(|current| {
+            if (&current.writer, &current.stale_writer) != (&routes.writer, &routes.stale_writer) {
+                match (&routes.writer, &routes.stale_writer) {
+                    (_, Some(stale_writer)) => {
+                        info!(
+                            instance = stale_writer,
+                            epoch, "cluster endpoint still routes to the previous writer"
+                        )
+                    }
+                    (Some(writer), None) => {
+                        info!(instance = writer.name, epoch, "cluster endpoint routes to the writer")
+                    }
+                    (None, None) => info!("cluster endpoint has no target because there is no writer"),
+                }
+            }
+            let changed = *current != routes;
+            *current = routes;
+            changed
+        });
+        self.setup.custom_endpoints.update_routes(&self.setup.routes.borrow());
+        self.notify_status_watchers();
+        let now = web_console::cluster_view(&self.setup);
+        self.console_view.send_if_modified(|last| {
+            let changed = **last != now;
+            if changed {
+                *last = Arc::new(now);
+            }
+            changed
+        });
+        if self.announced && self.waiting_for_ready.is_empty() {
+            return;
+        }
+        let report = self.report();
+        if let Some(progress) = &mut self.progress {
+            progress.update(&report);
+        }
+        if report.is_ready() {
+            self.announce_ready(&report);
+        }
+    }
+
+    fn announce_ready(&mut self, report: &StatusReport) {
+        if !self.announced {
+            self.announced = true;
+            info!(seconds = self.started.elapsed().as_secs_f64(), "the cluster is ready");
+            if self.progress.take().is_some() {
+                crate::up::print_ready_message(report, self.setup.layout.root(), self.started.elapsed());
+            }
+        }
+        for reply_to in std::mem::take(&mut self.waiting_for_ready) {
+            self.respond(reply_to, ControlResponse::Status(Box::new(report.clone())));
+        }
+    }
+
+    pub(super) fn log_unready_processes(&self) {
+        if self.announced {
+            return;
+        }
+        for (name, state) in self.report().unready_processes() {
+            let last_log_lines = self.setup.layout.log_tail(&name, CRASH_LOG_LINES).join(" | ");
+            warn!(process = name, ?state, last_log_lines, "a cluster process is not ready yet");
+        }
+    }
+
+    pub(super) fn report(&self) -> StatusReport {
+        let address = |socket_address: &SocketAddr| {
+            let socket_address = ports::local_connect_address(*socket_address);
+            EndpointAddress { host: socket_address.ip().to_string(), port: socket_address.port() }
+        };
+        let mode = self.setup.cluster.mode;
+        let mut report = StatusReport {
+            mode,
+            cluster: self.setup.endpoints.first().map(address),
+            reader: self.setup.endpoints.get(1).map(address),
+            credentials: self.setup.credentials.clone(),
+            instances: Vec::new(),
+            storage: Vec::new(),
+            console: self.setup.console.url(),
+            partitions: self.setup.network.as_ref().map(ProxyNetwork::partitions),
+            hosts: self.host_entries(),
+            custom_endpoints: Vec::new(),
+            archive: self.archiver.as_ref().map(ArchiverProcess::report),
+            ineffective_parameters: self.setup.args.ignored_options.iter().cloned().collect(),
+            targets: (mode == ClusterMode::SingleMaster).then(|| self.setup.routes.borrow().targets()),
+        };
+        report.custom_endpoints.extend(
+            self.setup.custom_endpoints.addresses().map(|(name, address)| HostEntry {
+                address: address.ip().to_string(),
+                name: name.to_owned(),
+            }),
+        );
+        // In single-master mode, report as the writer only the instance that the cluster endpoint routes to.
+        // Otherwise the last status of a dead or paused instance could show a second writer.
+        let writer = self.setup.routes.borrow().writer.as_ref().map(|backend| backend.name.clone());
+        for node_process in &self.setup.processes {
+            let (name, state) = (node_process.name.clone(), node_process.process_state());
+            let pid = node_process.running().map(|running| running.child.id());
+            match node_process.component {
+                Component::Instance => {
+                    let is_writer = mode == ClusterMode::MultiMaster || writer.as_ref() == Some(&name);
+                    let role = if is_writer { Role::Writer } else { Role::Reader };
+                    let (EndpointAddress { host, port }, http) =
+                        (address(&node_process.client_address), node_process.http_port);
+                    let (zone, tier) = (node_process.zone(), node_process.tier);
+                    let instance = InstanceReport { name, role, state, host, port, http, pid, zone, tier };
+                    report.instances.push(instance);
+                    report.ineffective_parameters.extend(node_process.ineffective_parameters());
+                }
+                Component::Storage => {
+                    let write_error = match node_process.running().and_then(|running| running.status.as_ref())
+                    {
+                        Some(NodeStatus::Storage(status)) => status.refusing.clone(),
+                        _ => None,
+                    };
+                    let (zone, http) = (node_process.zone(), Some(node_process.http_port));
+                    report.storage.push(StorageReport { name, zone, state, pid, http, write_error });
+                }
+            }
+        }
+        report
+    }
+
+    /// Returns the endpoints' DNS names and addresses, in display order.
+    fn host_entries(&self) -> Vec<HostEntry> {
+        let ClusterSetup { args, cluster, endpoints, processes, .. } = &self.setup;
+        let Some(domain) = &args.domain else { return Vec::new() };
+        let endpoints = endpoints.iter().zip(domain.cluster_endpoint_names(&cluster.name));
+        let instances = processes.iter().filter(|node_process| node_process.component == Component::Instance);
+        let instances = instances.map(|node_process| {
+            (&node_process.client_address, domain.instance_endpoint_name(&node_process.name))
+        });
+        let host =
+            |(address, name): (&SocketAddr, String)| HostEntry { address: address.ip().to_string(), name };
+        let custom_endpoints: Vec<_> = self.setup.custom_endpoints.addresses().collect();
+        let custom_endpoints =
+            custom_endpoints.iter().map(|(name, address)| (address, domain.custom_endpoint_name(name)));
+        endpoints.chain(instances).chain(custom_endpoints).map(host).collect()
+    }
+}
+
+/// Returns the running instances that endpoints can route to.
+fn observe_instances(processes: &[NodeProcess]) -> Vec<ObservedInstance<'_>> {
+    let observed = processes.iter().filter_map(|node_process| {
+        let running = node_process.running()?;
+        let handoff = running.handoff.clone()?;
+        let status = match &running.status {
+            Some(NodeStatus::Instance(status)) => Some(status),
+            Some(NodeStatus::Storage(_) | NodeStatus::Archive(_)) | None => None,
+        };
+        let backend = RouteTarget { name: node_process.name.clone(), handoff };
+        Some(ObservedInstance { backend, paused: running.paused, status })
+    });
+    observed.collect()
+}

@@ -1,0 +1,183 @@
+//! Decides whether a value assigned to a system variable takes effect. SET statements and cluster parameters
+//! follow the same rules.
+
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::sql_mode::SqlMode;
+use node_sql_types::types::Value;
+
+use super::GlobalVariables;
+use super::definitions::{
+    VariableAssignmentEffect, VariableDef, VariableScopes, definition, display_value, validate_value,
+};
+
+/// The warning code for a value that has no effect.
+pub const NO_EFFECT_WARNING: u16 = 1235;
+
+const UNSUPPORTED_MODES: SqlMode = SqlMode::ALLOW_INVALID_DATES
+    .union(SqlMode::PAD_CHAR_TO_FULL_LENGTH)
+    .union(SqlMode::TIME_TRUNCATE_FRACTIONAL);
+
+/// Variables that configure failovers and replicas, which a multi-master cluster does not have.
+const SINGLE_MASTER_VARIABLES: &[&str] = &[
+    "borealis_max_failover_seconds",
+    "borealis_min_failover_seconds",
+    "borealis_replica_lag_milliseconds",
+    "borealis_stale_endpoint_seconds",
+];
+
+const NOT_IMPLEMENTED: &str = "Borealis does not implement it";
+const SINGLE_MASTER_ONLY: &str = "it applies only in single-master mode";
+
+/// Why a value does not take effect, and what the variable holds instead.
+pub(super) struct IneffectiveSetting {
+    /// The value to store.
+    pub(super) stored: Value,
+    /// The warning's text.
+    pub(super) message: String,
+    /// The error to raise if SET must reject the value.
+    pub(super) refusal: Option<SqlError>,
+}
+
+impl IneffectiveSetting {
+    /// Describes an assignment that is ignored, so that the variable keeps its `effective` value.
+    fn reverted(variable: &VariableDef, reason: &str, effective: Value) -> Self {
+        let (name, shown) = (variable.name, display_value(variable, &effective));
+        let message = format!("Setting '{name}' has no effect: {reason}. The value in force is '{shown}'");
+        Self { stored: effective, message, refusal: None }
+    }
+
+    /// Describes an assignment that has no effect but is stored anyway, because no other value is in effect
+    /// and tools read back what they set.
+    fn stored(variable: &VariableDef, reason: &str, value: &Value) -> Self {
+        let message = format!("Setting '{}' has no effect: {reason}", variable.name);
+        Self { stored: value.clone(), message, refusal: None }
+    }
+
+    fn refused_with(self, error: SqlError) -> Self {
+        Self { refusal: Some(error), ..self }
+    }
+}
+
+impl GlobalVariables {
+    /// Returns why assigning `value` to the variable has no effect, or `None` if it takes effect. The value
+    /// must already have passed [`validate_value`].
+    pub(super) fn find_ineffective_setting(
+        &self,
+        variable: &VariableDef,
+        value: &Value,
+    ) -> SqlResult<Option<IneffectiveSetting>> {
+        let name = variable.name;
+        let effective = match variable.effect {
+            VariableAssignmentEffect::InstanceState => self.value(name),
+            _ => self.default_value(variable)?,
+        };
+        if value.text().eq_ignore_ascii_case(&effective.text()) {
+            return Ok(None);
+        }
+        let reverted = |reason| IneffectiveSetting::reverted(variable, reason, effective.clone());
+        let unsupported =
+            |mode| SqlError::unsupported(format!("{name} = {}{mode}", display_value(variable, value)));
+        Ok(match variable.effect {
+            VariableAssignmentEffect::AtStartup | VariableAssignmentEffect::PermissionOnly => None,
+            VariableAssignmentEffect::StoredOnly => {
+                let reason = "it tunes a part of MySQL that Borealis does not have";
+                Some(IneffectiveSetting::stored(variable, reason, value))
+            }
+            VariableAssignmentEffect::Ignored => Some(reverted(NOT_IMPLEMENTED)),
+            VariableAssignmentEffect::Refused => {
+                Some(reverted(NOT_IMPLEMENTED).refused_with(unsupported("")))
+            }
+            VariableAssignmentEffect::InstanceState => Some(
+                reverted("it reports the state of the instance")
+                    .refused_with(SqlError::read_only_variable(name)),
+            ),
+            VariableAssignmentEffect::ReadOnly => {
+                Some(reverted("it is fixed in Borealis").refused_with(SqlError::read_only_variable(name)))
+            }
+            VariableAssignmentEffect::Applied => match (name, self.multi_master) {
+                ("sql_mode", _) => check_unsupported_sql_modes(SqlMode::from_stored(&value.text())),
+                ("auto_increment_increment", true) if value.text() != "1" => {
+                    Some(reverted("in multi-master mode the step must be 1 or 16"))
+                }
+                ("auto_increment_offset", true) => {
+                    Some(reverted("in multi-master mode each instance has its own series of ids"))
+                }
+                (_, true) if SINGLE_MASTER_VARIABLES.contains(&name) => {
+                    Some(reverted(SINGLE_MASTER_ONLY).refused_with(unsupported(" in multi-master mode")))
+                }
+                (
+                    "aurora_replica_read_consistency"
+                    | "aurora_fwd_writer_idle_timeout"
+                    | "aurora_fwd_writer_max_connections_pct",
+                    true,
+                ) => Some(IneffectiveSetting::stored(variable, SINGLE_MASTER_ONLY, value)),
+                ("aurora_mm_session_consistency_level", false) => {
+                    Some(IneffectiveSetting::stored(variable, "it applies only in multi-master mode", value))
+                }
+                _ => None,
+            },
+        })
+    }
+
+    /// Applies a cluster parameter, or removes it if `value` is `None`. A value without effect is accepted
+    /// and recorded in [`Self::ineffective_parameters`].
+    ///
+    /// # Errors
+    ///
+    /// Error 1193 for an unknown name; 1231 and others for an invalid value.
+    pub fn set_parameter(&self, name: &str, value: Option<&str>) -> SqlResult<()> {
+        let variable = definition(name)?;
+        let value = match value {
+            None => self.default_value(variable)?,
+            // MySQL's `--log-bin=NAME` takes a file name.
+            Some(text) if variable.name == "log_bin" => {
+                validate_value(variable, &text.into()).unwrap_or(Value::Int(1))
+            }
+            Some(text) => validate_value(variable, &text.into())?,
+        };
+        let default = self.default_value(variable)?;
+        let no_effect = match variable.scopes {
+            VariableScopes::Session if value != default => {
+                Some(IneffectiveSetting::reverted(variable, "only a session can set it", default))
+            }
+            // Such a variable reports the instance's role, which changes at failover, so a parameter cannot
+            // override it.
+            _ if variable.effect == VariableAssignmentEffect::InstanceState => {
+                (value != default).then(|| {
+                    IneffectiveSetting::stored(variable, "it reports the state of the instance", &value)
+                })
+            }
+            _ => self.find_ineffective_setting(variable, &value)?,
+        };
+        let mut reported = self.ineffective_parameters.write();
+        let value = match no_effect {
+            Some(IneffectiveSetting { stored, message, .. }) => {
+                reported.insert(name.to_owned(), message);
+                stored
+            }
+            None => {
+                reported.remove(name);
+                value
+            }
+        };
+        if variable.effect != VariableAssignmentEffect::InstanceState {
+            self.put_with_linked_variable(variable.name, value);
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether changing this parameter requires an instance restart.
+pub fn needs_restart(name: &str) -> bool {
+    definition(name).is_ok_and(|variable| variable.effect == VariableAssignmentEffect::AtStartup)
+}
+
+/// Reports unsupported modes in a `sql_mode` value. The remaining modes still take effect.
+fn check_unsupported_sql_modes(modes: SqlMode) -> Option<IneffectiveSetting> {
+    let (missing, supported) = (modes.intersection(UNSUPPORTED_MODES), modes.difference(UNSUPPORTED_MODES));
+    let refusal = SqlError::unsupported(format!("sql_mode = {}", missing.names().next()?));
+    let message = format!(
+        "Setting 'sql_mode' to {missing} has no effect: {NOT_IMPLEMENTED}. The value in force is '{supported}'"
+    );
+    Some(IneffectiveSetting { stored: supported.to_string().into(), message, refusal: Some(refusal) })
+}

@@ -1,0 +1,135 @@
+//! Binding of LIKE and BETWEEN.
+
+use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::temporal;
+use node_sql_types::types::{ColumnType, Value};
+
+use super::dates::{invalid_date_as_zero, is_date};
+use super::years::treat_year_as_integer;
+use crate::binder::Binder;
+use crate::expression::type_rules::{TypeClass, type_class};
+use crate::expression::typed_expr::TypedExpr;
+use crate::sql::{Sql, quote_text, sql};
+
+/// Returns whether the value is a date column and both bounds are literals that parse as dates.
+fn has_date_literal_bounds([value, others @ ..]: &[TypedExpr; 3]) -> bool {
+    let is_date_literal = |other: &TypedExpr| match other.literal_value() {
+        Some(Value::Int(digits)) => temporal::parse_datetime(&digits.to_string()).is_some(),
+        Some(Value::Text(text)) => temporal::parse_datetime(text).is_some(),
+        _ => false,
+    };
+    is_date(value) && value.is_table_column() && others.iter().all(is_date_literal)
+}
+
+impl Binder<'_> {
+    pub(crate) fn bind_between(
+        &mut self,
+        value: &Expr,
+        low: &Expr,
+        high: &Expr,
+        not: bool,
+    ) -> SqlResult<TypedExpr> {
+        if low == high && matches!(low.kind, ExprKind::Str(_)) {
+            let same = self.bind_comparison(BinaryOp::Equal, value, low)?;
+            let other = sql!("(NOT {})", same.sql());
+            return Ok(if not { same.with_sql(other) } else { same });
+        }
+        let mut all = [
+            self.bind_comparison_operand(value, &[low, high])?,
+            self.bind_comparison_operand(low, &[value, high])?,
+            self.bind_comparison_operand(high, &[value, low])?,
+        ];
+        // If numbers are mixed with strings or dates, all operands are compared as numbers.
+        let is_text = |value: &TypedExpr| {
+            matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob) && value.ty != ColumnType::Json
+        };
+        let texts = all.iter().any(|value| is_text(value) || type_class(&value.ty).is_temporal());
+        let numbers = all.iter().any(|value| type_class(&value.ty).is_number());
+        if texts && numbers && !has_date_literal_bounds(&all) {
+            for value in all.iter_mut().filter(|value| !value.is_parameter()) {
+                *value = TypedExpr { constant: value.constant, ..value.as_number() };
+            }
+        } else if type_class(&all[0].ty).is_temporal() {
+            self.require_common_collation(&all, "between", true)?;
+        }
+        // If a date or time function returns a string, BETWEEN compares that string instead of the date or
+        // time value.
+        for value in all.iter_mut().filter(|value| is_text(value) && value.has_own_temporal_value()) {
+            *value = value.clone().with_sql(value.sql());
+        }
+        if all[0].ty != ColumnType::Year {
+            all.iter_mut().for_each(treat_year_as_integer);
+        }
+        self.binary_operands_as_strings(&mut all);
+        self.unify_operand_collations(&mut all, "between")?;
+        self.unify_temporal_operands(&mut all);
+        let [value, low, high] = all;
+        let (low, high) = (invalid_date_as_zero(&low, &value), invalid_date_as_zero(&high, &value));
+        let (l1, least) = self.coerce_for_comparison(&value, &low)?;
+        let (l2, most) = self.coerce_for_comparison(&value, &high)?;
+        let prefix = if not { "NOT " } else { "" };
+        let sql = match l1 == l2 {
+            true => sql!("({} {}BETWEEN {} AND {})", l1, prefix, least, most),
+            false => sql!("({}({} >= {} AND {} <= {}))", prefix, l1, least, l2, most),
+        };
+        let mut test = TypedExpr::new(sql, ColumnType::BIGINT);
+        test.nullable = value.nullable || low.nullable || high.nullable;
+        Ok(test)
+    }
+
+    fn no_backslash_escapes(&self) -> bool {
+        self.ctx.session.variables.no_backslash_escapes()
+    }
+
+    /// Binds the ESCAPE character of LIKE. `None` means the default, a backslash.
+    fn bind_like_escape(&mut self, escape: Option<&Expr>) -> SqlResult<Option<Sql>> {
+        let Some(escape) = escape else { return Ok(self.no_backslash_escapes().then(|| Sql::text("''"))) };
+        let value = self.bind_expr(escape)?;
+        // With NO_BACKSLASH_ESCAPES, the escape character must not be empty.
+        let least = usize::from(self.no_backslash_escapes());
+        if value.string_literal().is_some_and(|text| !(least..=1).contains(&text.chars().count())) {
+            return Err(SqlError::wrong_arguments("ESCAPE"));
+        }
+        Ok(Some(value.sql()))
+    }
+
+    pub(crate) fn bind_like(
+        &mut self,
+        value: &Expr,
+        pattern: &Expr,
+        escape: Option<&Expr>,
+        not: bool,
+    ) -> SqlResult<TypedExpr> {
+        let (value, pattern) =
+            (self.bind_operand(value)?.bit_as_bytes(), self.bind_operand(pattern)?.bit_as_bytes());
+        let binary = type_class(&value.ty) == TypeClass::Blob || type_class(&pattern.ty) == TypeClass::Blob;
+        let common = self.require_common_collation(&[&value, &pattern], "like", !binary)?.sqlite_name();
+        let collation = if binary { "BINARY" } else { common };
+        let escape = self.bind_like_escape(escape)?;
+        let text = value.as_string();
+        let mode = quote_text(if binary { "bytes" } else { collation });
+        let backslash = || Sql::text("'\\'");
+        let escaped = escape.clone().unwrap_or_else(backslash);
+        let mut sql = sql!("my_like({},{},{},{})", &text, pattern.as_string(), escaped, mode);
+        if not {
+            sql = sql!("(NOT {})", sql);
+        } else if let (Some(pattern_text), None, TypeClass::Text) =
+            (pattern.string_literal(), escape, type_class(&value.ty))
+            && value.implied_collation() == Some(collation)
+        {
+            // Add a range condition on the LIKE pattern's constant prefix, so that an index can be used.
+            let prefix: String =
+                pattern_text.chars().take_while(|c| !matches!(c, '%' | '_' | '\\')).collect();
+            if !prefix.is_empty() && prefix.chars().all(char::is_alphanumeric) {
+                let constant =
+                    |text: String| TypedExpr::literal(Value::Text(text), ColumnType::varchar(26)).sql();
+                let (low, high) = (constant(prefix.clone()), constant(format!("{prefix}\u{10FFFF}")));
+                sql = sql!("({} >= {} AND {} < {} AND {})", &text, low, &text, high, sql);
+            }
+        }
+        let mut test = TypedExpr::new(sql, ColumnType::BIGINT);
+        test.nullable = value.nullable || pattern.nullable;
+        Ok(test)
+    }
+}

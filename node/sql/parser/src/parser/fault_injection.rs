@@ -1,0 +1,81 @@
+//! Parsing of Aurora's fault injection queries (`ALTER SYSTEM …`).
+
+use std::time::Duration;
+
+use node_sql_catalog::fault_injection::{DiskFault, InjectedFault, ReplicaFault};
+use node_sql_types::error::{SqlError, SqlResult};
+
+use super::Parser;
+use crate::lexer::TokenKind;
+
+/// The time units of a `FOR INTERVAL` clause, with their lengths in seconds.
+const INTERVAL_UNITS: [(&str, u64); 8] = [
+    ("SECOND", 1),
+    ("MINUTE", 60),
+    ("HOUR", 3_600),
+    ("DAY", 86_400),
+    ("WEEK", 7 * 86_400),
+    ("MONTH", 30 * 86_400),
+    ("QUARTER", 91 * 86_400),
+    ("YEAR", 365 * 86_400),
+];
+
+impl Parser<'_> {
+    /// Parses the rest of ALTER SYSTEM.
+    pub(super) fn parse_fault_injection(&mut self) -> SqlResult<InjectedFault> {
+        if self.skip_word("CRASH") {
+            // In Borealis, Aurora's instance, dispatcher and cache are a single process, so the crash targets
+            // INSTANCE, DISPATCHER and NODE are equivalent.
+            self.skip_any_keyword(&["INSTANCE", "DISPATCHER", "NODE"]);
+            return Ok(InjectedFault::Crash);
+        }
+        let share = self.parse_after_keyword("SIMULATE", Self::parse_percentage)?;
+        self.expect_word("PERCENT")?;
+        if self.skip_word("READ REPLICA FAILURE") {
+            let named = self.skip_word("TO") && !self.skip_word("ALL");
+            let replica = if named { Some(self.parse_identifier_or_string()?) } else { None };
+            return Ok(InjectedFault::Replicas(ReplicaFault {
+                fraction: share,
+                replica,
+                duration: self.parse_for_interval()?,
+            }));
+        }
+        self.expect_word("DISK")?;
+        let mut delay = None;
+        if !self.skip_word("FAILURE") {
+            let min_delay =
+                Duration::from_millis(self.parse_after_keyword("CONGESTION BETWEEN", Self::parse_unsigned)?);
+            let max_delay = Duration::from_millis(self.parse_after_keyword("AND", Self::parse_unsigned)?);
+            self.expect_word("MILLISECONDS")?;
+            delay = Some((min_delay, max_delay.max(min_delay)));
+        }
+        let node = self.parse_if_keyword("IN", |p| {
+            p.expect_any_keyword(&["DISK", "NODE"])?;
+            p.parse_unsigned()
+        })?;
+        Ok(InjectedFault::Disks(DiskFault {
+            fraction: share,
+            node,
+            delay,
+            duration: self.parse_for_interval()?,
+        }))
+    }
+
+    /// Parses a percentage and returns it as a fraction between 0 and 1.
+    fn parse_percentage(&mut self) -> SqlResult<f64> {
+        let (TokenKind::Int(digits) | TokenKind::Decimal(digits)) = self.peek() else {
+            return Err(self.unexpected());
+        };
+        let percentage: f64 = digits.parse().map_err(|_| self.unexpected())?;
+        if percentage > 100.0 {
+            return Err(SqlError::new(1105, "The percentage must be between 0 and 100"));
+        }
+        self.advance();
+        Ok(percentage / 100.0)
+    }
+
+    fn parse_for_interval(&mut self) -> SqlResult<Duration> {
+        let amount = self.parse_after_keyword("FOR INTERVAL", Self::parse_unsigned)?;
+        Ok(Duration::from_secs(amount.saturating_mul(self.expect_one_of(&INTERVAL_UNITS)?)))
+    }
+}

@@ -1,0 +1,138 @@
+//! Per-row expressions of a table definition: defaults, generated columns, CHECK constraints and partition
+//! conditions.
+
+use std::sync::Arc;
+
+use node_sql_catalog::catalog::{Catalog, ColumnDef, ColumnDefault, TableDef};
+use node_sql_catalog::plan::Query;
+use node_sql_frontend::{translate_for_column, translate_row_expression};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnType, Value};
+
+use crate::connection::{BindValues, QueryEngine, with_translate_context};
+
+/// The per-row expressions of one table, translated to SQLite queries.
+pub(crate) struct RowExpressions {
+    /// Expression defaults, by column position.
+    defaults: Vec<(usize, Query)>,
+    generated: Vec<(usize, Query)>,
+    /// Enforced CHECK constraints with their names.
+    checks: Vec<(String, Query)>,
+    /// For a partitioned table: a query that tests whether a row belongs to any partition, and a query for
+    /// the value to show in the error if it does not.
+    partition_check: Option<(Query, Query)>,
+}
+
+impl RowExpressions {
+    /// Translates a table's per-row expressions. Returns `None` if it has none.
+    pub(crate) fn for_table(
+        table: &Arc<TableDef>,
+        engine: &QueryEngine,
+        catalog: &dyn Catalog,
+    ) -> SqlResult<Option<Self>> {
+        let checked = table.checks.iter().any(|check| check.enforced);
+        let plain = |column: &ColumnDef| {
+            column.generated.is_none() && !matches!(column.default, Some(ColumnDefault::Expression(_)))
+        };
+        let partitioning = table.partitioning.as_ref();
+        let fits = partitioning
+            .and_then(|all| Some((all.any_partition_predicate(table)?, all.unmatched_value_sql())));
+        if !checked && fits.is_none() && table.columns.iter().all(plain) {
+            return Ok(None);
+        }
+        let translate = |text: &str| {
+            with_translate_context(&engine.context, catalog, |ctx| translate_row_expression(text, table, ctx))
+        };
+        let for_column = |text: &str, column: &ColumnDef| {
+            with_translate_context(&engine.context, catalog, |ctx| {
+                translate_for_column(text, table, Some(&column.ty), ctx)
+            })
+        };
+        let (mut defaults, mut generated, mut checks) = (Vec::new(), Vec::new(), Vec::new());
+        for (position, column) in table.columns.iter().enumerate() {
+            if let Some(ColumnDefault::Expression(text)) = &column.default {
+                defaults.push((position, for_column(text, column)?));
+            }
+            if let Some(by) = &column.generated {
+                generated.push((
+                    position,
+                    match column.ty {
+                        ColumnType::Json => for_column(&by.expression, column)?,
+                        _ => translate(&by.expression)?,
+                    },
+                ));
+            }
+        }
+        for check in table.checks.iter().filter(|check| check.enforced) {
+            checks.push((check.name.clone(), translate(&check.expression)?));
+        }
+        let partition_check = match fits {
+            Some((fits, value)) => Some((translate(&fits)?, translate(&value)?)),
+            None => None,
+        };
+        Ok(Some(Self { defaults, generated, checks, partition_check }))
+    }
+
+    /// Evaluates a column's default expression against the other columns of the row.
+    pub(crate) fn evaluate_default(
+        &self,
+        engine: &QueryEngine,
+        column: usize,
+        row: &[Value],
+    ) -> SqlResult<Value> {
+        let Some((_, query)) = self.defaults.iter().find(|(position, _)| *position == column) else {
+            return Ok(Value::Null);
+        };
+        evaluate_on_row(engine, query, row)
+    }
+
+    /// Computes the generated columns.
+    pub(crate) fn compute_generated_columns(
+        &self,
+        engine: &QueryEngine,
+        table: &TableDef,
+        row: &mut [Value],
+        to_session_row: &dyn Fn(&[Value]) -> Vec<Value>,
+        convert: &mut dyn FnMut(Value, &ColumnDef) -> SqlResult<Value>,
+    ) -> SqlResult<()> {
+        for (position, query) in &self.generated {
+            row[*position] =
+                convert(evaluate_on_row(engine, query, &to_session_row(row))?, &table.columns[*position])?;
+        }
+        Ok(())
+    }
+
+    /// Computes the generated columns, then evaluates the CHECK constraints and the partition condition.
+    /// `to_session_row` returns the row as statements see it, and `convert` converts a value to a column's
+    /// type.
+    pub(crate) fn apply(
+        &self,
+        engine: &QueryEngine,
+        table: &TableDef,
+        row: &mut [Value],
+        to_session_row: &dyn Fn(&[Value]) -> Vec<Value>,
+        convert: &mut dyn FnMut(Value, &ColumnDef) -> SqlResult<Value>,
+    ) -> SqlResult<()> {
+        self.compute_generated_columns(engine, table, row, to_session_row, convert)?;
+        let evaluate = |query: &Query, row: &[Value]| evaluate_on_row(engine, query, &to_session_row(row));
+        for (name, query) in &self.checks {
+            // A NULL result does not violate a CHECK constraint.
+            let value = evaluate(query, row)?;
+            if !value.is_null() && node_sql_types::numeric_order::parse_leading_double(&value.text()) == 0.0 {
+                return Err(SqlError::new(3819, format!("Check constraint '{name}' is violated.")));
+            }
+        }
+        if let Some((fits, value)) = &self.partition_check
+            && evaluate(fits, row)?.text() != "1"
+        {
+            let value = evaluate(value, row)?.display();
+            return Err(SqlError::no_partition(value.as_deref().unwrap_or("NULL")));
+        }
+        Ok(())
+    }
+}
+
+fn evaluate_on_row(engine: &QueryEngine, query: &Query, row: &[Value]) -> SqlResult<Value> {
+    let found = engine.query_one_row(query, BindValues { old: row, ..BindValues::default() }, true)?;
+    Ok(found.into_iter().next().unwrap_or(Value::Null))
+}

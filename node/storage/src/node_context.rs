@@ -1,0 +1,414 @@
+//! State shared by the threads and tasks of a storage node.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::{Duration, Instant};
+
+use node_core::coordinator::Millis;
+use node_core::feed::txn_bytes;
+use node_core::ids::{BulkPayloadId, Epoch, Incarnation, Seq, StorageId, VersionVector, WriterSlot};
+use node_core::purge::PurgeStage;
+use node_core::wire::{Membership, Reply, Request, WriterSlotInfo};
+use node_locks::{Condvar, Mutex};
+use tokio::sync::{Notify, Semaphore, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use crate::accept_log::Segment;
+use crate::applier::ApplyQueue;
+use crate::bulk_payloads::BulkPayloadStore;
+use crate::config::StorageConfig;
+use crate::connection::Connection;
+use crate::disk;
+use crate::feed::SharedChangeFeed;
+use crate::instance_connections::InstanceConnections;
+use crate::node::random_id;
+use crate::reads::ReaderPool;
+use crate::rows::{Quarantine, RowWriter};
+use crate::scrub::ScrubState;
+use crate::server::CONNECTIONS_MAX;
+use crate::status::{Counters, StorageStatus};
+use crate::transport::Sender;
+
+/// Connections stop being read while this many requests are queued for the storage thread.
+const INBOX_REQUESTS_MAX: usize = 20_000;
+/// Connections also stop being read while the queued transactions reach about this size.
+const INBOX_BYTES_MAX: usize = 64 << 20;
+
+/// For this long after the archive's last request, transaction records that it has not received are kept, up
+/// to the normal retention limit.
+const ARCHIVE_RETENTION_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+
+/// How much of this node's stream of decided transactions the archive has received.
+#[derive(Default)]
+pub(crate) struct ArchiveProgress {
+    /// The version vector up to which transactions have been sent to the archive. A stuck archive may not
+    /// have processed them.
+    pub(crate) sent: VersionVector,
+    /// The value of `sent` when the archive's last request arrived, and the time of that request.
+    record_contact: Option<(VersionVector, Instant)>,
+}
+
+impl ArchiveProgress {
+    pub(crate) fn record_contact(&mut self, now: Instant) {
+        self.record_contact = Some((self.sent.clone(), now));
+    }
+    pub(crate) fn received(&self, now: Instant) -> Option<VersionVector> {
+        self.record_contact
+            .as_ref()
+            .filter(|(_, at)| now < *at + ARCHIVE_RETENTION_TIMEOUT)
+            .map(|(sent, _)| sent.clone())
+    }
+}
+
+/// An input for the storage thread.
+pub(crate) enum StorageThreadMessage {
+    /// Requests from one connection, in order.
+    Requests { connection: Arc<Connection>, requests: Vec<Request> },
+    /// Replies from another storage node.
+    Replies { peer: StorageId, replies: Vec<Reply> },
+    /// The connection to another storage node was lost.
+    PeerDown(StorageId),
+    /// A read is waiting for transactions to be applied.
+    ReadWaiting,
+    /// The data of a large transaction, which is being fetched from a peer, is now stored up to this offset.
+    PayloadProgress { record: BulkPayloadId, upto: u64 },
+    /// This node, which is rejoining the volume as a new disk, has durably copied all rows from its peers.
+    CopyFinished,
+    /// Requests the list of live accept log segments.
+    ListLogSegments(oneshot::Sender<Vec<Segment>>),
+    /// Reports a damaged accept log segment. The reply says whether it was still part of the log and is being
+    /// replaced.
+    LogDamaged { generation: u64, reply: oneshot::Sender<bool> },
+    /// Requests a callback once the row store includes all transactions acknowledged so far, or with an error
+    /// if that takes too long.
+    Checkpoint(CheckpointCallback),
+}
+
+/// Called on the storage thread once the row store includes all transactions that were acknowledged before
+/// the request, or with an error if that fails. Must not block.
+pub(crate) type CheckpointCallback = Box<dyn FnOnce(Result<(), CheckpointError>) + Send>;
+
+/// The reason why the row store could not be brought up to date with all acknowledged transactions for a
+/// checkpoint.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct CheckpointError(pub(crate) String);
+
+impl StorageThreadMessage {
+    /// Returns the number of requests and the approximate bytes that this input counts towards the inbox
+    /// limits.
+    fn size(&self) -> (usize, usize) {
+        match self {
+            StorageThreadMessage::Requests { requests, .. } => {
+                (requests.len(), requests.iter().map(request_bytes).sum())
+            }
+            StorageThreadMessage::Replies { replies, .. } => {
+                (replies.len(), replies.iter().map(reply_bytes).sum())
+            }
+            _ => (1, 0),
+        }
+    }
+}
+
+fn reply_bytes(reply: &Reply) -> usize {
+    match reply {
+        Reply::Fetched { bodies, .. } => bodies.iter().map(|txn| txn_bytes(txn)).sum(),
+        _ => 0,
+    }
+}
+
+fn request_bytes(request: &Request) -> usize {
+    match request {
+        Request::Propose(txn) => txn_bytes(txn),
+        Request::Accept { body: Some(txn), .. }
+        | Request::Prepare { body: Some(txn), .. }
+        | Request::Decide { body: Some(txn), .. } => txn_bytes(txn),
+        Request::Activate(closure) | Request::Activated(closure) => {
+            closure.bodies.iter().map(|txn| txn_bytes(txn)).sum()
+        }
+        _ => 0,
+    }
+}
+
+#[derive(Default)]
+struct InboxState {
+    work: VecDeque<StorageThreadMessage>,
+    requests: usize,
+    bytes: usize,
+    stopped: bool,
+}
+
+impl InboxState {
+    fn is_full(&self) -> bool {
+        self.requests >= INBOX_REQUESTS_MAX || self.bytes >= INBOX_BYTES_MAX
+    }
+}
+
+/// The storage thread's queue.
+#[derive(Default)]
+pub(crate) struct Inbox {
+    state: Mutex<InboxState>,
+    arrived: Condvar,
+    wait_for_space: Notify,
+}
+
+impl Inbox {
+    pub(crate) fn push(&self, work: StorageThreadMessage) {
+        let (requests, bytes) = work.size();
+        let was_empty = {
+            let mut waiting = self.state.lock();
+            waiting.requests += requests;
+            waiting.bytes += bytes;
+            waiting.work.push_back(work);
+            waiting.work.len() == 1
+        };
+        if was_empty {
+            self.arrived.notify_one();
+        }
+    }
+    /// Waits until the inbox is below its limits.
+    pub(crate) async fn wait_for_space(&self) {
+        loop {
+            let space_available = self.wait_for_space.notified();
+            tokio::pin!(space_available);
+            space_available.as_mut().enable();
+            if !self.state.lock().is_full() {
+                return;
+            }
+            space_available.await;
+        }
+    }
+    /// Takes all queued inputs, waiting until `deadline` if there are none. Returns `None` once the inbox is
+    /// stopped and empty.
+    pub(crate) fn take_all(&self, deadline: Option<Instant>) -> Option<VecDeque<StorageThreadMessage>> {
+        let mut waiting = self.state.lock();
+        while waiting.work.is_empty() {
+            if waiting.stopped {
+                return None;
+            }
+            let timed_out;
+            (waiting, timed_out) = match deadline {
+                None => (self.arrived.wait(waiting), false),
+                Some(deadline) => self.arrived.wait_until(waiting, deadline),
+            };
+            if timed_out {
+                break;
+            }
+        }
+        let full = waiting.is_full();
+        waiting.requests = 0;
+        waiting.bytes = 0;
+        let work = std::mem::take(&mut waiting.work);
+        drop(waiting);
+        if full {
+            self.wait_for_space.notify_waiters();
+        }
+        Some(work)
+    }
+    pub(crate) fn stop(&self) {
+        self.state.lock().stopped = true;
+        self.arrived.notify_one();
+    }
+    pub(crate) fn len(&self) -> usize {
+        self.state.lock().requests
+    }
+}
+
+/// The acceptor state that the storage thread publishes to other threads, with a short delay.
+#[derive(Clone, Default)]
+pub(crate) struct AcceptorStatus {
+    pub(crate) settled: Vec<(WriterSlot, Epoch, Seq)>,
+    pub(crate) undecided: usize,
+    pub(crate) log_bytes: u64,
+    pub(crate) refusing: Option<String>,
+    /// The disk generation: the number of earlier disks with this node's ID.
+    pub(crate) generation: u64,
+}
+
+/// State shared by the threads and tasks of a storage node.
+pub(crate) struct StorageContext {
+    pub(crate) config: StorageConfig,
+    pub(crate) incarnation: Incarnation,
+    /// When this process locked its data directory. The state machines measure time from here.
+    started: Instant,
+    pub(crate) inbox: Inbox,
+    pub(crate) membership: Mutex<Membership>,
+    /// Wakes the peer tasks when this node's membership changes.
+    pub(crate) membership_changed: tokio::sync::watch::Sender<()>,
+    pub(crate) instances: Mutex<InstanceConnections>,
+    pub(crate) writer_slots: Mutex<Vec<WriterSlotInfo>>,
+    /// Notified when the writer slots or the connected instances change.
+    pub(crate) topology_changed: Notify,
+    pub(crate) feed: SharedChangeFeed,
+    pub(crate) reads: ReaderPool,
+    pub(crate) bulk_payloads: Arc<BulkPayloadStore>,
+    pub(crate) apply_queue: ApplyQueue,
+    /// Committed writes that the row store could not store.
+    pub(crate) quarantine: Quarantine,
+    /// Why the row store is currently unwritable, if it is.
+    pub(crate) stall_reason: Mutex<Option<String>>,
+    /// Why the row store must be rebuilt. If this is set, the node is stopping.
+    pub(crate) damage: Mutex<Option<String>>,
+    pub(crate) scrub: ScrubState,
+    /// The version vector of the transactions applied to the row store.
+    pub(crate) applied: Mutex<VersionVector>,
+    /// The version vector of the transactions that are durable in the row store.
+    pub(crate) durable: Mutex<VersionVector>,
+    /// The low-water mark: the oldest snapshot that any instance reads.
+    pub(crate) low: Mutex<VersionVector>,
+    /// How far tombstone purging has been enabled, as durably recorded in the row store.
+    pub(crate) purge_stage: Mutex<PurgeStage>,
+    /// The version vector up to which decided transactions have been delivered to all peers and the archive.
+    pub(crate) delivered: Mutex<VersionVector>,
+    pub(crate) archive: Mutex<ArchiveProgress>,
+    /// Connections to the other storage nodes, by number.
+    pub(crate) peers: Vec<Mutex<Option<Sender<Request>>>>,
+    pub(crate) published: Mutex<AcceptorStatus>,
+    pub(crate) counters: Counters<AtomicU64>,
+    /// One permit for each further connection that may be accepted.
+    pub(crate) connections: Semaphore,
+    pub(crate) next_connection: AtomicU64,
+    /// Held while a base backup is being sent to an archive.
+    pub(crate) backup_transfer_lock: tokio::sync::Mutex<()>,
+    pub(crate) stop: CancellationToken,
+}
+
+impl StorageContext {
+    pub(crate) fn new(
+        config: StorageConfig,
+        started: Instant,
+        membership: Membership,
+        rows: &RowWriter,
+        bulk_payloads: Arc<BulkPayloadStore>,
+        stop: CancellationToken,
+    ) -> StorageContext {
+        let (applied, durable) = (rows.applied().clone(), rows.durable().clone());
+        let reads = ReaderPool::default();
+        reads.set_applied(&applied);
+        let opened = started.elapsed().as_millis();
+        StorageContext {
+            incarnation: Incarnation(random_id()),
+            started,
+            inbox: Inbox::default(),
+            membership: Mutex::new(membership),
+            membership_changed: tokio::sync::watch::Sender::new(()),
+            instances: Mutex::new(InstanceConnections::new(Millis::try_from(opened).unwrap_or(Millis::MAX))),
+            writer_slots: Mutex::new(Vec::new()),
+            topology_changed: Notify::new(),
+            feed: SharedChangeFeed::new(applied.clone()),
+            reads,
+            bulk_payloads,
+            apply_queue: ApplyQueue::default(),
+            quarantine: rows.quarantine(),
+            stall_reason: Mutex::new(None),
+            damage: Mutex::new(None),
+            scrub: ScrubState::default(),
+            applied: Mutex::new(applied),
+            durable: Mutex::new(durable),
+            low: Mutex::new(VersionVector::new()),
+            purge_stage: Mutex::new(rows.purge_stage()),
+            delivered: Mutex::default(),
+            archive: Mutex::default(),
+            peers: config.peers.iter().map(|_| Mutex::new(None)).collect(),
+            published: Mutex::new(AcceptorStatus::default()),
+            counters: Counters::default(),
+            connections: Semaphore::new(CONNECTIONS_MAX),
+            next_connection: AtomicU64::new(1),
+            backup_transfer_lock: tokio::sync::Mutex::default(),
+            config,
+            stop,
+        }
+    }
+    /// Returns whether this node is a member of the volume, and so votes and serves reads.
+    pub(crate) fn is_member(&self) -> bool {
+        matches!(*self.membership.lock(), Membership::Member(_))
+    }
+    pub(crate) fn status(&self) -> StorageStatus {
+        let AcceptorStatus { undecided, log_bytes, refusing, generation, .. } = self.published.lock().clone();
+        StorageStatus {
+            id: self.config.id,
+            membership: *self.membership.lock(),
+            generation,
+            refusing,
+            ordered: self.feed.end(),
+            applied: self.applied.lock().clone(),
+            writer_slots: self.writer_slots.lock().clone(),
+            instances: self.instances.lock().registry.instance_infos(self.to_millis(Instant::now())),
+            undecided,
+            requests_queued: self.inbox.len(),
+            rows_queued: self.apply_queue.len(),
+            rows_waiting: self.stall_reason.lock().is_some(),
+            purging: *self.purge_stage.lock() == PurgeStage::Active,
+            quarantined: self.quarantine.list().iter().map(ToString::to_string).collect(),
+            log_bytes,
+            bulk_payload_bytes: self.bulk_payloads.disk_bytes(),
+            peers_connected: self.peers.iter().filter(|peer| peer.lock().is_some()).count(),
+            scrub: self.scrub.status(),
+            counters: self.counters.now(),
+        }
+    }
+    /// Returns the message that explains why a node with a full disk rejects proposals.
+    pub(crate) fn disk_full_message(&self) -> String {
+        let dir = self.config.data_dir.display();
+        let free = match disk::space(&self.config.data_dir) {
+            Ok(space) => format!("{} of {} MiB are free", space.free >> 20, space.total >> 20),
+            Err(error) => format!("its free space is unknown: {error}"),
+        };
+        format!(
+            "storage node {}: its disk is full ({free} at {dir}). The node still serves reads and finishes in-flight commits, and accepts writes again automatically once there is space; free some space, drop or truncate a table, or enlarge the disk",
+            self.config.id.0
+        )
+    }
+    /// Records why the row store is unwritable, or clears the reason.
+    pub(crate) fn set_stall_reason(&self, reason: Option<String>) {
+        self.apply_queue.set_stalled(reason.is_some());
+        *self.stall_reason.lock() = reason;
+    }
+    /// Converts an instant to the state machines' clock.
+    pub(crate) fn to_millis(&self, now: Instant) -> Millis {
+        Millis::try_from(now.saturating_duration_since(self.started).as_millis()).unwrap_or(Millis::MAX)
+    }
+    /// Converts a time on the state machines' clock to an instant.
+    pub(crate) fn to_instant(&self, at: Millis) -> Instant {
+        self.started + Duration::from_millis(at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use node_core::ids::TxnId;
+    use node_core::txn::{SharedTxn, Txn, Write};
+
+    use super::*;
+
+    fn body(bytes: usize) -> SharedTxn {
+        let id = TxnId { writer_slot: WriterSlot(0), epoch: Epoch(1), seq: Seq(1) };
+        let write = Write { key: Bytes::from("k"), base: None, value: Some(vec![0; bytes].into()) };
+        Arc::new(Txn { id, deps: VersionVector::new(), writes: vec![write], checks: vec![], bulk: None })
+    }
+
+    /// Builds peer replies, which count towards the inbox limits as requests do.
+    fn work(requests: usize, bytes: usize) -> StorageThreadMessage {
+        let mut replies = vec![Reply::Beat { beat: 1, lease: 0 }; requests - 1];
+        replies.push(Reply::Fetched { id: 1, known: vec![], bodies: vec![body(bytes)] });
+        StorageThreadMessage::Replies { peer: StorageId(1), replies }
+    }
+
+    #[test]
+    fn full_inbox_applies_backpressure_until_drained() {
+        use futures::FutureExt;
+        for (requests, bytes) in [(INBOX_REQUESTS_MAX, 1), (1, INBOX_BYTES_MAX)] {
+            let inbox = Inbox::default();
+            inbox.push(work(1, 1));
+            assert!(inbox.wait_for_space().now_or_never().is_some());
+            inbox.push(work(requests, bytes));
+            let mut space_available = Box::pin(inbox.wait_for_space());
+            assert!(space_available.as_mut().now_or_never().is_none(), "{requests} requests, {bytes} bytes");
+            assert_eq!(inbox.take_all(None).map(|work| work.len()), Some(2));
+            assert!(space_available.now_or_never().is_some(), "there is room again");
+        }
+        assert!(request_bytes(&Request::Propose(body(1000))) >= 1000);
+    }
+}
