@@ -185,11 +185,7 @@ fn examples_of_the_consistency_page_hold_between_instances() {
     set_up(&mut a);
     check_common_examples(&mut a, &mut b);
     assert!(!write_skew(&mut a, &mut b, " FOR UPDATE"), "what was locked is checked at COMMIT");
-    assert_eq!(
-        run_double_booking(&mut a, cluster.connect("it-1")),
-        2,
-        "gap locks are not validated between instances"
-    );
+    assert_eq!(run_double_booking(&mut a, cluster.connect("it-1")), 1, "gap locks hold between instances");
 
     run(&mut a, "CREATE TABLE parent (id INT PRIMARY KEY)");
     run(&mut a, "CREATE TABLE child (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES parent (id))");
