@@ -208,7 +208,7 @@ impl Election {
     pub(crate) fn defer_to_successor(&mut self, now: Millis) {
         self.defer_until = now + SUCCESSOR_WAIT_MS;
     }
-    /// Returns whether the writer slot is vacant and this instance may campaign soon.
+    /// Returns whether the cluster has no writer and this instance may soon try to become the writer.
     pub(crate) fn is_campaign_pending(&self) -> bool {
         self.vacant_since.is_some()
     }

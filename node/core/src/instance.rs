@@ -302,7 +302,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             nodes_up,
             writer_slot: self.writer_slot().map(|stream| (stream.writer_slot, stream.epoch)),
             acquiring: self.is_acquiring(),
-            // Until the instance has caught up once, its snapshots may predate its own start.
+            // Until the instance has caught up once, its reads may miss commits from before it started.
             following: self.links.feed.is_some()
                 && nodes_up >= self.config.quorum.read()
                 && self.lag_us.is_some(),

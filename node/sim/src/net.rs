@@ -231,9 +231,9 @@ impl SimNetwork {
         }
     }
 
-    /// Breaks a connection. The instance notices first, once no partition prevents that, and then closes its
-    /// end. A storage node relies on this order: when it sees a closed connection, the instance is either
-    /// aware of that or dead.
+    /// Breaks a connection. The instance detects the failure as soon as no partition hides it, and then closes
+    /// its end. A storage node therefore sees a closed connection only if the instance knows about the failure
+    /// or has died.
     pub(crate) fn break_connection(&mut self, link: SimConnection, at: Micros, random: &mut Random) {
         let begin = self
             .partitioned_until(ProcessId::Node(link.node), ProcessId::Instance(link.instance), at)

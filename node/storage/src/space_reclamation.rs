@@ -43,8 +43,8 @@ const IDLE_COMPACTED_BYTES_MAX: u64 = 4 << 30;
 /// The cooldown after a compaction is its duration times this factor, up to [`COOLDOWN_MAX`].
 const COOLDOWN_FACTOR: u32 = 100;
 const COOLDOWN_MAX: Duration = Duration::from_secs(60);
-/// If a full compaction is impossible, the search for files that hold only garbage is repeated after this
-/// much new garbage (less for a small row store).
+/// The bytes of newly deleted rows that trigger a search for files without live rows. The threshold is lower
+/// for a small row store. The search runs only if a full compaction is impossible.
 const SEARCH_GARBAGE_BYTES: u64 = 64 << 20;
 /// With less free disk space than this, reclamation writes nothing.
 const FREE_BYTES_MIN: u64 = 1 << 20;

@@ -90,7 +90,7 @@ pub(crate) struct ClusterLockModel {
 }
 
 impl ClusterLockModel {
-    /// Returns whether a row that the rival's commit checks has changed since the rival read it.
+    /// Returns whether the competing instance's commit fails because a lock row changed after it was read.
     fn fails_read_check(&self, state: &ClusterLockState, seen: LockRows, as_participant: bool) -> bool {
         let fenced = state.committed_rows.fenced != seen.fenced
             && !self.rules.has(InjectedProtocolBug::LockTakeoverWithoutFence);

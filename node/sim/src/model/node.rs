@@ -274,8 +274,8 @@ impl<const N: usize, const T: usize> VotingModel<N, T> {
             && self.older[proposer].iter().all(|txn| promised(txn) <= ballot)
     }
 
-    /// Fences the older epochs of a writer slot: a single promise covers all of their transactions, whether
-    /// or not the node knows them. Models `Acceptor::fence`.
+    /// Makes a storage node reject every transaction of a previous writer, including transactions that the
+    /// node has not received yet. Models `Acceptor::fence`.
     pub(crate) fn fence(&self, state: &mut VotingState<N, T>, index: usize, proposer: usize) {
         let ballot = ballot_of(proposer);
         let before = state.nodes[index];
