@@ -104,7 +104,7 @@ async fn concurrent_cluster_takes_over_only_on_request() {
     let status = real.run_cycle(&mut running, &store).await;
     assert!(
         status.restorable_range.is_none()
-            && status.last_error.is_some_and(|text| text.contains("taken over the prefix"))
+            && status.last_error.is_some_and(|text| text.contains("taken over the backup prefix"))
     );
     let said = restore(&store, None).await.expect_err("both have that time").to_string();
     assert!(said.contains("0000000000000007 (") && said.contains("0000000000000008 ("), "{said}");
