@@ -8,6 +8,7 @@ MANIFEST ?= examples/single-master.yaml
 SEED ?=
 SEEDS ?=
 MODE ?= single-master
+ROW_LOCKS ?=
 SECONDS ?= 60
 FULL ?=
 ONLY ?=
@@ -174,9 +175,11 @@ terraform-test: suite-tools ## Test the RDS API with Terraform (1.3 GB, about se
 packages-test: ## Install the output of `make packages` on a Debian without Rust and run a cluster; needs root
 	@e2e/packages.sh target/packages
 
-faults: workspace ## Inject random faults under load and check consistency: MODE=single-master|multi-master|kubernetes, SECONDS=N, SEED=x
+faults: workspace ## Inject random faults under load and check consistency: MODE=single-master|multi-master|kubernetes, ROW_LOCKS=INSTANCE|CLUSTER, SECONDS=N, SEED=x
+	@if [ "$(MODE)" = kubernetes ] && [ -n "$(ROW_LOCKS)" ]; then echo "ROW_LOCKS needs a playground; use MODE=multi-master" >&2; exit 2; fi
 	@if [ "$(MODE)" = kubernetes ]; then FAULT_SECONDS=$(SECONDS) FAULT_SEED=$(SEED) e2e/run.sh faults; else \
-	  $(TARGET)/debug/e2e-check playground --mode $(MODE) --seconds $(SECONDS) $(if $(SEED),--seed $(SEED)); fi
+	  $(TARGET)/debug/e2e-check playground --mode $(MODE) --seconds $(SECONDS) $(if $(SEED),--seed $(SEED)) \
+	    $(if $(ROW_LOCKS),--row-locks $(ROW_LOCKS)); fi
 
 restore-test: workspace ## Clone and backtrack a busy cluster to N random points in time (100; 10 on Kubernetes); MODE and SEED as for faults
 	@if [ "$(MODE)" = kubernetes ]; then MOMENTS=$(N) MOMENT_SEED=$(SEED) e2e/run.sh moments; else \
@@ -185,7 +188,7 @@ restore-test: workspace ## Clone and backtrack a busy cluster to N random points
 # The released name of restore-test.
 moments: restore-test
 
-compat: suite-tools ## Run other projects' test suites on Borealis and MySQL 8.0: PARTS=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers
+compat: suite-tools ## Run other projects' test suites on Borealis and MySQL 8.0: PARTS=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations
 	@.ci/setup lint mariadb_config:libmariadb-dev go:golang php:php-cli javac:default-jdk mvn:maven unzip:unzip
 	@python3 compat $(if $(PARTS),--parts $(PARTS))
 

@@ -1,16 +1,22 @@
 //! Checks whether a history of client operations satisfies the database's consistency guarantees. The crate
-//! does no I/O and reads no clock. It has three checks:
+//! does no I/O and reads no clock. It has these checks:
 //!
-//! - [`lists`]: transactions append unique elements to lists and read whole lists, as in Elle. A list records
+//! - [`list_append`]: transactions append unique elements to lists and read whole lists, as in Elle. A list records
 //!   the order of its writes, so the order of transactions can be inferred from the reads.
 //! - [`bank`]: transfers preserve a total, which every snapshot must show.
-//! - [`ledger`]: at the end, every acknowledged row exists once and no rejected row exists.
+//! - [`unique_inserts`]: at the end, every acknowledged row exists once and no rejected row exists.
+//! - [`mutual_exclusion`]: the holders of a named lock extend a log one at a time.
+//! - [`counter`]: the increments and reads of one row are linearizable.
+//! - [`job_queue`]: workers that use `SKIP LOCKED` complete each job at most once, and lose no job.
 //!
-//! Each check returns a list of [`Anomaly`] values. An empty list means that the history is valid.
+//! Each check returns the [`Anomaly`] values that it finds. A valid history has none.
 
 pub mod bank;
+pub mod counter;
 mod graph;
+pub mod job_queue;
 pub mod list_append;
+pub mod mutual_exclusion;
 #[cfg(test)]
 mod tests;
 pub mod unique_inserts;
@@ -80,6 +86,8 @@ pub enum AnomalyKind {
     StaleRead,
     /// The account balances do not add up to the expected total.
     WrongTotal,
+    /// Two clients acted as the holder of the same lock at the same time.
+    LockNotExclusive,
 }
 
 impl fmt::Display for AnomalyKind {
@@ -102,6 +110,7 @@ impl fmt::Display for AnomalyKind {
             AnomalyKind::StaleLockingRead => "stale locking read",
             AnomalyKind::StaleRead => "stale read",
             AnomalyKind::WrongTotal => "wrong total",
+            AnomalyKind::LockNotExclusive => "lock not exclusive",
         })
     }
 }

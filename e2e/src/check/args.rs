@@ -9,11 +9,11 @@ use super::faults::FaultKind;
 
 /// Inject random faults into a cluster under load, and check that what the clients saw is consistent.
 ///
-/// Clients append to lists, transfer money and insert rows over ordinary MySQL connections while processes
-/// are killed, stopped, paused and partitioned. At the end the cluster is repaired and the history is
-/// checked: no acknowledged write may be lost, no rejected write may exist, and reads must meet the
-/// documented consistency guarantees. The exit code is 0 on success, 1 if there is an anomaly or the cluster
-/// does not recover, and 2 if the check could not be run.
+/// Clients run transactions, take named locks, increment a hot row, work on a job queue and change the schema
+/// while processes are killed, stopped, paused and partitioned. At the end the cluster is repaired and the
+/// history is checked: no acknowledged write may be lost, no rejected write may exist, and reads must meet
+/// the documented consistency guarantees. The exit code is 0 on success, and 2 if the check could not be run.
+/// The exit code is 1 if there is an anomaly, the cluster does not recover, or a workload makes no progress.
 #[derive(Debug, Parser)]
 #[command(name = "e2e-check", version)]
 pub struct CheckArgs {
@@ -54,7 +54,7 @@ pub(crate) struct RunArgs {
     /// Run the workload without injecting faults.
     #[arg(long)]
     pub(crate) no_faults: bool,
-    /// Number of list-append clients. The bank, ledger and read-only workloads get about half as many.
+    /// Number of list-append clients. The other workloads grow in proportion.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) clients: u32,
     /// Pause of each client between two transactions, in milliseconds.
@@ -76,6 +76,9 @@ pub(crate) struct PlaygroundArgs {
     /// Cluster mode of the new playground.
     #[arg(long, value_enum, default_value_t = ClusterMode::SingleMaster)]
     pub(crate) mode: ClusterMode,
+    /// Value of the cluster parameter borealis_row_locks in the new playground.
+    #[arg(long, value_enum, ignore_case = true)]
+    pub(crate) row_locks: Option<RowLockScope>,
     /// Number of instances of the new playground.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=16))]
     pub(crate) instances: u16,
@@ -90,7 +93,7 @@ pub(crate) struct PlaygroundArgs {
     pub(crate) node: Option<PathBuf>,
     /// Check the playground running in this directory instead of starting one. Its check_* tables are
     /// recreated.
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["mode", "instances", "storage_nodes", "cache_bytes"])]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["mode", "row_locks", "instances", "storage_nodes", "cache_bytes"])]
     pub(crate) data_dir: Option<PathBuf>,
     /// Keep the playground running, and keep its directory, if there is an anomaly.
     #[arg(long)]
@@ -103,6 +106,15 @@ pub(crate) enum ClusterMode {
     SingleMaster,
     /// Every instance accepts writes.
     MultiMaster,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[value(rename_all = "UPPER")]
+pub(crate) enum RowLockScope {
+    /// A row lock blocks only sessions on the same instance.
+    Instance,
+    /// A row lock blocks sessions on every instance.
+    Cluster,
 }
 
 #[derive(Args, Debug)]

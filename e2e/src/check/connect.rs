@@ -13,6 +13,8 @@ use super::context::RunContext;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for the response to a statement.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(6);
+/// How long to wait for a statement that reads or copies a whole table, which is large after a long run.
+pub(crate) const TABLE_SCAN_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a statement waits for a row lock before it fails with error 1205.
 const LOCK_WAIT_SECONDS: u32 = 3;
 /// Delay after a failed connection attempt.
@@ -80,6 +82,16 @@ impl ClientConnection<'_> {
         self.classify_result(result).map(|()| self.conn.affected_rows())
     }
 
+    /// Runs COMMIT, or a write in autocommit mode, and returns the outcome of the transaction.
+    pub(crate) fn commit_with(&mut self, statement: &str) -> ClientOutcome {
+        self.run(statement).map_or_else(|failed| failed.commit_outcome(), |_| ClientOutcome::Committed)
+    }
+
+    /// Returns the insert ID in the response to the last statement.
+    pub(crate) fn last_insert_id(&self) -> u64 {
+        self.conn.last_insert_id()
+    }
+
     pub(crate) fn query<T: FromRow>(&mut self, query: &str) -> Result<Vec<T>, StatementError> {
         let result = self.conn.query::<T, _>(query);
         self.classify_result(result)
@@ -122,6 +134,7 @@ pub(crate) struct Connector<'a> {
     connection: Option<ClientConnection<'a>>,
     /// Statements that are run on every new connection.
     settings: Vec<String>,
+    statement_timeout: Duration,
 }
 
 impl<'a> Connector<'a> {
@@ -132,7 +145,20 @@ impl<'a> Connector<'a> {
         first: usize,
     ) -> Connector<'a> {
         let settings = vec![format!("SET SESSION innodb_lock_wait_timeout = {LOCK_WAIT_SECONDS}")];
-        Connector { endpoints, cluster_endpoints: all, context, next: first, connection: None, settings }
+        Connector {
+            endpoints,
+            cluster_endpoints: all,
+            context,
+            next: first,
+            connection: None,
+            settings,
+            statement_timeout: STATEMENT_TIMEOUT,
+        }
+    }
+
+    pub(crate) fn with_statement_timeout(mut self, timeout: Duration) -> Connector<'a> {
+        self.statement_timeout = timeout;
+        self
     }
 
     pub(crate) fn with_setting(mut self, setting: &str) -> Connector<'a> {
@@ -160,7 +186,8 @@ impl<'a> Connector<'a> {
     }
 
     fn connect(&self) -> Option<ClientConnection<'a>> {
-        let conn = open(self.cluster_endpoints, &self.endpoints[self.next % self.endpoints.len()]).ok()?;
+        let endpoint = &self.endpoints[self.next % self.endpoints.len()];
+        let conn = open_with_timeout(self.cluster_endpoints, endpoint, self.statement_timeout).ok()?;
         let (number, context) = (self.context.next_connection(), self.context);
         let mut link = ClientConnection {
             conn,
@@ -183,6 +210,15 @@ impl<'a> Connector<'a> {
 
 /// Opens a connection with the cluster's credentials.
 pub(crate) fn open(endpoints: &ClusterEndpoints, endpoint: &Endpoint) -> mysql::Result<Conn> {
+    open_with_timeout(endpoints, endpoint, STATEMENT_TIMEOUT)
+}
+
+/// Opens a connection that waits up to `timeout` for each response.
+pub(crate) fn open_with_timeout(
+    endpoints: &ClusterEndpoints,
+    endpoint: &Endpoint,
+    timeout: Duration,
+) -> mysql::Result<Conn> {
     let options = OptsBuilder::new()
         .ip_or_hostname(Some(endpoint.host.clone()))
         .tcp_port(endpoint.port)
@@ -191,7 +227,7 @@ pub(crate) fn open(endpoints: &ClusterEndpoints, endpoint: &Endpoint) -> mysql::
         .pass(Some(endpoints.password.clone()))
         .db_name(Some(endpoints.database.clone()))
         .tcp_connect_timeout(Some(CONNECT_TIMEOUT))
-        .read_timeout(Some(STATEMENT_TIMEOUT))
+        .read_timeout(Some(timeout))
         .write_timeout(Some(STATEMENT_TIMEOUT));
     Conn::new(options)
 }

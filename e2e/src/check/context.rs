@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 
 use consistency_checker::{ClientOutcome, Micros};
 
+use super::progress::{Workload, WorkloadProgress};
+
 /// How many distinct messages are kept per unexpected error code.
 const ERROR_MESSAGES_MAX: usize = 3;
 
@@ -20,7 +22,9 @@ pub(crate) struct RunContext {
     over: Mutex<bool>,
     ended: Condvar,
     connections: AtomicU64,
+    row_ids: AtomicU64,
     counts: [AtomicU64; 3],
+    progress: Mutex<WorkloadProgress>,
     stalls: Vec<CommitStallTracker>,
     errors_by_code: Mutex<BTreeMap<u16, (u64, Vec<String>)>>,
     violations: Mutex<Vec<String>>,
@@ -42,7 +46,9 @@ impl RunContext {
             over: Mutex::new(false),
             ended: Condvar::new(),
             connections: AtomicU64::new(0),
+            row_ids: AtomicU64::new(1),
             counts: Default::default(),
+            progress: Mutex::default(),
             stalls: (0..clients).map(|_| CommitStallTracker::default()).collect(),
             errors_by_code: Mutex::default(),
             violations: Mutex::default(),
@@ -71,6 +77,11 @@ impl RunContext {
         self.connections.fetch_add(1, Ordering::Relaxed)
     }
 
+    /// Returns an ID that no other call returns.
+    pub(crate) fn next_row_id(&self) -> u64 {
+        self.row_ids.fetch_add(1, Ordering::Relaxed)
+    }
+
     /// Counts the outcome of a client's transaction, and updates the client's longest time without a commit.
     pub(crate) fn record_outcome(&self, client: u32, outcome: ClientOutcome) {
         self.counts[outcome as usize].fetch_add(1, Ordering::Relaxed);
@@ -79,6 +90,22 @@ impl RunContext {
             let gap = now.saturating_sub(stall.last.swap(now, Ordering::Relaxed));
             stall.longest.fetch_max(gap, Ordering::Relaxed);
         }
+    }
+
+    /// Counts the outcome of a transaction that writes. A commit is also progress of the workload.
+    pub(crate) fn record_write(&self, client: u32, workload: Workload, outcome: ClientOutcome) {
+        self.record_outcome(client, outcome);
+        if outcome == ClientOutcome::Committed {
+            self.record_progress(workload);
+        }
+    }
+
+    pub(crate) fn record_progress(&self, workload: Workload) {
+        self.progress.lock().expect("the mutex is not poisoned").record_commit(workload);
+    }
+
+    pub(crate) fn progress(&self) -> WorkloadProgress {
+        *self.progress.lock().expect("the mutex is not poisoned")
     }
 
     /// Returns the numbers of committed, rejected and unknown transactions.

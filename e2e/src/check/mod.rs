@@ -12,6 +12,7 @@ mod connect;
 mod context;
 mod faults;
 mod point_in_time;
+mod progress;
 mod random;
 mod report;
 mod run;
@@ -128,6 +129,7 @@ fn playground(args: &PlaygroundArgs) -> Result<bool, CheckError> {
         None => PlaygroundCluster::start(&PlaygroundOptions {
             node,
             single_master: args.mode == ClusterMode::SingleMaster,
+            row_locks: args.row_locks,
             instances: args.instances,
             storage_nodes: args.storage_nodes,
             cuttable: faults::needs_partitions(&kinds),
@@ -184,6 +186,7 @@ fn point_in_time(args: &PointInTimeRecoveryArgs) -> Result<bool, CheckError> {
     let playground = PlaygroundCluster::start(&PlaygroundOptions {
         node: sibling_binary("borealis-node").map_err(CheckError::Cluster)?,
         single_master: args.mode == ClusterMode::SingleMaster,
+        row_locks: None,
         instances: 2,
         storage_nodes: 3,
         cuttable: false,

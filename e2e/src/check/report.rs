@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use consistency_checker::counter::{self, CounterOperation};
+use consistency_checker::job_queue::QueueHistory;
 use consistency_checker::list_append::{self, History, Transaction};
 use consistency_checker::unique_inserts::{self, InsertAttempt};
-use consistency_checker::{Anomaly, AnomalyKind, bank};
+use consistency_checker::{Anomaly, AnomalyKind, bank, mutual_exclusion};
 
 use super::clients::bank::{BankHistory, INITIAL_BALANCE};
+use super::clients::hot_rows::COUNTERS;
 use super::context::RunContext;
 use super::faults::FaultKind;
 use super::tables::FinalTableContents;
@@ -21,6 +24,10 @@ pub(crate) enum ClientHistory {
     Lists(Vec<Transaction>),
     Bank(BankHistory),
     Ledger(Vec<InsertAttempt>),
+    NamedLocks(Vec<InsertAttempt>),
+    /// Each operation with the ID of its counter.
+    HotRows(Vec<(u64, CounterOperation)>),
+    JobQueue(QueueHistory),
 }
 
 /// Checks the histories of all clients. Also returns the list-append history, so that it can be saved.
@@ -37,6 +44,8 @@ pub(crate) fn check_histories(
         final_lists: end.lists.clone(),
     };
     let (mut transfers, mut totals, mut entries) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut lock_attempts, mut queue) = (Vec::new(), QueueHistory::default());
+    let mut counters: BTreeMap<u64, Vec<CounterOperation>> = BTreeMap::new();
     for work in work {
         match work {
             ClientHistory::Lists(transactions) => history.transactions.extend(transactions),
@@ -45,12 +54,41 @@ pub(crate) fn check_histories(
                 totals.extend(bank_history.totals);
             }
             ClientHistory::Ledger(more) => entries.extend(more),
+            ClientHistory::NamedLocks(attempts) => lock_attempts.extend(attempts),
+            ClientHistory::HotRows(operations) => {
+                for (id, operation) in operations {
+                    counters.entry(id).or_default().push(operation);
+                }
+            }
+            ClientHistory::JobQueue(worker) => {
+                queue.enqueued.extend(worker.enqueued);
+                queue.claims.extend(worker.claims);
+            }
         }
     }
     let mut anomalies = list_append::check(&history);
     anomalies.extend(bank::check_bank_history(INITIAL_BALANCE, &transfers, &totals, &end.bank()));
     anomalies.extend(unique_inserts::check_inserted_rows(&entries, &end.ledger));
+    anomalies.extend(mutual_exclusion::check_lock_log(&lock_attempts, &end.lock_log));
+    anomalies.extend((0..COUNTERS).filter_map(|id| check_hot_row(id, &counters, end)));
+    anomalies.extend(queue.check(&end.queued_jobs, &end.job_results));
+    let (claims, duplicates) = (queue.claims.len(), queue.duplicate_claims());
+    print_line(&format!(
+        "job queue: {duplicates} of {claims} claims got a job that another worker had locked"
+    ));
     (history, anomalies)
+}
+
+fn check_hot_row(
+    id: u64,
+    operations: &BTreeMap<u64, Vec<CounterOperation>>,
+    end: &FinalTableContents,
+) -> Option<Anomaly> {
+    let Anomaly { kind, description } = match end.counters.iter().find(|(counter, _)| *counter == id) {
+        Some((_, value)) => counter::check_counter(operations.get(&id).map_or(&[], Vec::as_slice), *value)?,
+        None => Anomaly { kind: AnomalyKind::LostWrite, description: "the row is missing".to_owned() },
+    };
+    Some(Anomaly { kind, description: format!("counter {id}: {description}") })
 }
 
 /// Saves a list-append history to a file, so that `e2e-check history` can check it again.
@@ -82,6 +120,7 @@ pub(crate) fn print_summary(
     for (code, (count, texts)) in context.unexpected_errors() {
         print_line(&format!("other errors: {code}, {count} times: {}", texts.join(" | ")));
     }
+    print_line(&format!("committed writes: {}", context.progress()));
     let stalls: Vec<String> = context.stalls().iter().map(|stall| stall.as_millis().to_string()).collect();
     print_line(&format!("longest stall of each of {clients} clients, in ms: {}", stalls.join(" ")));
     let [committed, refused, unknown] = context.counts();

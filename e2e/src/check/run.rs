@@ -1,19 +1,25 @@
 //! Runs the workload while faults are injected and reverted.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::args::RunArgs;
-use super::clients::{bank, list_append, schema, unique_inserts};
+use super::clients::{bank, hot_rows, job_queue, list_append, named_locks, schema, unique_inserts};
 use super::cluster::{ClusterEndpoints, ClusterError, TestCluster};
-use super::connect::Connector;
+use super::connect::{Connector, TABLE_SCAN_TIMEOUT};
 use super::context::RunContext;
 use super::faults::{FaultKind, FaultSchedule, FaultTargets};
+use super::progress::WorkloadProgress;
 use super::report::{self, ClientHistory};
 use super::{CheckError, print_line, tables};
 
 /// Interval between progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// Interval between checks of whether every workload has committed.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// In a run of at least this many seconds, every workload must also commit while the faults are injected. On a
+/// slow host, overlapping faults can fill all of a shorter run.
+const LONG_RUN_SECONDS: u64 = 300;
 /// Statement that makes a multi-master session read its instance's local state, without waiting for the
 /// commits of other instances.
 const LOCAL_READS: &str = "SET SESSION aurora_mm_session_consistency_level = 'INSTANCE_RAW'";
@@ -27,6 +33,9 @@ enum ClientWorkload {
     Lists,
     Bank,
     Ledger,
+    NamedLocks,
+    HotRows,
+    JobQueue,
     /// Reads lists from replicas, or from an instance's local state.
     ListReads,
     /// Reads balances from replicas, or from an instance's local state.
@@ -50,7 +59,7 @@ pub(super) fn run(
     let mut plan = (!kinds.is_empty()).then(|| FaultSchedule::new(seed, kinds, cluster.topology().clone()));
     let (all_lists, fault_counts) =
         (list_append::ActiveListPool::new(), std::sync::Mutex::new(FaultCounts::new()));
-    let (work, faults) = std::thread::scope(|scope| {
+    let (work, recovery) = std::thread::scope(|scope| {
         let (context, all_lists, fault_counts) = (&context, &all_lists, &fault_counts);
         let (endpoints, pace) = (&endpoints, Duration::from_millis(args.pace_ms));
         let clients: Vec<_> = (0..)
@@ -63,31 +72,33 @@ pub(super) fn run(
             .collect();
         let number = jobs.len();
         let migrate = move || {
-            schema::run(
-                number as u32,
-                Connector::new(&endpoints.writers, endpoints, context, number),
-                context,
-            )
+            let connector = Connector::new(&endpoints.writers, endpoints, context, number);
+            schema::run(number as u32, connector.with_statement_timeout(TABLE_SCAN_TIMEOUT), context);
         };
         // Skip schema changes if no faults are injected. Such a run measures the write stalls from another
         // cause, such as an upgrade, and schema changes would add stalls of their own.
-        let migrations = plan.is_some().then(|| scope.spawn(migrate));
-        let nemesis =
-            plan.as_mut().map(|plan| scope.spawn(move || strike(cluster, plan, context, fault_counts)));
-        report_progress(context, args.seconds, fault_counts);
-        context.finish();
-        let faults = nemesis
-            .map_or(Ok(()), |thread| thread.join().expect("the fault injection thread does not panic"));
-        if let Some(thread) = migrations {
-            print_line(&format!("{} schema changes", thread.join().expect("clients do not panic")));
+        let changes_schema = plan.is_some();
+        if changes_schema {
+            scope.spawn(migrate);
         }
+        let nemesis = plan
+            .as_mut()
+            .map(|plan| scope.spawn(move || strike(cluster, plan, context, args.seconds, fault_counts)));
+        report_progress(context, args.seconds, fault_counts);
+        let during_faults = context.progress();
+        let faults = nemesis.map(|thread| thread.join());
+        let recovery = cluster.recover(Duration::from_secs(args.recovery_timeout));
+        if recovery.is_ok() {
+            require_progress(context, args, &during_faults, changes_schema);
+        }
+        context.finish();
+        let faults =
+            faults.map_or(Ok(()), |joined| joined.expect("the fault injection thread does not panic"));
         let work: Vec<ClientHistory> =
             clients.into_iter().map(|thread| thread.join().expect("clients do not panic")).collect();
-        (work, faults)
+        (work, faults.and(recovery))
     });
     let fault_counts = fault_counts.into_inner().expect("the mutex is not poisoned");
-    let recovery = cluster.recover(Duration::from_secs(args.recovery_timeout));
-    faults.map_err(CheckError::Cluster)?;
     if let Err(ClusterError::NotRecovered { .. }) = &recovery {
         context.record_violation(recovery.as_ref().expect_err("it is an error").to_string());
         report::print_summary(&context, &fault_counts, &[], jobs.len());
@@ -125,6 +136,9 @@ fn client_workloads(clients: u32) -> Vec<ClientWorkload> {
     each(ClientWorkload::Lists, clients)
         .chain(each(ClientWorkload::Bank, clients.div_ceil(2)))
         .chain(each(ClientWorkload::Ledger, clients.div_ceil(2)))
+        .chain(each(ClientWorkload::NamedLocks, clients.div_ceil(2) + 1))
+        .chain(each(ClientWorkload::HotRows, clients + 2))
+        .chain(each(ClientWorkload::JobQueue, clients.div_ceil(2) + 1))
         .chain(each(ClientWorkload::ListReads, readers))
         .chain(each(ClientWorkload::BankReads, readers.div_ceil(2)))
         .collect()
@@ -146,8 +160,12 @@ fn run_client(
         false => Connector::new(&endpoints.writers, endpoints, context, first).with_setting(LOCAL_READS),
     };
     let names: Vec<String> = endpoints.instances.iter().map(|(name, _)| name.clone()).collect();
-    let serializable = !cluster.topology().single_master;
-    let style = |only_reads| list_append::ListClientOptions { only_reads, fresh: !only_reads, serializable };
+    let style = |only_reads: bool| list_append::ListClientOptions {
+        only_reads,
+        fresh: !only_reads,
+        // On a replica, SERIALIZABLE reads a snapshot, which may be out of date.
+        serializable: !(only_reads && cluster.topology().single_master),
+    };
     match workload {
         ClientWorkload::Lists => {
             ClientHistory::Lists(list_append::run(number, writes(), context, pace, all, style(false)))
@@ -162,20 +180,59 @@ fn run_client(
             ClientHistory::Bank(bank::run(number, reads(), context, pace, &names, true))
         }
         ClientWorkload::Ledger => ClientHistory::Ledger(unique_inserts::run(number, writes(), context, pace)),
+        ClientWorkload::NamedLocks => {
+            ClientHistory::NamedLocks(named_locks::run(number, writes(), context, pace))
+        }
+        ClientWorkload::HotRows => ClientHistory::HotRows(hot_rows::run(number, writes(), context, pace)),
+        ClientWorkload::JobQueue => ClientHistory::JobQueue(job_queue::run(number, writes(), context, pace)),
     }
 }
 
-/// Injects and reverts faults until the test run ends. The caller must revert any faults that are still
-/// active then.
+/// Records a violation for workloads that make no progress. Every workload must commit after the cluster has
+/// recovered, which also detects a lock that a fault has left behind.
+fn require_progress(
+    context: &RunContext,
+    args: &RunArgs,
+    during_faults: &WorkloadProgress,
+    changes_schema: bool,
+) {
+    let idle = during_faults.idle_since(&WorkloadProgress::default(), changes_schema);
+    if args.seconds >= LONG_RUN_SECONDS && !idle.is_empty() {
+        context.record_violation(format!("no progress in {} s: {}", args.seconds, idle.join(", ")));
+    }
+    let (recovered, timeout) = (context.progress(), args.recovery_timeout);
+    let deadline = Instant::now() + Duration::from_secs(timeout);
+    loop {
+        let idle = context.progress().idle_since(&recovered, changes_schema);
+        if idle.is_empty() {
+            return;
+        }
+        if Instant::now() >= deadline {
+            let idle = idle.join(", ");
+            context
+                .record_violation(format!("no progress in {timeout} s after the cluster recovered: {idle}"));
+            return;
+        }
+        context.wait(POLL_INTERVAL);
+    }
+}
+
+/// Injects and reverts faults for `seconds`. The caller must revert any faults that are still active then.
 fn strike(
     cluster: &dyn TestCluster,
     plan: &mut FaultSchedule,
     context: &RunContext,
+    seconds: u64,
     fault_counts: &std::sync::Mutex<FaultCounts>,
 ) -> Result<(), ClusterError> {
+    // Waits for at most the remaining time, and returns true if the time is up.
+    let wait = |time: Duration| {
+        let left = time_left(context, seconds);
+        context.wait(time.min(left)) || left <= time
+    };
     loop {
         let round = plan.next_round();
-        if context.wait(Duration::from_millis(round.delay_ms)) {
+        if wait(Duration::from_millis(round.delay_ms)) {
             return Ok(());
         }
         let mut injected = Vec::new();
@@ -196,7 +253,7 @@ fn strike(
             *fault_counts.lock().expect("the mutex is not poisoned").entry(strike.kind).or_default() += 1;
             injected.push((strike, affected));
         }
-        let over = context.wait(Duration::from_millis(round.duration_ms));
+        let over = wait(Duration::from_millis(round.duration_ms));
         for (strike, affected) in injected {
             cluster.revert_fault(strike, &affected)?;
         }
@@ -206,10 +263,14 @@ fn strike(
     }
 }
 
+fn time_left(context: &RunContext, seconds: u64) -> Duration {
+    Duration::from_secs(seconds).saturating_sub(Duration::from_micros(context.now()))
+}
+
 /// Prints progress every ten seconds until the run's time is up.
 fn report_progress(context: &RunContext, seconds: u64, fault_counts: &std::sync::Mutex<FaultCounts>) {
     loop {
-        let left = Duration::from_secs(seconds).saturating_sub(Duration::from_micros(context.now()));
+        let left = time_left(context, seconds);
         if left.is_zero() || context.wait(left.min(PROGRESS_INTERVAL)) {
             return;
         }

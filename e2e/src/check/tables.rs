@@ -9,17 +9,27 @@ use mysql::prelude::Queryable;
 
 use super::CheckError;
 use super::clients::bank::{ACCOUNTS, INITIAL_BALANCE};
+use super::clients::hot_rows::COUNTERS;
 use super::clients::list_append::{ActiveListPool, parse_elements};
 use super::clients::schema;
 use super::cluster::{ClusterEndpoints, Endpoint};
-use super::connect;
+use super::connect::{self, TABLE_SCAN_TIMEOUT};
 
 /// Time limit for creating the tables, and for the instances to converge at the end.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-const TABLES: [&str; 5] =
-    ["check_lists", "check_elements", "check_accounts", "check_transfers", "check_ledger"];
+const TABLES: [&str; 9] = [
+    "check_lists",
+    "check_elements",
+    "check_accounts",
+    "check_transfers",
+    "check_ledger",
+    "check_lock_log",
+    "check_counters",
+    "check_jobs",
+    "check_job_results",
+];
 
 /// Contents of the workload tables at the end of a run.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -28,6 +38,13 @@ pub(crate) struct FinalTableContents {
     pub(crate) balances: Vec<i64>,
     pub(crate) transfers: Vec<(u64, usize, usize, i64)>,
     pub(crate) ledger: Vec<u64>,
+    /// The position and the ID of each row that a holder of the named lock inserted.
+    pub(crate) lock_log: Vec<(u64, u64)>,
+    /// The ID and the value of each counter.
+    pub(crate) counters: Vec<(u64, u64)>,
+    pub(crate) queued_jobs: Vec<u64>,
+    /// The ID and the job of each result.
+    pub(crate) job_results: Vec<(u64, u64)>,
 }
 
 impl FinalTableContents {
@@ -45,6 +62,10 @@ impl FinalTableContents {
             describe_difference("balances", &self.balances, &other.balances),
             describe_difference("transfers", &self.transfers, &other.transfers),
             describe_difference("ledger", &self.ledger, &other.ledger),
+            describe_difference("lock log", &self.lock_log, &other.lock_log),
+            describe_difference("counters", &self.counters, &other.counters),
+            describe_difference("queued jobs", &self.queued_jobs, &other.queued_jobs),
+            describe_difference("job results", &self.job_results, &other.job_results),
         ]
         .into_iter()
         .flatten()
@@ -75,10 +96,16 @@ pub(crate) fn create_tables(endpoints: &ClusterEndpoints) -> Result<(), CheckErr
     statements.extend(ActiveListPool::setup_statements());
     let accounts: Vec<String> =
         (0..ACCOUNTS).map(|account| format!("({account}, {INITIAL_BALANCE})")).collect();
+    let counters: Vec<String> = (0..COUNTERS).map(|counter| format!("({counter}, 0)")).collect();
     statements.extend([
         "CREATE TABLE check_accounts (id INT PRIMARY KEY, balance BIGINT NOT NULL)".into(),
         "CREATE TABLE check_transfers (id BIGINT PRIMARY KEY, source INT, target INT, amount BIGINT)".into(),
         "CREATE TABLE check_ledger (id BIGINT PRIMARY KEY, client INT, KEY by_client (client))".into(),
+        "CREATE TABLE check_lock_log (place BIGINT, id BIGINT, PRIMARY KEY (place, id))".into(),
+        "CREATE TABLE check_counters (id INT PRIMARY KEY, n BIGINT NOT NULL)".into(),
+        "CREATE TABLE check_jobs (id BIGINT PRIMARY KEY)".into(),
+        "CREATE TABLE check_job_results (id BIGINT PRIMARY KEY, job BIGINT NOT NULL)".into(),
+        format!("INSERT INTO check_counters VALUES {}", counters.join(", ")),
         format!("INSERT INTO check_accounts VALUES {}", accounts.join(", ")),
     ]);
     let failed = |source| CheckError::Database { what: "create the tables", source };
@@ -126,7 +153,8 @@ pub(crate) fn read_final_state(endpoints: &ClusterEndpoints) -> Result<FinalTabl
 
 /// Returns the errors that CHECK TABLE reports.
 pub(crate) fn check_tables(endpoints: &ClusterEndpoints) -> Result<Vec<String>, CheckError> {
-    retry_until_timeout(|| schema::check_all_tables(&mut connect::open(endpoints, &endpoints.writers[0])?))
+    let open = || connect::open_with_timeout(endpoints, &endpoints.writers[0], TABLE_SCAN_TIMEOUT);
+    retry_until_timeout(|| schema::check_all_tables(&mut open()?))
         .map_err(|source| CheckError::Database { what: "check the tables at the end", source })
 }
 
@@ -134,7 +162,7 @@ fn read_from_endpoint(
     endpoints: &ClusterEndpoints,
     endpoint: &Endpoint,
 ) -> mysql::Result<FinalTableContents> {
-    let mut conn = connect::open(endpoints, endpoint)?;
+    let mut conn = connect::open_with_timeout(endpoints, endpoint, TABLE_SCAN_TIMEOUT)?;
     // This setting makes a replica wait until it has applied all committed transactions before it reads. It
     // has no effect on a writer.
     conn.query_drop("SET SESSION aurora_replica_read_consistency = 'GLOBAL'")?;
@@ -151,6 +179,10 @@ fn read_from_endpoint(
         balances,
         transfers,
         ledger: conn.query("SELECT id FROM check_ledger ORDER BY id")?,
+        lock_log: conn.query("SELECT place, id FROM check_lock_log ORDER BY place, id")?,
+        counters: conn.query("SELECT id, n FROM check_counters ORDER BY id")?,
+        queued_jobs: conn.query("SELECT id FROM check_jobs ORDER BY id")?,
+        job_results: conn.query("SELECT id, job FROM check_job_results ORDER BY id")?,
     })
 }
 

@@ -8,6 +8,7 @@ use consistency_checker::unique_inserts::InsertAttempt;
 
 use super::super::connect::{ClientConnection, Connector, StatementError};
 use super::super::context::RunContext;
+use super::super::progress::Workload;
 use super::super::random::Random;
 
 /// Number of accounts.
@@ -66,7 +67,7 @@ pub(crate) fn run(
         if outcome == ClientOutcome::Refused {
             link.roll_back();
         }
-        context.record_outcome(client, outcome);
+        context.record_write(client, Workload::Bank, outcome);
         let entry = InsertAttempt { id: next, client, ended: context.now(), outcome };
         history.transfers.push(Transfer { entry });
     }
@@ -112,9 +113,7 @@ fn transfer(link: &mut ClientConnection<'_>, random: &mut Random, id: u64) -> Cl
         .set_snapshot_isolation(atomic)
         .and_then(|()| move_money(link, random, (from, to, amount, id), atomic));
     match moved {
-        Ok(true) => {
-            link.run("COMMIT").map_or_else(|failed| failed.commit_outcome(), |_| ClientOutcome::Committed)
-        }
+        Ok(true) => link.commit_with("COMMIT"),
         Ok(false) | Err(_) => ClientOutcome::Refused,
     }
 }

@@ -13,6 +13,7 @@ use consistency_checker::list_append::{Isolation, ListAction, Operation, Transac
 
 use super::super::connect::{ClientConnection, Connector, StatementError};
 use super::super::context::RunContext;
+use super::super::progress::Workload;
 use super::super::random::Random;
 
 /// Number of lists in use at a time.
@@ -112,7 +113,13 @@ pub(crate) fn run(
         }
         let Some(link) = connector.connection() else { continue };
         let transaction = worker.run_transaction(link);
-        context.record_outcome(client, transaction.outcome);
+        match (appended_lists(&transaction).next(), transaction.isolation) {
+            (None, _) => context.record_outcome(client, transaction.outcome),
+            (_, Isolation::Serializable) => {
+                context.record_write(client, Workload::Serializable, transaction.outcome)
+            }
+            _ => context.record_write(client, Workload::Lists, transaction.outcome),
+        }
         let grown: Vec<u32> =
             appended_lists(&transaction).filter(|list| lists.record_append_and_check_full(*list)).collect();
         done.push(transaction);
@@ -225,7 +232,7 @@ impl ListClient<'_> {
         if self.random.percent_chance(8) {
             return ClientOutcome::Refused;
         }
-        link.run("COMMIT").map_or_else(|failed| failed.commit_outcome(), |_| ClientOutcome::Committed)
+        link.commit_with("COMMIT")
     }
 
     fn choose_step(&mut self, snapshot_isolation: bool) -> ListStep {

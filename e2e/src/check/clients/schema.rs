@@ -1,17 +1,20 @@
 //! Schema change workload: one client alters a table that the others write, and checks the tables afterwards.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use mysql::Conn;
 use mysql::prelude::Queryable;
 
 use super::super::connect::Connector;
 use super::super::context::RunContext;
+use super::super::progress::Workload;
 use super::super::random::Random;
 
 /// A table is read-only during a schema change, so pause between changes to let the other clients make
-/// progress.
-const CHANGE_INTERVAL: Duration = Duration::from_millis(1_000);
+/// progress. The changes take longer as the table grows, so each pause lasts as long as the previous change,
+/// within these limits.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// The schema changes that the workload chooses from. They are valid in any order, and they build indexes,
 /// copy rows, or change only metadata.
@@ -23,28 +26,30 @@ const CHANGES: [&str; 6] = [
     "ALTER TABLE check_ledger FORCE",
     "ALTER TABLE check_ledger COMMENT 'changed'",
 ];
-const CHECK_TABLES_SQL: &str =
-    "CHECK TABLE check_lists, check_elements, check_accounts, check_transfers, check_ledger";
+const CHECK_TABLES_SQL: &str = "CHECK TABLE check_lists, check_elements, check_accounts, check_transfers, check_ledger, \
+     check_lock_log, check_counters, check_jobs, check_job_results";
 
 /// A result row of CHECK TABLE: table, operation, message type and message text.
 type CheckTableRow = (String, String, String, String);
 
-/// Runs schema changes until the run ends. Returns how many succeeded.
-pub(crate) fn run(client: u32, mut connector: Connector<'_>, context: &RunContext) -> u64 {
+/// Runs schema changes until the run ends.
+pub(crate) fn run(client: u32, mut connector: Connector<'_>, context: &RunContext) {
     let mut random = Random::new(context.seed, client.into());
-    let mut changes = 0;
-    while !context.wait(CHANGE_INTERVAL) {
+    let mut pause = PAUSE_MIN;
+    while !context.wait(pause) {
         connector.switch_endpoint();
         let Some(link) = connector.connection() else { continue };
-        if link.run(CHANGES[random.between(0, CHANGES.len() as u64 - 1) as usize]).is_ok() {
-            changes += 1;
+        let began = Instant::now();
+        let changed = link.run(CHANGES[random.index(CHANGES.len())]);
+        pause = began.elapsed().clamp(PAUSE_MIN, PAUSE_MAX);
+        if changed.is_ok() {
+            context.record_progress(Workload::Schema);
             // Run CHECK TABLE now, because the next schema change might rebuild the table and hide any
             // corruption that this one caused.
             check_table_errors(link.query("CHECK TABLE check_ledger").unwrap_or_default())
                 .for_each(|error| context.record_violation(error));
         }
     }
-    changes
 }
 
 /// Returns the errors that CHECK TABLE reports for the workload tables.

@@ -7,6 +7,7 @@ use consistency_checker::unique_inserts::InsertAttempt;
 
 use super::super::connect::{Connector, StatementError};
 use super::super::context::RunContext;
+use super::super::progress::Workload;
 use super::super::random::Random;
 
 /// Each client's row IDs start at a multiple of this value.
@@ -49,11 +50,9 @@ pub(crate) fn run(
                 }
                 outcome
             }
-            (false, _) => {
-                link.run(&insert).map_or_else(|failed| failed.commit_outcome(), |_| ClientOutcome::Committed)
-            }
+            (false, _) => link.commit_with(&insert),
         };
-        context.record_outcome(client, outcome);
+        context.record_write(client, Workload::Ledger, outcome);
         if outcome == ClientOutcome::Committed {
             acknowledged = ids.first().copied();
         }
@@ -72,5 +71,5 @@ fn insert_in_transaction(
     if done.is_err() || roll_back {
         return ClientOutcome::Refused;
     }
-    link.run("COMMIT").map_or_else(|failed| failed.commit_outcome(), |_| ClientOutcome::Committed)
+    link.commit_with("COMMIT")
 }

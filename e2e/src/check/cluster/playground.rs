@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::super::args::RowLockScope;
 use super::super::faults::{ClusterTopology, FaultAction, FaultTargets, InjectedFault};
 use super::{ClusterEndpoints, ClusterError, Endpoint, TestCluster, retry_until_timeout, run, run_all};
 
@@ -21,6 +22,8 @@ pub(crate) struct PlaygroundOptions {
     /// Path of the `borealis-node` binary.
     pub(crate) node: PathBuf,
     pub(crate) single_master: bool,
+    /// The value of `borealis_row_locks`, or `None` for the default.
+    pub(crate) row_locks: Option<RowLockScope>,
     pub(crate) instances: u16,
     pub(crate) storage_nodes: u8,
     /// Whether to enable network partitions (`--cuttable`).
@@ -49,9 +52,15 @@ impl PlaygroundCluster {
         let mode = if options.single_master { "SingleMaster" } else { "MultiMaster" };
         let (instances, nodes) = (options.instances, options.storage_nodes);
         let window = if options.keeps_archive { "  backtrackWindow: 24h\n" } else { "" };
+        let parameters = match options.row_locks {
+            Some(RowLockScope::Instance) => "  parameters: {borealis_row_locks: INSTANCE}\n",
+            Some(RowLockScope::Cluster) => "  parameters: {borealis_row_locks: CLUSTER}\n",
+            None => "",
+        };
         let manifest = format!(
             "apiVersion: borealis.dev/v1alpha1\nkind: AuroraCluster\nmetadata: {{name: check}}\nspec:\n  \
-             mode: {mode}\n  instances: {instances}\n  storage: {{nodes: {nodes}, size: 1Gi}}\n  database: app\n{window}"
+             mode: {mode}\n  instances: {instances}\n  storage: {{nodes: {nodes}, size: 1Gi}}\n  database: app\n\
+             {window}{parameters}"
         );
         std::fs::write(&file, manifest)
             .map_err(|source| ClusterError::Write { path: file.clone(), source })?;
