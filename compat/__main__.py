@@ -1,6 +1,6 @@
 """`make compat` runs the same tests on Borealis and MySQL 8.0, and writes docs/internals/compatibility-results.md.
 
-usage: python3 compat [--parts statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers] [--only REGEX] [--output FILE]
+usage: python3 compat [--parts statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations] [--only REGEX] [--output FILE]
 
 --only        of MariaDB's scripts, those whose names match; the page stays as it is
 --seconds     limit for each script
@@ -27,6 +27,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
+import concurrent_migrations
 import drivers
 from applications import applications, installed, installed_applications
 from cases import cases
@@ -64,6 +65,7 @@ TITLES = {
     **{part: title for part, (title, _) in SUITES.items()},
     "privileges": "the privilege matrix: sets of grants against statements and system tables",
     "drivers": drivers.TITLE,
+    "migrations": concurrent_migrations.TITLE,
 }
 # Percent that have to be alike.
 LEAST = {"statements": 97.0, "cases": 98.0, "privileges": 99.5}
@@ -254,10 +256,12 @@ def judge(part: str, options: argparse.Namespace, tools: Tools) -> Verdict:
         return judge_random(options)
     if part == "privileges":
         return judge_privileges()
-    if part not in ("applications", "tools", "drivers"):
+    if part not in ("applications", "tools", "drivers", "migrations"):
         return judge_suite(part, tools)
     if part == "tools":
         installed_tools(tools)
+    elif part == "migrations":
+        concurrent_migrations.install(tools)
     else:
         installed(tools)
     if part == "applications":
@@ -266,6 +270,8 @@ def judge(part: str, options: argparse.Namespace, tools: Tools) -> Verdict:
     with concurrent.futures.ProcessPoolExecutor(1, initializer=apart) as alone:
         if part == "drivers":
             return alone.submit(drivers.judge, tools, KEPT / "drivers.log").result()
+        if part == "migrations":
+            return alone.submit(concurrent_migrations.judge, tools).result()
         return alone.submit(judge_suite, part, tools).result()
 
 
@@ -303,7 +309,7 @@ def main() -> None:
             continue
         if options.only:  # some scripts say nothing of all
             continue
-        beside = "" if part == "drivers" else f"MySQL {version}, "
+        beside = "" if part in ("drivers", "migrations") else f"MySQL {version}, "
         line += f" {beside}{time.strftime('%Y-%m-%d')} |"
         put(options.output, [*TITLES.values()], line, "\n".join(notes))
 
