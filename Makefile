@@ -213,9 +213,15 @@ upgrades: kubernetes-tools ## Upgrade from the previous release N=20 times under
 
 ##@ Benchmarks
 
-bench: ## Compare throughput and latency with MariaDB and Galera
+bench: ## Compare throughput and latency with MySQL, MariaDB and Galera
 	@bench/run.sh
 	@bench/run.sh --threads 64 --rounds 1 --subjects single,mariadb,galera --output bench/results-64.md
+
+bench-tpcc: ## Compare TPC-C through three writers with Galera and MySQL
+	@bench/run.sh --tests tpcc --seconds 20 --rounds 1 --subjects multi,multi-locks,sync,mysql --output bench/tpcc.md
+
+bench-zones: ## Compare with Galera when the three zones have a network delay between them; needs root
+	@bench/run.sh --network zones --subjects single,multi,galera,sync --output bench/zones.md
 
 bench-options: ## Measure the cost of TLS between nodes and of a backtrack window
 	@bench/options.sh

@@ -122,8 +122,11 @@ transactions() { sed -n 's/.*transactions: *\([0-9]*\) *(\([0-9.]*\) per sec.*/\
 
 free_port() { python3 -c 'import socket; s=socket.socket(); s.bind(("127.0.0.1",0)); print(s.getsockname()[1])'; }
 
+# host_of [HOST:]PORT: the functions below accept HOST:PORT wherever they take a PORT.
+host_of() { if [[ $1 = *:* ]]; then echo "${1%:*}"; else echo 127.0.0.1; fi; }
+
 # sql PORT STATEMENT, as root of a server of ours.
-sql() { mariadb -h127.0.0.1 -P"$1" -uroot -N -e "$2"; }
+sql() { mariadb -h"$(host_of "$1")" -P"${1#*:}" -uroot -N -e "$2"; }
 
 # wait_sql PORT [STATEMENT WANTED]: until it answers, and so if an answer is wanted.
 wait_sql() {
@@ -139,17 +142,23 @@ wait_sql() {
 # mariadb_server NAME PORT EXTRA...: a server on a directory of its own, which is made at first; adds its pid to pids.
 mariadb_server() {
   need mariadbd mariadb-server
-  local dir=$work/$1 port=$2
+  local dir=$work/$1 port=$2 address launcher=()
   shift 2
+  address=$(host_of "$port")
+  if [ "$address" != 127.0.0.1 ]; then
+    # The server runs in the network namespace that is named after its address. MariaDB has no account for remote clients.
+    launcher=(ip netns exec "$address")
+    set -- --skip-name-resolve --skip-grant-tables "$@"
+  fi
   if [ ! -d "$dir" ]; then
     mkdir "$dir"
     if [ "$(id -un)" != "$server_user" ]; then chown "$server_user" "$dir"; fi
     mariadb-install-db --no-defaults --user="$server_user" --datadir="$dir" \
       --auth-root-authentication-method=normal >/dev/null 2>&1
   fi
-  mariadbd --no-defaults --user="$server_user" --datadir="$dir" --port="$port" --bind-address=127.0.0.1 \
-    --socket="$dir/socket" --pid-file="$dir/pid" --innodb-buffer-pool-size=512M --max-connections=400 "$@" \
-    >>"$dir.log" 2>&1 &
+  "${launcher[@]}" mariadbd --no-defaults --user="$server_user" --datadir="$dir" --port="${port#*:}" \
+    --bind-address="$address" --socket="$dir/socket" --pid-file="$dir/pid" --innodb-buffer-pool-size=512M \
+    --max-connections=400 "$@" >>"$dir.log" 2>&1 &
   pids+=($!)
   wait_sql "$port" || {
     tail -20 "$dir.log" >&2
@@ -157,15 +166,16 @@ mariadb_server() {
   }
 }
 
-galera_ports=() galera_group=()
+galera_ports=() galera_group=() galera_hosts=(127.0.0.1 127.0.0.1 127.0.0.1)
 
 # galera_server I ADDRESS: the server of that number joins the cluster of that address (gcomm:// begins one).
 galera_server() {
+  local host=${galera_hosts[$1]}
   mariadb_server "galera$1" "${galera_ports[$1]}" --binlog-format=ROW --innodb-autoinc-lock-mode=2 --wsrep-on=ON \
     --wsrep-provider=/usr/lib/galera/libgalera_smm.so --wsrep-cluster-address="$2" \
-    --wsrep-node-address=127.0.0.1 --wsrep-sst-method=rsync \
-    --wsrep-sst-receive-address="127.0.0.1:$(free_port)" \
-    --wsrep-provider-options="base_port=${galera_group[$1]};ist.recv_addr=127.0.0.1:$(free_port)"
+    --wsrep-node-address="$host" --wsrep-sst-method=rsync --wsrep-slave-threads=4 \
+    --wsrep-sst-receive-address="$host:$(free_port)" \
+    --wsrep-provider-options="base_port=${galera_group[$1]};ist.recv_addr=$host:$(free_port)"
   galera_synced "$1"
 }
 
@@ -180,8 +190,8 @@ galera_synced() {
 
 # What galera_server takes to join the others.
 galera_others() {
-  local IFS=,
-  local hosts=("${galera_group[@]/#/127.0.0.1:}")
+  local IFS=, hosts=() i
+  for i in 0 1 2; do hosts+=("${galera_hosts[i]}:${galera_group[i]}"); done
   echo "gcomm://${hosts[*]}"
 }
 
@@ -194,7 +204,7 @@ galera_up() {
   need rsync rsync
   local i
   for i in 0 1 2; do
-    galera_ports[i]=$(free_port)
+    if [ "${galera_hosts[i]}" = 127.0.0.1 ]; then galera_ports[i]=$(free_port); else galera_ports[i]=${galera_hosts[i]}:3306; fi
     galera_group[i]=$(free_port)
   done
   galera_server 0 gcomm://

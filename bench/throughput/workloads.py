@@ -1,0 +1,148 @@
+"""Prepares and runs the tests, and measures what the servers use meanwhile."""
+
+import itertools
+import re
+import statistics
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+from sample import HOT_ROW_CLIENTS, Sample, Settings
+from subject import DATABASE, Address, Servers, output_of
+
+SYSBENCH_TABLES = 4
+TPCC_TABLES = "warehouse district customer history new_order orders order_line stock item".split()
+
+
+@dataclass
+class Outcome:
+    """What the clients saw during one test."""
+
+    commits: int
+    errors: int
+    metrics: dict[str, float]
+
+
+class Workloads:
+    def __init__(self, servers: Servers, settings: Settings) -> None:
+        self.servers, self.settings = servers, settings
+        # Whether the sysbench tables have AUTO_INCREMENT keys; None before they exist.
+        self.auto_increment: bool | None = None
+
+    def run(self, sample: Sample) -> None:
+        """Runs the sample's test and stores the measurements in the sample."""
+        if sample.test == "tpcc":
+            self.tpcc(sample)
+        elif sample.test == "hot_row":
+            self.hot_row(sample)
+        elif sample.test == "one_client":
+            self.oltp(sample, "oltp_update_index", 1)
+        else:
+            self.oltp(sample, sample.test, self.settings.threads)
+
+    def measure(self, sample: Sample, load: Callable[[], Outcome]) -> None:
+        servers = self.servers
+        cpu, threads, flushes = servers.process_cpu_seconds(), servers.thread_cpu_seconds(), servers.log_flushes()
+        outcome = load()
+        if not outcome.commits:
+            raise SystemExit(f"{sample.subject} committed nothing in {sample.test}")
+        sample.metrics |= outcome.metrics
+        sample.metrics["cpu"] = (servers.process_cpu_seconds() - cpu) * 1e6 / outcome.commits
+        sample.metrics["errors"] = 100 * outcome.errors / (outcome.commits + outcome.errors)
+        if servers.storage_http:
+            sample.metrics["flushes"] = (servers.log_flushes() - flushes) / outcome.commits
+            for name, seconds in servers.thread_cpu_seconds().items():
+                sample.threads[name] = max(0, seconds - threads.get(name, 0)) * 1e6 / outcome.commits
+
+    def sysbench(self, script: str, writers: list[Address], *arguments: str) -> str:
+        # sysbench spreads its threads over all combinations of the hosts and ports. One of the lists has a single entry.
+        hosts = ",".join(dict.fromkeys(writer.host for writer in writers))
+        ports = ",".join(dict.fromkeys(str(writer.port) for writer in writers))
+        login = [f"--mysql-host={hosts}", f"--mysql-port={ports}", f"--mysql-db={DATABASE}"]
+        login += [f"--mysql-user={self.servers.user}", f"--mysql-password={self.servers.password}"]
+        return output_of("sysbench", script, *login, "--mysql-ignore-errors=1213,1205,1020", *arguments)
+
+    def sysbench_run(self, script: str, threads: int, *arguments: str) -> Outcome:
+        limits = [f"--threads={threads}", f"--time={self.settings.seconds}", "--histogram"]
+        text = self.sysbench(script, self.servers.writers, *limits, *arguments, "run")
+        commits, rate = re.findall(r"transactions:\s*(\d+)\s*\(([\d.]+) per sec", text)[0]
+        histogram = [(float(value), int(count)) for value, count in re.findall(r"([\d.]+) \|\** *(\d+)", text)]
+        metrics = {"rate": float(rate), "p50": percentile(histogram, 50), "p99": percentile(histogram, 99)}
+        if by_client := [int(count) for count in re.findall(r"client commits: (\d+)", text)]:
+            metrics["slowest_client"] = min(by_client) / statistics.mean(by_client)
+            commits = sum(by_client)
+        return Outcome(int(commits), int(re.findall(r"ignored errors:\s*(\d+)", text)[0]), metrics)
+
+    def oltp(self, sample: Sample, script: str, threads: int) -> None:
+        # With several writers, AUTO_INCREMENT leaves gaps, and the other tests would look for rows that do not exist.
+        auto_increment = script == "oltp_insert"
+        tables = [f"--tables={SYSBENCH_TABLES}", f"--table-size={self.settings.rows}"]
+        tables.append(f"--auto-inc={'on' if auto_increment else 'off'}")
+        if self.auto_increment != auto_increment:
+            for command in ("cleanup", "prepare"):
+                self.sysbench(script, self.servers.writers[:1], *tables, command)
+            self.auto_increment = auto_increment
+            numbers = range(1, SYSBENCH_TABLES + 1)
+            self.warm([f"sbtest{n} FORCE INDEX ({index})" for n in numbers for index in ("PRIMARY", f"k_{n}")], "k")
+        self.measure(sample, lambda: self.sysbench_run(script, threads, *tables))
+
+    def warm(self, tables: list[str], column: str) -> None:
+        """Reads the tables into the cache of every writer."""
+        statements = "".join(f"SELECT COUNT(*) FROM {table} WHERE {column} >= 0;" for table in tables)
+        for writer in self.servers.writers:
+            self.servers.sql(writer, statements)
+
+    def hot_row(self, sample: Sample) -> None:
+        self.servers.sql(
+            self.servers.writers[0],
+            "CREATE TABLE counter (id INT PRIMARY KEY, n BIGINT NOT NULL); INSERT INTO counter VALUES (1, 0)",
+        )
+        self.warm(["counter"], "n")
+
+        def load() -> Outcome:
+            outcome = self.sysbench_run(str(Path(__file__).with_name("hot_row.lua")), HOT_ROW_CLIENTS)
+            totals = [int(self.servers.sql(writer, "SELECT n FROM counter")) for writer in self.servers.writers]
+            outcome.metrics["counter_error"] = max(abs(total - outcome.commits) for total in totals)
+            return outcome
+
+        self.measure(sample, load)
+
+    def go_tpc(self, writer: Address, *arguments: str) -> str:
+        login = ["-H", writer.host, "-P", str(writer.port), "-U", self.servers.user, "-p", self.servers.password]
+        warehouses = ["--warehouses", str(self.settings.warehouses)]
+        return output_of("go-tpc", "tpcc", *login, "-D", DATABASE, *warehouses, *arguments)
+
+    def tpcc(self, sample: Sample) -> None:
+        writers = self.servers.writers
+        self.go_tpc(writers[0], "--threads", "2", "prepare", "--no-check")
+        self.warm(TPCC_TABLES, "1")
+
+        def client(position: int) -> str:
+            threads = len(range(position, self.settings.threads, len(writers)))
+            limits = ["--threads", str(threads), "--time", f"{self.settings.seconds}s"]
+            return self.go_tpc(writers[position], *limits, "--ignore-error", "--silence", "run")
+
+        def load() -> Outcome:
+            with ThreadPoolExecutor(len(writers)) as pool:
+                text = "".join(pool.map(client, range(min(len(writers), self.settings.threads))))
+            counts = re.findall(r"\[Summary\] (\w+) .*Count: (\d+)", text)
+            errors = sum(int(count) for name, count in counts if name.endswith("_ERR"))
+            commits = sum(int(count) for _, count in counts) - errors
+            metrics = {"rate": commits / self.settings.seconds}
+            for rank in (50, 99):
+                latencies = re.findall(rf"\[Summary\] NEW_ORDER - .* {rank}th\(ms\): ([\d.]+)", text)
+                metrics[f"p{rank}"] = max(map(float, latencies))
+            return Outcome(commits, errors, metrics)
+
+        self.measure(sample, load)
+        report = self.go_tpc(writers[0], "check")
+        if "failed" in report:
+            raise SystemExit(f"{sample.subject} violates a consistency condition of TPC-C:\n{report[-2000:]}")
+
+
+def percentile(histogram: list[tuple[float, int]], rank: int) -> float:
+    """Returns a percentile of a sorted list of values with their counts."""
+    cumulative = list(itertools.accumulate(count for _, count in histogram))
+    pairs = zip(histogram, cumulative, strict=True)
+    return next(value for (value, _), seen in pairs if seen * 100 >= cumulative[-1] * rank)
