@@ -54,7 +54,7 @@ pub(crate) struct RunArgs {
     /// Run the workload without injecting faults.
     #[arg(long)]
     pub(crate) no_faults: bool,
-    /// Number of list-append clients. The other workloads grow in proportion.
+    /// Number of list-append clients. Most other workloads grow with this number.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) clients: u32,
     /// Pause of each client between two transactions, in milliseconds.

@@ -11,6 +11,7 @@ use consistency_checker::{Anomaly, AnomalyKind, bank, mutual_exclusion};
 
 use super::clients::bank::{BankHistory, INITIAL_BALANCE};
 use super::clients::hot_rows::COUNTERS;
+use super::clients::named_locks::{LOCKS, lock_of};
 use super::context::RunContext;
 use super::faults::FaultKind;
 use super::tables::FinalTableContents;
@@ -44,7 +45,7 @@ pub(crate) fn check_histories(
         final_lists: end.lists.clone(),
     };
     let (mut transfers, mut totals, mut entries) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut lock_attempts, mut queue) = (Vec::new(), QueueHistory::default());
+    let (mut lock_attempts, mut queue) = (Vec::<InsertAttempt>::new(), QueueHistory::default());
     let mut counters: BTreeMap<u64, Vec<CounterOperation>> = BTreeMap::new();
     for work in work {
         match work {
@@ -69,7 +70,13 @@ pub(crate) fn check_histories(
     let mut anomalies = list_append::check(&history);
     anomalies.extend(bank::check_bank_history(INITIAL_BALANCE, &transfers, &totals, &end.bank()));
     anomalies.extend(unique_inserts::check_inserted_rows(&entries, &end.ledger));
-    anomalies.extend(mutual_exclusion::check_lock_log(&lock_attempts, &end.lock_log));
+    for lock in 0..LOCKS {
+        let attempts: Vec<InsertAttempt> =
+            lock_attempts.iter().filter(|one| lock_of(one.client) == lock).cloned().collect();
+        let rows = end.lock_log.iter().filter(|(log, ..)| *log == lock);
+        let log: Vec<(u64, u64)> = rows.map(|(_, position, id)| (*position, *id)).collect();
+        anomalies.extend(mutual_exclusion::check_lock_log(&attempts, &log));
+    }
     anomalies.extend((0..COUNTERS).filter_map(|id| check_hot_row(id, &counters, end)));
     anomalies.extend(queue.check(&end.queued_jobs, &end.job_results));
     let (claims, duplicates) = (queue.claims.len(), queue.duplicate_claims());

@@ -136,7 +136,7 @@ fn client_workloads(clients: u32) -> Vec<ClientWorkload> {
     each(ClientWorkload::Lists, clients)
         .chain(each(ClientWorkload::Bank, clients.div_ceil(2)))
         .chain(each(ClientWorkload::Ledger, clients.div_ceil(2)))
-        .chain(each(ClientWorkload::NamedLocks, clients.div_ceil(2) + 1))
+        .chain(each(ClientWorkload::NamedLocks, 2 * named_locks::LOCKS))
         .chain(each(ClientWorkload::HotRows, clients + 2))
         .chain(each(ClientWorkload::JobQueue, clients.div_ceil(2) + 1))
         .chain(each(ClientWorkload::ListReads, readers))

@@ -38,8 +38,8 @@ pub(crate) struct FinalTableContents {
     pub(crate) balances: Vec<i64>,
     pub(crate) transfers: Vec<(u64, usize, usize, i64)>,
     pub(crate) ledger: Vec<u64>,
-    /// The position and the ID of each row that a holder of the named lock inserted.
-    pub(crate) lock_log: Vec<(u64, u64)>,
+    /// The lock, the position and the ID of each row that a holder of a named lock inserted.
+    pub(crate) lock_log: Vec<(u32, u64, u64)>,
     /// The ID and the value of each counter.
     pub(crate) counters: Vec<(u64, u64)>,
     pub(crate) queued_jobs: Vec<u64>,
@@ -101,7 +101,7 @@ pub(crate) fn create_tables(endpoints: &ClusterEndpoints) -> Result<(), CheckErr
         "CREATE TABLE check_accounts (id INT PRIMARY KEY, balance BIGINT NOT NULL)".into(),
         "CREATE TABLE check_transfers (id BIGINT PRIMARY KEY, source INT, target INT, amount BIGINT)".into(),
         "CREATE TABLE check_ledger (id BIGINT PRIMARY KEY, client INT, KEY by_client (client))".into(),
-        "CREATE TABLE check_lock_log (place BIGINT, id BIGINT, PRIMARY KEY (place, id))".into(),
+        "CREATE TABLE check_lock_log (log INT, place BIGINT, id BIGINT, PRIMARY KEY (log, place, id))".into(),
         "CREATE TABLE check_counters (id INT PRIMARY KEY, n BIGINT NOT NULL)".into(),
         "CREATE TABLE check_jobs (id BIGINT PRIMARY KEY)".into(),
         "CREATE TABLE check_job_results (id BIGINT PRIMARY KEY, job BIGINT NOT NULL)".into(),
@@ -179,7 +179,7 @@ fn read_from_endpoint(
         balances,
         transfers,
         ledger: conn.query("SELECT id FROM check_ledger ORDER BY id")?,
-        lock_log: conn.query("SELECT place, id FROM check_lock_log ORDER BY place, id")?,
+        lock_log: conn.query("SELECT log, place, id FROM check_lock_log ORDER BY log, place, id")?,
         counters: conn.query("SELECT id, n FROM check_counters ORDER BY id")?,
         queued_jobs: conn.query("SELECT id FROM check_jobs ORDER BY id")?,
         job_results: conn.query("SELECT id, job FROM check_job_results ORDER BY id")?,
