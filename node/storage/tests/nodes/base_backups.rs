@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use node_base_backup::BaseBackup;
-use node_core::ids::{Epoch, Seq, StreamPosition, TxnOutcome, VersionVector, WriterSlot};
+use node_core::ids::{Epoch, Seq, StreamPosition, VersionVector, WriterSlot};
+use node_core::txn::SharedTxn;
 use node_core::wire::{Membership, Request, Vote};
 use node_storage::{BaseBackupRequest, StorageError, StorageStatus, error_chain};
 use tokio::sync::oneshot;
@@ -21,6 +22,15 @@ async fn take_base_backup(node: &TestNode, dir: &Path) -> Result<PathBuf, String
     made.await.expect("it answers").map(|()| dir.to_owned()).map_err(|error| error_chain(&error))
 }
 
+/// Commits a transaction on every node. All nodes vote first, because a node that has already fetched the
+/// decision from a peer does not vote.
+async fn commit_on_all(clients: &mut [TestClient], txn: &SharedTxn) {
+    for client in clients.iter_mut() {
+        assert_eq!(client.vote(txn).await, Vote::Accept);
+    }
+    clients.iter().for_each(|client| client.decide(txn));
+}
+
 /// Copies a base backup to each disk of a new volume.
 fn copy_backup_to_disks(from: &Path, dir: &Path) {
     let backup = BaseBackup::open(from).expect("a seed");
@@ -31,16 +41,20 @@ fn copy_backup_to_disks(from: &Path, dir: &Path) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn volume_bootstraps_from_base_backup_and_both_continue_independently() {
     let dir = tempfile::tempdir().expect("temp dir");
-    let (nodes, _) = volume(&dir.path().join("source")).await;
+    let (mut nodes, _) = volume(&dir.path().join("source")).await;
     let mut clients = writers(&nodes).await;
     // By then, some rows are in SSTables and some in the memtable.
     for seq in 1..=40 {
         let txn = large_txn(seq, 1 << 20);
         for client in &clients {
+            // Together, these requests exceed the send queue's limit, at which the connection would be closed.
+            client.sender.wait_for_bulk_capacity().await.expect("the connection is open");
             client.send(Request::Propose(txn.clone()));
             client.decide(&txn);
         }
     }
+    // The base backup has a time limit, which must not include this backlog.
+    nodes[2].wait_for("applying the backlog", |status| status.applied.covers(&at(40))).await;
     // This transaction counts as acknowledged: two of three nodes accepted it, but none has received the
     // decision.
     let last = txn(41, "last", None);
@@ -58,11 +72,7 @@ async fn volume_bootstraps_from_base_backup_and_both_continue_independently() {
         client.decide(&last);
     }
     made.await.expect("no panic").expect("it answers").expect("a seed");
-    let after = txn(42, "after", None);
-    for client in &mut clients {
-        assert_eq!(client.vote(&after).await, Vote::Accept, "the source goes on");
-        client.decide(&after);
-    }
+    commit_on_all(&mut clients, &txn(42, "after", None)).await;
 
     let clone = dir.path().join("clone");
     copy_backup_to_disks(&dir.path().join("seed"), &clone);
@@ -71,15 +81,15 @@ async fn volume_bootstraps_from_base_backup_and_both_continue_independently() {
         (0..3).all(|node| !clone.join(format!("node-{node}/seed")).exists()).then_some(())
     })
     .await;
+    let mut clone_clients = Vec::new();
     for node in &others {
         let mut client = TestClient::connect(node).await;
         client.take_writer_slot(2).await;
         let rows = client.rows(at(41)).await;
         assert_eq!(rows.len(), 41, "everything that was acknowledged, and nothing after");
-        let next = first_txn_of_epoch(2, "new");
-        assert_eq!(client.vote(&next).await, Vote::Accept);
-        client.send(Request::Decide { txn: next.id, outcome: TxnOutcome::Commit, body: Some(next) });
+        clone_clients.push(client);
     }
+    commit_on_all(&mut clone_clients, &first_txn_of_epoch(2, "new")).await;
     assert_eq!(clients[0].rows(at(42)).await.len(), 42, "the source has no row of the clone");
     let mut reach = VersionVector::new();
     reach.advance(WriterSlot(0), StreamPosition { epoch: Epoch(2), seq: Seq(1) });
@@ -178,11 +188,7 @@ async fn base_backup_without_quorum_fails_with_a_reason() {
 /// Creates a volume whose first node has one row in an SSTable.
 async fn volume_with_a_table(dir: &Path) -> (Vec<TestNode>, Vec<String>, PathBuf) {
     let (nodes, addresses) = volume(dir).await;
-    let first = txn(1, "a", None);
-    for client in &mut writers(&nodes).await {
-        assert_eq!(client.vote(&first).await, Vote::Accept);
-        client.decide(&first);
-    }
+    commit_on_all(&mut writers(&nodes).await, &txn(1, "a", None)).await;
     let made = BaseBackup::open(&take_base_backup(&nodes[0], &dir.join("first")).await.expect("a seed"))
         .expect("it opens");
     let table = made.manifest().files.iter().find(|part| part.shared).expect("a table");
@@ -215,6 +221,14 @@ async fn node_with_damaged_journal_creates_no_base_backup() {
     let dir = tempfile::tempdir().expect("temp dir");
     let (nodes, ..) = volume_with_a_table(dir.path()).await;
     flip_bit(&dir.path().join("node-0/rows/0.jnl"), 0);
+    // Space reclamation may have flushed the journal's entries by now. The flush of a new transaction adds
+    // entries that the backup needs.
+    let second = txn(2, "b", None);
+    for node in &nodes {
+        let mut client = TestClient::connect(node).await;
+        client.decide(&second);
+        client.rows(at(2)).await;
+    }
     let refused =
         take_base_backup(&nodes[0], &dir.path().join("second")).await.expect_err("it could not be restored");
     assert!(refused.contains("cannot be opened"), "{refused}");
