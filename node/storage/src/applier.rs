@@ -17,7 +17,8 @@ use tokio::sync::oneshot;
 
 use crate::bulk_payloads::{BulkPayloadError, BulkPayloadStore};
 use crate::disk::{self, DiskSpace};
-use crate::node_context::{StorageContext, StorageThreadMessage};
+use crate::inbox::DriverInput;
+use crate::node_context::StorageContext;
 use crate::reads::error_chain;
 use crate::rows::{
     FLUSH_BYTES, RowRepair, RowStoreError, RowStoreFiles, RowStoreHandle, RowWriter, SstableWriteProgress,
@@ -34,11 +35,11 @@ const BATCH_BYTES_MAX: usize = 4 << 20;
 /// Maximum number of queued tasks while this node copies all rows from a peer. Each task holds one block of
 /// copied rows.
 const TASKS_MAX: usize = 4;
-/// When more than this many bytes are waiting to be applied, the storage thread is delayed on every batch, in
+/// When more than this many bytes are waiting to be applied, the driver is delayed on every batch, in
 /// proportion to the excess. This throttles writers without stopping them while a huge transaction is
 /// written.
 const THROTTLE_THRESHOLD_BYTES: usize = 64 << 20;
-/// When more than this many bytes are waiting to be applied, the storage thread blocks.
+/// When more than this many bytes are waiting to be applied, the driver blocks.
 const QUEUE_BYTES_MAX: usize = 512 << 20;
 /// The throttling delay when the queue is just below [`QUEUE_BYTES_MAX`].
 const THROTTLE_DELAY_MAX: Duration = Duration::from_millis(200);
@@ -73,7 +74,7 @@ pub(crate) enum ApplyTask {
     /// Insert rows copied from a peer.
     CopyRows(Vec<RowVersions>),
     /// Finish copying all rows from a peer at this version vector, make the copy durable and notify the
-    /// storage thread.
+    /// driver.
     FinishCopy(VersionVector),
     /// Replace rows that differ from those on the majority of storage nodes, and reply with how many were
     /// replaced.
@@ -101,6 +102,10 @@ struct ApplyQueueState {
     /// Whether the queued items must be made durable after they are applied.
     flush: bool,
     skip_delay: bool,
+    /// Whether the last task applied transactions, so that more are likely to follow.
+    expects_items: bool,
+    /// Whether the applier is waiting for [`BATCH_DELAY`], so that new transactions need not wake it.
+    is_batching: bool,
     stopped: bool,
     stalled: bool,
 }
@@ -122,7 +127,7 @@ impl Drop for PendingBackupGuard<'_> {
     }
 }
 
-/// Returns how long the storage thread is delayed when `bytes` are queued.
+/// Returns how long the driver is delayed when `bytes` are queued.
 fn throttle_delay(bytes: usize) -> Duration {
     let over = bytes.saturating_sub(THROTTLE_THRESHOLD_BYTES) as f64
         / (QUEUE_BYTES_MAX - THROTTLE_THRESHOLD_BYTES) as f64;
@@ -147,7 +152,8 @@ impl ApplyQueue {
             queue.bulk_bytes += payload_bytes(&item);
             queue.items.push_back(item);
         }
-        if was_empty {
+        if was_empty && !queue.is_batching {
+            drop(queue);
             self.changed.notify_one();
         }
     }
@@ -267,7 +273,24 @@ impl ApplyQueue {
         if !queue.stopped && reclaim_at <= Instant::now() {
             return Some(ApplyTask::Reclaim);
         }
-        while queue.items.is_empty() && queue.tasks.is_empty() && !queue.flush {
+        let can_delay = |queue: &ApplyQueueState| {
+            !queue.skip_delay
+                && queue.pending_backups == 0
+                && !queue.stopped
+                && queue.items.len() < BATCH_ITEMS_MAX
+                && !awaited()
+        };
+        let is_idle =
+            |queue: &ApplyQueueState| queue.items.is_empty() && queue.tasks.is_empty() && !queue.flush;
+        // Under steady writes, the delay starts before the first transaction arrives. The thread then wakes
+        // once per batch instead of twice, and the driver makes no system call to wake it.
+        let mut has_delayed = false;
+        if std::mem::take(&mut queue.expects_items) && is_idle(&queue) && can_delay(&queue) {
+            queue.is_batching = true;
+            queue = self.changed.wait_for(queue, BATCH_DELAY).0;
+            (queue.is_batching, has_delayed) = (false, !queue.items.is_empty());
+        }
+        while is_idle(&queue) {
             if queue.stopped {
                 return None;
             }
@@ -282,12 +305,7 @@ impl ApplyQueue {
             self.drained.notify_all();
             return Some(task);
         }
-        if !queue.skip_delay
-            && queue.pending_backups == 0
-            && !queue.stopped
-            && queue.items.len() < BATCH_ITEMS_MAX
-            && !awaited()
-        {
+        if !has_delayed && can_delay(&queue) {
             // If the wait ends early, either the batch has become urgent or the wake-up is spurious. Applying
             // it early is harmless.
             queue = self.changed.wait_for(queue, BATCH_DELAY).0;
@@ -307,6 +325,7 @@ impl ApplyQueue {
         }
         (queue.bytes, queue.bulk_bytes, queue.applying_bulk_bytes) =
             (queue.bytes - bytes, queue.bulk_bytes - records, records);
+        queue.expects_items = !items.is_empty();
         let flush = queue.items.is_empty() && std::mem::take(&mut queue.flush);
         if queue.items.is_empty() {
             queue.skip_delay = false;
@@ -356,7 +375,7 @@ pub(crate) fn run(
             *shared.applied.lock() = writer.applied().clone();
         }
         match batch {
-            ApplyTask::FinishCopy(_) => shared.inbox.push(StorageThreadMessage::CopyFinished),
+            ApplyTask::FinishCopy(_) => shared.inbox.push(DriverInput::CopyFinished),
             ApplyTask::Repair(fixes, reply) => match writer.repair(&fixes) {
                 // If the scrubber has stopped waiting for the reply, its next pass finds the rows repaired.
                 Ok(repaired) => drop(reply.send(repaired)),

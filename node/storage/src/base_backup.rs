@@ -18,7 +18,8 @@ use crate::backup_transfer;
 use crate::connection::Connection;
 use crate::disk::ignore_not_found;
 use crate::format_versions::{self, FormatError, ROWS_FORMAT};
-use crate::node_context::{CheckpointError, StorageContext, StorageThreadMessage};
+use crate::inbox::{CheckpointError, DriverInput};
+use crate::node_context::StorageContext;
 use crate::reads::error_chain;
 use crate::rows::{RowStore, RowStoreError, RowStoreFiles};
 
@@ -104,9 +105,7 @@ async fn create_base_backup(shared: &Arc<StorageContext>, into: PathBuf) -> Resu
     let started_at = Instant::now();
     loop {
         let (reply, checkpoint) = oneshot::channel();
-        shared
-            .inbox
-            .push(StorageThreadMessage::Checkpoint(Box::new(|checkpoint| drop(reply.send(checkpoint)))));
+        shared.inbox.push(DriverInput::Checkpoint(Box::new(|checkpoint| drop(reply.send(checkpoint)))));
         match checkpoint.await.map_err(stopping)? {
             Ok(()) => break,
             // Retry while a large transaction is being applied, because several gigabytes can take longer

@@ -1,7 +1,7 @@
-//! The storage thread: passes all queued work to `node_core::state_machine` and performs the resulting
-//! actions. One write to the accept log makes a whole batch durable.
+//! The driver: passes all queued work to `node_core::state_machine` and performs the resulting actions. One
+//! write to the accept log makes a whole batch durable. [`crate::inbox`] decides which thread runs a batch.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -15,6 +15,7 @@ use node_core::state_machine::{
 };
 use node_core::txn::SharedTxn;
 use node_core::wire::{ChangeFeedItem, Membership, Reply, Request, Vote, Wire, WireWriter};
+use node_locks::Mutex;
 
 use crate::accept_log::{AcceptLog, AcceptLogError};
 use crate::applier::ApplyTask;
@@ -23,10 +24,9 @@ use crate::bulk_payloads::{self, BulkPayloadError, BulkPayloadStore, PayloadFrag
 use crate::connection::Connection;
 use crate::damage;
 use crate::disk;
+use crate::inbox::{CheckpointCallback, CheckpointError, DriverInput};
 use crate::membership::{self, MembershipError, NodeIdentity};
-use crate::node_context::{
-    AcceptorStatus, CheckpointCallback, CheckpointError, StorageContext, StorageThreadMessage,
-};
+use crate::node_context::{AcceptorStatus, StorageContext};
 use crate::readmission::CopyProgress;
 use crate::reads::{error_chain, send_transaction_bodies};
 use crate::rows::{RowStoreError, RowStoreHandle};
@@ -39,6 +39,8 @@ const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// On a nearly full disk, transactions that free space are still accepted until the free space falls below
 /// the reserved amount divided by this number.
 const RESERVE_DIVISOR: u64 = 8;
+/// Initial capacity for one batch's replies to a connection, which is enough for a few votes.
+const REPLY_BYTES: usize = 512;
 
 #[derive(Debug, thiserror::Error)]
 pub enum DriverError {
@@ -154,7 +156,11 @@ impl OutgoingReplies {
     fn register(&mut self, to: Arc<Connection>) -> ConnectionId {
         let id = to.id;
         if self.find(id).is_none() {
-            self.replies.push(ReplyBuffer { to, bytes: BytesMut::new(), sent_generations: None });
+            self.replies.push(ReplyBuffer {
+                to,
+                bytes: BytesMut::with_capacity(REPLY_BYTES),
+                sent_generations: None,
+            });
         }
         id
     }
@@ -179,6 +185,53 @@ impl OutgoingReplies {
             *to.sent_generations.lock() = sent_generations;
             // A peer that has disconnected retries later or on another node.
             let _ = to.sender.send_encoded(to.version, &bytes);
+        }
+    }
+}
+
+/// The driver, shared by the threads that run batches. A driver that fails or panics is dropped, so that no
+/// further batch runs.
+pub(crate) struct SharedDriver(Mutex<Option<Box<StorageDriver>>>);
+
+impl SharedDriver {
+    pub(crate) fn new(mut driver: StorageDriver) -> SharedDriver {
+        driver.publish_status(Instant::now());
+        SharedDriver(Mutex::new(Some(Box::new(driver))))
+    }
+
+    /// Runs the queued work on the calling thread, unless another thread is running a batch.
+    pub(crate) fn run_if_idle(
+        &self,
+        shared: &StorageContext,
+        batch: &mut Vec<DriverInput>,
+    ) -> Result<(), DriverError> {
+        match shared.inbox.try_begin_batch(batch) {
+            true => self.run_batches(shared, batch),
+            false => Ok(()),
+        }
+    }
+
+    /// Runs the batches of the `storage` thread until the inbox is stopped and empty.
+    pub(crate) fn run(&self, shared: &StorageContext) -> Result<(), DriverError> {
+        let mut batch = Vec::new();
+        while shared.inbox.wait_for_batch(&mut batch) {
+            self.run_batches(shared, &mut batch)?;
+        }
+        let Some(mut driver) = self.0.lock().take() else { return Ok(()) };
+        driver.state_machine.stop(&mut driver.actions);
+        driver.perform_actions()
+    }
+
+    /// Runs a batch that has begun, and further batches until the inbox is empty.
+    fn run_batches(&self, shared: &StorageContext, batch: &mut Vec<DriverInput>) -> Result<(), DriverError> {
+        loop {
+            let mut driver = self.0.lock().take().expect("no batch begins after a batch that did not end");
+            driver.process_batch(batch)?;
+            let deadline = driver.next_deadline();
+            *self.0.lock() = Some(driver);
+            if !shared.inbox.end_batch(deadline, batch) {
+                return Ok(());
+            }
         }
     }
 }
@@ -236,25 +289,18 @@ impl StorageDriver {
         }
     }
 
-    /// Processes work until the inbox is stopped and empty.
-    pub(crate) fn run(mut self) -> Result<(), DriverError> {
-        self.publish_status(Instant::now());
-        loop {
-            let publish = self.published_at.filter(|_| self.unpublished).map(|at| at + PUBLISH_DELAY);
-            let due = self.state_machine.next_deadline().map(|due| self.shared.to_instant(due));
-            let deadline = due.into_iter().chain(publish).min();
-            let Some(work) = self.shared.inbox.take_all(deadline) else { break };
-            self.process_batch(work)?;
-        }
-        self.state_machine.stop(&mut self.actions);
-        self.perform_actions()
+    /// Returns when the next batch must run even if no input arrives.
+    fn next_deadline(&self) -> Option<Instant> {
+        let publish = self.published_at.filter(|_| self.unpublished).map(|at| at + PUBLISH_DELAY);
+        let due = self.state_machine.next_deadline().map(|due| self.shared.to_instant(due));
+        due.into_iter().chain(publish).min()
     }
 
-    fn process_batch(&mut self, work: VecDeque<StorageThreadMessage>) -> Result<(), DriverError> {
+    fn process_batch(&mut self, work: &mut Vec<DriverInput>) -> Result<(), DriverError> {
         let now = Instant::now();
         self.unpublished |= !work.is_empty();
         self.refresh_state(now);
-        for work in work {
+        for work in work.drain(..) {
             self.handle_message(work);
         }
         self.log_copy_progress(now);
@@ -314,7 +360,7 @@ impl StorageDriver {
         self.state_machine.begin_batch(conditions, &mut self.actions);
     }
 
-    fn handle_message(&mut self, work: StorageThreadMessage) {
+    fn handle_message(&mut self, work: DriverInput) {
         let StorageDriver {
             state_machine,
             node,
@@ -327,36 +373,36 @@ impl StorageDriver {
             ..
         } = self;
         match work {
-            StorageThreadMessage::Requests { connection, requests } => {
+            DriverInput::Requests { connection, requests } => {
                 add_to_counter(&shared.counters.requests, requests.len() as u64);
                 let from = outgoing.register(connection);
                 for request in requests {
                     state_machine.handle_request(from, request, node, actions);
                 }
             }
-            StorageThreadMessage::Replies { peer, replies } => {
+            DriverInput::Replies { peer, replies } => {
                 for reply in replies {
                     state_machine.handle_peer_reply(peer, reply, node, actions);
                 }
             }
-            StorageThreadMessage::PeerDown(peer) => state_machine.peer_down(peer, node, actions),
-            StorageThreadMessage::ReadWaiting => state_machine.expedite_log(),
-            StorageThreadMessage::PayloadProgress { record, upto } => {
+            DriverInput::PeerDown(peer) => state_machine.peer_down(peer, node, actions),
+            DriverInput::ReadWaiting => state_machine.expedite_log(),
+            DriverInput::PayloadProgress { record, upto } => {
                 state_machine.on_fragment_stored(record, upto, node, actions)
             }
-            StorageThreadMessage::CopyFinished => state_machine.on_copy_durable(node, actions),
-            StorageThreadMessage::ListLogSegments(answer) => {
+            DriverInput::CopyFinished => state_machine.on_copy_durable(node, actions),
+            DriverInput::ListLogSegments(answer) => {
                 // The receiver is gone only if the node is stopping.
                 let _ = answer.send(log.as_ref().map_or(Vec::new(), AcceptLog::segments));
             }
-            StorageThreadMessage::LogDamaged { generation, reply: answer } => {
+            DriverInput::LogDamaged { generation, reply: answer } => {
                 let live = log.as_mut().is_some_and(|log| log.mark_damaged(generation));
                 if live {
                     state_machine.request_new_segment();
                 }
                 let _ = answer.send(live);
             }
-            StorageThreadMessage::Checkpoint(answer) => {
+            DriverInput::Checkpoint(answer) => {
                 *next_checkpoint += 1;
                 checkpoint_waiters.insert(*next_checkpoint, answer);
                 state_machine.request_checkpoint(*next_checkpoint);
@@ -424,7 +470,7 @@ impl StorageDriver {
             StorageAction::StoreFragment { record, total, from, bytes } => {
                 let shared = self.shared.clone();
                 let done = move |written: Result<u64, BulkPayloadError>| match written {
-                    Ok(upto) => shared.inbox.push(StorageThreadMessage::PayloadProgress { record, upto }),
+                    Ok(upto) => shared.inbox.push(DriverInput::PayloadProgress { record, upto }),
                     // Only log a failed write: the fragment of the large transaction is requested again after
                     // a timeout.
                     Err(error) => {
@@ -481,8 +527,7 @@ impl StorageDriver {
                 self.shared.bulk_payloads.mark_committed(bulk.record, txn.id);
             }
         }
-        let applied = self.shared.applied.lock().clone();
-        self.shared.feed.push(items, &applied);
+        self.shared.feed.push(&self.shared, items);
     }
 
     /// Sends a request to a peer. Errors are ignored, because a closed connection is reported separately and

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! connections ─▶ server ─┬─ heartbeats: answered immediately   peers ─▶ status exchange, catch-up
-//!                        ├─ requests ─▶ driver (storage thread): acceptor, one log write, replies
+//!                        ├─ requests ─▶ driver (same thread): acceptor, one log write, replies
 //!                        │                └─ decided ─▶ feed (memory) ─▶ subscribers
 //!                        │                           └▶ applier (rows thread) ─▶ rows (fjall)
 //!                        ├─ reads ─▶ reader threads ◀─ wait until the rows are applied
@@ -27,12 +27,14 @@ mod disk;
 mod driver;
 mod feed;
 mod format_versions;
+mod inbox;
 mod instance_connections;
 mod membership;
 pub mod memory;
 mod node;
 mod node_context;
 mod peers;
+mod poller;
 mod readmission;
 mod reads;
 mod rebuild;
@@ -41,6 +43,7 @@ mod scrub;
 mod server;
 mod space_reclamation;
 mod status;
+mod subscriptions;
 mod topology;
 pub mod transport;
 

@@ -27,10 +27,11 @@ use crate::base_backup::{self, BaseBackupRequest, RestoreBackupError};
 use crate::bootstrap;
 use crate::bulk_payloads::{BulkPayloadError, BulkPayloadStore};
 use crate::config::StorageConfig;
-use crate::driver::{AcceptorRows, DriverError, StorageDriver};
+use crate::driver::{AcceptorRows, DriverError, SharedDriver, StorageDriver};
 use crate::format_versions::{self, FormatError};
 use crate::membership::{self, MembershipError, NodeIdentity};
 use crate::node_context::StorageContext;
+use crate::poller::{ConnectionPoller, NETWORK_THREADS};
 use crate::reads::{READERS, error_chain};
 use crate::rows::{RowStore, RowStoreError, RowStoreHandle, RowWriter};
 use crate::status::StorageStatus;
@@ -74,6 +75,8 @@ pub enum StorageError {
     Bootstrap(#[from] RestoreBackupError),
     #[error("the storage node's main thread failed")]
     Driver(#[from] DriverError),
+    #[error("failed to wait for network connections with epoll")]
+    Poll(#[source] io::Error),
     #[error("failed to start a thread")]
     Spawn(#[source] io::Error),
     #[error("the {0} thread panicked")]
@@ -108,7 +111,8 @@ pub async fn run_with_listener(
     });
     let (_disk, shared, driver, writer, rows) =
         opened.await.map_err(|_| StorageError::Panicked("opening"))??;
-    let threads = NodeThreads::start(&shared, driver, writer, rows)?;
+    let poller = Arc::new(ConnectionPoller::new().map_err(StorageError::Poll)?);
+    let threads = NodeThreads::start(&shared, poller.clone(), driver, writer, rows)?;
     let tasks = TaskTracker::new();
     let until_stopped = |task: futures::future::BoxFuture<'static, ()>| {
         let stop = stop.clone();
@@ -131,7 +135,7 @@ pub async fn run_with_listener(
     until_stopped(Box::pin(publish_status_loop(shared.clone(), status)));
     let accept = {
         let (shared, tasks) = (shared.clone(), tasks.clone());
-        move |accepted| drop(tasks.spawn(server::serve(shared.clone(), accepted)))
+        move |accepted| drop(tasks.spawn(server::serve(shared.clone(), poller.clone(), accepted)))
     };
     transport::serve(listener, shared.config.certificates.clone(), accept, stop.clone()).await;
     // No more requests arrive. Finish the queued work, make it durable and stop the threads.
@@ -173,6 +177,8 @@ fn spawn(
 
 struct NodeThreads {
     records: NodeThread,
+    network: Vec<NodeThread>,
+    poller: Arc<ConnectionPoller>,
     storage: NodeThread,
     applier: NodeThread,
     readers: Vec<NodeThread>,
@@ -182,6 +188,7 @@ struct NodeThreads {
 impl NodeThreads {
     fn start(
         shared: &Arc<StorageContext>,
+        poller: Arc<ConnectionPoller>,
         driver: StorageDriver,
         writer: RowWriter,
         rows: RowStoreHandle,
@@ -190,10 +197,19 @@ impl NodeThreads {
             shared.bulk_payloads.run();
             Ok(())
         })?;
-        let storage = spawn(shared, "storage", |shared| {
+        let driver = Arc::new(SharedDriver::new(driver));
+        let network_thread = |_| {
+            let (poller, driver) = (poller.clone(), driver.clone());
+            spawn(shared, "network", move |shared| {
+                let (_stop, mut batch) = (shared.stop.clone().drop_guard(), Vec::new());
+                poller.run(|| driver.run_if_idle(shared, &mut batch))
+            })
+        };
+        let network = (0..NETWORK_THREADS).map(network_thread).collect::<Result<_, _>>()?;
+        let storage = spawn(shared, "storage", move |shared| {
             // Stop the whole node whenever the storage thread exits.
             let _stop = shared.stop.clone().drop_guard();
-            Ok(driver.run()?)
+            Ok(driver.run(shared)?)
         })?;
         let written = rows.clone();
         let applier = spawn(shared, "rows", move |shared| {
@@ -214,15 +230,17 @@ impl NodeThreads {
             })
         };
         let readers = (0..READERS).map(reader).collect::<Result<_, _>>()?;
-        Ok(NodeThreads { records, storage, applier, readers, rows })
+        Ok(NodeThreads { records, network, poller, storage, applier, readers, rows })
     }
 
     /// Stops the threads in pipeline order, producers before consumers.
     fn stop(self, shared: &StorageContext) -> Result<(), StorageError> {
-        // If the row store is closed because the disk is full, the storage thread must stop waiting for it.
+        // If the row store is closed because the disk is full, the driver must stop waiting for it.
         self.rows.abandon_reopen();
         shared.bulk_payloads.stop();
         let mut ended = vec![("records", self.records.join())];
+        self.poller.stop();
+        ended.extend(self.network.into_iter().map(|network| ("network", network.join())));
         shared.inbox.stop();
         ended.push(("storage", self.storage.join()));
         shared.apply_queue.stop();
@@ -323,7 +341,7 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<RecoveredStora
         // The transactions that the replay deferred are applied to the row store later. Subscribers get them
         // from memory.
         shared.apply_queue.push(unapplied.items.iter().cloned());
-        shared.feed.push(unapplied.items, &applied);
+        shared.feed.push(&shared, unapplied.items);
     }
     let segment = log.as_ref().and_then(AcceptLog::active_generation);
     let disk = DiskIdentity {

@@ -1,26 +1,23 @@
 //! State shared by the threads and tasks of a storage node.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use node_core::coordinator::Millis;
-use node_core::feed::txn_bytes;
-use node_core::ids::{BulkPayloadId, Epoch, Incarnation, Seq, StorageId, VersionVector, WriterSlot};
+use node_core::ids::{Epoch, Incarnation, Seq, VersionVector, WriterSlot};
 use node_core::purge::PurgeStage;
-use node_core::wire::{Membership, Reply, Request, WriterSlotInfo};
-use node_locks::{Condvar, Mutex};
-use tokio::sync::{Notify, Semaphore, oneshot};
+use node_core::wire::{Membership, Request, WriterSlotInfo};
+use node_locks::Mutex;
+use tokio::sync::{Notify, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-use crate::accept_log::Segment;
 use crate::applier::ApplyQueue;
 use crate::bulk_payloads::BulkPayloadStore;
 use crate::config::StorageConfig;
-use crate::connection::Connection;
 use crate::disk;
 use crate::feed::SharedChangeFeed;
+use crate::inbox::Inbox;
 use crate::instance_connections::InstanceConnections;
 use crate::node::random_id;
 use crate::reads::ReaderPool;
@@ -29,11 +26,6 @@ use crate::scrub::ScrubState;
 use crate::server::CONNECTIONS_MAX;
 use crate::status::{Counters, StorageStatus};
 use crate::transport::Sender;
-
-/// Connections stop being read while this many requests are queued for the storage thread.
-const INBOX_REQUESTS_MAX: usize = 20_000;
-/// Connections also stop being read while the queued transactions reach about this size.
-const INBOX_BYTES_MAX: usize = 64 << 20;
 
 /// For this long after the archive's last request, transaction records that it has not received are kept, up
 /// to the normal retention limit.
@@ -61,161 +53,7 @@ impl ArchiveProgress {
     }
 }
 
-/// An input for the storage thread.
-pub(crate) enum StorageThreadMessage {
-    /// Requests from one connection, in order.
-    Requests { connection: Arc<Connection>, requests: Vec<Request> },
-    /// Replies from another storage node.
-    Replies { peer: StorageId, replies: Vec<Reply> },
-    /// The connection to another storage node was lost.
-    PeerDown(StorageId),
-    /// A read is waiting for transactions to be applied.
-    ReadWaiting,
-    /// The data of a large transaction, which is being fetched from a peer, is now stored up to this offset.
-    PayloadProgress { record: BulkPayloadId, upto: u64 },
-    /// This node, which is rejoining the volume as a new disk, has durably copied all rows from its peers.
-    CopyFinished,
-    /// Requests the list of live accept log segments.
-    ListLogSegments(oneshot::Sender<Vec<Segment>>),
-    /// Reports a damaged accept log segment. The reply says whether it was still part of the log and is being
-    /// replaced.
-    LogDamaged { generation: u64, reply: oneshot::Sender<bool> },
-    /// Requests a callback once the row store includes all transactions acknowledged so far, or with an error
-    /// if that takes too long.
-    Checkpoint(CheckpointCallback),
-}
-
-/// Called on the storage thread once the row store includes all transactions that were acknowledged before
-/// the request, or with an error if that fails. Must not block.
-pub(crate) type CheckpointCallback = Box<dyn FnOnce(Result<(), CheckpointError>) + Send>;
-
-/// The reason why the row store could not be brought up to date with all acknowledged transactions for a
-/// checkpoint.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct CheckpointError(pub(crate) String);
-
-impl StorageThreadMessage {
-    /// Returns the number of requests and the approximate bytes that this input counts towards the inbox
-    /// limits.
-    fn size(&self) -> (usize, usize) {
-        match self {
-            StorageThreadMessage::Requests { requests, .. } => {
-                (requests.len(), requests.iter().map(request_bytes).sum())
-            }
-            StorageThreadMessage::Replies { replies, .. } => {
-                (replies.len(), replies.iter().map(reply_bytes).sum())
-            }
-            _ => (1, 0),
-        }
-    }
-}
-
-fn reply_bytes(reply: &Reply) -> usize {
-    match reply {
-        Reply::Fetched { bodies, .. } => bodies.iter().map(|txn| txn_bytes(txn)).sum(),
-        _ => 0,
-    }
-}
-
-fn request_bytes(request: &Request) -> usize {
-    match request {
-        Request::Propose(txn) => txn_bytes(txn),
-        Request::Accept { body: Some(txn), .. }
-        | Request::Prepare { body: Some(txn), .. }
-        | Request::Decide { body: Some(txn), .. } => txn_bytes(txn),
-        Request::Activate(closure) | Request::Activated(closure) => {
-            closure.bodies.iter().map(|txn| txn_bytes(txn)).sum()
-        }
-        _ => 0,
-    }
-}
-
-#[derive(Default)]
-struct InboxState {
-    work: VecDeque<StorageThreadMessage>,
-    requests: usize,
-    bytes: usize,
-    stopped: bool,
-}
-
-impl InboxState {
-    fn is_full(&self) -> bool {
-        self.requests >= INBOX_REQUESTS_MAX || self.bytes >= INBOX_BYTES_MAX
-    }
-}
-
-/// The storage thread's queue.
-#[derive(Default)]
-pub(crate) struct Inbox {
-    state: Mutex<InboxState>,
-    arrived: Condvar,
-    wait_for_space: Notify,
-}
-
-impl Inbox {
-    pub(crate) fn push(&self, work: StorageThreadMessage) {
-        let (requests, bytes) = work.size();
-        let was_empty = {
-            let mut waiting = self.state.lock();
-            waiting.requests += requests;
-            waiting.bytes += bytes;
-            waiting.work.push_back(work);
-            waiting.work.len() == 1
-        };
-        if was_empty {
-            self.arrived.notify_one();
-        }
-    }
-    /// Waits until the inbox is below its limits.
-    pub(crate) async fn wait_for_space(&self) {
-        loop {
-            let space_available = self.wait_for_space.notified();
-            tokio::pin!(space_available);
-            space_available.as_mut().enable();
-            if !self.state.lock().is_full() {
-                return;
-            }
-            space_available.await;
-        }
-    }
-    /// Takes all queued inputs, waiting until `deadline` if there are none. Returns `None` once the inbox is
-    /// stopped and empty.
-    pub(crate) fn take_all(&self, deadline: Option<Instant>) -> Option<VecDeque<StorageThreadMessage>> {
-        let mut waiting = self.state.lock();
-        while waiting.work.is_empty() {
-            if waiting.stopped {
-                return None;
-            }
-            let timed_out;
-            (waiting, timed_out) = match deadline {
-                None => (self.arrived.wait(waiting), false),
-                Some(deadline) => self.arrived.wait_until(waiting, deadline),
-            };
-            if timed_out {
-                break;
-            }
-        }
-        let full = waiting.is_full();
-        waiting.requests = 0;
-        waiting.bytes = 0;
-        let work = std::mem::take(&mut waiting.work);
-        drop(waiting);
-        if full {
-            self.wait_for_space.notify_waiters();
-        }
-        Some(work)
-    }
-    pub(crate) fn stop(&self) {
-        self.state.lock().stopped = true;
-        self.arrived.notify_one();
-    }
-    pub(crate) fn len(&self) -> usize {
-        self.state.lock().requests
-    }
-}
-
-/// The acceptor state that the storage thread publishes to other threads, with a short delay.
+/// The acceptor state that the driver publishes to other threads, with a short delay.
 #[derive(Clone, Default)]
 pub(crate) struct AcceptorStatus {
     pub(crate) settled: Vec<(WriterSlot, Epoch, Seq)>,
@@ -372,43 +210,5 @@ impl StorageContext {
     /// Converts a time on the state machines' clock to an instant.
     pub(crate) fn to_instant(&self, at: Millis) -> Instant {
         self.started + Duration::from_millis(at)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use bytes::Bytes;
-    use node_core::ids::TxnId;
-    use node_core::txn::{SharedTxn, Txn, Write};
-
-    use super::*;
-
-    fn body(bytes: usize) -> SharedTxn {
-        let id = TxnId { writer_slot: WriterSlot(0), epoch: Epoch(1), seq: Seq(1) };
-        let write = Write { key: Bytes::from("k"), base: None, value: Some(vec![0; bytes].into()) };
-        Arc::new(Txn { id, deps: VersionVector::new(), writes: vec![write], checks: vec![], bulk: None })
-    }
-
-    /// Builds peer replies, which count towards the inbox limits as requests do.
-    fn work(requests: usize, bytes: usize) -> StorageThreadMessage {
-        let mut replies = vec![Reply::Beat { beat: 1, lease: 0 }; requests - 1];
-        replies.push(Reply::Fetched { id: 1, known: vec![], bodies: vec![body(bytes)] });
-        StorageThreadMessage::Replies { peer: StorageId(1), replies }
-    }
-
-    #[test]
-    fn full_inbox_applies_backpressure_until_drained() {
-        use futures::FutureExt;
-        for (requests, bytes) in [(INBOX_REQUESTS_MAX, 1), (1, INBOX_BYTES_MAX)] {
-            let inbox = Inbox::default();
-            inbox.push(work(1, 1));
-            assert!(inbox.wait_for_space().now_or_never().is_some());
-            inbox.push(work(requests, bytes));
-            let mut space_available = Box::pin(inbox.wait_for_space());
-            assert!(space_available.as_mut().now_or_never().is_none(), "{requests} requests, {bytes} bytes");
-            assert_eq!(inbox.take_all(None).map(|work| work.len()), Some(2));
-            assert!(space_available.now_or_never().is_some(), "there is room again");
-        }
-        assert!(request_bytes(&Request::Propose(body(1000))) >= 1000);
     }
 }

@@ -1,5 +1,5 @@
 //! Outgoing connections to the other storage nodes. One task per peer polls its status and forwards its
-//! replies to the storage thread.
+//! replies to the driver.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +7,8 @@ use std::time::Duration;
 use node_core::ids::StorageId;
 use node_core::wire::{Membership, PeerIdentity, Reply, Request};
 
-use crate::node_context::{StorageContext, StorageThreadMessage};
+use crate::inbox::DriverInput;
+use crate::node_context::StorageContext;
 use crate::reads::error_chain;
 use crate::transport::{self, Receiver, Sender, TransportError};
 
@@ -31,7 +32,7 @@ pub(crate) async fn maintain_connection(shared: Arc<StorageContext>, peer: Stora
                 retry = RETRY_FIRST;
                 let end = exchange_status(&shared, peer, sender, receiver).await;
                 *shared.peers[peer.0 as usize].lock() = None;
-                shared.inbox.push(StorageThreadMessage::PeerDown(peer));
+                shared.inbox.push(DriverInput::PeerDown(peer));
                 let refusal = match &end {
                     Ok(refusal) => refusal.clone(),
                     Err(error) => error.incompatibility_reason(),
@@ -107,7 +108,7 @@ async fn exchange_status(
                         (last_received, status_changed) = (Some(status.clone()), true);
                     }
                     shared.scrub.route_digest_replies(peer, &mut replies);
-                    shared.inbox.push(StorageThreadMessage::Replies { peer, replies });
+                    shared.inbox.push(DriverInput::Replies { peer, replies });
                 }
             }
         }

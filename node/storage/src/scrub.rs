@@ -31,7 +31,7 @@ mod files;
 
 /// Size of each file read, and the unit of rate limiting.
 const READ_BYTES: usize = 1 << 20;
-/// A scrub pass pauses while more requests than this are queued for the storage thread.
+/// A scrub pass pauses while more requests than this are queued for the driver.
 const BUSY_REQUESTS: usize = 1_000;
 /// A scrub pass pauses while more decided transactions than this are waiting to be applied to the row store.
 const BUSY_ROWS: usize = 10_000;

@@ -1,15 +1,15 @@
 //! Serves incoming connections: authenticates each peer and dispatches its requests.
 //!
-//! Heartbeats and the initial `Hello` are answered here, so that they never wait for the disk. Row reads go
-//! to the reader threads, each subscription to its own task, and everything else to the storage thread.
+//! A connection's task answers the initial `Hello`, and the network threads ([`crate::poller`]) read all later
+//! requests. Heartbeats are answered here, so that they never wait for the disk. Row reads go to the reader
+//! threads, each subscription to its own task, and everything else to the driver.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use node_core::connected_instances::{HeartbeatInfo, HeartbeatOutcome};
-use node_core::feed::{self, ChangeFeedSubscriber, NextFeedDelivery};
-use node_core::ids::{ConnectionId, VersionVector};
+use node_core::ids::ConnectionId;
 use node_core::purge::{MIN_WIRE_VERSION, PurgeStage};
 use node_core::wire::{CachedEncoding, PeerIdentity, Reply, Request};
 use rustls::pki_types::CertificateDer;
@@ -20,25 +20,25 @@ use crate::base_backup;
 use crate::bulk_payloads::{BulkPayloadError, PayloadFragment};
 use crate::certificates::NodeRole;
 use crate::connection::Connection;
-use crate::node_context::{StorageContext, StorageThreadMessage};
+use crate::inbox::DriverInput;
+use crate::node_context::StorageContext;
+use crate::poller::{ConnectionPoller, ReadFlow};
 use crate::reads::{RELEASE_TOO_OLD, error_chain, refuse_read, send_payload_fragment};
-use crate::rows::{Backlog, RowStoreHandle};
 use crate::scrub::compare;
-use crate::transport::{IncomingConnection, TransportError};
+use crate::subscriptions::{Subscription, serve_subscriptions};
+use crate::transport::{IncomingConnection, Receiver, TransportError};
 
 /// How long a new connection may take to send `Hello`.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent connections. Each instance and each storage node uses one.
 pub(crate) const CONNECTIONS_MAX: usize = 256;
-/// Bytes of stored transactions that are read at once for a subscriber that is behind.
-const BACKLOG_BYTES: usize = 1 << 20;
-/// Transactions for the archive are batched over this interval, up to [`ARCHIVE_MESSAGE_BYTES`] per message.
-/// Sending after every round of commits would make the archive as expensive as a replica.
-const ARCHIVE_BATCH_DELAY: Duration = Duration::from_millis(25);
-const ARCHIVE_MESSAGE_BYTES: usize = 256 << 10;
 
 /// Serves a connection until it closes.
-pub(crate) async fn serve(shared: Arc<StorageContext>, accepted: IncomingConnection) {
+pub(crate) async fn serve(
+    shared: Arc<StorageContext>,
+    poller: Arc<ConnectionPoller>,
+    accepted: IncomingConnection,
+) {
     let IncomingConnection { remote, sender, mut receiver } = accepted;
     let refuse = |reason: String| {
         tracing::warn!(?remote, %reason, "this storage node refused a connection");
@@ -101,7 +101,7 @@ pub(crate) async fn serve(shared: Arc<StorageContext>, accepted: IncomingConnect
         )))
     });
     let end = tokio::select! {
-        end = receive_requests(&shared, &connection, first, &mut receiver, &subscription) => Some(end),
+        end = receive_requests(&shared, &poller, &connection, first, receiver, &subscription) => Some(end),
         () = shared.stop.cancelled() => None,
     };
     // Distinguish who closed the connection: if this node did, the instance may not have noticed yet.
@@ -159,44 +159,61 @@ fn check_peer_certificate(
     shared.config.certificates.as_ref()?.rejection_reason(presented, role)
 }
 
-/// A subscription's number and the subscriber's starting position.
-type Subscription = (u64, VersionVector);
-
+/// Dispatches the requests that followed `Hello`, and then lets the network threads read the connection.
 async fn receive_requests(
     shared: &Arc<StorageContext>,
+    poller: &ConnectionPoller,
     connection: &Arc<Connection>,
-    mut requests: Vec<Request>,
-    receiver: &mut crate::transport::Receiver<Request>,
+    first: Vec<Request>,
+    receiver: Receiver<Request>,
     subscription: &watch::Sender<Option<Subscription>>,
 ) -> Result<(), TransportError> {
-    loop {
-        let mut rest = Vec::with_capacity(requests.len());
-        for request in requests {
-            // A read may need a decision from the same frame. Queue the decision first, so that the read
-            // expedites its log write.
-            if matches!(request, Request::Read(_)) && !rest.is_empty() {
-                let requests = std::mem::take(&mut rest);
-                shared
-                    .inbox
-                    .push(StorageThreadMessage::Requests { connection: connection.clone(), requests });
-                shared.inbox.wait_for_space().await;
-            }
-            rest.extend(dispatch_request(shared, connection, request, subscription));
-        }
-        if !rest.is_empty() {
-            shared
-                .inbox
-                .push(StorageThreadMessage::Requests { connection: connection.clone(), requests: rest });
+    let mut flow = dispatch_requests(shared, connection, first, subscription);
+    shared.inbox.wake();
+    let mut open = Some(receiver.into_polled()?);
+    while let Some(receiver) = open {
+        if flow == ReadFlow::Pause {
             shared.inbox.wait_for_space().await;
         }
-        requests = match receiver.recv().await? {
-            Some(requests) => requests,
-            None => return Ok(()),
-        };
+        let (id, shared, connection) = (connection.id, shared.clone(), connection.clone());
+        let subscription = subscription.clone();
+        let dispatch = move |requests| dispatch_requests(&shared, &connection, requests, &subscription);
+        open = poller.read_until_paused(id, receiver, dispatch).await?;
+        flow = ReadFlow::Pause;
     }
+    Ok(())
 }
 
-/// Handles a request that does not need the storage thread. Otherwise returns the request.
+/// Handles or queues each request, without waking the driver. Pauses a connection that has added to a full
+/// inbox.
+fn dispatch_requests(
+    shared: &Arc<StorageContext>,
+    connection: &Arc<Connection>,
+    requests: Vec<Request>,
+    subscription: &watch::Sender<Option<Subscription>>,
+) -> ReadFlow {
+    let mut flow = ReadFlow::Continue;
+    let mut enqueue = |requests: Vec<Request>| {
+        if !requests.is_empty() {
+            let connection = connection.clone();
+            shared.inbox.push_without_waking(DriverInput::Requests { connection, requests });
+            flow = if shared.inbox.is_full() { ReadFlow::Pause } else { ReadFlow::Continue };
+        }
+    };
+    let mut rest = Vec::new();
+    for request in requests {
+        // A read may need a decision from the same frame. Queue the decision first, so that the read
+        // expedites its log write.
+        if matches!(request, Request::Read(_)) {
+            enqueue(std::mem::take(&mut rest));
+        }
+        rest.extend(dispatch_request(shared, connection, request, subscription));
+    }
+    enqueue(rest);
+    flow
+}
+
+/// Handles a request that does not need the driver. Otherwise returns the request. Must not block.
 fn dispatch_request(
     shared: &Arc<StorageContext>,
     connection: &Arc<Connection>,
@@ -245,7 +262,7 @@ fn dispatch_request(
                 );
             } else if shared.reads.submit_block_read(connection.clone(), read, Instant::now()) {
                 shared.apply_queue.expedite();
-                shared.inbox.push(StorageThreadMessage::ReadWaiting);
+                shared.inbox.push_without_waking(DriverInput::ReadWaiting);
             }
         }
         digest_request @ (Request::Digest { .. } | Request::LiveDigest { .. }) => {
@@ -292,7 +309,7 @@ fn dispatch_request(
 fn handle_time_index_request(shared: &Arc<StorageContext>, connection: &Arc<Connection>, id: u64) {
     shared.archive.lock().record_contact(Instant::now());
     let (own, connection) = (shared.clone(), connection.clone());
-    shared.inbox.push(StorageThreadMessage::Checkpoint(Box::new(move |checkpoint| {
+    shared.inbox.push_without_waking(DriverInput::Checkpoint(Box::new(move |checkpoint| {
         if checkpoint.is_ok() {
             let at = own.applied.lock().clone();
             let _ = connection.sender.send(&Reply::TimeIndexed { id, at });
@@ -332,111 +349,4 @@ fn handle_payload_fragment(shared: &StorageContext, connection: &Arc<Connection>
         let _ = connection.sender.send(&reply);
     };
     shared.bulk_payloads.push(fragment, Box::new(on_written));
-}
-
-/// Streams decided transactions for the connection's most recent subscription until the connection closes.
-async fn serve_subscriptions(
-    shared: Arc<StorageContext>,
-    connection: Arc<Connection>,
-    mut subscription: watch::Receiver<Option<Subscription>>,
-) {
-    while subscription.changed().await.is_ok() {
-        let Some((number, from)) = subscription.borrow_and_update().clone() else { continue };
-        // Use a clone, because `subscription` itself must still see the change in the next iteration.
-        let mut newer = subscription.clone();
-        let fed = tokio::select! {
-            fed = stream_change_feed(&shared, &connection, number, from) => fed,
-            _ = newer.changed() => continue,
-        };
-        if let Err(error) = fed {
-            tracing::warn!(peer = ?connection.peer, reason = %error_chain(&*error), "cannot stream committed changes to another node; closing its connection");
-            return connection.sender.abort();
-        }
-    }
-}
-
-type ChangeFeedError = Box<dyn std::error::Error + Send + Sync>;
-
-async fn stream_change_feed(
-    shared: &StorageContext,
-    connection: &Connection,
-    number: u64,
-    at: VersionVector,
-) -> Result<(), ChangeFeedError> {
-    connection.sender.send_bulk(&Reply::Subscribed { number })?;
-    let mut changed = shared.feed.watch();
-    let mut subscriber = ChangeFeedSubscriber::new(at);
-    let is_archive = matches!(connection.peer, PeerIdentity::Archive { .. });
-    if is_archive {
-        let mut archive = shared.archive.lock();
-        archive.sent = subscriber.at().clone();
-        archive.record_contact(Instant::now());
-    }
-    loop {
-        if is_archive {
-            shared.archive.lock().sent = subscriber.at().clone();
-        }
-        let own = match connection.peer {
-            PeerIdentity::Instance { incarnation, .. } => {
-                feed::stream_of(incarnation, &shared.writer_slots.lock())
-            }
-            PeerIdentity::Storage { .. } | PeerIdentity::Archive { .. } => None,
-        };
-        let now = shared.to_millis(Instant::now());
-        let next = subscriber.next_for_writer(&changed.borrow_and_update(), own, now);
-        match next {
-            NextFeedDelivery::Chunk(chunk) if is_archive => {
-                connection.sender.wait_for_bulk_capacity().await?;
-                let gathered = subscriber.coalesce_chunks(&chunk, &changed.borrow(), ARCHIVE_MESSAGE_BYTES);
-                connection.sender.send_bulk(&gathered)?;
-            }
-            NextFeedDelivery::Chunk(chunk) => {
-                connection.sender.wait_for_bulk_capacity().await?;
-                let version = connection.version;
-                connection.sender.send_encoded_bulk(version, chunk.encoded(subscriber.at(), version))?;
-                subscriber.mark_sent(&chunk);
-            }
-            NextFeedDelivery::Coalesced(reply) => {
-                connection.sender.wait_for_bulk_capacity().await?;
-                connection.sender.send_bulk(&reply)?;
-            }
-            NextFeedDelivery::WaitUntil(due) => {
-                let due = shared.to_instant(due).into();
-                if let Ok(Err(_)) = tokio::time::timeout_at(due, changed.changed()).await {
-                    return Ok(());
-                }
-            }
-            NextFeedDelivery::Reset(at) => connection.sender.send_bulk(&Reply::FeedReset { at })?,
-            NextFeedDelivery::FromRowStore(from) => match read_stored_feed(shared, from).await? {
-                Some((items, to)) => {
-                    connection.sender.wait_for_bulk_capacity().await?;
-                    let low = shared.low.lock().clone();
-                    connection.sender.send_bulk(&Reply::Feed { items, low })?;
-                    subscriber.mark_backlog_sent(&to);
-                }
-                None => subscriber.history_lost(),
-            },
-            NextFeedDelivery::Wait => {
-                if changed.changed().await.is_err() {
-                    return Ok(());
-                }
-                if is_archive {
-                    tokio::time::sleep(ARCHIVE_BATCH_DELAY).await;
-                }
-            }
-        }
-    }
-}
-
-/// Reads the next batch of decided transactions for a subscriber from the row store's transaction records.
-async fn read_stored_feed(
-    shared: &StorageContext,
-    from: VersionVector,
-) -> Result<Option<Backlog>, ChangeFeedError> {
-    let read =
-        move |rows: &RowStoreHandle| rows.read_when_open(|store| store.read_backlog(&from, BACKLOG_BYTES));
-    match shared.reads.execute(read).await.ok_or("the node is stopping")?? {
-        Some((items, _)) if items.is_empty() => Err("the stored transaction records have a gap".into()),
-        fragment => Ok(fragment),
-    }
 }

@@ -26,7 +26,7 @@ pub struct StorageStatus {
     pub instances: Vec<InstanceInfo>,
     /// Number of undecided transactions that this node knows of.
     pub undecided: usize,
-    /// Number of requests queued for the storage thread.
+    /// Number of requests queued for the driver.
     pub requests_queued: usize,
     /// Number of decided transactions waiting to be applied to the row store.
     pub rows_queued: usize,

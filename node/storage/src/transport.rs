@@ -28,7 +28,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::marker::PhantomData;
-use std::net::{Shutdown, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,9 +47,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::certificates::{Certificates, NodeRole};
 
+mod polled;
 mod tls;
 mod tls_records;
 
+use polled::WriteSocket;
+pub(crate) use polled::{PolledReceiver, ReadOutcome};
 use tls::TlsState;
 use tls_records::RecordEncryptor;
 
@@ -83,8 +86,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// How long sent data may remain unacknowledged before the connection fails.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Delay after a failed accept, which may mean that file descriptors are exhausted.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Delay after a failure to accept or duplicate a socket, which may mean that file descriptors are exhausted.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 const _: () = assert!(BULK_BYTES_HIGH < OUTBOX_BYTES_MAX, "bulk data must wait before the outbox is full");
 const _: () = assert!(OUTBOX_BYTES_MAX < FRAME_BYTES_MAX, "a full outbox must fit into one frame");
@@ -99,6 +102,9 @@ pub enum TransportError {
     UnknownProtocol(String),
     #[error("connection lost: {0}")]
     Broken(io::Error),
+    /// This process lacks a resource, such as a file descriptor. The peer is still connected.
+    #[error("failed to register the connection with epoll")]
+    Poll(#[source] io::Error),
     #[error("the other node sent a network message that cannot be decoded")]
     Decode(#[source] DecodeError),
     /// The peer uses a different wire version and rejected this one.
@@ -124,7 +130,10 @@ impl TransportError {
             TransportError::UnknownProtocol(_)
             | TransportError::Untrusted(_)
             | TransportError::Unencrypted(_) => Some(self.to_string()),
-            TransportError::Connect(..) | TransportError::Broken(_) | TransportError::Decode(_) => None,
+            TransportError::Connect(..)
+            | TransportError::Broken(_)
+            | TransportError::Poll(_)
+            | TransportError::Decode(_) => None,
         }
     }
 }
@@ -134,8 +143,8 @@ impl TransportError {
 #[error("the connection is closed")]
 pub struct ConnectionClosed;
 
-#[derive(Default)]
 struct OutboxState {
+    socket: WriteSocket,
     /// The newest wire version that the peer is known to support.
     version: u8,
     /// Encrypts frames just before they are written.
@@ -211,7 +220,6 @@ fn put_frame(frames: &mut BytesMut, version: u8, put: impl FnOnce(&mut BytesMut)
 }
 
 struct Outbox {
-    socket: OwnedWriteHalf,
     queued: Mutex<OutboxState>,
     /// Wakes the writer task when the socket would block or the connection has ended.
     wake_writer: Notify,
@@ -222,29 +230,42 @@ struct Outbox {
 impl Outbox {
     /// Creates an outbox and spawns the task that writes whatever the socket does not accept immediately.
     fn new(socket: OwnedWriteHalf, first: &[u8]) -> Arc<Outbox> {
-        let queued =
-            OutboxState { version: WIRE_OLDEST, write_buffer: first.into(), ..OutboxState::default() };
+        let queued = OutboxState {
+            socket: WriteSocket::new(socket),
+            version: WIRE_OLDEST,
+            encryptor: None,
+            handshaking: false,
+            write_buffer: first.into(),
+            frames: BytesMut::new(),
+            bulk: VecDeque::new(),
+            bulk_bytes: 0,
+            bulk_offset: 0,
+            would_block: false,
+            has_waiter: false,
+            closed: false,
+            aborted: false,
+            shut_down: false,
+        };
         let (queued, wake_writer, drained) = (Mutex::new(queued), Notify::new(), Notify::new());
-        let outbox = Arc::new(Outbox { socket, queued, wake_writer, drained });
+        let outbox = Arc::new(Outbox { queued, wake_writer, drained });
         tokio::spawn(outbox.clone().run_writer());
         outbox.flush(&mut outbox.queued.lock());
         outbox
     }
     async fn run_writer(self: Arc<Outbox>) {
         loop {
-            let (full, shut_down) = {
+            let full_socket = {
                 let queued = self.queued.lock();
-                (queued.would_block, queued.shut_down)
+                if queued.shut_down {
+                    return;
+                }
+                queued.would_block.then(|| queued.socket.clone())
             };
-            if shut_down {
-                return;
-            }
-            if !full {
+            let Some(socket) = full_socket else {
                 self.wake_writer.notified().await;
                 continue;
-            }
-            // Any socket error is reported by the next write.
-            let _ = self.socket.writable().await;
+            };
+            socket.writable().await;
             let mut queued = self.queued.lock();
             queued.would_block = false;
             self.flush(&mut queued);
@@ -278,7 +299,7 @@ impl Outbox {
                     }
                 }
             }
-            match self.socket.try_write(&queued.write_buffer) {
+            match queued.socket.try_write(&queued.write_buffer) {
                 Ok(count) => queued.write_buffer.advance(count),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     queued.would_block = true;
@@ -294,8 +315,7 @@ impl Outbox {
         }
         if queued.closed && queued.bytes() == 0 && !queued.shut_down {
             queued.shut_down = true;
-            // The shutdown fails only if the peer has already disconnected.
-            let _ = SockRef::from(self.socket.as_ref()).shutdown(Shutdown::Both);
+            queued.socket.shut_down();
             self.wake_writer.notify_one();
         }
         if queued.has_waiter && (queued.closed || queued.bytes() < BULK_BYTES_HIGH) {
@@ -441,7 +461,8 @@ impl<M: Wire> Sender<M> {
 
 /// Receives messages until the connection closes.
 pub struct Receiver<M> {
-    socket: OwnedReadHalf,
+    /// `None` inside a [`PolledReceiver`], which reads the socket without the runtime.
+    socket: Option<OwnedReadHalf>,
     /// TLS state, present if the connection is encrypted or may still become so.
     tls: Option<Box<TlsState>>,
     buffer: BytesMut,
@@ -495,7 +516,8 @@ impl<M: Wire> Receiver<M> {
             Some(tls) => &mut tls.bytes,
         };
         bytes.reserve(if self.parts.is_empty() { READ_BYTES } else { PART_BYTES });
-        let count = self.socket.read_buf(bytes).await?;
+        let socket = self.socket.as_mut().expect("a polled receiver never reads asynchronously");
+        let count = socket.read_buf(bytes).await?;
         self.bytes_since_yield += count;
         if self.tls.is_some() && count > 0 {
             self.decrypt_received()?;
@@ -545,6 +567,7 @@ impl<M: Wire> Receiver<M> {
             };
             self.buffer.advance(LENGTH_BYTES + length);
             match frame.map(decode).transpose() {
+                Ok(Some(first)) if messages.is_empty() => messages = first,
                 Ok(more) => messages.extend(more.into_iter().flatten()),
                 Err(error) => self.pending_error = Some(error),
             }
@@ -579,7 +602,7 @@ fn open<S: Wire, R>(
     let (buffer, parts) = (BytesMut::new(), BytesMut::new());
     let tls = offered.map(TlsState::offered);
     let receiver = Receiver {
-        socket,
+        socket: Some(socket),
         tls,
         buffer,
         parts,
@@ -669,7 +692,7 @@ pub async fn serve(
             Ok(((sender, receiver), remote)) => accept(IncomingConnection { remote, sender, receiver }),
             Err(error) => {
                 tracing::warn!(%error, "failed to accept a connection");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tokio::time::sleep(RETRY_PAUSE).await;
             }
         }
     }

@@ -12,7 +12,8 @@ use super::{READ_BYTES, ScrubThrottle};
 use crate::accept_log::{Segment, find_damage};
 use crate::damage;
 use crate::disk;
-use crate::node_context::{StorageContext, StorageThreadMessage};
+use crate::inbox::DriverInput;
+use crate::node_context::StorageContext;
 
 /// Number of times a file must fail verification before it is reported as damaged.
 const READ_ATTEMPTS: usize = 2;
@@ -68,8 +69,8 @@ async fn run_blocking<T: Send + 'static>(
 /// Verifies every live segment of the accept log, and has damaged ones replaced.
 pub(super) async fn scrub_log(shared: &Arc<StorageContext>, throttle: &mut ScrubThrottle) {
     let (answer, segments) = oneshot::channel();
-    shared.inbox.push(StorageThreadMessage::ListLogSegments(answer));
-    // The storage thread does not reply if the node is stopping.
+    shared.inbox.push(DriverInput::ListLogSegments(answer));
+    // The driver does not reply if the node is stopping.
     let Ok(segments) = segments.await else { return };
     for segment in segments {
         match find_segment_damage(&segment, throttle).await {
@@ -79,9 +80,7 @@ pub(super) async fn scrub_log(shared: &Arc<StorageContext>, throttle: &mut Scrub
                 let finding =
                     format!("{path} is damaged at byte {at}; no data is lost, because it is also in memory");
                 let (answer, replaced) = oneshot::channel();
-                shared
-                    .inbox
-                    .push(StorageThreadMessage::LogDamaged { generation: segment.generation, reply: answer });
+                shared.inbox.push(DriverInput::LogDamaged { generation: segment.generation, reply: answer });
                 // A reply of `false` means that the segment is no longer part of the accept log. Its file may
                 // have been reused while it was read, so the mismatch is not damage.
                 if replaced.await == Ok(true) {

@@ -5,6 +5,7 @@ mod base_backups;
 mod disk_full;
 mod durability;
 mod harness;
+mod hung_disk;
 mod limits;
 mod mtls;
 mod purge;
