@@ -17,7 +17,9 @@ use node_sql_catalog::context::{SessionContext, SessionState};
 use node_sql_catalog::plan::{
     BindParameterSource, MAX_SQLITE_PARAMETERS, Query, Statement, StatementPlan, TableReference,
 };
-use node_sql_catalog::session::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
+use node_sql_catalog::session::table_locks::{
+    LockOwnerRegistration, MetadataLockKey, MetadataLockMode, MetadataLockSet,
+};
 use node_sql_catalog::storage::catalog_rows::table_version_stamp;
 use node_sql_catalog::storage::row_store::{ReadMode, RowStore, StoreTxn};
 use node_sql_frontend::{TranslateContext, translate};
@@ -90,6 +92,7 @@ pub(crate) struct QueryEngine {
     tables_in_use: RefCell<Vec<u32>>,
     /// The metadata locks of the current transaction.
     metadata_locks: RefCell<MetadataLockSet>,
+    _lock_owner: LockOwnerRegistration,
 }
 
 impl QueryEngine {
@@ -111,7 +114,9 @@ impl QueryEngine {
         let functions = RefCell::new(RegisteredFunctions::new(&connection, &context, FUNCTIONS)?);
         let slot = SharedTxnState::default();
         let holds = RefCell::new(MetadataLockSet::new(context.instance.clone()));
+        let lock_owner = holds.borrow().register_connection(context.session.lock().connection_id);
         Ok(Self {
+            _lock_owner: lock_owner,
             metadata_locks: holds,
             connection,
             slot,

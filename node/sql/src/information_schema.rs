@@ -8,6 +8,7 @@ mod events;
 mod innodb;
 mod innodb_dictionary;
 mod locks;
+mod metadata_locks;
 mod performance_schema;
 mod processes;
 mod programs;
@@ -320,7 +321,8 @@ fn server_table_rows(
             ctx.session.lock().variables.list().into_iter().map(row).collect()
         }
         "PROFILING" => ctx.session.lock().profiles.profiling_rows(),
-        "metadata_locks" | "!open_tables" => metadata_lock_rows(table, catalog, ctx, filter)?,
+        "metadata_locks" => metadata_locks::metadata_lock_rows(table, catalog, ctx, filter)?,
+        "!open_tables" => metadata_locks::open_table_rows(table, catalog, ctx, filter)?,
         "processlist" if table.database == "performance_schema" => {
             let engine = |row: Vec<Value>| row.into_iter().chain(["PRIMARY".into()]).collect();
             processes::rows(catalog, ctx, false)?.into_iter().map(engine).collect()
@@ -336,28 +338,6 @@ fn server_table_rows(
         "ST_SPATIAL_REFERENCE_SYSTEMS" => spatial_reference_rows(table),
         _ => return Ok(None),
     }))
-}
-
-/// Returns the rows of `performance_schema.metadata_locks`, for table locks only.
-fn metadata_lock_rows(
-    table: &TableDef,
-    catalog: &dyn Catalog,
-    ctx: &SessionContext,
-    filter: &SchemaObjectFilter<'_>,
-) -> SqlResult<Vec<Vec<Value>>> {
-    let mut rows = Vec::new();
-    for held in matching_tables(catalog, filter, false)?.iter().filter(|table| table.id != 0) {
-        for kind in ctx.instance.table_locks.granted_lock_types(&held.database, &held.name) {
-            let of =
-                [("OBJECT_TYPE", "TABLE"), ("OBJECT_SCHEMA", &held.database), ("OBJECT_NAME", &held.name)];
-            let how = [("LOCK_TYPE", kind), ("LOCK_DURATION", "TRANSACTION"), ("LOCK_STATUS", "GRANTED")];
-            rows.push(row_from_cells(
-                table,
-                of.into_iter().chain(how).map(|(name, values)| (name, text(values))),
-            ));
-        }
-    }
-    Ok(rows)
 }
 
 fn plugins(table: &TableDef) -> Vec<Vec<Value>> {

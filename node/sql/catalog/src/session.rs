@@ -2,6 +2,7 @@
 
 pub mod cluster_locks;
 pub mod forwarding;
+pub mod lock_listing;
 pub mod memory_reservation;
 pub mod named_locks;
 pub mod profiling;

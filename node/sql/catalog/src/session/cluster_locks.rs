@@ -11,6 +11,7 @@
 
 mod agent;
 mod kill;
+mod listing;
 mod named;
 mod queue;
 mod rows;

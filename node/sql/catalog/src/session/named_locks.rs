@@ -11,6 +11,8 @@ use node_locks::{Condvar, Mutex};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::cluster_locks::SessionClusterLocks;
+use super::lock_listing::{ListedLock, LockedObject};
+use super::table_locks::MetadataLockMode;
 use crate::context::{KillSignal, SessionContext};
 
 /// How often a waiting session checks whether its statement was killed.
@@ -99,6 +101,19 @@ impl SessionContext {
 }
 
 impl NamedLocks {
+    /// Returns the holder and the waiters of each lock.
+    pub(super) fn list(&self) -> Vec<ListedLock> {
+        let state = self.state.lock();
+        let holders = state.holders.iter().map(|(name, (connection, _))| (name, *connection, true));
+        let waiters = state.waiters.iter().map(|(connection, name)| (name, *connection, false));
+        let listed = |(name, connection, granted): (&String, u64, bool)| ListedLock {
+            object: LockedObject::Named(name.clone()),
+            mode: MetadataLockMode::Exclusive,
+            connection,
+            granted,
+        };
+        holders.chain(waiters).map(listed).collect()
+    }
     /// Acquires a lock, recursively if the connection already holds it. Returns false on timeout; a `wait` of
     /// `None` never times out.
     fn acquire(

@@ -7,6 +7,8 @@
 //! DDL has priority even over statements that have waited longer, because tools that swap tables rely on
 //! that.
 
+mod owners;
+
 use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -18,6 +20,8 @@ use node_sql_types::error::{SqlError, SqlResult};
 use smallvec::SmallVec;
 
 use crate::context::{InstanceState, SessionContext};
+
+pub use self::owners::LockOwnerRegistration;
 
 const TABLE_WAIT_STATE: &str = "Waiting for table metadata lock";
 /// How often a waiting session checks whether its statement was killed.
@@ -130,6 +134,8 @@ struct MetadataLockState {
     ddl_waiters: Vec<u64>,
     /// The lock owners that act for a cluster-wide table lock request which is not granted yet.
     pending_in_cluster: HashSet<u64>,
+    /// The connection ID of each lock owner that is a session.
+    owner_connections: HashMap<u64, u64>,
 }
 
 impl MetadataLockState {
@@ -234,18 +240,6 @@ impl MetadataLockManager {
             .map(|waiter| (waiter.connection, wait_state(waiter)))
             .chain(ddl_waiters)
             .collect()
-    }
-    /// Returns the lock type of each holder of a table, as in `performance_schema.metadata_locks`.
-    pub fn granted_lock_types(&self, database: &str, table: &str) -> Vec<&'static str> {
-        let kind = |(_, mode): &(u64, MetadataLockMode)| match mode {
-            MetadataLockMode::Read => "SHARED_READ",
-            MetadataLockMode::Write => "SHARED_WRITE",
-            MetadataLockMode::Alter => "SHARED_UPGRADABLE",
-            MetadataLockMode::ReadOnly => "SHARED_READ_ONLY",
-            MetadataLockMode::NoReadWrite => "SHARED_NO_READ_WRITE",
-            MetadataLockMode::Exclusive => "EXCLUSIVE",
-        };
-        self.state.lock().held(MetadataLockKey::table(database, table)).iter().map(kind).collect()
     }
     /// Reports a session in [`MetadataLockManager::wait_states`] as waiting for a schema change, until the
     /// guard is dropped.

@@ -136,3 +136,15 @@ fn system_tables_are_found_in_any_case_and_have_their_columns() {
     let column = &table("mysql", "db").expect("there").columns[3];
     assert_eq!((column.ty.to_string(), column.nullable), ("enum('N','Y')".to_owned(), false));
 }
+
+#[test]
+fn metadata_locks_show_their_owners() {
+    let server = TestServer::new();
+    let mut client = server.client();
+    client.run("CREATE TABLE t (a INT); DO GET_LOCK('Job', 0); FLUSH TABLES WITH READ LOCK");
+    client.run("BEGIN; SELECT * FROM t");
+    let query = "SELECT GROUP_CONCAT(CONCAT_WS(' ', object_type, object_name, lock_type) ORDER BY object_type) \
+                 FROM performance_schema.metadata_locks \
+                 WHERE owner_thread_id = CONNECTION_ID() AND lock_status = 'GRANTED'";
+    assert_eq!(client.rows(query), "GLOBAL SHARED,TABLE t SHARED_READ,USER LEVEL LOCK job EXCLUSIVE");
+}

@@ -1,0 +1,46 @@
+//! Lists the requests in the cluster's lock queues.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use node_sql_types::error::SqlResult;
+
+use super::ClusterLocks;
+use super::queue::{LockQueue, TableLockScope};
+use super::rows::{named_queue_key, named_queues_range, table_queue_key};
+use crate::session::lock_listing::{ListedLock, LockedObject};
+use crate::session::table_locks::MetadataLockMode;
+use crate::storage::catalog_rows::{decode, scan_all};
+use crate::storage::row_store::{ReadFreshness, ReadMode};
+
+impl ClusterLocks {
+    /// Returns the named lock requests and the table lock requests of all instances, in queue order.
+    pub(crate) fn list_requests(&self, killed: &Arc<AtomicBool>) -> SqlResult<Vec<ListedLock>> {
+        let mut txn = self.begin(ReadFreshness::Local, killed)?;
+        let (mut locks, prefix_length) = (Vec::new(), named_queue_key("").len());
+        for (key, row) in scan_all(&mut *txn, &named_queues_range(), ReadMode::Snapshot)? {
+            let name = String::from_utf8_lossy(&key[prefix_length..]);
+            let queue: LockQueue = decode(&row)?;
+            locks.extend(queue.requests.iter().enumerate().map(|(position, request)| ListedLock {
+                object: LockedObject::Named(name.to_string()),
+                mode: MetadataLockMode::Exclusive,
+                connection: request.connection,
+                granted: position == 0,
+            }));
+        }
+        for request in LockQueue::read(&mut *txn, &table_queue_key())?.requests {
+            let Some(scope) = request.scope else { continue };
+            let (connection, granted) = (request.connection, request.granted);
+            let tables =
+                scope.targets().iter().map(|it| LockedObject::Table(it.database.clone(), it.table.clone()));
+            let objects = tables.chain((scope == TableLockScope::GlobalRead).then_some(LockedObject::Global));
+            locks.extend(objects.zip(scope.metadata_locks()).map(|(object, (_, mode))| ListedLock {
+                object,
+                mode,
+                connection,
+                granted,
+            }));
+        }
+        Ok(locks)
+    }
+}
