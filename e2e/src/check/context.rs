@@ -11,12 +11,19 @@ use super::progress::{Workload, WorkloadProgress};
 
 /// How many distinct messages are kept per unexpected error code.
 const ERROR_MESSAGES_MAX: usize = 3;
+/// The most transactions in a run. The limit bounds the memory for the history, the size of the tables and the
+/// time for the checks.
+const TRANSACTIONS_MAX: u64 = 3_000_000;
+/// Throttled clients all resume at a multiple of this interval, so that their transactions still overlap.
+const BURST_MICROS: Micros = 100_000;
 
 /// State shared by the clients and the fault injector of one run.
 #[derive(Debug)]
 pub(crate) struct RunContext {
     pub(crate) seed: u64,
     began: Instant,
+    /// The time over which [`TRANSACTIONS_MAX`] transactions are spread, or 0 for no limit.
+    planned_micros: Micros,
     /// End time of the run, or `Micros::MAX` while it is running.
     finished: AtomicU64,
     over: Mutex<bool>,
@@ -42,6 +49,7 @@ impl RunContext {
         RunContext {
             seed,
             began: Instant::now(),
+            planned_micros: 0,
             finished: AtomicU64::new(Micros::MAX),
             over: Mutex::new(false),
             ended: Condvar::new(),
@@ -55,6 +63,11 @@ impl RunContext {
         }
     }
 
+    /// Limits the rate of transactions, so that a run of this duration has a history of bounded size.
+    pub(crate) fn with_duration(self, seconds: u64) -> RunContext {
+        RunContext { planned_micros: seconds * 1_000_000, ..self }
+    }
+
     pub(crate) fn now(&self) -> Micros {
         Micros::try_from(self.began.elapsed().as_micros())
             .expect("the run's duration fits in u64 microseconds")
@@ -65,6 +78,16 @@ impl RunContext {
         let over = self.over.lock().expect("the mutex is not poisoned");
         let waited = self.ended.wait_timeout_while(over, time, |over| !*over);
         *waited.expect("the mutex is not poisoned").0
+    }
+
+    /// Pauses a client between two transactions, for at least `pace`. Returns true if the run has ended.
+    pub(crate) fn wait_for_turn(&self, pace: Duration) -> bool {
+        self.wait(pace.max(self.throttle_delay(self.now())))
+    }
+
+    fn throttle_delay(&self, now: Micros) -> Duration {
+        let due = self.counts().iter().sum::<u64>() * self.planned_micros / TRANSACTIONS_MAX;
+        Duration::from_micros((due - due % BURST_MICROS).saturating_sub(now))
     }
 
     pub(crate) fn finish(&self) {
@@ -146,5 +169,18 @@ impl RunContext {
 
     pub(crate) fn violations(&self) -> Vec<String> {
         self.violations.lock().expect("the mutex is not poisoned").clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_pause_only_when_they_are_ahead_of_the_transaction_limit() {
+        let context = RunContext::new(1, 1).with_duration(1_800);
+        context.counts[0].store(TRANSACTIONS_MAX / 2, Ordering::Relaxed);
+        assert_eq!(context.throttle_delay(899_000_000), Duration::from_secs(1));
+        assert_eq!(context.throttle_delay(900_000_000), Duration::ZERO);
     }
 }

@@ -52,7 +52,7 @@ pub(super) fn run(
     let mode = if cluster.topology().single_master { "single-master" } else { "multi-master" };
     print_line(&format!("seed {seed}: {mode}, {} s", args.seconds));
     let jobs = client_workloads(args.clients);
-    let context = RunContext::new(seed, jobs.len());
+    let context = RunContext::new(seed, jobs.len()).with_duration(args.seconds);
     let endpoints = cluster.endpoints().map_err(CheckError::Cluster)?;
     tables::create_tables(&endpoints)?;
 

@@ -36,7 +36,7 @@ pub(crate) fn run(
     let mut random = Random::new(context.seed, client.into());
     let mut history = BankHistory::default();
     let mut next = u64::from(client) * TRANSFERS_PER_CLIENT;
-    while !context.wait(pace) {
+    while !context.wait_for_turn(pace) {
         if random.percent_chance(1) {
             connector.switch_endpoint();
         }

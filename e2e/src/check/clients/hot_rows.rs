@@ -25,7 +25,7 @@ pub(crate) fn run(
 ) -> Vec<(u64, CounterOperation)> {
     let mut random = Random::new(context.seed, client.into());
     let mut operations = Vec::new();
-    while !context.wait(pace) {
+    while !context.wait_for_turn(pace) {
         if random.percent_chance(1) {
             connector.switch_endpoint();
         }

@@ -26,7 +26,7 @@ pub(crate) fn run(
 ) -> QueueHistory {
     let mut random = Random::new(context.seed, client.into());
     let mut history = QueueHistory::default();
-    while !context.wait(pace) {
+    while !context.wait_for_turn(pace) {
         if random.percent_chance(1) {
             connector.switch_endpoint();
         }

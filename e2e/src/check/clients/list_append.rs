@@ -107,7 +107,7 @@ pub(crate) fn run(
     let mut worker =
         ListClient { random: Random::new(context.seed, client.into()), context, lists, client, options };
     let mut done = Vec::new();
-    while !context.wait(pace) {
+    while !context.wait_for_turn(pace) {
         if worker.random.percent_chance(1) {
             connector.switch_endpoint();
         }

@@ -30,7 +30,7 @@ pub(crate) fn run(
 ) -> Vec<InsertAttempt> {
     let mut random = Random::new(context.seed, client.into());
     let (lock, mut attempts) = (lock_of(client), Vec::new());
-    while !context.wait(pace) {
+    while !context.wait_for_turn(pace) {
         let Some(link) = connector.connection() else { continue };
         let granted = link.query::<Option<u8>>(&format!("SELECT GET_LOCK('check_lock_{lock}', 5)"));
         if !granted.is_ok_and(|rows| rows == [Some(1)]) {

@@ -24,7 +24,7 @@ pub(crate) fn run(
     let mut entries = Vec::new();
     let mut next = u64::from(client) * ROWS_PER_CLIENT;
     let mut acknowledged = None;
-    while !context.wait(pace) {
+    while !context.wait_for_turn(pace) {
         if random.percent_chance(1) {
             connector.switch_endpoint();
         }
