@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use node_core::ids::Seq;
-use node_core::wire::{Reply, Request, Vote};
+use node_core::wire::{ChangeFeedItem, Reply, Request, Vote};
 
 use crate::harness::{TIMEOUT, TestClient, at, id, large_txn, match_reply, stop, txn, volume};
 
@@ -114,5 +114,38 @@ async fn large_fetch_is_answered_in_parts() {
         parts += 1;
     }
     assert!(parts >= 3, "{parts}");
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn subscriber_that_stops_reading_delays_no_batch_and_misses_no_transaction() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let (nodes, _) = volume(dir.path()).await;
+    let mut writer = TestClient::writer(&nodes[0]).await;
+    writer.decide(&txn(1, "first", None));
+    let mut subscriber = TestClient::connect(&nodes[0]).await;
+    subscriber.send(Request::Subscribe { number: 1, from: at(1) });
+    subscriber.expect("the subscription", match_reply!(Reply::Subscribed { .. } => ())).await;
+    // Each batch is small enough to be sent directly. Together, the batches fill the socket, the send queue
+    // and the feed's buffer.
+    const LAST: u64 = 250;
+    for seq in 2..=LAST {
+        writer.decide(&large_txn(seq, 48 << 10));
+        writer.read_index(seq).await;
+    }
+    let mut seqs = Vec::new();
+    for last in [LAST, LAST + 1] {
+        while seqs.last() != Some(&last) {
+            let feed = match_reply!(Reply::Feed { items, .. } => items.clone());
+            for item in subscriber.expect("the feed", feed).await {
+                if let ChangeFeedItem::Commit(txn) = item {
+                    seqs.push(txn.id.seq.0);
+                }
+            }
+        }
+        // The subscriber has caught up, and must also receive the next transaction.
+        writer.decide(&large_txn(last + 1, 1));
+    }
+    assert_eq!(seqs, (2..=LAST + 1).collect::<Vec<_>>());
     stop(nodes).await;
 }
