@@ -45,6 +45,18 @@ pub enum InjectedBug {
     RangeIgnoresCommits,
     /// A storage node does not compare read ranges with the writes of undecided transactions.
     RangeIgnoresIntents,
+    /// A lock server grants a lock without naming the previous holder's commit.
+    GrantOmitsCommits,
+    /// An instance does not restore its transactions' locks on a new lock server.
+    LocksNotRestored,
+    /// A new lock server grants locks before all instances have restored theirs.
+    NoLockGracePeriod,
+    /// A lock server keeps the locks of an instance that sends no heartbeats.
+    SilentInstanceKeepsLocks,
+    /// An instance keeps using a lock server that does not respond.
+    SilentLockServerKept,
+    /// A lock server always rolls back the transaction that closes a deadlock, however large it is.
+    RequesterIsDeadlockVictim,
     /// A base backup uses the current rows without waiting for a read index.
     CheckpointSkipsReadIndex,
 }

@@ -20,7 +20,7 @@
 //! | [`feed`] | streaming decided transactions to subscribers |
 //! | [`connected_instances`] | the instances connected to a storage node, and the low-water mark |
 //! | [`state_machine`] | the storage state machine: request handling and log writes |
-//! | [`locks`] | local row locks, lock waits and deadlock detection |
+//! | [`locks`] | row locks, lock waits, deadlock detection, and the lock server |
 //! | [`locked_keys`] | a transaction's locked keys, writes and read checks |
 //! | [`read_ranges`] | gap locks as part of a proposal |
 //! | [`links`] | storage node liveness and the choice of feed source |

@@ -9,8 +9,11 @@
 //! requester is the deadlock victim: it is the cheapest to find, and rolling it back always breaks the cycle.
 //!
 //! This module does not block. It returns the owners that may proceed, and the caller wakes them.
+//!
+//! With `borealis_row_locks = CLUSTER`, a [`server`] runs one more lock table for all instances, and each
+//! instance is its [`client`].
 
-use std::collections::{HashMap, HashSet, VecDeque, hash_map};
+use std::collections::{HashMap, VecDeque, hash_map};
 use std::hash::BuildHasher;
 
 use smallvec::SmallVec;
@@ -19,7 +22,10 @@ use self::ranges::{GapLocks, InsertedKeys};
 use crate::ids::{Key, KeyMap};
 use crate::txn::{KeyRange, Txn};
 
+pub mod client;
+pub mod messages;
 mod ranges;
+pub mod server;
 
 pub use self::ranges::KeySpan;
 
@@ -27,7 +33,8 @@ pub use self::ranges::KeySpan;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LockOwner(pub u64);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+/// The modes of a lock on a key, from weakest to strongest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LockMode {
     /// Compatible with other shared locks.
     Shared,
@@ -136,6 +143,8 @@ pub struct LockTable {
     /// For each transaction that is blocked by a gap lock or an uncommitted insert, the transactions that
     /// must finish first.
     waiting_for_owners: HashMap<LockOwner, Vec<LockOwner>>,
+    /// The owners in the cycle of the most recent deadlock.
+    last_deadlock: Vec<LockOwner>,
 }
 
 impl LockTable {
@@ -192,6 +201,11 @@ impl LockTable {
         self.gap_locks.keys().copied()
     }
 
+    /// Returns whether the owner has a gap lock on any key from `first` up to and including `last`.
+    pub fn has_gap_lock_within(&self, owner: LockOwner, first: &Key, last: &Key) -> bool {
+        self.gap_locks.get(&owner).is_some_and(|gaps| gaps.overlaps(first, last))
+    }
+
     /// Returns whether `writer` may write a key that the owner has gap-locked. A large transaction is judged
     /// by the key ranges that summarize its writes.
     pub fn is_gap_written_by(&self, owner: LockOwner, writer: &Txn) -> bool {
@@ -201,7 +215,9 @@ impl LockTable {
         })
     }
 
-    fn wait_for_owners(&mut self, owner: LockOwner, others: Vec<LockOwner>) -> AcquireResult {
+    fn wait_for_owners(&mut self, owner: LockOwner, mut others: Vec<LockOwner>) -> AcquireResult {
+        // Sort, so that the cycle that deadlock detection finds does not depend on the order of a hash map.
+        others.sort_unstable();
         self.waiting_for_owners.insert(owner, others);
         if self.would_deadlock(owner) {
             self.waiting_for_owners.remove(&owner);
@@ -367,51 +383,69 @@ impl LockTable {
         }
     }
 
-    /// Returns whether the waiting owner transitively waits for itself.
+    /// Returns whether the waiting owner transitively waits for itself, and records the cycle if so.
+    fn would_deadlock(&mut self, start: LockOwner) -> bool {
+        self.find_cycle(start).map(|cycle| self.last_deadlock = cycle).is_some()
+    }
+
+    /// Returns the owners in a cycle of waits that includes `start`.
     ///
     /// A waiter waits for incompatible holders and for all earlier waiters in its queue. Each queue is walked
-    /// once, however many of its waiters are reached, so the search takes linear time.
-    fn would_deadlock(&self, start: LockOwner) -> bool {
-        let mut reached = HashSet::from([start]);
-        let mut todo = vec![start];
+    /// once, however many of its waiters are reached, so the search takes linear time. The search is breadth
+    /// first, so that the cycle omits owners that merely queue between its members.
+    fn find_cycle(&self, start: LockOwner) -> Option<Vec<LockOwner>> {
+        // For each reached owner, the owner that waits for it.
+        let mut reached_from: HashMap<LockOwner, LockOwner> = HashMap::new();
+        let mut todo = VecDeque::from([start]);
         let mut walked: HashMap<&Key, usize> = HashMap::new();
-        while let Some(owner) = todo.pop() {
-            for &next in self.waiting_for_owners.get(&owner).into_iter().flatten() {
-                if next == start {
-                    return true;
-                }
-                if reached.insert(next) {
-                    todo.push(next);
-                }
-            }
-            let Some((key, entry)) =
+        while let Some(owner) = todo.pop_front() {
+            let mut blockers = self.waiting_for_owners.get(&owner).cloned().unwrap_or_default();
+            if let Some((key, entry)) =
                 self.waiting.get(&owner).and_then(|key| self.keys.shard(key).get_key_value(key))
-            else {
-                continue;
-            };
-            let Some(position) = entry.queue.iter().position(|waiter| waiter.owner == owner) else {
-                continue;
-            };
-            let mode = entry.queue[position].mode;
-            let from = walked.get(key).copied().unwrap_or(0);
-            walked.insert(key, from.max(position));
-            let holders = entry.holders.iter().filter(|(_, held)| !held.is_compatible_with(mode));
-            let before = entry.queue.range(from.min(position)..position).map(|waiter| waiter.owner);
-            for next in holders.map(|(holder, _)| *holder).chain(before).filter(|next| *next != owner) {
+                && let Some(position) = entry.queue.iter().position(|waiter| waiter.owner == owner)
+            {
+                let mode = entry.queue[position].mode;
+                let from = walked.get(key).copied().unwrap_or(0);
+                walked.insert(key, from.max(position));
+                let holders = entry.holders.iter().filter(|(_, held)| !held.is_compatible_with(mode));
+                let before = entry.queue.range(from.min(position)..position).map(|waiter| waiter.owner);
+                blockers.extend(holders.map(|(holder, _)| *holder).chain(before));
+            }
+            for next in blockers.into_iter().filter(|next| *next != owner) {
                 if next == start {
-                    return true;
+                    let cycle =
+                        std::iter::successors(Some(owner), |member| reached_from.get(member).copied());
+                    return Some(cycle.collect());
                 }
-                if reached.insert(next) {
-                    todo.push(next);
+                if let hash_map::Entry::Vacant(entry) = reached_from.entry(next) {
+                    entry.insert(owner);
+                    todo.push_back(next);
                 }
             }
         }
-        false
+        None
+    }
+
+    /// Returns the owners in the cycle that caused the most recent [`AcquireResult::Deadlock`].
+    fn last_deadlock(&self) -> &[LockOwner] {
+        &self.last_deadlock
+    }
+
+    /// Returns the number of keys and ranges that the owner has locked.
+    fn lock_count(&self, owner: LockOwner) -> usize {
+        self.held.get(&owner).map_or(0, |held| held.keys.len()) + self.gap_locks(owner)
+    }
+
+    /// Returns each owner that waits for gap locks or uncommitted inserts, with the owners that block it.
+    fn range_waits(&self) -> impl Iterator<Item = (LockOwner, &[LockOwner])> {
+        self.waiting_for_owners.iter().map(|(waiter, blockers)| (*waiter, &blockers[..]))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::HashSet;
+
     use proptest::prelude::*;
 
     use super::*;

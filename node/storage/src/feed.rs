@@ -35,7 +35,9 @@ impl FeedCursor {
     pub(crate) fn next(&mut self, shared: &StorageContext, buffer: &ChangeFeedBuffer) -> NextFeedDelivery {
         let own = match self.connection.peer {
             PeerIdentity::Instance { incarnation, .. } => stream_of(incarnation, &shared.writer_slots.lock()),
-            PeerIdentity::Storage { .. } | PeerIdentity::Archive { .. } => None,
+            PeerIdentity::Storage { .. } | PeerIdentity::Archive { .. } | PeerIdentity::LockClient { .. } => {
+                None
+            }
         };
         self.subscriber.next_for_writer(buffer, own, shared.to_millis(Instant::now()))
     }

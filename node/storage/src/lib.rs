@@ -29,6 +29,7 @@ mod feed;
 mod format_versions;
 mod inbox;
 mod instance_connections;
+mod lock_service;
 mod membership;
 pub mod memory;
 mod node;

@@ -19,6 +19,7 @@ use crate::disk;
 use crate::feed::SharedChangeFeed;
 use crate::inbox::Inbox;
 use crate::instance_connections::InstanceConnections;
+use crate::lock_service::LockService;
 use crate::node::random_id;
 use crate::reads::ReaderPool;
 use crate::rows::{Quarantine, RowWriter};
@@ -107,6 +108,7 @@ pub(crate) struct StorageContext {
     /// One permit for each further connection that may be accepted.
     pub(crate) connections: Semaphore,
     pub(crate) next_connection: AtomicU64,
+    pub(crate) lock_service: LockService,
     /// Held while a base backup is being sent to an archive.
     pub(crate) backup_transfer_lock: tokio::sync::Mutex<()>,
     pub(crate) stop: CancellationToken,
@@ -145,6 +147,7 @@ impl StorageContext {
             applied: Mutex::new(applied),
             durable: Mutex::new(durable),
             low: Mutex::new(VersionVector::new()),
+            lock_service: LockService::default(),
             purge_stage: Mutex::new(rows.purge_stage()),
             delivered: Mutex::default(),
             archive: Mutex::default(),

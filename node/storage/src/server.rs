@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use node_core::connected_instances::{HeartbeatInfo, HeartbeatOutcome};
 use node_core::ids::ConnectionId;
+use node_core::locks::server::LockPeer;
 use node_core::purge::{MIN_WIRE_VERSION, PurgeStage};
 use node_core::wire::{CachedEncoding, PeerIdentity, Reply, Request};
 use rustls::pki_types::CertificateDer;
@@ -30,7 +31,7 @@ use crate::transport::{IncomingConnection, Receiver, TransportError};
 
 /// How long a new connection may take to send `Hello`.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum number of concurrent connections. Each instance and each storage node uses one.
+/// Maximum number of concurrent connections. Each storage node uses one, and each instance at most two.
 pub(crate) const CONNECTIONS_MAX: usize = 256;
 
 /// Serves a connection until it closes.
@@ -70,8 +71,13 @@ pub(crate) async fn serve(
     {
         return refuse(reason);
     }
+    let id = ConnectionId(shared.next_connection.fetch_add(1, Ordering::Relaxed));
+    if let PeerIdentity::LockClient { ordinal, incarnation } = peer {
+        let peer = LockPeer { connection: id, ordinal, incarnation };
+        return shared.lock_service.serve(peer, sender, receiver, &shared.stop).await;
+    }
     let connection = Arc::new(Connection {
-        id: ConnectionId(shared.next_connection.fetch_add(1, Ordering::Relaxed)),
+        id,
         peer,
         version: sender.version(),
         sender,
@@ -142,7 +148,10 @@ fn check_peer_identity(shared: &StorageContext, peer: &PeerIdentity, cluster: &s
             id.0,
             shared.config.peers.len()
         )),
-        PeerIdentity::Storage { .. } | PeerIdentity::Instance { .. } | PeerIdentity::Archive { .. } => None,
+        PeerIdentity::Storage { .. }
+        | PeerIdentity::Instance { .. }
+        | PeerIdentity::Archive { .. }
+        | PeerIdentity::LockClient { .. } => None,
     }
 }
 
@@ -154,7 +163,9 @@ fn check_peer_certificate(
 ) -> Option<String> {
     let role = match peer {
         PeerIdentity::Storage { .. } => NodeRole::Storage,
-        PeerIdentity::Instance { .. } | PeerIdentity::Archive { .. } => NodeRole::Instance,
+        PeerIdentity::Instance { .. } | PeerIdentity::Archive { .. } | PeerIdentity::LockClient { .. } => {
+            NodeRole::Instance
+        }
     };
     shared.config.certificates.as_ref()?.rejection_reason(presented, role)
 }

@@ -50,6 +50,11 @@ impl GapLocks {
         let nearest = self.0.range::<[u8], _>((Bound::Unbounded, Bound::Included(&last[..]))).next_back();
         nearest.is_some_and(|(_, end)| end.as_ref().is_none_or(|end| first < end))
     }
+    /// Returns whether one range contains all of the given range.
+    pub(super) fn covers(&self, (start, end): KeySpan<'_>) -> bool {
+        let nearest = self.0.range::<[u8], _>((Bound::Unbounded, Bound::Included(&start[..]))).next_back();
+        nearest.is_some_and(|(_, own)| own.as_ref().is_none_or(|own| end.is_some_and(|end| end <= own)))
+    }
     pub(super) fn iter(&self) -> impl Iterator<Item = KeySpan<'_>> {
         self.0.iter().map(|(start, end)| (start, end.as_ref()))
     }

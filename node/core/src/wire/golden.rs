@@ -274,6 +274,38 @@ fn newer_fields_and_messages_are_omitted_for_version_4() {
 }
 
 #[test]
+fn lock_messages_round_trip_and_are_omitted_for_version_5() {
+    use crate::locks::LockMode;
+    use crate::locks::messages::*;
+    let txn = LockingTxn { number: 300, connection: 17, started_ms: 1 << 40, isolation: 2 };
+    let targets = vec![
+        LockTarget::Key { key: key("a"), mode: LockMode::Insert },
+        LockTarget::Range { start: key("a"), end: Some(key("b")), lock_gap: true },
+    ];
+    let requests = [
+        LockRequest::Heartbeat { is_attached: true },
+        LockRequest::Attach { instance_count: 3, committed: up_to(5), held: vec![(txn, targets.clone())] },
+        LockRequest::Acquire { id: 300, txn, targets, may_wait: true },
+        LockRequest::StopWaiting { txn: 300 },
+        LockRequest::ReleaseKey { txn: 300, key: key("a") },
+        LockRequest::Release { txn: 300, committed: up_to(5) },
+        LockRequest::List { id: 300 },
+    ]
+    .map(Request::Locks);
+    let locks = vec![ListedLock { key: key("a"), mode: LockMode::Shared, is_granted: true, is_gap: false }];
+    let replies = [
+        LockReply::Heartbeat { instance_count: 3 },
+        LockReply::Detached,
+        LockReply::Acquired { id: 300, outcome: LockOutcome::Busy, granted_count: 1, committed: up_to(5) },
+        LockReply::Listing { id: 300, txns: vec![ListedTxn { ordinal: 1, txn, locks }] },
+    ]
+    .map(Reply::Locks);
+    assert_round_trip(&requests, 6);
+    assert_round_trip(&replies, 6);
+    assert!(requests[0].encode_for_version(5).is_empty() && replies[0].encode_for_version(5).is_empty());
+}
+
+#[test]
 fn purge_fields_and_messages_are_omitted_for_version_5() {
     use crate::purge::{PurgeStage, PurgeStatus};
     let status =

@@ -12,6 +12,7 @@ use crate::ids::{
     Ballot, BulkPayloadId, Epoch, Incarnation, Key, KeyVersion, Seq, StorageId, StreamPosition, TxnId,
     TxnOutcome, VersionVector, WriterSlot,
 };
+use crate::locks::messages::{LockReply, LockRequest};
 use crate::membership::{DiskGeneration, DiskGenerations, JoinReport};
 use crate::purge::PurgeStatus;
 use crate::txn::SharedTxn;
@@ -39,8 +40,10 @@ pub enum PeerIdentity {
     Storage { id: StorageId, incarnation: Incarnation },
     /// The archiver, which stores the change log. A release that predates this variant closes the connection.
     Archive { incarnation: Incarnation },
+    /// An instance's connection to the lock server. A release that predates this variant closes the connection.
+    LockClient { ordinal: u16, incarnation: Incarnation },
 }
-wire_enum!(PeerIdentity { 1 => Instance { name, ordinal, tier, incarnation }, 2 => Storage { id, incarnation }, 3 => Archive { incarnation } });
+wire_enum!(PeerIdentity { 1 => Instance { name, ordinal, tier, incarnation }, 2 => Storage { id, incarnation }, 3 => Archive { incarnation }, 4 => LockClient { ordinal, incarnation } });
 
 /// An instance's role, shown in status output and used by the election.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -355,6 +358,8 @@ pub enum Request {
     Forget(BulkPayloadId),
     /// Requests one fragment of a large transaction's payload from a peer, starting at offset `from`.
     Pull { record: BulkPayloadId, from: u64 },
+    /// A message to the lock server, on the connection of a [`PeerIdentity::LockClient`].
+    Locks(LockRequest),
 }
 wire_enum!(Request {
     1 => Hello { peer, cluster },
@@ -385,6 +390,7 @@ wire_enum!(Request {
     31 => BaseBackup(target_time) since 5,
     40 => Digest { id, start, end, at, rows },
     41 => LiveDigest { id, start, end, at, rows } since 6,
+    60 => Locks(request) since 6,
 });
 
 /// A message from a storage node.
@@ -537,6 +543,8 @@ pub enum Reply {
     Unheld { record: BulkPayloadId, reason: String },
     /// The reply to `Pull`: a fragment of a bulk payload of `total` bytes.
     Piece { record: BulkPayloadId, total: u64, from: u64, bytes: Bytes },
+    /// A message from the lock server, on the connection of a [`PeerIdentity::LockClient`].
+    Locks(LockReply),
 }
 wire_enum!(Reply {
     1 => Welcome { id, incarnation, membership, zone },
@@ -582,6 +590,7 @@ wire_enum!(Reply {
     41 => BaseBackup(bytes) since 5,
     42 => PurgeStatus(status) since 6,
     43 => Purging since 6,
+    60 => Locks(reply) since 6,
 });
 
 /// Returns the reason if the frame is a [`Reply::Refused`] in any wire version.
