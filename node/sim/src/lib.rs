@@ -18,6 +18,7 @@ mod context;
 mod disk;
 mod faults;
 mod instance;
+mod lock_service;
 pub mod model;
 mod net;
 mod oracle;
@@ -29,6 +30,7 @@ mod world;
 
 pub use checkpoints::VolumeCheckpoint;
 pub use faults::{FaultRates, SimBug};
+pub use lock_service::{LockFaults, LockSimReport, LockSimulation};
 pub use net::ProcessId;
 pub use oracle::SimReport;
 pub use traffic::TrafficCounts;
