@@ -7,6 +7,7 @@
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
 pub mod engine;
+mod lock_server_link;
 pub mod role;
 pub mod server;
 mod simulated_delays;

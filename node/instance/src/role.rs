@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::engine::{COMMIT_MEMORY_HALVES, Engine, EngineConfig, WriteConflict};
+use crate::lock_server_link::LockServerLink;
 use crate::server::{self, HandoffReceiver, IamAccessKeys, MysqlServer, ParameterUpdate, ServerError};
 use crate::simulated_delays::SimulatedDelays;
 use crate::volume::{self, VolumeHandle, VolumeStatus};
@@ -186,6 +187,11 @@ pub fn start(config: InstanceConfig) -> Result<RunningInstance, InstanceError> {
         memory_budget::set_memory_limit(move |needed| engine.free_memory_for_large_values(needed));
     }
     let stop_volume = CancellationToken::new();
+    if config.mode == ClusterMode::MultiMaster {
+        engine
+            .lock_server
+            .get_or_init(|| Arc::new(LockServerLink::new(&config, incarnation, stop_volume.clone())));
+    }
     let (volume, thread) = volume::start(&config, incarnation, quorum, engine.clone(), stop_volume.clone())?;
     let (report, _) =
         watch::channel(InstanceReport { incarnation: incarnation.0, ..InstanceReport::default() });

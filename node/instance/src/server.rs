@@ -42,7 +42,8 @@ pub use iam_tokens::IamAccessKeys;
 use sql_host::InstanceSqlHost;
 pub use tls::TlsError;
 
-use crate::engine::{Engine, EngineStore};
+use crate::engine::{Engine, EngineStore, STORAGE_OUTDATED_WARNING};
+use crate::lock_server_link::LockServerLink;
 use crate::role::InstanceConfig;
 use crate::simulated_delays::SimulatedDelays;
 use crate::volume::VolumeHandle;
@@ -80,6 +81,8 @@ pub(crate) struct MysqlServer {
     events: Mutex<Option<EventScheduler>>,
     /// Present in multi-master mode.
     lock_agent: Mutex<Option<ClusterLockAgent>>,
+    /// Present in multi-master mode.
+    lock_server: Option<Arc<LockServerLink>>,
     forwarding: Arc<ForwardingConnections>,
     /// A storage node's address, used to find a local address that other instances can reach.
     storage_address: String,
@@ -154,7 +157,19 @@ pub(crate) fn start(
     let (database, events) = (config.database.clone(), Mutex::new(Some(events)));
     let (forwarding, storage_address) =
         (host.forwarding.clone(), config.storage.first().cloned().unwrap_or_default());
-    Ok(MysqlServer { server, backend, database, events, lock_agent, forwarding, storage_address })
+    let lock_server = engine.lock_server.get().cloned();
+    let server = MysqlServer {
+        server,
+        backend,
+        database,
+        events,
+        lock_agent,
+        lock_server,
+        forwarding,
+        storage_address,
+    };
+    server.connect_to_lock_server();
+    Ok(server)
 }
 
 /// Returns an integer global variable, or `default` if it has no such value.
@@ -200,10 +215,22 @@ impl MysqlServer {
         if let Some(warning) = variables.ineffective_parameters().get(name) {
             tracing::warn!(parameter = name, "{warning}");
         }
+        self.connect_to_lock_server();
         applied.unwrap_or_else(|error| ParameterUpdate::Refused(error.to_string()))
     }
     pub(crate) fn ineffective_parameters(&self) -> BTreeMap<String, String> {
-        self.backend.instance.variables.ineffective_parameters()
+        let mut all = self.backend.instance.variables.ineffective_parameters();
+        if self.enabled_lock_server().is_some_and(|link| link.needs_storage_upgrade()) {
+            all.insert("borealis_row_locks".to_owned(), STORAGE_OUTDATED_WARNING.to_owned());
+        }
+        all
+    }
+    fn enabled_lock_server(&self) -> Option<&Arc<LockServerLink>> {
+        self.lock_server.as_ref().filter(|_| self.backend.instance.variables.has_cluster_row_locks())
+    }
+    /// Connects to the lock server before the first transaction needs it, if `borealis_row_locks` is CLUSTER.
+    fn connect_to_lock_server(&self) {
+        self.enabled_lock_server().into_iter().for_each(LockServerLink::start);
     }
     pub(crate) fn simulated_delays(&self) -> SimulatedDelays {
         SimulatedDelays::from_variables(&self.backend.instance.variables)

@@ -372,6 +372,9 @@ impl TableScan {
             }
             None => self.rows = found,
             Some(index) => {
+                if let Some(intent) = mode.lock_intent().filter(|_| !no_wait) {
+                    txn.request_locks(&mut found.iter().map(|(_, row_key)| (row_key, intent)))?;
+                }
                 for (entry, mut row_key) in found {
                     while !no_wait || try_lock_row(txn, &row_key, module.access)? {
                         if let Some(row) = fetch_indexed_row(module, index, txn, &entry, &row_key, mode)? {

@@ -8,7 +8,7 @@ use node_sql_catalog::storage::encoding::{
     index_entry, index_range, row_key,
 };
 use node_sql_catalog::storage::row_store::{
-    HIDDEN_ROW_COUNTER_FLAG, Key, LockWait, ReadMode, RowStore, StoreError, StoreTxn,
+    HIDDEN_ROW_COUNTER_FLAG, Key, LockWait, ReadMode, RowLockIntent, RowStore, StoreError, StoreTxn,
 };
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
@@ -121,6 +121,7 @@ impl RowWriter<'_> {
         let value = encode_row(self.table, row);
         with_txn(self.slot, |txn| {
             txn.put(key.clone(), value)?;
+            txn.request_locks(&mut entries.iter().map(|entry| (&entry.key, RowLockIntent::Insert)))?;
             for entry in entries {
                 match entry.unique {
                     true => txn.put(entry.key, key.clone())?,
@@ -211,6 +212,11 @@ impl RowWriter<'_> {
         }
         let value = encode_row(self.table, new);
         with_txn(self.slot, |txn| {
+            let rekeyed = || changes.iter().filter(|(before, after)| before.key != after.key);
+            let deleted = removed.iter().chain(rekeyed().map(|(before, _)| &before.key));
+            let inserted = added.iter().chain(rekeyed().map(|(_, after)| &after.key));
+            let deleted = deleted.map(|entry| (entry, RowLockIntent::Update));
+            txn.request_locks(&mut deleted.chain(inserted.map(|entry| (entry, RowLockIntent::Insert))))?;
             removed.into_iter().try_for_each(|entry| txn.delete(entry))?;
             added.into_iter().try_for_each(|entry| txn.put(entry, new_key.clone()))?;
             for (before, after) in changes {

@@ -94,6 +94,7 @@ impl SchemaCache {
             temporary_table_name: HashMap::new(),
             account: self.instance.administrator.current().name.clone(),
             roles: Vec::new(),
+            cluster_row_locks: false,
         }
     }
     /// Returns the catalog view for a statement of the session.
@@ -106,6 +107,7 @@ impl SchemaCache {
             temporary_table_name: session.temporary_tables.clone(),
             account: session.account.clone(),
             roles: session.roles.clone(),
+            cluster_row_locks: context.instance.variables.has_cluster_row_locks(),
         }
     }
 
@@ -133,6 +135,8 @@ pub(crate) struct SchemaView {
     /// The session's account and active roles.
     account: AccountName,
     roles: Vec<AccountName>,
+    /// Whether lock listings include the transactions of other instances.
+    cluster_row_locks: bool,
 }
 
 impl SchemaView {
@@ -333,7 +337,8 @@ impl Catalog for SchemaView {
     }
 
     fn open_transactions(&self) -> Vec<OpenTransaction> {
-        self.cache.store.open_transactions()
+        let store = &self.cache.store;
+        if self.cluster_row_locks { store.open_transactions_in_cluster() } else { store.open_transactions() }
     }
 
     fn committed_row(&self, table: &TableDef, key: &Key) -> SqlResult<Option<Vec<Value>>> {

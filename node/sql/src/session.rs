@@ -7,6 +7,7 @@
 mod call;
 mod check_table;
 mod checksum;
+mod cluster_ddl_locks;
 mod create_table_as;
 mod events;
 mod execute;
@@ -627,6 +628,7 @@ impl Session {
             // A READ ONLY transaction may still write temporary tables.
             read_only: read_only && session.temporary_tables.is_empty(),
             single_statement: alone,
+            cluster_row_locks: self.context.instance.variables.has_cluster_row_locks(),
             lock_wait: variables.lock_wait_timeout(),
             killed: session.kill.flag(),
             limit: variables.transaction_limit(),
@@ -701,6 +703,7 @@ impl Session {
 
     /// Completes a successful statement, and commits it unless it is part of a longer transaction.
     fn end_statement(&mut self) -> SqlResult<()> {
+        self.report_lock_warning();
         if self.keeps_transaction_open() { Ok(()) } else { self.commit() }
     }
 

@@ -27,6 +27,7 @@ mod protocol;
 mod readmission;
 mod realism;
 mod released_data;
+mod row_locks;
 mod schema_races;
 mod serializable;
 mod single_master;

@@ -139,6 +139,7 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
         include_str!("../../sql/catalog/src/variables/tests.rs"),
         "instance_raw_consistency_reads_locally",
     ),
+    (&["borealis_row_locks"], include_str!("row_locks.rs"), "row_locks_make_sessions_on_other_writers_wait"),
     (
         &["max_allowed_packet"],
         include_str!("../../sql/src/tests/robustness/limits.rs"),

@@ -18,6 +18,7 @@ use node_sql::IsolationLevel;
 use node_sql::row_store::{OpenTransaction, RowLock, TxnOptions};
 
 use super::KILL_POLL;
+use super::exact_conflicts::WrittenSpan;
 use super::snapshots::{OpenSnapshot, SnapshotRegistry};
 
 /// Notification flags. `CHANGED`: a commit changed keys that the transaction has locked, or has read checks
@@ -28,6 +29,10 @@ pub(super) const FENCED: u8 = 2;
 pub(super) const RESET: u8 = 4;
 /// Maximum number of locked keys in a listing.
 const LISTED_MAX: usize = 10_000;
+/// The version number that is reported for a key which a large transaction may have written.
+pub(super) const UNKNOWN_HEIGHT: Height = Height(u64::MAX);
+/// Maximum number of unprocessed writes into a transaction's gap locks. Further writes count as phantoms.
+const GAP_WRITES_MAX: usize = 4096;
 /// Number of locks released before yielding the lock table to other threads.
 const RELEASE_BATCH_LOCKS: usize = 256;
 
@@ -48,6 +53,7 @@ struct TxnInboxState {
     checked: Vec<Key>,
     any_checked: bool,
     phantom: bool,
+    gap_writes: Vec<WrittenSpan>,
     snapshot: Option<OpenSnapshot>,
     /// Whether the locks belong to a prepared transaction, which reads no more rows and needs no snapshot.
     detached: bool,
@@ -67,6 +73,9 @@ pub(super) struct TxnNotifications {
     pub(super) any_checked: bool,
     /// Whether a commit has written into a range that the transaction has gap-locked. This is reported once.
     pub(super) phantom: bool,
+    /// For a transaction that uses the lock server, the writes into its gap locks, in commit order. They are
+    /// reported once, and instead of `phantom`.
+    pub(super) gap_writes: Vec<WrittenSpan>,
     /// A snapshot that includes none of the reported commits. The receiver must release it.
     pub(super) snapshot: Option<OpenSnapshot>,
 }
@@ -77,6 +86,7 @@ pub(super) struct TxnInbox {
     /// The session's connection id.
     connection: u64,
     isolation: IsolationLevel,
+    uses_lock_server: bool,
     /// When the transaction first requested a lock.
     begun: Option<Instant>,
     flags: AtomicU8,
@@ -122,6 +132,7 @@ impl TxnInbox {
             checked: std::mem::take(&mut state.checked),
             any_checked: std::mem::take(&mut state.any_checked),
             phantom: std::mem::take(&mut state.phantom),
+            gap_writes: std::mem::take(&mut state.gap_writes),
             snapshot: state.snapshot.take(),
         }
     }
@@ -180,6 +191,7 @@ impl LockManager {
         let inbox = Arc::new(TxnInbox {
             connection: options.connection,
             isolation: options.requested_isolation,
+            uses_lock_server: options.cluster_row_locks,
             begun: Some(Instant::now()),
             flags: AtomicU8::new(0),
             state: Mutex::default(),
@@ -341,7 +353,7 @@ impl LockManager {
         let inner = self.inner.lock();
         for (key, owner) in inner.table.holders_within(ranges) {
             if let Some(inbox) = inner.inboxes.get(&owner) {
-                let change = LockedKeyChange { key: key.clone(), height: Height(u64::MAX), update: None };
+                let change = LockedKeyChange { key: key.clone(), height: UNKNOWN_HEIGHT, update: None };
                 inbox.notify(CHANGED, |state| state.changes.push(change));
             }
         }
@@ -351,9 +363,28 @@ impl LockManager {
     pub(super) fn notify_gap_writes(&self, txn: &Txn) {
         let inner = self.inner.lock();
         let owners = inner.table.gap_owners().filter(|owner| inner.table.is_gap_written_by(*owner, txn));
-        for inbox in owners.filter_map(|owner| inner.inboxes.get(&owner)) {
-            inbox.notify(CHANGED, |state| state.phantom = true);
+        for (owner, inbox) in owners.filter_map(|owner| inner.inboxes.get_key_value(&owner)) {
+            inbox.notify(CHANGED, |state| {
+                if inbox.uses_lock_server && state.gap_writes.len() < GAP_WRITES_MAX {
+                    let is_locked = |write: &WrittenSpan| {
+                        inner.table.has_gap_lock_within(*owner, &write.first, &write.last)
+                    };
+                    state.gap_writes.extend(WrittenSpan::all_of(txn).filter(is_locked));
+                } else {
+                    state.phantom = true;
+                }
+            });
         }
+    }
+
+    /// Returns the parts of the half-open range from `start` to `end` that the owner has gap-locked.
+    pub(super) fn gap_locks_within(&self, owner: LockOwner, start: &Key, end: &Key) -> Vec<(Key, Key)> {
+        let inner = self.inner.lock();
+        let parts = inner
+            .table
+            .gap_ranges(owner)
+            .map(|(from, to)| (from.max(start), to.map_or(end, |to| to.min(end))));
+        parts.filter(|(from, to)| from < to).map(|(from, to)| (from.clone(), to.clone())).collect()
     }
 
     /// Returns the owner's gap locks, encoded as the read ranges of a proposal.
@@ -402,7 +433,7 @@ impl LockManager {
         let inner = self.inner.lock();
         let mut locks: HashMap<LockOwner, Vec<RowLock>> = HashMap::new();
         for (key, owner, mode, granted) in inner.table.list(LISTED_MAX) {
-            let lock = RowLock { key, exclusive: mode != LockMode::Shared, granted };
+            let lock = RowLock { key, exclusive: mode != LockMode::Shared, granted, gap: false };
             locks.entry(owner).or_default().push(lock);
         }
         let transaction = |(owner, inbox): (&LockOwner, &Arc<TxnInbox>)| OpenTransaction {

@@ -4,12 +4,13 @@
 //! No other transaction on this instance can then change the key. A commit on another instance can, and this
 //! transaction must then abort, because the storage nodes would reject it. The thread that applies such
 //! commits does not know which version was read. It therefore posts the key and its new version number to the
-//! transaction's inbox, and the transaction compares them with its base.
+//! transaction's inbox, and the transaction compares them with its base. With `borealis_row_locks = CLUSTER`,
+//! such a commit happens only if the lock server has failed (`cluster_row_locks`).
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use node_core::ids::{Height, Key, TxnId};
+use node_core::ids::{Height, Key, TxnId, VersionVector};
 use node_core::locked_keys;
 use node_core::locks::{KeySpan, LockMode, LockOwner};
 use node_core::quorum::ClusterMode;
@@ -17,7 +18,9 @@ use node_core::wire::RowVersion;
 use node_sql::row_store::{Isolation, StoreError};
 
 use super::is_catalog_key;
-use super::lock_manager::{FENCED, LockWaitResult, LockedKeyChange, RESET, TxnInbox, TxnNotifications};
+use super::lock_manager::{
+    FENCED, LockWaitResult, LockedKeyChange, RESET, TxnInbox, TxnNotifications, UNKNOWN_HEIGHT,
+};
 use super::reads::next_key;
 use super::txn::{EngineTxn, live_version};
 
@@ -46,7 +49,7 @@ impl EngineTxn {
         let mut notifications = inbox.take_notifications();
         let (flags, snapshot) = (notifications.flags, notifications.snapshot.take());
         if self.doomed.is_none() {
-            self.doom_if_conflicted(notifications);
+            self.doom_if_conflicted(notifications, snapshot.as_ref().map(|snapshot| &*snapshot.vector));
         }
         match snapshot {
             Some(snapshot) if self.doomed.is_some() && self.snapshot.is_none() => {
@@ -64,10 +67,13 @@ impl EngineTxn {
         Ok(())
     }
 
-    /// Dooms the transaction if one of the reported commits conflicts with it.
-    fn doom_if_conflicted(&mut self, notifications: TxnNotifications) {
-        let TxnNotifications { changes, checked, any_checked, phantom, .. } = notifications;
-        if phantom && self.has_cluster_gap_locks() {
+    /// Dooms the transaction if one of the reported commits conflicts with it. The snapshot `before` includes
+    /// none of these commits.
+    fn doom_if_conflicted(&mut self, notifications: TxnNotifications, before: Option<&VersionVector>) {
+        let TxnNotifications { changes, checked, any_checked, phantom, gap_writes, .. } = notifications;
+        let has_insert =
+            || !gap_writes.is_empty() && before.is_none_or(|before| self.has_phantom(&gap_writes, before));
+        if self.has_cluster_gap_locks() && (phantom || has_insert()) {
             return self.doom("another instance has written into a locked range".into());
         }
         // Another transaction's read check conflicts with a sealed key only while this transaction still
@@ -79,7 +85,10 @@ impl EngineTxn {
                 .doom("another instance may have committed a row that refers to a deleted one".into());
         }
         let mut overtaken = None;
-        for LockedKeyChange { key, height, update } in changes {
+        for LockedKeyChange { key, mut height, update } in changes {
+            if height == UNKNOWN_HEIGHT && self.is_locked_in_cluster(&key) {
+                height = self.current_height(&key).unwrap_or(height);
+            }
             if let Some(version) = update {
                 self.follow_parent_update(&key, version);
             }
@@ -150,7 +159,7 @@ impl EngineTxn {
         wait: Duration,
     ) -> Result<Option<RowVersion>, StoreError> {
         let exists = |version: &Option<RowVersion>| version.as_ref().is_some_and(|it| it.value.is_some());
-        if self.engine.lock_manager.is_gap_locked(key)
+        if (self.is_locked_in_cluster(key) || self.engine.lock_manager.is_gap_locked(key))
             && !self.locked.contains_key(key)
             && exists(&self.read_newest(key)?)
         {
@@ -165,17 +174,26 @@ impl EngineTxn {
 
     /// Replaces the row lock on a key that turned out not to exist. Under REPEATABLE READ it becomes a gap
     /// lock, which blocks inserts until the transaction ends. In multi-master mode the key stays locked
-    /// instead, and the commit verifies it with one read check.
+    /// instead, and the commit verifies it with one read check. With the lock server, a gap lock is used if the
+    /// commit verifies gap locks, so that two transactions can both find the key absent, as in InnoDB.
     pub(super) fn lock_absent_key(&mut self, key: &Key) -> Result<(), StoreError> {
-        if is_catalog_key(key) || self.engine.config.mode == ClusterMode::MultiMaster && self.uses_gap_locks()
-        {
+        if is_catalog_key(key) {
             return Ok(());
         }
         if self.uses_gap_locks() {
+            let is_gap_verified = self.is_locked_in_cluster(key)
+                && self.has_cluster_gap_locks()
+                && self.engine.are_read_ranges_enabled();
+            if self.engine.config.mode == ClusterMode::MultiMaster && !is_gap_verified {
+                return Ok(());
+            }
             self.lock_range((key, Some(&next_key(key))), self.options.lock_wait)?;
+            // An insert that committed before the gap lock is reported only as a change of the locked key.
+            self.ensure_active()?;
         }
         if self.owner.as_ref().is_some_and(|(owner, _)| self.engine.lock_manager.release_last(*owner, key)) {
             self.forget_lock(key);
+            self.release_key_in_cluster(key);
         }
         Ok(())
     }
@@ -195,6 +213,7 @@ impl EngineTxn {
     pub(super) fn lock_range(&mut self, range: KeySpan<'_>, wait: Duration) -> Result<(), StoreError> {
         self.prepare_to_lock()?;
         let range = (range, self.uses_gap_locks());
+        self.lock_range_in_cluster(range, wait)?;
         let mut gap_count = 0;
         self.wait_for_lock(wait, &mut |txn, owner_and_inbox, left| {
             let waited;
@@ -292,6 +311,7 @@ impl EngineTxn {
         if self.locked.get(key).is_some_and(|held| held.covers(mode)) && !self.needs_insert_lock(key, mode) {
             return Ok(false);
         }
+        self.lock_key_in_cluster(key, mode, wait)?;
         self.wait_for_lock(wait, &mut |txn, owner_and_inbox, left| {
             txn.engine.lock_manager.acquire(owner_and_inbox, key, mode, left, &txn.options.killed)
         })

@@ -10,8 +10,10 @@
 
 mod auto_increment;
 mod cache_miss_fetch;
+mod cluster_row_locks;
 mod conflicts;
 mod doomed_txns;
+mod exact_conflicts;
 mod lock_manager;
 mod locking;
 mod parent_locks;
@@ -39,12 +41,14 @@ use node_sql::cluster_locks::LockRowWatches;
 
 use self::auto_increment::AutoIncrementCounters;
 use self::cache_miss_fetch::InFlightFetches;
+pub(crate) use self::cluster_row_locks::STORAGE_OUTDATED_WARNING;
 use self::conflicts::ConflictLog;
 pub use self::conflicts::WriteConflict;
 use self::lock_manager::{FENCED, LockManager, RESET};
 use self::row_estimates::RangeSampleCache;
 use self::snapshots::SnapshotRegistry;
 use self::xa_transactions::PreparedTxns;
+use crate::lock_server_link::LockServerLink;
 
 pub use self::store::EngineStore;
 
@@ -141,6 +145,8 @@ pub struct Engine {
     row_estimates: RangeSampleCache,
     /// Wakes the sessions that wait for cluster locks.
     pub(crate) lock_rows: Arc<LockRowWatches>,
+    /// Set at startup, and only in multi-master mode.
+    pub(crate) lock_server: OnceLock<Arc<LockServerLink>>,
 }
 
 impl Engine {
@@ -174,6 +180,7 @@ impl Engine {
             conflicts: ConflictLog::default(),
             row_estimates: RangeSampleCache::default(),
             lock_rows: Arc::default(),
+            lock_server: OnceLock::new(),
         }
     }
 
@@ -359,7 +366,7 @@ impl Engine {
             cache: self.cache.read().stats(),
             snapshots: self.snapshots.len(),
             locked_keys,
-            lock_waiters,
+            lock_waiters: lock_waiters + self.lock_server.get().map_or(0, |link| link.waiter_count()),
             fetches: self.fetch_count.load(Ordering::Relaxed),
         }
     }

@@ -48,6 +48,10 @@ impl RowStore for EngineStore {
         self.engine.lock_manager.list()
     }
 
+    fn open_transactions_in_cluster(&self) -> Vec<OpenTransaction> {
+        self.engine.list_cluster_transactions()
+    }
+
     fn is_writable(&self) -> bool {
         self.engine.is_writer()
     }

@@ -17,10 +17,12 @@ use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX, is_key_storable};
 use node_core::txn::{ReadCheck, Write};
 use node_core::wire::RowVersion;
 use node_sql::row_store::{
-    Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, Savepoint, StoreError, StoreTxn, TxnOptions,
+    Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, RowLockIntent, Savepoint, StoreError, StoreTxn,
+    TxnOptions,
 };
 
 use super::cache_miss_fetch::{HISTORY_GONE, ReadContext};
+use super::cluster_row_locks::ClusterRowLocks;
 use super::conflicts::base_heights;
 use super::lock_manager::TxnInbox;
 use super::parent_locks::ParentRowLocks;
@@ -48,6 +50,7 @@ pub(super) struct EngineTxn {
     /// New version numbers reported for keys that are locked but not yet recorded in `locked`.
     pub(super) notified_heights: HashMap<Key, Height>,
     pub(super) parents: ParentRowLocks,
+    pub(super) cluster_locks: Option<ClusterRowLocks>,
     pub(super) owner: Option<(LockOwner, Arc<TxnInbox>)>,
     /// The log positions of the transactions that wrote the row versions read so far. They may be ahead of
     /// what this instance has applied.
@@ -101,6 +104,7 @@ impl EngineTxn {
             locked: KeyMap::default(),
             notified_heights: HashMap::new(),
             parents: ParentRowLocks::default(),
+            cluster_locks: None,
             owner: None,
             observed: VersionVector::new(),
             catalog_reads: HashMap::new(),
@@ -155,6 +159,7 @@ impl EngineTxn {
         if let Some((owner, _)) = self.owner.take() {
             self.engine.lock_manager.release(owner);
         }
+        self.release_cluster_locks();
         self.engine.transactions_bytes.fetch_sub(std::mem::take(&mut self.memory), Ordering::Relaxed);
     }
 
@@ -639,6 +644,11 @@ impl StoreTxn for EngineTxn {
                 true => self.locking_scan_batch(rest, reverse, remaining, mode)?,
                 false => self.scan_batch(rest, reverse, remaining, mode)?,
             };
+            if let Some(intent) = mode.lock_intent() {
+                self.lock_keys_in_cluster(
+                    &mut batch.rows.iter().take(remaining).map(|(key, _)| (key, intent)),
+                )?;
+            }
             for (key, source) in batch.rows {
                 if let Some(value) = self.resolve_scanned_row(&key, source, mode, batch.changes)? {
                     rows.push((key, value));
@@ -696,6 +706,17 @@ impl StoreTxn for EngineTxn {
 
     fn lock_parent(&mut self, key: &Key) -> Result<bool, StoreError> {
         self.lock_parent_row(key)
+    }
+
+    fn request_locks(
+        &mut self,
+        keys: &mut dyn Iterator<Item = (&Key, RowLockIntent)>,
+    ) -> Result<(), StoreError> {
+        self.lock_keys_in_cluster(keys)
+    }
+
+    fn take_lock_warning(&mut self) -> Option<&'static str> {
+        self.cluster_locks.as_mut()?.warning.take()
     }
 
     fn note_parent_update(&mut self) {

@@ -144,7 +144,13 @@ impl SessionHost for InstanceSqlHost {
             let (received, sent) = registry.traffic();
             all.extend([("Bytes_received", received), ("Bytes_sent", sent)]);
         }
-        all.into_iter().map(|(name, value)| (name.to_owned(), value.to_string())).collect()
+        let lock_server = self.engine.lock_server.get().map(|link| {
+            (
+                "Borealis_lock_server".to_owned(),
+                link.server().map_or_else(String::new, |node| node.0.to_string()),
+            )
+        });
+        all.into_iter().map(|(name, value)| (name.to_owned(), value.to_string())).chain(lock_server).collect()
     }
     fn connect_to_writer(&self, endpoint: &WriteForwardingEndpoint) -> SqlResult<Box<dyn WriteForwarder>> {
         // Ignore a forwarding address from before the current writer's epoch. A clone inherits its source

@@ -77,6 +77,8 @@ pub struct GlobalVariables {
     /// Variables that have only global scope.
     global_only: RwLock<VariableMap>,
     transaction_limit: TransactionSizeLimit,
+    /// Whether `@@borealis_row_locks` is CLUSTER in multi-master mode, cached because every transaction reads it.
+    cluster_row_locks: AtomicBool,
     /// The query log settings, cached because every statement reads them.
     pub logging: QueryLogSettings,
     multi_master: bool,
@@ -117,6 +119,7 @@ impl GlobalVariables {
             session_defaults: RwLock::default(),
             global_only: RwLock::default(),
             transaction_limit: TransactionSizeLimit::default(),
+            cluster_row_locks: AtomicBool::new(false),
             logging: QueryLogSettings::default(),
             multi_master: info.multi_master,
             instance_defaults,
@@ -139,6 +142,10 @@ impl GlobalVariables {
     /// Returns the cluster parameters that have no effect or only partial effect, each with a warning.
     pub fn ineffective_parameters(&self) -> BTreeMap<String, String> {
         self.ineffective_parameters.read().clone()
+    }
+    /// Returns whether row locks and metadata locks must also block sessions on other writers.
+    pub fn has_cluster_row_locks(&self) -> bool {
+        self.cluster_row_locks.load(Ordering::Relaxed)
     }
     fn default_value(&self, variable: &VariableDef) -> SqlResult<Value> {
         let own = self.instance_defaults.get(variable.name).cloned();
@@ -177,6 +184,10 @@ impl GlobalVariables {
             self.transaction_limit.set(usize::try_from(bytes).unwrap_or(usize::MAX));
         }
         match name {
+            "borealis_row_locks" => {
+                self.cluster_row_locks
+                    .store(self.multi_master && value.text() == "CLUSTER", Ordering::Relaxed);
+            }
             "general_log" => self.logging.general.store(value == Value::Int(1), Ordering::Relaxed),
             "slow_query_log" => self.logging.slow.store(value == Value::Int(1), Ordering::Relaxed),
             "log_output" => {

@@ -34,8 +34,16 @@ fn locked_table<'t>(tables: &'t TablesById, lock: &RowLock) -> Option<&'t Arc<Ta
 /// Returns a lock's id in `data_locks` and `data_lock_waits`.
 fn lock_id(transaction: u64, lock: &RowLock) -> String {
     let mut hasher = DefaultHasher::new();
-    lock.key.hash(&mut hasher);
+    (&lock.key, lock.gap).hash(&mut hasher);
     format!("{transaction}:{:x}", hasher.finish())
+}
+
+fn lock_mode_name(lock: &RowLock) -> &'static str {
+    match (lock.gap, lock.exclusive) {
+        (true, _) => "X,GAP",
+        (false, true) => "X,REC_NOT_GAP",
+        (false, false) => "S,REC_NOT_GAP",
+    }
 }
 
 /// Returns the secondary index of a locked key, or `None` for a row key.
@@ -102,7 +110,7 @@ pub(super) fn data_lock_rows(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<
             cells.extend([
                 ("INDEX_NAME", text(index.unwrap_or(own))),
                 ("LOCK_TYPE", text("RECORD")),
-                ("LOCK_MODE", text(if lock.exclusive { "X,REC_NOT_GAP" } else { "S,REC_NOT_GAP" })),
+                ("LOCK_MODE", text(lock_mode_name(lock))),
                 ("LOCK_STATUS", text(if lock.granted { "GRANTED" } else { "WAITING" })),
                 ("LOCK_DATA", data),
             ]);
@@ -118,9 +126,9 @@ pub(super) fn lock_wait_rows(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<
     let each = || all.iter().flat_map(|it| it.locks.iter().map(move |lock| (it, lock)));
     let mut rows = Vec::new();
     for (waiter, requested) in each().filter(|(_, lock)| !lock.granted) {
-        for (holder, granted_lock) in
-            each().filter(|(it, lock)| lock.granted && it.id != waiter.id && lock.key == requested.key)
-        {
+        for (holder, granted_lock) in each().filter(|(it, lock)| {
+            lock.granted && it.id != waiter.id && (&lock.key, lock.gap) == (&requested.key, requested.gap)
+        }) {
             rows.push(row_from_cells(
                 of,
                 [

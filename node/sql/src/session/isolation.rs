@@ -1,7 +1,7 @@
-//! Chooses the isolation level at which a transaction runs.
+//! Chooses the isolation level at which a transaction runs, and warns if it is weaker than requested.
 
 use node_sql_catalog::plan::IsolationLevel;
-use node_sql_catalog::variables::AssignedValue;
+use node_sql_catalog::variables::{AssignedValue, NO_EFFECT_WARNING};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
@@ -30,6 +30,17 @@ impl Session {
         }
         let mut slot = self.slot.lock();
         (slot.txn, slot.isolation) = (Some(txn), isolation);
+    }
+
+    /// Adds a warning if the statement's row locks did not reach the lock server.
+    pub(super) fn report_lock_warning(&self) {
+        if !self.context.instance.variables.has_cluster_row_locks() {
+            return;
+        }
+        let warning = self.slot.lock().txn.as_mut().and_then(|txn| txn.take_lock_warning());
+        if let Some(text) = warning {
+            self.context.session.lock().add_warnings(&[SqlError::new(NO_EFFECT_WARNING, text)]);
+        }
     }
 
     /// Returns error 1235 if the assignment selects SERIALIZABLE and the cluster does not support that level.

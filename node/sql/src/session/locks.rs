@@ -38,6 +38,12 @@ pub(super) struct ExplicitLocks {
     pub(super) snapshot: bool,
 }
 
+/// The locks of one DDL statement. Dropping the value releases them.
+pub(super) struct DdlLocks {
+    _local: MetadataLockSet,
+    _cluster: Option<(MetadataLockSet, ClusterTableLock)>,
+}
+
 /// The resolved form of LOCK TABLES: the tables that the session may use, and the locks that this requires.
 #[derive(Default, PartialEq)]
 struct TableLockSet {
@@ -312,7 +318,7 @@ impl Session {
     // ---- DDL ----
 
     /// Takes exclusive metadata locks on the objects that a DDL statement changes.
-    pub(super) fn lock_ddl_targets(&mut self, ddl: &Ddl) -> SqlResult<MetadataLockSet> {
+    pub(super) fn lock_ddl_targets(&mut self, ddl: &Ddl) -> SqlResult<DdlLocks> {
         if self.explicit_locks.changes.is_some() {
             return Err(SqlError::conflicting_read_lock());
         }
@@ -325,6 +331,15 @@ impl Session {
             let filling = self.context.instance.tables_being_filled.lock().clone();
             let own = filling.into_iter().filter(|(database, _)| database == name);
             all.extend(own.map(|(database, table)| TableName { database, table }));
+        }
+        // Under LOCK TABLES, the session already has the tables locked on all instances.
+        let cluster = match self.explicit_locks.tables {
+            Some(_) => None,
+            None => self.lock_ddl_targets_in_cluster(ddl, &all)?,
+        };
+        if cluster.is_some() {
+            // The cluster lock includes the metadata locks on this instance.
+            all.clear();
         }
         // Lock in name order, as MySQL does, so that sessions locking the same tables queue on the same one.
         let names: BTreeSet<(&str, &str)> = all.iter().map(|it| (&*it.database, &*it.table)).collect();
@@ -342,7 +357,7 @@ impl Session {
             // The table stays readable while it is rebuilt.
             holds.downgrade(MetadataLockMode::Exclusive, MetadataLockMode::Alter);
         }
-        Ok(holds)
+        Ok(DdlLocks { _local: holds, _cluster: cluster })
     }
 
     /// Under LOCK TABLES, locks the new names of renamed tables on the other instances.

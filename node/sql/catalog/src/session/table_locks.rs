@@ -50,7 +50,8 @@ pub enum MetadataLockMode {
     Read,
     /// Modifying rows or locking them for update.
     Write,
-    /// Held by ALTER TABLE once no transaction still uses the old table definition.
+    /// Held by ALTER TABLE once no transaction still uses the old table definition. With
+    /// `borealis_row_locks = CLUSTER`, DDL also holds it on the tables that are related by a foreign key.
     Alter,
     /// LOCK TABLES … READ, which blocks all writes.
     ReadOnly,
@@ -88,7 +89,8 @@ impl MetadataLockMode {
             // On the two global locks, new writes queue behind a waiting read-only lock request, which they
             // would otherwise starve.
             MetadataLockMode::ReadOnly => self == MetadataLockMode::Write && key < MetadataLockKey(2),
-            MetadataLockMode::Read | MetadataLockMode::Alter => false,
+            MetadataLockMode::Alter => self == MetadataLockMode::Write,
+            MetadataLockMode::Read => false,
         }
     }
 }

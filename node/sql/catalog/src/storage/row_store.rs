@@ -27,8 +27,8 @@ pub enum StoreError {
         /// A description of the conflict, for logging.
         detail: String,
     },
-    /// Row locks on this instance form a cycle. Error 1213; the whole transaction has been rolled back.
-    #[error("deadlock among local transactions")]
+    /// Row locks form a cycle. Error 1213; the whole transaction has been rolled back.
+    #[error("deadlock among row locks")]
     Deadlock,
     /// A row changed after the statement read it without a lock; see [`ReadMode::LockIfUnchanged`].
     #[error("a row has changed since it was read")]
@@ -114,6 +114,28 @@ pub enum ReadMode {
     Update,
 }
 
+impl ReadMode {
+    /// Returns the lock that a read in this mode takes on each key that it returns.
+    pub fn lock_intent(self) -> Option<RowLockIntent> {
+        match self {
+            Self::Share => Some(RowLockIntent::Share),
+            Self::Update | Self::LockIfUnchanged => Some(RowLockIntent::Update),
+            Self::Snapshot | Self::Latest | Self::GapLock | Self::GapLockNoWait | Self::Optimistic => None,
+        }
+    }
+}
+
+/// The purpose for which a transaction is about to lock a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RowLockIntent {
+    /// Reading the key with a shared lock.
+    Share,
+    /// Updating or deleting the key, or reading it with an exclusive lock.
+    Update,
+    /// Inserting the key, which also waits for gap locks.
+    Insert,
+}
+
 /// What to do when another transaction holds a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockWait {
@@ -170,6 +192,8 @@ pub struct TxnOptions {
     pub read_only: bool,
     /// The transaction is a single statement, which is retried if it loses a conflict with another instance.
     pub single_statement: bool,
+    /// `borealis_row_locks = CLUSTER`: the transaction's row locks also block other instances.
+    pub cluster_row_locks: bool,
     /// `innodb_lock_wait_timeout`.
     pub lock_wait: Duration,
     /// Set by KILL and checked during every wait.
@@ -203,6 +227,8 @@ pub struct RowLock {
     pub exclusive: bool,
     /// False while the transaction is waiting for the lock.
     pub granted: bool,
+    /// Whether the lock describes a conflict between an insert and a locked range, not a lock on a row.
+    pub gap: bool,
 }
 
 /// `@@borealis_max_transaction_bytes`, shared by all open transactions. Raising it therefore lets a
@@ -242,6 +268,11 @@ pub trait RowStore: Send + Sync + 'static {
     /// Returns the transactions that hold locks, ordered by ID.
     fn open_transactions(&self) -> Vec<OpenTransaction> {
         Vec::new()
+    }
+    /// Like [`RowStore::open_transactions`], but includes the transactions that other instances have registered
+    /// with the lock server. The IDs are unique in the cluster.
+    fn open_transactions_in_cluster(&self) -> Vec<OpenTransaction> {
+        self.open_transactions()
     }
     /// Returns whether this instance may write (the inverse of `@@innodb_read_only`).
     fn is_writable(&self) -> bool;
@@ -390,6 +421,19 @@ pub trait StoreTxn: Send {
     /// fails if another instance deletes or seals the row, but not if it only updates the row.
     fn lock_parent(&mut self, key: &Key) -> Result<bool, StoreError> {
         Ok(self.get(key, ReadMode::Share)?.is_some())
+    }
+    /// Requests, in one round trip to the lock server, the locks that the transaction is about to take one at a
+    /// time. Does nothing without [`TxnOptions::cluster_row_locks`].
+    fn request_locks(
+        &mut self,
+        _keys: &mut dyn Iterator<Item = (&Key, RowLockIntent)>,
+    ) -> Result<(), StoreError> {
+        Ok(())
+    }
+    /// Returns a warning if locks taken since the last call block only this instance, despite
+    /// [`TxnOptions::cluster_row_locks`].
+    fn take_lock_warning(&mut self) -> Option<&'static str> {
+        None
     }
     /// Declares that the transaction updates a foreign key's parent row and keeps its referenced key. The
     /// commit is then retried if inserts of child rows on other instances block it.

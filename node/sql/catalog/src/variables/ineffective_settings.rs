@@ -114,6 +114,10 @@ impl GlobalVariables {
                 ("aurora_mm_session_consistency_level", false) => {
                     Some(IneffectiveSetting::stored(variable, "it applies only in multi-master mode", value))
                 }
+                ("borealis_row_locks", false) => {
+                    let reason = "in single-master mode, the only writer already holds all row locks";
+                    Some(IneffectiveSetting::stored(variable, reason, value))
+                }
                 _ => None,
             },
         })

@@ -212,6 +212,7 @@ fn run_mirror(
             Err(_) => thread::park_timeout(super::POLL_INTERVAL),
         }
     }
+    scope.downgrade(&mut local);
     locks.mirrored_requests.lock().insert(request.id);
     // If the acknowledgement fails, the agent repeats it.
     let _ = locks.register(cancelled);

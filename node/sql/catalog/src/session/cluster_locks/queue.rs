@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use super::rows::{lock_row, read_row, write_row};
 use super::{InstanceProcess, random_id};
-use crate::session::table_locks::{MetadataLockKey, MetadataLockMode};
+use crate::session::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
 use crate::storage::row_store::{Key, ReadMode, StoreTxn};
 
-/// A table that LOCK TABLES locks.
+/// A table that LOCK TABLES or a schema change locks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableLockTarget {
     pub database: String,
@@ -29,12 +29,19 @@ pub enum TableLockScope {
     NewNames(Vec<TableLockTarget>),
     /// FLUSH TABLES WITH READ LOCK.
     GlobalRead,
+    /// A DDL statement with `borealis_row_locks = CLUSTER`.
+    SchemaChange {
+        /// The changed tables have `write` set. The other tables are related by a foreign key, and stay readable.
+        targets: Vec<TableLockTarget>,
+        /// Whether the changed tables become readable again once their open transactions have ended.
+        allows_reads: bool,
+    },
 }
 
 impl TableLockScope {
     pub(super) fn targets(&self) -> &[TableLockTarget] {
         match self {
-            Self::Tables(targets) | Self::NewNames(targets) => targets,
+            Self::Tables(targets) | Self::NewNames(targets) | Self::SchemaChange { targets, .. } => targets,
             Self::GlobalRead => &[],
         }
     }
@@ -45,10 +52,34 @@ impl TableLockScope {
             return vec![(MetadataLockKey::GLOBAL_WRITE, MetadataLockMode::ReadOnly)];
         }
         let lock = |target: &TableLockTarget| {
-            let mode = if target.write { MetadataLockMode::NoReadWrite } else { MetadataLockMode::ReadOnly };
+            let mode = match (self, target.write) {
+                (Self::SchemaChange { .. }, true) => MetadataLockMode::Exclusive,
+                (Self::SchemaChange { .. }, false) => MetadataLockMode::Alter,
+                (_, true) => MetadataLockMode::NoReadWrite,
+                (_, false) => MetadataLockMode::ReadOnly,
+            };
             (MetadataLockKey::table(&target.database, &target.table), mode)
         };
-        self.targets().iter().map(lock).collect()
+        let mut locks: Vec<_> = self.targets().iter().map(lock).collect();
+        // Lock related tables first. Their writers read the changed table, and would otherwise deadlock.
+        locks.sort_by_key(|(_, mode)| *mode != MetadataLockMode::Alter);
+        locks
+    }
+
+    /// Weakens the acquired [`TableLockScope::metadata_locks`] to [`TableLockScope::granted_metadata_locks`].
+    pub(super) fn downgrade(&self, local: &mut MetadataLockSet) {
+        if matches!(self, Self::SchemaChange { allows_reads: true, .. }) {
+            local.downgrade(MetadataLockMode::Exclusive, MetadataLockMode::Alter);
+        }
+    }
+
+    /// Returns the metadata locks that an instance holds while this lock is granted.
+    pub(super) fn granted_metadata_locks(&self) -> Vec<(MetadataLockKey, MetadataLockMode)> {
+        let mut locks = self.metadata_locks();
+        if matches!(self, Self::SchemaChange { allows_reads: true, .. }) {
+            locks.iter_mut().for_each(|(_, mode)| *mode = MetadataLockMode::Alter);
+        }
+        locks
     }
 
     fn conflicts_with(&self, other: &Self) -> bool {
@@ -58,11 +89,17 @@ impl TableLockScope {
             (Self::GlobalRead, Self::Tables(targets)) | (Self::Tables(targets), Self::GlobalRead) => {
                 targets.iter().any(|target| target.write)
             }
+            (Self::GlobalRead, Self::SchemaChange { .. }) | (Self::SchemaChange { .. }, Self::GlobalRead) => {
+                true
+            }
             _ => {
+                let is_schema_change = [self, other].iter().any(|it| matches!(it, Self::SchemaChange { .. }));
                 let writes: HashMap<_, _> =
                     self.targets().iter().map(|own| ((&own.database, &own.table), own.write)).collect();
                 other.targets().iter().any(|target| {
-                    writes.get(&(&target.database, &target.table)).is_some_and(|write| *write || target.write)
+                    writes
+                        .get(&(&target.database, &target.table))
+                        .is_some_and(|write| *write || target.write || is_schema_change)
                 })
             }
         }

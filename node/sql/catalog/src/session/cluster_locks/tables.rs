@@ -76,7 +76,7 @@ impl ClusterLocks {
         let metadata_locks = scope.metadata_locks();
         let fence_token = self.verified_fence_token(&session, killed)?;
         let request = LockRequest {
-            scope: Some(scope),
+            scope: Some(scope.clone()),
             ..LockRequest::new(self.process, fence_token, limits.connection)?
         };
         let id = request.id;
@@ -86,6 +86,7 @@ impl ClusterLocks {
         loop {
             self.wait_for_participants(id, &limits)?;
             local.acquire_all_within(&metadata_locks, &limits)?;
+            scope.downgrade(local);
             self.update(killed, |txn| modify_request(txn, id, |request| request.granted = true))?;
             // An instance that is not a participant may have committed a write, or its participant row, just before the
             // grant. The barrier makes both visible.
@@ -207,7 +208,7 @@ impl ClusterLocks {
         };
         let mut scopes =
             queue.requests.iter().filter(is_in_force).filter_map(|request| request.scope.as_ref());
-        if scopes.any(|scope| local.owner_conflicts_with(&scope.metadata_locks())) {
+        if scopes.any(|scope| local.owner_conflicts_with(&scope.granted_metadata_locks())) {
             return Err(SqlError::deadlock());
         }
         Ok(())

@@ -1,0 +1,99 @@
+//! Metadata locks for schema changes across instances, for `borealis_row_locks = CLUSTER`
+//! (`docs/rfcs/0019-lock-server.md`).
+//!
+//! A schema change takes the same kind of cluster lock as LOCK TABLES. The other instances then wait for their
+//! open transactions on the tables, and make later statements wait. Statements pay nothing for this while no
+//! schema change runs.
+
+use std::collections::BTreeMap;
+
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::context::WarningLevel;
+use node_sql_catalog::plan::{AlterAction, Ddl, TableName};
+use node_sql_catalog::session::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
+use node_sql_catalog::session::table_locks::MetadataLockSet;
+use node_sql_types::error::SqlResult;
+
+use super::Session;
+
+/// Error 1030, which includes a volume that refuses writes because its disks are full.
+const ER_GET_ERRNO: u16 = 1030;
+
+impl Session {
+    /// Locks the tables that a DDL statement changes on all instances. Returns `None` if the statement needs no
+    /// such lock, or if the cluster cannot provide one.
+    pub(super) fn lock_ddl_targets_in_cluster(
+        &self,
+        ddl: &Ddl,
+        changed: &[TableName],
+    ) -> SqlResult<Option<(MetadataLockSet, ClusterTableLock)>> {
+        let instance = &self.context.instance;
+        let Some(cluster) =
+            instance.cluster_locks.get().filter(|_| instance.variables.has_cluster_row_locks())
+        else {
+            return Ok(None);
+        };
+        let targets = self.schema_change_targets(ddl, changed)?;
+        if targets.is_empty() {
+            return Ok(None);
+        }
+        let reason = if cluster.is_supported() {
+            let scope =
+                TableLockScope::SchemaChange { targets, allows_reads: matches!(ddl, Ddl::Alter { .. }) };
+            let mut local = self.engine.acquire_explicit_locks(&[])?;
+            match cluster.acquire_tables(scope, &mut local, &self.context) {
+                // DROP TABLE must remain possible when full disks refuse the lock's row.
+                Err(error) if error.code == ER_GET_ERRNO => "the volume refuses writes",
+                result => return result.map(|lock| Some((local, lock))),
+            }
+        } else {
+            "an instance runs an earlier release"
+        };
+        let text =
+            format!("This statement did not wait for transactions on other instances, because {reason}");
+        self.context.session.lock().warn(WarningLevel::Warning, 1235, text);
+        Ok(None)
+    }
+
+    /// Returns the tables to lock, or none if the statement changes no existing table. A table that is related
+    /// by a foreign key is included, because its writers depend on the changed table's definition.
+    fn schema_change_targets(&self, ddl: &Ddl, changed: &[TableName]) -> SqlResult<Vec<TableLockTarget>> {
+        let view = self.schema_view();
+        let mut changed: Vec<(String, String)> =
+            changed.iter().map(|name| (name.database.clone(), name.table.clone())).collect();
+        let mut related = Vec::new();
+        match ddl {
+            Ddl::CreateTable { .. } | Ddl::CreateTableLike { .. } => return Ok(Vec::new()),
+            Ddl::DropTrigger { database, name, .. } => {
+                let mut tables = view.tables(database)?;
+                tables.retain(|table| table.triggers.iter().any(|it| it.name.eq_ignore_ascii_case(name)));
+                changed.extend(tables.iter().map(|table| (table.database.clone(), table.name.clone())));
+            }
+            Ddl::Alter { actions, .. } => {
+                for action in actions {
+                    if let AlterAction::AddForeignKey(key) = action {
+                        related.push((key.parent_database.clone(), key.parent_table.clone()));
+                    }
+                }
+            }
+            _ => {}
+        }
+        let mut exists = false;
+        for (database, name) in &changed {
+            let Some(table) = view.table(database, name)?.filter(|table| table.temporary.is_none()) else {
+                continue;
+            };
+            exists = true;
+            let parents = table.foreign_keys.iter();
+            related.extend(parents.map(|key| (key.parent_database.clone(), key.parent_table.clone())));
+            let children = view.referencing_foreign_keys(&table)?;
+            related.extend(
+                children.iter().map(|child| (child.table.database.clone(), child.table.name.clone())),
+            );
+        }
+        let related = related.into_iter().map(|name| (name, false));
+        let all: BTreeMap<_, _> = related.chain(changed.into_iter().map(|name| (name, true))).collect();
+        let target = |((database, table), write)| TableLockTarget { database, table, write };
+        Ok(all.into_iter().filter(|_| exists).map(target).collect())
+    }
+}
