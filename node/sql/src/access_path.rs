@@ -173,12 +173,14 @@ impl IndexCandidate {
     }
 }
 
-/// Chooses the cheapest access path for the constraints and the ORDER BY.
+/// Chooses the cheapest access path for the constraints and the ORDER BY. With `prefers_index`, a secondary
+/// index that narrows the scan is chosen even if it excludes few rows.
 pub(crate) fn choose_access_plan(
     table: &TableDef,
     statistics: &TableStatistics,
     constraints: &[Constraint],
     order: &[OrderTerm],
+    prefers_index: bool,
 ) -> AccessPlan {
     let table_rows = statistics.rows_for_planning();
     let key_column = table.columns.len();
@@ -211,9 +213,12 @@ pub(crate) fn choose_access_plan(
         .take(usize::from(ROWS_BY_HIDDEN_KEY))
         .filter(|(_, i)| !i.primary && i.is_ordered() && !i.invisible && table.has_current_sort_order(i))
     {
-        let candidate = evaluate_index(table, index, position as u8, statistics, constraints, order);
-        let helps =
-            !candidate.equal.is_empty() || candidate.has_range() || candidate.ordered && !order.is_empty();
+        let mut candidate = evaluate_index(table, index, position as u8, statistics, constraints, order);
+        let narrows = !candidate.equal.is_empty() || candidate.has_range();
+        if prefers_index && narrows {
+            candidate = candidate.with_cost(0.9, order);
+        }
+        let helps = narrows || candidate.ordered && !order.is_empty();
         if helps && candidate.cost < best.cost {
             best = candidate;
         }

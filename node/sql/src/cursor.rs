@@ -321,7 +321,9 @@ impl TableScan {
         };
         let mode =
             if module.access == TableAccess::Update && self.peeks { ReadMode::Optimistic } else { mode };
-        let batch_rows = self.batch.min(self.remaining_rows);
+        // Rows that are locked ahead of need would be skipped by other workers, although the statement may never
+        // return them.
+        let batch_rows = if module.skips_cluster_locks() { 1 } else { self.batch.min(self.remaining_rows) };
         // Index entries are read without locks; the rows are then locked and checked again.
         let scan_mode = match module.access {
             // SKIP LOCKED takes no gap lock, so it also skips rows that other transactions are inserting.

@@ -126,6 +126,11 @@ impl VirtualTableModule {
             declaration,
         })
     }
+    /// Returns whether scans use SKIP LOCKED with the lock server. Such a scan needs a round trip for each row
+    /// that it examines, and hides that row from the workers on all instances.
+    pub(crate) fn skips_cluster_locks(&self) -> bool {
+        self.access == TableAccess::SkipLocked && self.instance.variables.has_cluster_row_locks()
+    }
     /// Returns the table's estimated row count.
     pub(crate) fn estimated_rows(&self) -> usize {
         let rows = self.store.estimate_rows(&index_range(self.table.id, ROW_INDEX));
@@ -357,7 +362,8 @@ unsafe fn plan_scan(module: &VirtualTableModule, info: &mut ffi::sqlite3_index_i
         .map(|o| OrderTerm { column: column_of(o.iColumn), descending: o.desc != 0 })
         .collect();
     let statistics = module.instance.statistics.get(table, &*module.store);
-    let mut choice = choose_access_plan(table, &statistics, &constraints, &order);
+    let mut choice =
+        choose_access_plan(table, &statistics, &constraints, &order, module.skips_cluster_locks());
     if matches!(module.access, TableAccess::Snapshot | TableAccess::DmlSource) {
         HashJoinKey::extend_plan(table, &statistics, &constraints, info.colUsed, &mut choice);
     }

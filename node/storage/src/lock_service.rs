@@ -1,7 +1,7 @@
 //! Runs this node's lock server ([`node_core::locks::server`]) for the instances that connect to it.
 //!
-//! Each instance uses a dedicated connection for locks. The connection's task handles the requests, so a lock
-//! request never waits for the disk or for a vote.
+//! Each instance uses a dedicated connection for locks. The connection's task handles the requests, so lock
+//! requests do not queue behind proposals.
 
 use std::collections::HashMap;
 use std::time::Duration;

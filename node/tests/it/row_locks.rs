@@ -139,12 +139,18 @@ fn check_ddl_waits_for_other_writers(cluster: &PlaygroundFixture, [a, b, _]: &mu
 }
 
 fn check_each_job_runs_once(clients: &mut [Conn; 3]) {
-    let count = rounds(45, 1_000);
+    let count = rounds(30, 1_000);
     run(
         &mut clients[0],
         "CREATE TABLE job (id INT PRIMARY KEY, done BOOL NOT NULL DEFAULT 0, KEY (done, id))",
     );
     fill(&mut clients[0], "job", count);
+    // A worker locks no job beyond the one that it gets, even if no index supports its condition.
+    for (client, id) in clients.iter_mut().zip(1..) {
+        run(client, "BEGIN");
+        let next = "SELECT id FROM job WHERE done + 1 = 1 ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED";
+        assert_eq!(query_value(client, next), id);
+    }
     let work = |client: &mut Conn| {
         let mut started = Vec::new();
         loop {

@@ -77,3 +77,30 @@ fn insert_of_a_key_that_was_locked_while_absent_waits_for_gap_locks() {
     drop(reader);
     assert_eq!(inserter.put(key(15), Bytes::new()), Ok(()));
 }
+
+/// The fake volume has no lock server, so these transactions behave as if their locks were lost.
+#[test]
+fn transaction_that_uses_the_lock_server_is_doomed_only_by_inserts_into_its_range() {
+    let (a, b) = pair();
+    let is_doomed_by = |changes: &[(u32, Option<&str>)]| {
+        b.put(&key(12), "old");
+        a.link.deliver();
+        let mut txn = a.begin_with(|options| options.cluster_row_locks = true);
+        let range = KeyRange { start: key(10), end: Some(key(20)) };
+        txn.scan(&range, false, 100, ReadMode::GapLock).expect("it is free");
+        for (at, value) in changes {
+            let mut writer = b.begin();
+            let written = match value {
+                Some(value) => writer.put(key(*at), Bytes::copy_from_slice(value.as_bytes())),
+                None => writer.delete(key(*at)),
+            };
+            written.and_then(|()| writer.commit()).expect("no conflict");
+            a.link.deliver();
+        }
+        txn.put(key(1), Bytes::new()).is_err()
+    };
+    assert!(!is_doomed_by(&[(12, Some("new")), (12, Some("newer")), (20, Some("outside"))]));
+    assert!(!is_doomed_by(&[(12, None)]));
+    assert!(is_doomed_by(&[(12, None), (12, Some("inserted again"))]));
+    assert!(is_doomed_by(&[(13, Some("inserted"))]));
+}

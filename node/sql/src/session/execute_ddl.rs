@@ -128,7 +128,8 @@ impl Session {
         let administrator = self.context.instance.administrator.current();
         let mut executor = DdlExecutor {
             store: &self.store,
-            options: TxnOptions { read_only: false, ..self.txn_options() },
+            // Metadata locks already exclude other instances, so a rebuild needs no round trip for each row.
+            options: TxnOptions { read_only: false, cluster_row_locks: false, ..self.txn_options() },
             wait: self.lock_wait(),
             host: &*self.context.instance.host,
             administrator: &administrator,

@@ -210,6 +210,15 @@ fn multi_master_ignores_auto_increment_changes_and_accepts_serializable() {
 }
 
 #[test]
+fn cluster_row_locks_apply_only_in_multi_master_mode() {
+    let parameters = [("borealis_row_locks", "cluster")];
+    let (multi, single) = (started_with(true, &parameters), started_with(false, &parameters));
+    assert!(multi.has_cluster_row_locks() && multi.ineffective_parameters().is_empty());
+    assert!(!single.has_cluster_row_locks() && !started_with(true, &[]).has_cluster_row_locks());
+    assert!(single.ineffective_parameters()["borealis_row_locks"].contains("single-master mode"));
+}
+
+#[test]
 fn instance_raw_consistency_reads_locally() {
     let freshness =
         |parameters| SessionVariables::new(&started_with(true, parameters)).required_read_freshness(false);
