@@ -131,11 +131,16 @@ fn check_ddl_waits_for_other_writers(cluster: &PlaygroundFixture, [a, b, _]: &mu
     let mut observer = cluster.connect(WRITERS[0]);
     let is_blocked =
         "SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for table%'";
-    for (id, ddl) in [(6, "ALTER TABLE child ADD INDEX (id, parent)"), (7, "ALTER TABLE t ADD note INT")] {
+    for (id, ddl) in (6..).zip([
+        "ALTER TABLE child ADD INDEX (id, parent)",
+        "ALTER TABLE t ADD note INT",
+        "ANALYZE TABLE child UPDATE HISTOGRAM ON parent",
+        "CREATE TABLE grandchild (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES child (id))",
+    ]) {
         run_all(b, &format!("BEGIN; INSERT INTO child VALUES ({id}, 1)"));
         assert_eq!(run_blocked((a, ddl), (&mut observer, is_blocked), |_| run(b, "COMMIT")), None);
     }
-    assert_eq!(query_value(a, "SELECT COUNT(*) FROM child WHERE parent = 1"), 2);
+    assert_eq!(query_value(a, "SELECT COUNT(*) FROM child WHERE parent = 1"), 4);
 }
 
 fn check_each_job_runs_once(clients: &mut [Conn; 3]) {

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::catalog::{Catalog, ForeignKey};
 use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::plan::{AlterAction, Ddl, TableName};
 use node_sql_catalog::session::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
@@ -19,6 +19,10 @@ use super::Session;
 /// Error 1030, which includes a volume that refuses writes because its disks are full.
 const ER_GET_ERRNO: u16 = 1030;
 
+fn parent_name(key: &ForeignKey) -> (String, String) {
+    (key.parent_database.clone(), key.parent_table.clone())
+}
+
 impl Session {
     /// Locks the tables that a DDL statement changes on all instances. Returns `None` if the statement needs no
     /// such lock, or if the cluster cannot provide one.
@@ -27,19 +31,37 @@ impl Session {
         ddl: &Ddl,
         changed: &[TableName],
     ) -> SqlResult<Option<(MetadataLockSet, ClusterTableLock)>> {
+        self.lock_for_schema_change(
+            || self.schema_change_targets(ddl, changed),
+            matches!(ddl, Ddl::Alter { .. }),
+        )
+    }
+
+    /// Waits for a table's writers on all instances and blocks new ones, so that the session can update the
+    /// table's stored definition without failing their transactions.
+    pub(super) fn block_writers_in_cluster(
+        &self,
+        name: &TableName,
+    ) -> SqlResult<Option<(MetadataLockSet, ClusterTableLock)>> {
+        let TableName { database, table } = name.clone();
+        self.lock_for_schema_change(|| Ok(vec![TableLockTarget { database, table, write: false }]), true)
+    }
+
+    fn lock_for_schema_change(
+        &self,
+        list_targets: impl FnOnce() -> SqlResult<Vec<TableLockTarget>>,
+        allows_reads: bool,
+    ) -> SqlResult<Option<(MetadataLockSet, ClusterTableLock)>> {
         let instance = &self.context.instance;
-        let Some(cluster) =
-            instance.cluster_locks.get().filter(|_| instance.variables.has_cluster_row_locks())
-        else {
-            return Ok(None);
-        };
-        let targets = self.schema_change_targets(ddl, changed)?;
+        // Under LOCK TABLES, the session already has its tables locked on all instances.
+        let is_needed = instance.variables.has_cluster_row_locks() && !self.explicit_locks.has_table_locks();
+        let Some(cluster) = instance.cluster_locks.get().filter(|_| is_needed) else { return Ok(None) };
+        let targets = list_targets()?;
         if targets.is_empty() {
             return Ok(None);
         }
         let reason = if cluster.is_supported() {
-            let scope =
-                TableLockScope::SchemaChange { targets, allows_reads: matches!(ddl, Ddl::Alter { .. }) };
+            let scope = TableLockScope::SchemaChange { targets, allows_reads };
             let mut local = self.engine.acquire_explicit_locks(&[])?;
             match cluster.acquire_tables(scope, &mut local, &self.context) {
                 // DROP TABLE must remain possible when full disks refuse the lock's row.
@@ -63,6 +85,10 @@ impl Session {
             changed.iter().map(|name| (name.database.clone(), name.table.clone())).collect();
         let mut related = Vec::new();
         match ddl {
+            // Creating a child table updates the stored definitions of its parent tables.
+            Ddl::CreateTable { table, .. } if view.table(&table.database, &table.name)?.is_none() => {
+                related.extend(table.foreign_keys.iter().map(parent_name));
+            }
             Ddl::CreateTable { .. } | Ddl::CreateTableLike { .. } => return Ok(Vec::new()),
             Ddl::DropTrigger { database, name, .. } => {
                 let mut tables = view.tables(database)?;
@@ -72,20 +98,19 @@ impl Session {
             Ddl::Alter { actions, .. } => {
                 for action in actions {
                     if let AlterAction::AddForeignKey(key) = action {
-                        related.push((key.parent_database.clone(), key.parent_table.clone()));
+                        related.push(parent_name(key));
                     }
                 }
             }
             _ => {}
         }
-        let mut exists = false;
+        let mut is_needed = !related.is_empty();
         for (database, name) in &changed {
             let Some(table) = view.table(database, name)?.filter(|table| table.temporary.is_none()) else {
                 continue;
             };
-            exists = true;
-            let parents = table.foreign_keys.iter();
-            related.extend(parents.map(|key| (key.parent_database.clone(), key.parent_table.clone())));
+            is_needed = true;
+            related.extend(table.foreign_keys.iter().map(parent_name));
             let children = view.referencing_foreign_keys(&table)?;
             related.extend(
                 children.iter().map(|child| (child.table.database.clone(), child.table.name.clone())),
@@ -94,6 +119,6 @@ impl Session {
         let related = related.into_iter().map(|name| (name, false));
         let all: BTreeMap<_, _> = related.chain(changed.into_iter().map(|name| (name, true))).collect();
         let target = |((database, table), write)| TableLockTarget { database, table, write };
-        Ok(all.into_iter().filter(|_| exists).map(target).collect())
+        Ok(all.into_iter().filter(|_| is_needed).map(target).collect())
     }
 }

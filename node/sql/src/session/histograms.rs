@@ -75,6 +75,7 @@ impl Session {
             rows.push(vec![place, "histogram".to_owned(), kind.to_owned(), message]);
         }
         if !updated.is_empty() {
+            let _writers_blocked = self.block_writers_in_cluster(&name)?;
             self.with_ddl_executor(|executor| executor.set_histograms(&name, updated))?;
         }
         let shown = Show::Maintenance { rows, analyzed: Vec::new(), checked: Vec::new() };

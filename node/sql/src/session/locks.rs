@@ -38,6 +38,13 @@ pub(super) struct ExplicitLocks {
     pub(super) snapshot: bool,
 }
 
+impl ExplicitLocks {
+    /// Returns whether the session holds LOCK TABLES or FLUSH TABLES WITH READ LOCK.
+    pub(super) fn has_table_locks(&self) -> bool {
+        self.tables.is_some() || self.changes.is_some()
+    }
+}
+
 /// The locks of one DDL statement. Dropping the value releases them.
 pub(super) struct DdlLocks {
     _local: MetadataLockSet,
@@ -332,11 +339,7 @@ impl Session {
             let own = filling.into_iter().filter(|(database, _)| database == name);
             all.extend(own.map(|(database, table)| TableName { database, table }));
         }
-        // Under LOCK TABLES, the session already has the tables locked on all instances.
-        let cluster = match self.explicit_locks.tables {
-            Some(_) => None,
-            None => self.lock_ddl_targets_in_cluster(ddl, &all)?,
-        };
+        let cluster = self.lock_ddl_targets_in_cluster(ddl, &all)?;
         if cluster.is_some() {
             // The cluster lock includes the metadata locks on this instance.
             all.clear();
