@@ -1,15 +1,16 @@
 //! Lists the requests in the cluster's lock queues.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use node_sql_types::error::SqlResult;
 
 use super::ClusterLocks;
-use super::queue::{LockQueue, TableLockScope};
+use super::queue::{LockQueue, TableLockTarget};
 use super::rows::{named_queue_key, named_queues_range, table_queue_key};
 use crate::session::lock_listing::{ListedLock, LockedObject};
-use crate::session::table_locks::MetadataLockMode;
+use crate::session::table_locks::{MetadataLockKey, MetadataLockMode};
 use crate::storage::catalog_rows::{decode, scan_all};
 use crate::storage::row_store::{ReadFreshness, ReadMode};
 
@@ -31,15 +32,24 @@ impl ClusterLocks {
         for request in LockQueue::read(&mut *txn, &table_queue_key())?.requests {
             let Some(scope) = request.scope else { continue };
             let (connection, granted) = (request.connection, request.granted);
-            let tables =
-                scope.targets().iter().map(|it| LockedObject::Table(it.database.clone(), it.table.clone()));
-            let objects = tables.chain((scope == TableLockScope::GlobalRead).then_some(LockedObject::Global));
-            locks.extend(objects.zip(scope.metadata_locks()).map(|(object, (_, mode))| ListedLock {
-                object,
-                mode,
-                connection,
-                granted,
-            }));
+            let modes: HashMap<_, _> =
+                if granted { scope.granted_metadata_locks() } else { scope.metadata_locks() }
+                    .into_iter()
+                    .collect();
+            let tables = scope.targets().iter().map(|TableLockTarget { database, table, .. }| {
+                (
+                    MetadataLockKey::table(database, table),
+                    LockedObject::Table(database.clone(), table.clone()),
+                )
+            });
+            for (key, object) in tables.chain([(MetadataLockKey::GLOBAL_WRITE, LockedObject::Global)]) {
+                locks.extend(modes.get(&key).map(|mode| ListedLock {
+                    object,
+                    mode: *mode,
+                    connection,
+                    granted,
+                }));
+            }
         }
         Ok(locks)
     }
