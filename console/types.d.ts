@@ -88,6 +88,27 @@ interface Conflict {
   again: boolean;
 }
 
+interface LockReport {
+  locks: LockEntry[];
+  row_locks: Record<string, string>;
+  unavailable: string[];
+  truncated: boolean;
+}
+
+interface LockEntry {
+  kind: "global" | "named" | "table" | "row";
+  name: string;
+  row: string | null;
+  holders: LockSession[];
+  waiters: LockSession[];
+}
+
+interface LockSession {
+  instance: string | null;
+  connection: number;
+  mode: string;
+}
+
 /** The way of one write; times are in milliseconds after it began. */
 interface Way {
   instance: string;

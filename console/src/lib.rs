@@ -2,9 +2,9 @@
 //!
 //! The host process (the operator or the playground) supplies a live view of the cluster ([`view`]) and a
 //! callback that runs actions. The console records the timeline of each failover ([`failover_timeline`]),
-//! scrapes the nodes' metrics ([`metrics`]), lists restore points ([`restore_points`]), runs SQL for the
-//! lessons ([`sessions`]) and traces individual writes ([`write_trace`]). [`server`] serves all of this as a
-//! JSON API, together with the web page (`docs/reference/console.md`).
+//! scrapes the nodes' metrics ([`metrics`]), lists restore points ([`restore_points`]) and locks ([`locks`]),
+//! runs SQL for the lessons ([`sessions`]) and traces individual writes ([`write_trace`]). [`server`] serves
+//! all of this as a JSON API, together with the web page (`docs/reference/console.md`).
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
@@ -12,6 +12,7 @@ mod action;
 pub mod cluster_view;
 mod conflicts;
 pub mod failover_timeline;
+mod locks;
 mod metrics;
 pub mod restore_points;
 mod server;

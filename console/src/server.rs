@@ -18,7 +18,7 @@ use futures::{Stream, StreamExt, stream};
 use node_api::basic_authorization;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use tokio_stream::wrappers::WatchStream;
 
 use crate::ConsoleConfig;
@@ -26,13 +26,14 @@ use crate::action::ActionError;
 use crate::cluster_view::ConsoleAction;
 use crate::conflicts::RecentConflicts;
 use crate::failover_timeline::FailoverTimeline;
+use crate::locks::LockMonitor;
 use crate::metrics::MetricsSample;
 use crate::restore_points::RestorePoints;
 use crate::sessions::{SqlRequest, SqlSessions};
 use crate::write_trace;
 
 /// The static files: URL path, content type and contents.
-const STATIC_FILES: [(&str, &str, &str); 17] = [
+const STATIC_FILES: [(&str, &str, &str); 19] = [
     ("/", "text/html; charset=utf-8", include_str!("../web/index.html")),
     ("/style.css", "text/css", include_str!("../web/style.css")),
     ("/app.js", "text/javascript", include_str!("../web/app.js")),
@@ -49,6 +50,8 @@ const STATIC_FILES: [(&str, &str, &str); 17] = [
     ("/application.js", "text/javascript", include_str!("../web/application.js")),
     ("/lessons.js", "text/javascript", include_str!("../web/lessons.js")),
     ("/pools.js", "text/javascript", include_str!("../web/pools.js")),
+    ("/locks.js", "text/javascript", include_str!("../web/locks.js")),
+    ("/jobs.js", "text/javascript", include_str!("../web/jobs.js")),
     ("/icon.svg", "image/svg+xml", include_str!("../web/icon.svg")),
 ];
 const LOGIN_PAGE: &str = include_str!("../web/login.html");
@@ -69,14 +72,21 @@ struct ConsoleState {
     console: ConsoleConfig,
     sources: SseChannels,
     sessions: SqlSessions,
+    locks: Mutex<LockMonitor>,
 }
 
 pub(crate) fn router(console: ConsoleConfig, sources: SseChannels) -> Router {
-    let state = Arc::new(ConsoleState { console, sources, sessions: SqlSessions::default() });
+    let state = Arc::new(ConsoleState {
+        console,
+        sources,
+        sessions: SqlSessions::default(),
+        locks: Mutex::default(),
+    });
     let mut app = Router::new()
         .route("/v1/cluster", get(cluster))
         .route("/v1/account", get(get_admin_account))
         .route("/v1/events", get(events))
+        .route("/v1/locks", get(get_locks))
         .route("/v1/writes/next", get(get_next_write_trace))
         .route("/v1/actions", post(run_action))
         .route("/v1/sql", post(run_sql));
@@ -205,6 +215,12 @@ async fn events(
 
 fn sse_event(name: &str, data: &impl Serialize) -> Result<Event, Infallible> {
     Ok(Event::default().event(name).json_data(data).expect("event payloads serialize to JSON"))
+}
+
+async fn get_locks(State(state): State<Arc<ConsoleState>>) -> Response {
+    let cluster = state.console.cluster.borrow().clone();
+    let login = state.console.login.borrow().clone();
+    Json(state.locks.lock().await.report(&cluster, &login).await).into_response()
 }
 
 async fn get_next_write_trace(State(state): State<Arc<ConsoleState>>) -> Response {

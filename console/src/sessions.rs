@@ -14,7 +14,7 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 /// Maximum number of concurrent sessions.
 const SESSIONS_MAX: usize = 32;
 /// Maximum number of rows returned for a statement.
-const ROWS_MAX: usize = 200;
+pub(crate) const ROWS_MAX: usize = 200;
 /// A session is closed after it has been idle for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for connecting to an instance.
@@ -61,6 +61,13 @@ pub(crate) struct SqlResponse {
     affected: u64,
     error: Option<SqlErrorInfo>,
     milliseconds: f64,
+}
+
+impl SqlResponse {
+    /// Returns the rows, or `None` if the statement failed.
+    pub(crate) fn into_rows(self) -> Option<Vec<Vec<Option<String>>>> {
+        self.error.is_none().then_some(self.rows)
+    }
 }
 
 /// The error that an application would receive.

@@ -14,6 +14,10 @@ const run = promisify(execFile);
 const root = path.resolve(path.dirname(fileURLToPath(import.meta.url)), "../..");
 const node = path.join(process.env.CARGO_TARGET_DIR ?? path.join(root, "target"), "debug/borealis-node");
 const PATIENCE = 60_000;
+// Each case is the text of a lock, the statement that takes the lock, and a statement that waits for it.
+const NAMED_LOCK = ["Named lock deploy", "DO GET_LOCK('deploy', 60)", "DO GET_LOCK('deploy', 60)"];
+const TABLE_LOCK = ["Table app.locked", "LOCK TABLES locked WRITE", "SELECT * FROM locked"];
+const ROW_LOCK = ["Row app.locked, key 7", "BEGIN; SELECT * FROM locked WHERE id = 7 FOR SHARE", "DELETE FROM locked"];
 
 let browser;
 before(async () => {
@@ -78,8 +82,8 @@ class Cluster {
   }
 
   /** Runs a lesson and returns its text. */
-  async learn(title, inspect) {
-    const text = (await learn(this.page, title, inspect)).join("\n");
+  async learn(title, inspect, beforeStep) {
+    const text = (await learn(this.page, title, inspect, beforeStep)).join("\n");
     assert.doesNotMatch(text, /\b1 (requests|orders|errors)\b|undefined|NaN|[{}`]/);
     return text;
   }
@@ -113,9 +117,35 @@ class Cluster {
     assert.match(text, /\b[1-9]\d* of \d+ reads returned a stale value.*\b0 of 3 reads returned a stale value/s);
   }
 
-  /** Runs a statement through the console's API, and closes the connection. */
-  async sql(endpoint, sql) {
-    const data = { session: "test", endpoint, sql, last: true };
+  /** Waits until the lock table inside `scope` shows a lock with these holders and waiters. */
+  async showsLock(scope, lock, holders, waiters) {
+    const table = this.page.locator(`${scope} .locks`);
+    await table.scrollIntoViewIfNeeded();
+    const cell = (column, hasText) => ({ has: this.page.locator(`td:nth-of-type(${column})`, { hasText }) });
+    await table.locator("tr", { hasText: lock }).filter(cell(1, holders)).filter(cell(2, waiters)).waitFor();
+  }
+
+  /** Checks that the page shows each kind of lock with its holder on one instance and its waiter on another. */
+  async showsHoldersAndWaiters(holder, waiter, cases) {
+    await this.sql(holder, "CREATE TABLE locked (id INT PRIMARY KEY) SELECT 7 AS id");
+    for (const [lock, take, request] of cases) {
+      assert.equal((await this.sql(holder, take, "holder", false)).error, null);
+      const waiting = this.sql(waiter, request, "waiter");
+      await this.showsLock(
+        "#locks",
+        lock,
+        new RegExp(`^${holder} conn[^)]*\\)$`),
+        new RegExp(`^${waiter} conn[^)]*\\)$`),
+      );
+      await this.sql(holder, "DO 0", "holder");
+      assert.equal((await waiting).error, null);
+    }
+    await this.page.locator("#locks").getByText("No session holds a lock.").waitFor();
+  }
+
+  /** Runs a statement through the console's API. By default, the connection is closed afterwards. */
+  async sql(endpoint, sql, session = "test", last = true) {
+    const data = { session, endpoint, sql, last };
     return (await this.page.request.post(new URL("v1/sql", this.page.url()).href, { data })).json();
   }
 
@@ -147,7 +177,7 @@ describe("single-master", () => {
 
   test("lessons come first, and sections for the other mode are hidden", async () => {
     await cluster.page.locator("#past").waitFor();
-    const titles = ["Lessons", "Cluster", "Write path", "Failovers", "Backtrack and snapshots", "Metrics"];
+    const titles = ["Lessons", "Cluster", "Write path", "Locks", "Failovers", "Backtrack and snapshots", "Metrics"];
     assert.deepEqual(await cluster.sections(), titles);
     const first = await cluster.page.getByRole("button", { name: "Start lesson" }).first().boundingBox();
     assert.ok(first.y + first.height < cluster.page.viewportSize().height, "the first lesson is below the fold");
@@ -179,6 +209,11 @@ describe("single-master", () => {
   test("`last` closes a session after its first statement", async () => {
     await cluster.sql("cluster", "SET @kept = 1");
     assert.deepEqual((await cluster.sql("cluster", "SELECT @kept")).rows, [[null]]);
+  });
+
+  test("the page shows who holds and who waits for each kind of lock", async () => {
+    const { name } = (await cluster.status()).instances.find((one) => one.role === "writer");
+    await cluster.showsHoldersAndWaiters(name, name, [NAMED_LOCK, TABLE_LOCK, ROW_LOCK]);
   });
 
   test("every fault is seen at once, and mended", async () => {
@@ -336,6 +371,7 @@ describe("single-master", () => {
       ["/", {}],
       ["/v1/cluster", {}],
       ["/v1/account", {}],
+      ["/v1/locks", {}],
       ["/?key=wrong", {}],
       ["/v1/actions", { method: "POST", body: "{}" }],
     ]) {
@@ -351,7 +387,7 @@ describe("multi-master", () => {
 
   test("the page shows conflicts and does not offer failovers", async () => {
     await cluster.page.locator("#past").waitFor();
-    const titles = ["Lessons", "Cluster", "Write path", "Conflicts", "Backtrack and snapshots", "Metrics"];
+    const titles = ["Lessons", "Cluster", "Write path", "Conflicts", "Locks", "Backtrack and snapshots", "Metrics"];
     assert.deepEqual(await cluster.sections(), titles);
     assert.equal(await cluster.page.getByRole("button", { name: /Kill the writer|planned failover/ }).count(), 0);
     await cluster.offersOtherMode("The writer fails", "single-master");
@@ -377,6 +413,23 @@ describe("multi-master", () => {
         `(app.lesson_inventory, id = 1). The application connected to ${loser} received error 1213 ` +
         "and must retry its transaction.",
     );
+  });
+
+  test("the page shows a lock's holder and its waiter on another instance", () =>
+    cluster.showsHoldersAndWaiters("orders-2", "orders-0", [NAMED_LOCK, TABLE_LOCK]));
+
+  test("lesson: a job queue runs each job once only with cluster-wide row locks", async () => {
+    const job = "app.lesson_jobs, key 1";
+    const text = await cluster.learn("A job queue on several writers", undefined, async (step) => {
+      if (step === 2) await cluster.showsLock("#lesson", job, /orders-0.*orders-1.*orders-2/, /^$/);
+      if (step === 4) await cluster.showsLock("#lesson", job, /^orders-0[^)]*\)$/, /^orders-1/);
+    });
+    assert.match(
+      text,
+      /ran 6 jobs 18 times, and 12 transactions failed.*ran 6 jobs 6 times, and 0 transactions failed/s,
+    );
+    await cluster.page.locator(".card button:enabled").first().waitFor();
+    assert.deepEqual((await cluster.sql("orders-1", "SELECT @@GLOBAL.borealis_row_locks")).rows, [["INSTANCE"]]);
   });
 
   test("lesson: stale reads", () => cluster.showsStaleReads());

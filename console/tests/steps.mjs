@@ -13,9 +13,9 @@ export const well = (page) =>
 
 /**
  * Follows a lesson: presses the button of each step until there is none. What it said.
- * `inspect` runs after the last step, while the lesson is still open.
+ * `inspect` runs after the last step, while the lesson is still open. `beforeStep` runs before each button is pressed.
  */
-export async function learn(page, title, inspect) {
+export async function learn(page, title, inspect, beforeStep) {
   const card = page.getByRole("article").filter({ hasText: title });
   await card.getByRole("button", { name: "Start lesson" }).click();
   const steps = page.locator(".steps > li");
@@ -23,6 +23,7 @@ export async function learn(page, title, inspect) {
     await steps.nth(number - 1).waitFor();
     const button = steps.nth(number - 1).locator(":scope > button");
     if (!(await button.count())) break;
+    await beforeStep?.(number);
     await button.click();
     await Promise.race([
       steps.nth(number).waitFor(),

@@ -5,6 +5,7 @@ import * as connect from "./connect.js";
 import { byId, find, say } from "./dom.js";
 import * as failovers from "./failovers.js";
 import * as lessons from "./lessons.js";
+import * as locks from "./locks.js";
 import * as past from "./past.js";
 import * as topology from "./topology.js";
 import * as writes from "./writes.js";
@@ -31,6 +32,7 @@ const on = (name, ...takers) =>
     for (const take of takers) take(now);
   });
 on("cluster", topology.draw, connect.see, writes.see, conflicts.see, failovers.see, past.see, charts.see, lessons.see);
+on("cluster", locks.see);
 on("conflicts", conflicts.draw);
 on("story", failovers.draw, charts.mark, past.hear, lessons.hear);
 on("past", past.draw);

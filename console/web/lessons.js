@@ -16,6 +16,7 @@ import {
   sync,
 } from "./dom.js";
 import { dropped } from "./dropped.js";
+import { jobQueue } from "./jobs.js";
 import { fate, handOver, KEEPS, pools, RENEWS, restoreEndpoint, STALE, slowEndpoint } from "./pools.js";
 import { explained } from "./terms.js";
 import { mend, UNKNOWN, writerOf } from "./topology.js";
@@ -388,7 +389,7 @@ const LESSONS = [
         },
       },
       {
-        text: "Both updates succeeded without waiting, because row locks are local to each instance. At commit, the storage nodes vote on each transaction. Only one of the two transactions can be accepted by a {quorum}.",
+        text: "Both updates succeeded without waiting, because row locks are local to each instance by default. At commit, the storage nodes vote on each transaction. Only one of the two transactions can be accepted by a {quorum}.",
         button: "Commit both transactions",
         do: async (lesson) => {
           lesson.commits = await Promise.all(
@@ -409,6 +410,7 @@ const LESSONS = [
       },
     ],
   },
+  jobQueue(instances),
   {
     id: "consistency",
     title: "Stale reads on another instance",
@@ -562,7 +564,7 @@ function makeOtherMode(mode) {
 }
 
 /** A lesson that is going on: its application, and what its steps remember. */
-class Lesson {
+export class Lesson {
   /** Since when the application is watched. */
   at = 0;
   /** The member that was lost, and the one that goes on. */
@@ -580,6 +582,8 @@ class Lesson {
   application = new Application([]);
   /** What the lesson has changed of the instances, by their names: it gets its value back. */
   before = new Map();
+  /** @type {(() => Promise<void>) | null} Undoes the lesson's other changes when the lesson ends. */
+  cleanUp = null;
 
   /** @param {Plan} plan */
   constructor(plan) {
@@ -658,6 +662,7 @@ class Lesson {
     // A request may be waiting for a quorum, so the nodes are recovered without waiting for the application to stop.
     void this.application.stop();
     try {
+      await this.cleanUp?.();
       await mend();
       await restoreEndpoint(this.before);
     } finally {
