@@ -52,6 +52,21 @@ fn wait_until_blocked(observer: &mut Conn, connection: u32) {
     poll(TIMEOUT, || (query_value(observer, &query) == 1).then_some(())).expect("the statement waits");
 }
 
+/// Waits until `performance_schema.metadata_locks` lists these connections, with their statuses, for an object.
+fn wait_until_listed(observer: &mut Conn, object: &str, expected: &[(u32, &str)]) {
+    let query = format!(
+        "SELECT owner_thread_id, lock_status FROM performance_schema.metadata_locks WHERE object_name = '{object}'"
+    );
+    let mut expected: Vec<_> = expected.iter().map(|(id, status)| (*id, (*status).to_owned())).collect();
+    expected.sort();
+    let is_listed = || {
+        let mut rows: Vec<(u32, String)> = observer.query(&query).expect("the locks");
+        rows.sort();
+        (rows == expected).then_some(())
+    };
+    poll(TIMEOUT, is_listed).expect("the locks are listed");
+}
+
 /// Lets all writers book each of a few rooms if it is free, and checks that each room is booked once.
 fn check_no_overbooking(clients: &mut [Conn; 3], lock: &str, unlock: &str) {
     const ROOMS: i64 = 4;
@@ -86,6 +101,8 @@ fn check_named_locks([a, b, c]: &mut [Conn; 3], observers: &mut [Conn; 3]) {
     scope(|threads| {
         let first = start_waiting(threads, c, &mut observers[2], "SELECT GET_LOCK('job', 60)");
         let second = start_waiting(threads, b, &mut observers[1], "SELECT GET_LOCK('job', 60)");
+        let requests = [(a.connection_id(), "GRANTED"), (b_id, "PENDING"), (c_id, "PENDING")];
+        wait_until_listed(&mut observers[0], "job", &requests);
         assert_eq!(query_value(a, "SELECT RELEASE_ALL_LOCKS()"), 1);
         assert_eq!(first.join().expect("no panic").expect("the lock"), Some(1));
         assert_eq!(query_value(a, "SELECT IS_USED_LOCK('job')"), i64::from(c_id));
@@ -134,10 +151,12 @@ fn check_table_locks([a, b, c]: &mut [Conn; 3], observers: &mut [Conn; 3]) {
     scope(|threads| {
         let waiter = threads.spawn(|| run(a, "LOCK TABLES booking WRITE"));
         wait_until_blocked(&mut observers[0], a_id);
+        wait_until_listed(&mut observers[2], "booking", &[(c.connection_id(), "GRANTED"), (a_id, "PENDING")]);
         run(c, "COMMIT");
         waiter.join().expect("the lock");
     });
     assert_eq!(query_value(a, "SELECT COUNT(*) FROM booking WHERE room = 100"), 1);
+    observers.iter_mut().for_each(|observer| wait_until_listed(observer, "booking", &[(a_id, "GRANTED")]));
     run(a, "UNLOCK TABLES");
 }
 
