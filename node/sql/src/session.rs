@@ -12,6 +12,7 @@ mod create_table_as;
 mod events;
 mod execute;
 mod execute_ddl;
+mod failed_ddl_cleanup;
 mod forward;
 mod garbage_collector;
 mod handler_statement;

@@ -270,3 +270,32 @@ fn locks_of_paused_and_killed_instances_are_released_and_fenced() {
     assert_eq!(query_value(&mut client, "SELECT GET_LOCK('killed', 0) + GET_LOCK('new', 0)"), 2);
     run(&mut client, "LOCK TABLES other WRITE");
 }
+
+#[test]
+fn schema_change_of_a_fenced_holder_does_not_leave_its_table_read_only() {
+    let cluster = start_cluster();
+    let [mut survivor, mut holder] = [0, 1].map(|index| cluster.connect_with_long_timeout(WRITERS[index]));
+    let mut observer = cluster.connect_with_long_timeout(WRITERS[1]);
+    let pid = [instance(&cluster.status(), WRITERS[1])["pid"].to_string()];
+    let congestion = |percent: u8| {
+        format!(
+            "ALTER SYSTEM SIMULATE {percent} PERCENT DISK CONGESTION BETWEEN 300 AND 300 MILLISECONDS \
+             FOR INTERVAL 60 SECOND"
+        )
+    };
+    run(&mut holder, "INSERT INTO booking (room) VALUES (1)");
+    run(&mut holder, "DO GET_LOCK('migration', 0)");
+    // Slow commits let the pause begin after the first commit of the schema change, and before the last.
+    run(&mut observer, &congestion(100));
+    scope(|threads| {
+        let change = start_waiting(threads, &mut holder, &mut observer, "ALTER TABLE booking ADD KEY (room)");
+        signal("STOP", &pid);
+        let lock = survivor.query_first("SELECT GET_LOCK('migration', 60)");
+        signal("CONT", &pid);
+        assert_eq!(lock.expect("the lock"), Some(1));
+        change.join().expect("no panic").ok();
+    });
+    run(&mut observer, &congestion(0));
+    run(&mut survivor, "SET lock_wait_timeout = 30");
+    run(&mut survivor, "INSERT INTO booking (room) VALUES (2)");
+}

@@ -84,7 +84,7 @@ impl DdlExecutor<'_> {
     /// Makes a table writable again after this session's schema change has failed.
     pub(super) fn cancel_schema_change(&mut self, name: &TableName) {
         if let Err(error) = self.roll_back_change(name, true) {
-            tracing::warn!(%error, ?name, "cannot roll back a failed schema change; the table stays read-only until the next statement that writes to it");
+            tracing::warn!(%error, ?name, "cannot roll back a failed schema change; the table stays read-only until a later attempt succeeds");
         }
     }
 
@@ -143,6 +143,12 @@ impl DdlExecutor<'_> {
         } else {
             Ok(())
         }
+    }
+
+    /// Rolls back a table's unfinished schema change, if there is one. Fails if a session is still working on
+    /// the change.
+    pub(crate) fn roll_back_orphaned_change(&mut self, table: u32) -> SqlResult<()> {
+        self.roll_back_pending_ddl(&pending_ddl_key(table), false)
     }
 
     /// Drops a table that this session created with CREATE TABLE ... SELECT but could not fill.

@@ -150,6 +150,9 @@ impl Session {
             let mut changing = self.context.instance.tables_in_ddl.lock();
             executor.changing_tables.iter().for_each(|table| _ = changing.remove(table));
         }
+        if result.is_err() {
+            self.schedule_failed_ddl_cleanup(executor.changing_tables);
+        }
         let (notes, warnings) = (executor.notes, executor.warnings.into_inner());
         if executor.has_garbage {
             self.schedule_garbage_collection();

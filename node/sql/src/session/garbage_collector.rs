@@ -79,12 +79,17 @@ fn collect_once(sessions: &SessionManager) -> SqlResult<()> {
 
 impl Session {
     pub(super) fn schedule_garbage_collection(&self) {
-        self.garbage_collector.wake(SessionManager {
+        self.garbage_collector.wake(self.session_manager());
+    }
+
+    /// Returns a manager with which a background thread can open its own sessions.
+    pub(super) fn session_manager(&self) -> SessionManager {
+        SessionManager {
             store: self.store.clone(),
             instance: self.context.instance.clone(),
             schema: self.schema.clone(),
             incarnation: self.incarnation,
             garbage_collector: self.garbage_collector.clone(),
-        });
+        }
     }
 }
