@@ -251,6 +251,21 @@ fn instance_metrics(source: &InstanceHandle) -> Vec<Metric> {
             "Requests that asked the storage nodes for the latest commit position, so that a read sees all committed writes",
             load(&volume.read_indexes),
         ),
+        counter(
+            "relayed_proposals",
+            "Commit attempts that the instance sent through another multi-master instance, to share a voting round",
+            load(&volume.relayed),
+        ),
+        counter(
+            "frames_sent",
+            "Network frames that the instance sent to storage nodes and other instances, excluding the data of large transactions",
+            load(&volume.frames_sent),
+        ),
+        gauge(
+            "direct_links",
+            "Other multi-master instances to which the instance has a working direct connection",
+            load(&volume.direct_links) as f64,
+        ),
         counter("block_reads", "Row blocks fetched from storage nodes", load(&volume.blocks)),
         gauge("cache_bytes", "Size of the row cache, in bytes", source.engine.stats().cache.bytes as f64),
     ]

@@ -12,7 +12,7 @@ use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::lease::WriterLeaseGrantor;
 use crate::purge;
 use crate::read_leases::ReadLeaseGrantor;
-use crate::wire::{InstanceInfo, InstanceRole, PeerIdentity, Reply, WriterSlotInfo};
+use crate::wire::{InstanceAddress, InstanceInfo, InstanceRole, PeerIdentity, Reply, WriterSlotInfo};
 
 /// How long a disconnected instance stays listed and its snapshots are retained.
 pub const DEPARTED_RETENTION_MS: Millis = 10_000;
@@ -61,8 +61,8 @@ struct InstanceEntry {
 }
 
 /// The parts of the topology whose change is broadcast immediately: writer slots, and each instance's role,
-/// connection state and [`crate::wire::Request::InstanceAttributes`].
-type TopologyFingerprint = (Vec<WriterSlotInfo>, Vec<(Incarnation, InstanceRole, bool, u8, u8)>);
+/// connection state, whether it has an address, and [`crate::wire::Request::InstanceAttributes`].
+type TopologyFingerprint = (Vec<WriterSlotInfo>, Vec<(Incarnation, InstanceRole, bool, bool, u8, u8)>);
 
 pub struct ConnectedInstances {
     entries: BTreeMap<Incarnation, InstanceEntry>,
@@ -209,6 +209,16 @@ impl ConnectedInstances {
             .map(|entry| (entry.info.tier, entry.info.reads) = (tier, reads))
             .is_some()
     }
+    /// Records where an instance accepts connections from the other instances. Returns whether that has changed.
+    pub fn set_address(
+        &mut self,
+        incarnation: Incarnation,
+        connection: ConnectionId,
+        address: InstanceAddress,
+    ) -> bool {
+        self.entry(incarnation, connection)
+            .is_some_and(|entry| entry.info.address.replace(address) != Some(address))
+    }
     /// Returns whether `connection` is the instance's current connection.
     pub fn is_current(&self, incarnation: Incarnation, connection: ConnectionId) -> bool {
         self.entries.get(&incarnation).is_some_and(|entry| entry.connection == Some(connection))
@@ -270,8 +280,9 @@ impl ConnectedInstances {
         };
         self.entries.retain(|_, entry| stays(entry));
         let infos = self.instance_infos(now);
-        let heartbeat =
-            |info: &InstanceInfo| (info.incarnation, info.role, info.connected, info.tier, info.reads);
+        let heartbeat = |info: &InstanceInfo| {
+            (info.incarnation, info.role, info.connected, info.address.is_some(), info.tier, info.reads)
+        };
         let key = (writer_slots.to_vec(), infos.iter().map(heartbeat).collect());
         self.any_silent = infos.iter().any(|info| info.connected && info.silent_ms > 0);
         let positions: Vec<VersionVector> = infos.iter().map(|info| info.applied.clone()).collect();

@@ -112,7 +112,7 @@ pub(crate) enum CoordinatorAction {
     /// Send to every connected storage node.
     Broadcast(Request),
     /// One of this instance's proposals is decided. The caller must send the decision to the storage nodes.
-    Decided(TxnId, TxnOutcome),
+    Decided(SharedTxn, TxnOutcome),
     /// Apply the next of this instance's own decided transactions to the cache.
     Apply(ChangeFeedItem),
     /// Report the result of the proposal with this ticket.
@@ -181,7 +181,7 @@ impl NodeSet {
     pub(crate) fn remove(&mut self, node: StorageId) {
         self.0 &= !(1 << node.0);
     }
-    fn contains(self, node: StorageId) -> bool {
+    pub(crate) fn contains(self, node: StorageId) -> bool {
         self.0 & (1 << node.0) != 0
     }
     pub(crate) fn len(self) -> usize {
@@ -276,6 +276,19 @@ impl Coordinator {
     /// Returns the number of connected storage nodes whose replies count.
     pub(crate) fn nodes_up(&self) -> usize {
         self.up.len()
+    }
+    /// Returns the connected storage nodes whose replies count.
+    pub(crate) fn up(&self) -> NodeSet {
+        self.up
+    }
+    /// Returns the disk generations under which replies count.
+    pub(crate) fn generations(&self) -> DiskGenerations {
+        self.generations
+    }
+    /// Returns whether the proposal is in its first round, and a connected storage node has not voted on it.
+    pub(crate) fn lacks_votes(&self, txn: TxnId) -> bool {
+        let fast = self.open.get(&txn).filter(|open| matches!(open.phase, ProposalPhase::Fast));
+        fast.is_some_and(|open| self.up.difference(open.accepts.union(open.rejects)).len() > 0)
     }
     /// Returns the number of this instance's transactions that are uploading, undecided, or waiting for an
     /// earlier one.

@@ -17,15 +17,15 @@ use bytes::Bytes;
 use crate::coordinator::Millis;
 use crate::ids::{Incarnation, TxnStreamId, VersionVector};
 use crate::txn::Txn;
-use crate::wire::{ChangeFeedItem, Reply, WIRE_VERSION, Wire, WriterSlotInfo};
+use crate::wire::{ChangeFeedItem, Reply, WIRE_VERSION, Wire, WriterSlotInfo, WriterSlotSet};
 
 /// Approximate size of the in-memory buffer of recently decided transactions.
 pub const FEED_BYTES: usize = 4 << 20;
 const ITEM_BYTES: usize = 64;
-/// How long a writer's own commits are held back from its feed. The writer has normally applied them
-/// already, and needs them only if another process decided them.
-const OWN_COMMITS_DELAY_MS: Millis = 100;
-/// Maximum total size of the commits that are held back from their own writer.
+/// How long the feed holds back commits that the subscriber has normally applied already: its own, and those
+/// that other writers send to it directly.
+pub(crate) const OWN_COMMITS_DELAY_MS: Millis = 100;
+/// Maximum total size of the commits that are held back from one subscriber.
 const OWN_COMMITS_BYTES_MAX: usize = 64 << 10;
 
 /// A batch of consecutive decided transactions, sent to subscribers as one message.
@@ -168,14 +168,21 @@ pub struct ChangeFeedSubscriber {
     next: Option<u64>,
     /// Whether the transactions that the subscriber still needs are no longer in the row store.
     history_lost: bool,
-    /// When the subscriber's own commits that are being held back must be sent.
+    /// When the commits that are being held back must be sent.
     own_commits_due: Option<Millis>,
+    /// The writers that send their commits directly to the subscriber.
+    direct_writers: WriterSlotSet,
 }
 
 impl ChangeFeedSubscriber {
     /// Creates a subscriber that has everything up to `at`.
     pub fn new(at: VersionVector) -> ChangeFeedSubscriber {
-        ChangeFeedSubscriber { at, next: None, history_lost: false, own_commits_due: None }
+        let direct_writers = WriterSlotSet::default();
+        ChangeFeedSubscriber { at, next: None, history_lost: false, own_commits_due: None, direct_writers }
+    }
+    /// Sets the writers that send their commits directly to the subscriber.
+    pub fn set_direct_writers(&mut self, writers: WriterSlotSet) {
+        self.direct_writers = writers;
     }
     pub fn at(&self) -> &VersionVector {
         &self.at
@@ -201,8 +208,8 @@ impl ChangeFeedSubscriber {
         self.next = Some(feed.first + known.saturating_sub(1) as u64);
         self.next(feed)
     }
-    /// Like [`ChangeFeedSubscriber::next`], but holds back the commits of the subscriber's `own` stream until they
-    /// can share a message with other items.
+    /// Like [`ChangeFeedSubscriber::next`], but holds back the commits of the subscriber's `own` stream, and those
+    /// that it receives directly, until they can share a message with other items.
     pub fn next_for_writer(
         &mut self,
         feed: &ChangeFeedBuffer,
@@ -211,12 +218,17 @@ impl ChangeFeedSubscriber {
     ) -> NextFeedDelivery {
         let (next, due) = (self.next(feed), self.own_commits_due.take());
         let (NextFeedDelivery::Chunk(first), Some(number)) = (&next, self.next) else { return next };
-        let is_own = |item: &ChangeFeedItem| matches!(item, ChangeFeedItem::Commit(txn) if Some(txn.id.stream()) == own);
+        let is_redundant = |item: &ChangeFeedItem| match item {
+            ChangeFeedItem::Commit(txn) => {
+                Some(txn.id.stream()) == own || self.direct_writers.contains(txn.id.writer_slot)
+            }
+            ChangeFeedItem::Advance { .. } => false,
+        };
         // Even in a small buffer, the chunks must be sent long before they are evicted.
         let (mut bytes, bytes_max) = (0, OWN_COMMITS_BYTES_MAX.min(feed.bytes_max / 4));
         let can_wait = (number..).map_while(|number| feed.chunk(number)).all(|chunk| {
             bytes += chunk.bytes;
-            bytes <= bytes_max && !chunk.items.is_empty() && chunk.items.iter().all(is_own)
+            bytes <= bytes_max && !chunk.items.is_empty() && chunk.items.iter().all(is_redundant)
         });
         if can_wait && due.is_none_or(|due| now < due) {
             return NextFeedDelivery::WaitUntil(

@@ -38,6 +38,16 @@ pub enum InjectedBug {
     ReadersForgotten,
     /// An instance forwards another writer's aborted transaction to the storage nodes as committed.
     AbortForwardedAsCommit,
+    /// An instance applies another writer's outcome although the previous one in that writer's stream is missing.
+    DirectCommitSkipsGap,
+    /// An instance applies a commit that it received directly before the commit's dependencies.
+    DirectCommitIgnoresDependencies,
+    /// An instance reports a commit as applied as soon as it has received the commit directly.
+    ReceivedReportedAsApplied,
+    /// An instance does not send the storage nodes an outcome that only instances know.
+    DirectOutcomeNotRepeated,
+    /// An instance that relays votes omits the read lease holders that the storage nodes reported.
+    RelayDropsLeaseHolders,
     /// A storage node accepts a transaction that seals a key (for example, deletes a referenced row) without
     /// looking for other transactions' read checks of that key.
     SealIgnored,

@@ -8,16 +8,22 @@
 //!
 //! It combines voting and recovery ([`Coordinator`]), writer election ([`Election`]), connections
 //! ([`StorageLinks`]) and reads ([`BlockReadTracker`], [`ReadIndexTracker`]). Its submodules manage the writer slot
-//! (`writer_slot`), pending commits (`commits`, `recent_commits`) and unsent decisions (`decisions`). A driver
-//! feeds it every event and performs the resulting actions in order.
+//! (`writer_slot`), pending commits (`commits`, `recent_commits`), unsent decisions (`decisions`), the feed
+//! (`change_feed`), and the messages to and from other instances (`direct_links`, `direct_commits`,
+//! `shared_rounds`, `round_packer`). A driver feeds it every event and performs the resulting actions in order.
 //!
 //! Invariants: everything that a response relies on is applied before the response is sent. A writer stops
 //! counting a node's lease before it closes the connection to that node, and keeps enforcing its lease until
 //! its sessions know that the writer slot is lost.
 
+mod change_feed;
 mod commits;
 mod decisions;
+mod direct_commits;
+mod direct_links;
 mod recent_commits;
+mod round_packer;
+mod shared_rounds;
 #[cfg(test)]
 mod tests;
 mod writer_slot;
@@ -32,14 +38,23 @@ use crate::quorum::{ClusterMode, Quorum};
 use crate::read_index::{self, ReadIndexTracker, SLOW_MS};
 use crate::read_leases::CommitAckQueue;
 use crate::storage_links::{ChangeFeedSubscription, StorageLinks};
-use crate::wire::{BlockRequest, ChangeFeedItem, InstanceInfo, InstanceRole, Reply, Request, RowBlock};
+use crate::txn::SharedTxn;
+use crate::wire::{
+    BlockRequest, ChangeFeedItem, InstanceInfo, InstanceMessage, InstanceRole, Reply, Request, RowBlock,
+};
 
 use commits::{NodeRefusals, PendingCommits};
 use decisions::DecisionOutbox;
+use direct_commits::DirectCommits;
+use direct_links::DirectLinks;
 use recent_commits::RecentCommits;
+use round_packer::RoundPacker;
+use shared_rounds::SharedRounds;
 use writer_slot::{PendingStepDown, WriterState};
 
 pub use commits::CommitError;
+pub use direct_links::{DialTarget, DirectLinkEvent};
+pub use shared_rounds::RoundSharing;
 pub use writer_slot::Takeover;
 
 /// The types that the caller uses to route each kind of response back to the requesting session. A handle is
@@ -86,6 +101,8 @@ pub enum InstanceEvent<A: ReplyHandleTypes> {
     NodeDown(StorageId),
     /// A storage node has sent a reply.
     NodeReply(StorageId, Reply),
+    /// A direct connection to another instance has changed its state or delivered a message.
+    DirectLink(DirectLinkEvent),
     /// A session has sent a request.
     Request(SessionRequest<A>),
     /// An injected fault: ignore the storage nodes' change feed for the next few event batches.
@@ -119,6 +136,10 @@ pub enum InstanceAction<A: ReplyHandleTypes> {
     Broadcast(Request),
     /// Close the connection to a storage node, if it is still open, and reconnect.
     Close(StorageId),
+    /// Send to another instance, if it is connected.
+    SendToInstance(Incarnation, InstanceMessage),
+    /// Keep connections open to these instances, and stop connecting to any others.
+    Dial(Vec<DialTarget>),
     /// One of this instance's proposals is decided. This action is only for tracing.
     Decided(TxnId, TxnOutcome),
     /// Apply decided transactions to the cache, in this order.
@@ -189,6 +210,8 @@ pub struct InstanceStateMachine<A: ReplyHandleTypes> {
     lag_us: Option<u64>,
     /// The version vector that the cache will have reached once the caller has performed all emitted actions.
     applied: VersionVector,
+    /// The applied position without the outcomes that only other instances have delivered.
+    feed_position: VersionVector,
     /// The oldest snapshot in use at the end of the last batch.
     low: VersionVector,
     /// Whether the change feed skipped ahead, which empties the cache, during this batch of events.
@@ -202,6 +225,10 @@ pub struct InstanceStateMachine<A: ReplyHandleTypes> {
     commits: PendingCommits<A::Commit>,
     awaiting_readers: CommitAckQueue<A::Commit>,
     decisions: DecisionOutbox,
+    direct: DirectLinks,
+    direct_commits: DirectCommits,
+    shared_rounds: SharedRounds,
+    packer: RoundPacker,
     recent_commits: RecentCommits,
     refusals: NodeRefusals,
     jitter: u64,
@@ -221,6 +248,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             probe_started: Duration::ZERO,
             lag_us: None,
             applied: VersionVector::new(),
+            feed_position: VersionVector::new(),
             low: VersionVector::new(),
             feed_was_reset: false,
             reads_until: Millis::MAX,
@@ -231,6 +259,10 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             commits: PendingCommits::new(config.commit_timeout),
             awaiting_readers: CommitAckQueue::new(incarnation, quorum),
             decisions: DecisionOutbox::new(quorum),
+            direct: DirectLinks::default(),
+            direct_commits: DirectCommits::default(),
+            shared_rounds: SharedRounds::default(),
+            packer: RoundPacker::default(),
             recent_commits: RecentCommits::default(),
             refusals: NodeRefusals::new(quorum),
             jitter: incarnation.0.wrapping_mul(0x9e37_79b9_7f4a_7c15),
@@ -249,6 +281,11 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         self.writer_state.failover_delay = (min_ms, max_ms.max(min_ms));
     }
 
+    /// Sets when this instance's proposals may travel through another instance.
+    pub fn set_round_sharing(&mut self, policy: RoundSharing) {
+        self.shared_rounds.policy = policy;
+    }
+
     /// Handles an event at the monotonic `time` and appends the resulting actions to `out`.
     pub fn step(&mut self, event: InstanceEvent<A>, time: Duration, out: &mut Vec<InstanceAction<A>>) {
         self.time = time;
@@ -257,19 +294,24 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         match event {
             InstanceEvent::NodeUp { node, near } => {
                 self.links.on_connected(node, near, self.now);
+                out.extend(self.direct.announcement().map(|request| InstanceAction::Send(node, request)));
                 self.with_coordinator(out, |coordinator| coordinator.node_up(node));
             }
             InstanceEvent::NodeDown(node) => self.on_connection_lost(node, out),
-            InstanceEvent::NodeReply(node, reply) => self.handle_reply(node, reply, out),
+            InstanceEvent::NodeReply(node, reply) => {
+                self.collect_reply(node, &reply);
+                self.handle_reply(node, reply, out);
+            }
+            InstanceEvent::DirectLink(event) => self.handle_direct_link_event(event, out),
             InstanceEvent::Request(request) => self.handle_request(request, out),
             InstanceEvent::SuspendFeed => self.suspend_feed(out),
             InstanceEvent::EndOfBatch { low } => self.end_batch(low, out),
         }
         self.decisions.attach(out, first_action, time);
     }
-    /// Returns the time at which delayed decisions must be sent, if there are any.
+    /// Returns the time at which delayed decisions or proposals must be sent, if there are any.
     pub fn next_deadline(&self) -> Option<Duration> {
-        self.decisions.deadline()
+        self.decisions.deadline().into_iter().chain(self.packer.deadline()).min()
     }
     /// Returns whether operations are in progress, in which case the caller must send `EndOfBatch` events
     /// frequently.
@@ -281,6 +323,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             || !self.awaiting_readers.waiting.is_empty()
             || self.read_index.is_waiting_for_feed()
             || self.links.is_feed_awaited()
+            || self.shared_rounds.is_busy()
             || !self.step_downs.is_empty()
     }
     /// Returns the number of commits that are proposed but not yet acknowledged.
@@ -295,6 +338,24 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     /// Returns how many rejected proposals have been retried.
     pub fn reproposal_count(&self) -> u64 {
         self.commits.reproposals
+    }
+    /// Returns how many of this instance's proposals were sent through another instance.
+    pub fn relayed_count(&self) -> u64 {
+        self.shared_rounds.relayed
+    }
+    /// Returns the factor, from 1 to 10, by which slow round trips should lengthen the waits that gather commits
+    /// into one round. It is 1 on a fast host, and in single-master mode.
+    pub fn gather_scale(&self) -> u32 {
+        match self.mode() {
+            ClusterMode::SingleMaster => 1,
+            ClusterMode::MultiMaster => {
+                (self.round_trip_timeout() / crate::round_trip::TIMEOUT_MIN_MS) as u32
+            }
+        }
+    }
+    /// Returns the number of other instances to which a direct connection is known to work.
+    pub fn direct_link_count(&self) -> usize {
+        self.direct.confirmed().count()
     }
     pub fn status(&self) -> VolumeStatus {
         let nodes_up = self.coordinator.nodes_up();
@@ -357,12 +418,17 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         for step in steps.drain(..) {
             match step {
                 CoordinatorAction::Send(node, request) => out.push(InstanceAction::Send(node, request)),
+                CoordinatorAction::Broadcast(Request::Propose(txn)) => self.route_proposal(txn, out),
                 CoordinatorAction::Broadcast(request) => out.push(InstanceAction::Broadcast(request)),
-                CoordinatorAction::Decided(txn, outcome) => self.announce_decision(txn, outcome, out),
-                CoordinatorAction::Apply(item) => self.apply(vec![item], out),
+                CoordinatorAction::Decided(txn, outcome) => self.announce_decision(&txn, outcome, out),
+                CoordinatorAction::Apply(item) => {
+                    change_feed::advance_past(&mut self.feed_position, std::slice::from_ref(&item));
+                    self.apply(vec![item], out);
+                }
                 CoordinatorAction::Finish(ticket, finish) => self.finish_commit(ticket, finish, out),
                 CoordinatorAction::UploadProgress(ticket) => self.commits.extend_deadline(ticket, self.now),
-                CoordinatorAction::Resolved(..) => {} // the coordinator has already broadcast the decision
+                // The coordinator has broadcast the decision, so the feed must not hold it back.
+                CoordinatorAction::Resolved(txn, _) => self.unconfirm_writer(txn.writer_slot),
                 CoordinatorAction::WriterSlotAcquired(stream) => self.on_writer_slot_acquired(stream),
                 CoordinatorAction::AcquireFailed(granted) => self.on_acquire_failed(granted),
                 CoordinatorAction::WriterSlotLost(_) => {
@@ -384,8 +450,11 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         result
     }
 
-    fn announce_decision(&mut self, txn: TxnId, outcome: TxnOutcome, out: &mut Vec<InstanceAction<A>>) {
+    fn announce_decision(&mut self, body: &SharedTxn, outcome: TxnOutcome, out: &mut Vec<InstanceAction<A>>) {
+        let txn = body.id;
         out.push(InstanceAction::Decided(txn, outcome));
+        self.send_outcome_directly(body, outcome, out);
+        self.shared_rounds.load.on_decided(txn, self.time);
         match outcome {
             TxnOutcome::Commit => self.decisions.queue_commit(txn, self.time, self.round_trip_timeout()),
             TxnOutcome::Abort => {
@@ -397,17 +466,6 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     /// Returns a duration that few votes, and few waits for the readers of a commit, exceed.
     fn round_trip_timeout(&self) -> Millis {
         self.coordinator.vote_round_trip.timeout().max(self.awaiting_readers.round_trip.timeout())
-    }
-
-    fn apply(&mut self, items: Vec<ChangeFeedItem>, out: &mut Vec<InstanceAction<A>>) {
-        for item in &items {
-            let (writer_slot, to) = item.end_position();
-            self.applied.advance(writer_slot, to);
-        }
-        match out.last_mut() {
-            Some(InstanceAction::Apply(before)) => before.extend(items),
-            _ => out.push(InstanceAction::Apply(items)),
-        }
     }
 
     /// Starts recovery of a transaction that blocks progress: immediately if its writer has failed, otherwise
@@ -448,7 +506,9 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                 }
             }
             Reply::Topology { writer_slots, instances } => {
+                let targets = direct_links::dial_targets(&instances, self.config.ordinal);
                 self.election.update_view(node, writer_slots, instances);
+                self.update_dial_targets(targets, out);
                 let election = &self.election;
                 self.awaiting_readers.retain_readers(|incarnation| election.instance(incarnation).is_some());
                 let instances = election.instances().into_iter().map(|info| info.incarnation);
@@ -468,7 +528,8 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                 if txn.writer_slot == self.own_writer_slot() {
                     self.awaiting_readers.reports(node, txn, &readers, earlier);
                     self.acknowledge_visible_commits(out);
-                } else {
+                } else if earlier {
+                    self.unconfirm_writer(txn.writer_slot);
                     self.links.on_commit_awaited(
                         node,
                         txn,
@@ -516,45 +577,6 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         }
     }
 
-    fn apply_feed(
-        &mut self,
-        items: Vec<ChangeFeedItem>,
-        low: VersionVector,
-        out: &mut Vec<InstanceAction<A>>,
-    ) {
-        let own = self.own_writer_slot();
-        let mine = |item: &&ChangeFeedItem| item.end_position().0 == own;
-        self.with_coordinator(out, |coordinator| {
-            items.iter().filter(mine).for_each(|item| coordinator.on_own_feed_item(item));
-        });
-        let is_new_commit =
-            |item: &ChangeFeedItem| matches!(item, ChangeFeedItem::Commit(txn) if !self.applied.sees(txn.id));
-        self.applied_unreported |= items.iter().any(is_new_commit);
-        self.decisions.on_feed(&items, own);
-        self.recent_commits.on_feed(&items, own);
-        self.apply(items, out);
-        self.links.on_feed_applied(&self.applied);
-        out.push(InstanceAction::LowWater(low));
-        let applied = self.applied.clone();
-        self.with_coordinator(out, |coordinator| coordinator.on_feed_applied(&applied));
-    }
-
-    /// Empties the cache and skips ahead to `at`, because the transactions between the applied position and
-    /// `at` are no longer available.
-    fn reset_feed(&mut self, node: StorageId, at: VersionVector, out: &mut Vec<InstanceAction<A>>) {
-        let details = format!("storage node {} resumes replication at position {at}", node.0);
-        out.push(InstanceAction::Log(
-            LogLevel::Info,
-            "this instance fell too far behind to replay the changes that it missed; it is clearing its row cache and continuing from the current data",
-            details,
-        ));
-        self.with_coordinator(out, |coordinator| coordinator.on_feed_reset(&at));
-        self.applied.join(&at);
-        self.links.on_feed_applied(&self.applied);
-        (self.feed_was_reset, self.applied_unreported) = (true, true);
-        out.push(InstanceAction::Reset(at));
-    }
-
     // ---- sessions ----
 
     fn handle_request(&mut self, request: SessionRequest<A>, out: &mut Vec<InstanceAction<A>>) {
@@ -582,19 +604,12 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         }
     }
 
-    /// Suspends the change feed to inject replication lag. Does nothing if this instance is the writer, or if
-    /// there is no writer, because this instance may then be promoted and must be up to date.
-    fn suspend_feed(&mut self, out: &mut Vec<InstanceAction<A>>) {
-        if self.writer_slot().is_none() && self.current_writer().is_some() {
-            let feed = self.links.suspend_feed(self.now);
-            out.extend(feed.map(|node| InstanceAction::Send(node, Request::Unsubscribe)));
-        }
-    }
-
     // ---- time ----
 
     fn end_batch(&mut self, low: VersionVector, out: &mut Vec<InstanceAction<A>>) {
         self.low = low;
+        self.poll_direct_commits(out);
+        self.poll_relayed_proposals(out);
         self.with_coordinator(out, |coordinator| coordinator.tick());
         self.send_heartbeat_if_due(out);
         self.poll_links(out);
@@ -604,6 +619,8 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         self.poll_read_index(out);
         self.poll_read_leases(out);
         self.poll_block_reads(out);
+        self.poll_round_packer(out);
+        self.poll_direct_links(out);
     }
 
     fn send_heartbeat_if_due(&mut self, out: &mut Vec<InstanceAction<A>>) {
@@ -648,7 +665,10 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             self.links.select_feed_source(&mut self.read_index, self.now)
         {
             out.extend(instead_of.map(|node| InstanceAction::Send(node, Request::Unsubscribe)));
-            out.push(InstanceAction::Send(to, Request::Subscribe { number, from: self.applied.clone() }));
+            out.push(InstanceAction::Send(
+                to,
+                Request::Subscribe { number, from: self.feed_position.clone() },
+            ));
         }
     }
 
@@ -716,7 +736,10 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         {
             out.push(InstanceAction::Send(node, Request::Applied(self.applied.clone())));
         }
-        out.extend(self.awaiting_readers.next_query(self.now).map(InstanceAction::Broadcast));
+        if let Some(query) = self.awaiting_readers.next_query(self.now) {
+            self.unconfirm_links(|machine, reader, _| machine.awaiting_readers.is_lagging(reader));
+            out.push(InstanceAction::Broadcast(query));
+        }
         for requester in self.awaiting_readers.expire(self.now) {
             let reason =
                 "the transaction is committed but may not be visible on every instance yet".to_owned();

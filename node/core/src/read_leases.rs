@@ -4,7 +4,7 @@
 //! ```text
 //! reader ── ReadIndex ─▶ storage node ── Index, with a lease ─▶ reader; heartbeats renew it
 //! writer ── Propose ───▶ storage node ── lease holders, with its vote ─▶ writer
-//!        ◀─ Applied ──── storage node ◀─ Applied ── reader
+//!        ◀─ Applied, directly or through a storage node ── reader
 //! ```
 //!
 //! While an instance has leases from a read quorum, it reads its applied state locally. In return, a writer
@@ -252,6 +252,11 @@ impl<C> CommitAckQueue<C> {
     }
     pub(crate) fn applied(&mut self, incarnation: Incarnation, applied: &VersionVector) {
         self.applied.entry(incarnation).or_default().join(applied);
+    }
+    /// Returns whether the instance has not reported applying the oldest waiting commit.
+    pub(crate) fn is_lagging(&self, reader: Incarnation) -> bool {
+        let is_applied = |txn| self.applied.get(&reader).is_some_and(|applied| applied.sees(txn));
+        self.waiting.first().is_some_and(|oldest| !is_applied(oldest.txn))
     }
     /// Drops the applied positions of instances that are no longer known.
     pub(crate) fn retain_readers(&mut self, is_known: impl Fn(Incarnation) -> bool) {

@@ -108,6 +108,8 @@ pub(crate) struct StorageLinks {
     awaited: Option<AwaitedCommit>,
     /// The earliest time at which an awaited commit may change the feed's source again.
     next_switch_at: Millis,
+    /// Whether the feed has fallen behind the commits that other instances have sent directly.
+    is_feed_overdue: bool,
 }
 
 impl StorageLinks {
@@ -130,6 +132,7 @@ impl StorageLinks {
             feed_suspended_until: 0,
             awaited: None,
             next_switch_at: 0,
+            is_feed_overdue: false,
         }
     }
 
@@ -317,6 +320,10 @@ impl StorageLinks {
     pub(crate) fn on_feed_applied(&mut self, applied: &VersionVector) {
         self.awaited.take_if(|awaited| applied.sees(awaited.txn));
     }
+    /// Makes the next [`StorageLinks::select_feed_source`] move on to another node.
+    pub(crate) fn mark_feed_overdue(&mut self) {
+        self.is_feed_overdue = true;
+    }
     /// Returns whether a writer is known to be waiting for this instance's feed.
     pub(crate) fn is_feed_awaited(&self) -> bool {
         self.awaited.is_some()
@@ -336,7 +343,7 @@ impl StorageLinks {
         if std::mem::take(&mut self.feed_suspended_until) > 0 {
             self.feed = None;
         }
-        let feed_overdue = read_index.is_feed_overdue(now);
+        let feed_overdue = std::mem::take(&mut self.is_feed_overdue) || read_index.is_feed_overdue(now);
         let next = self.feed_cursor + 1;
         let to = match awaited.filter(|awaited| self.live_nodes(0).any(|node| node == awaited.known_by)) {
             Some(awaited) => {

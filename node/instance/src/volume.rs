@@ -2,12 +2,15 @@
 //!
 //! SQL threads call [`VolumeHandle`] through the [`Volume`] trait. Each call sends a request to the thread
 //! and waits for the response; none arrives once the thread has exited. `node_core::instance` makes the
-//! decisions. [`driver`] feeds it events and performs its actions, [`links`] maintains the connections,
+//! decisions. [`driver`] feeds it events and performs its actions, [`links`] maintains the connections
+//! to the storage nodes and [`direct_links`] those to the other instances,
 //! [`group_commit`] batches commits, and [`write_trace`] records how a single commit is decided.
 //!
 //! The thread drains its queues in one pass, so that proposals, votes and decisions are sent in batches.
 
 mod apply_delay;
+mod direct_connections;
+mod direct_links;
 mod driver;
 mod faults;
 mod group_commit;
@@ -53,6 +56,12 @@ pub struct VolumeCounters {
     pub conflicts: AtomicU64,
     /// Commits that were retried after a conflict with a transaction whose outcome was not yet known.
     pub reproposed: AtomicU64,
+    /// Proposals that were sent through another instance, in a voting round shared with other writers.
+    pub relayed: AtomicU64,
+    /// Number of other instances to which a direct connection is known to work.
+    pub direct_links: AtomicU64,
+    /// Frames sent to storage nodes and other instances, except for those with bulk data.
+    pub frames_sent: AtomicU64,
     /// Requests for the storage nodes' latest committed positions, sent for linearizable reads.
     pub read_indexes: AtomicU64,
     pub blocks: AtomicU64,

@@ -136,7 +136,7 @@ pub(crate) enum PlaygroundCommand {
         /// Instance or storage node to isolate, as named in `status`.
         #[arg(value_name = "NAME")]
         name: String,
-        /// Node to disconnect NAME from. Default: all of its peers. Instances connect only to storage nodes.
+        /// Node to disconnect NAME from. Default: all of its peers.
         #[arg(value_name = "PEER")]
         peer: Option<String>,
         /// Close existing connections and refuse new ones, so that both sides notice immediately. By default,

@@ -1,6 +1,6 @@
 //! Fault proxies that simulate network partitions in a playground started with `--partitionable`. Every connection
 //! to a storage node goes through a listener in the supervisor, one for each pair of a node and a storage
-//! node.
+//! node. In a multi-master cluster, each pair of instances has listeners too.
 //!
 //! A partition is directional: traffic from one node does not reach another. [`ProxyNetwork`] tracks the
 //! partitions and derives the state of each link from them. Forwarding runs on its own thread.
@@ -19,6 +19,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use crds::cluster::ClusterMode;
 use crds::names::Component;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -34,7 +35,7 @@ use crate::status::PartitionReport;
 
 /// Buffer size for each direction of a connection.
 const BUFFER_BYTES: usize = 64 << 10;
-/// Timeout for connecting to a local storage node.
+/// Timeout for connecting to a local node.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How a network partition appears to the nodes.
@@ -52,7 +53,7 @@ pub(crate) enum PartitionKind {
 struct LinkState {
     /// Whether traffic from the connecting node is forwarded.
     outbound_open: bool,
-    /// Whether traffic from the storage node is forwarded.
+    /// Whether traffic from the accepting node is forwarded.
     inbound_open: bool,
     /// Whether the proxy closes existing connections and refuses new ones.
     refused: bool,
@@ -84,33 +85,42 @@ pub(crate) enum PartitionError {
     #[error("unknown node {name}. Valid names: {names}")]
     UnknownNode { name: String, names: String },
     #[error(
-        "there is no connection between {one} and {other} to cut: instances connect only to storage nodes, not to each other"
+        "there is no connection between {one} and {other} to cut: only the instances of a multi-master cluster connect to each other"
     )]
     NoLink { one: String, other: String },
 }
 
 impl ProxyNetwork {
-    /// Starts a proxy from every node to every storage node, on a thread that runs until the network is
+    /// Starts a proxy for every pair of nodes that connect to each other, on a thread that runs until the network is
     /// dropped. The operating system picks the ports, which is safe because the listeners outlive the nodes'
     /// processes.
-    pub(crate) fn start(processes: &[NodeProcess]) -> io::Result<(ProxyNetwork, JoinHandle<()>)> {
+    pub(crate) fn start(
+        processes: &[NodeProcess],
+        mode: ClusterMode,
+    ) -> io::Result<(ProxyNetwork, JoinHandle<()>)> {
         let (mut links, mut listeners) = (Vec::new(), Vec::new());
         let with_component =
             |part| processes.iter().filter(move |node_process| node_process.component == part);
         for from in with_component(Component::Instance).chain(with_component(Component::Storage)) {
-            for to in with_component(Component::Storage).filter(|to| to.name != from.name) {
+            let dials_instances = mode == ClusterMode::MultiMaster && from.component == Component::Instance;
+            let instances = with_component(Component::Instance).filter(|_| dials_instances);
+            for to in with_component(Component::Storage).chain(instances).filter(|to| to.name != from.name) {
                 let listener = TcpListener::bind(loopback(0))?;
                 let address = listener.local_addr()?;
                 let (traffic, receiver) = watch::channel(OPEN);
                 links.push(ProxyLink { from: from.name.clone(), to: to.name.clone(), address, traffic });
-                listeners.push((listener, to.address, receiver));
+                listeners.push((
+                    listener,
+                    (to.component == Component::Storage).then_some(to.address),
+                    receiver,
+                ));
             }
         }
         let thread = listeners::start("links", "a fault proxy", listeners, proxy_connection)?;
         Ok((ProxyNetwork { links, partitions: BTreeMap::new() }, thread))
     }
 
-    /// Returns the proxy address at which `from` reaches the storage node `to`, or `None` if there is no
+    /// Returns the proxy address at which `from` reaches the node `to`, or `None` if there is no
     /// link, as from a node to itself.
     pub(crate) fn address(&self, from: &str, to: &str) -> Option<SocketAddr> {
         self.links.iter().find(|link| link.from == from && link.to == to).map(|link| link.address)
@@ -204,7 +214,13 @@ impl ProxyNetwork {
     }
 }
 
-async fn proxy_connection(client: TcpStream, target: SocketAddr, traffic: watch::Receiver<LinkState>) {
+/// Forwards a connection to `target`. An instance picks its port for other instances at each start, so a
+/// connection to an instance has no `target` and begins with the port instead.
+async fn proxy_connection(
+    client: TcpStream,
+    target: Option<SocketAddr>,
+    traffic: watch::Receiver<LinkState>,
+) {
     let mut refused = traffic.clone();
     tokio::select! {
         // Dropping both sockets breaks the connection.
@@ -213,12 +229,18 @@ async fn proxy_connection(client: TcpStream, target: SocketAddr, traffic: watch:
     }
 }
 
-async fn forward(client: TcpStream, target: SocketAddr, mut traffic: watch::Receiver<LinkState>) {
+async fn forward(mut client: TcpStream, target: Option<SocketAddr>, mut traffic: watch::Receiver<LinkState>) {
     // A new connection gets no response until traffic is allowed in both directions.
     if traffic.wait_for(|now| now.outbound_open && now.inbound_open).await.is_err() {
         return;
     }
-    let Ok(Ok(server)) = time::timeout(CONNECT_TIMEOUT, TcpStream::connect(target)).await else { return };
+    let connect = async {
+        match target {
+            Some(target) => TcpStream::connect(target).await,
+            None => TcpStream::connect(loopback(client.read_u16().await?)).await,
+        }
+    };
+    let Ok(Ok(server)) = time::timeout(CONNECT_TIMEOUT, connect).await else { return };
     // Both ends are local, so Nagle's algorithm would only add latency.
     let _ = (client.set_nodelay(true), server.set_nodelay(true));
     let (client_reads, client_writes) = client.into_split();
@@ -285,7 +307,7 @@ mod tests {
         let storage =
             |name: &str| NodeProcess::new(Component::Storage, 0, name.into(), start_echo_server(), 0);
         let processes = [storage("s-0"), storage("s-1"), instance("it-0"), instance("it-1")];
-        ProxyNetwork::start(&processes).expect("ports").0
+        ProxyNetwork::start(&processes, ClusterMode::SingleMaster).expect("ports").0
     }
 
     fn connect(network: &ProxyNetwork, from: &str, to: &str) -> StdStream {

@@ -114,6 +114,9 @@ pub(crate) fn allocate_addresses(
     Ok(AllocatedAddresses { endpoints: mysql, instance_addresses, processes })
 }
 
+/// The environment variable that routes an instance's connections to other instances through the fault proxies.
+const INSTANCE_PROXIES_VARIABLE: &str = "BOREALIS_INSTANCE_PROXIES";
+
 impl ClusterSetup {
     /// Returns the endpoints that this process serves, with their addresses.
     pub(crate) fn endpoint_addresses(&self) -> Vec<(SocketAddr, EndpointKind)> {
@@ -182,6 +185,17 @@ impl ClusterSetup {
                     parameters: cluster.parameters.clone(),
                 };
                 command.args(instance.build());
+                if let Some(network) = &self.network {
+                    let instances =
+                        self.processes.iter().filter(|other| other.component == Component::Instance);
+                    let proxy = |other: &NodeProcess| {
+                        Some(format!("{}={}", other.name, network.address(name, &other.name)?))
+                    };
+                    command.env(
+                        INSTANCE_PROXIES_VARIABLE,
+                        instances.filter_map(proxy).collect::<Vec<_>>().join(","),
+                    );
+                }
                 if args.iam && std::env::var_os(IAM_KEYS_VARIABLE).is_none() {
                     command.env(IAM_KEYS_VARIABLE, "test:test");
                 }

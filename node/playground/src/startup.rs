@@ -175,7 +175,7 @@ impl ReservedCluster {
         let mut threads = Vec::new();
         let mut network = None;
         if args.partitionable {
-            let (links, thread) = ProxyNetwork::start(&processes)
+            let (links, thread) = ProxyNetwork::start(&processes, cluster.mode)
                 .map_err(system_error("start the network proxies for --partitionable"))?;
             network = Some(links);
             threads.push(thread);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::Random;
 use crate::faults::SimBug;
+use node_core::instance::RoundSharing;
 use node_core::wire::{WIRE_OLDEST, WIRE_VERSION, Wire, WireReader};
 
 use crate::net::{Envelope, MS, MessageBody, Micros, ProcessId, SimNetwork};
@@ -17,6 +18,7 @@ pub(crate) struct SimContext {
     pub(crate) traffic: TrafficCounter,
     pub(crate) oracle: Oracle,
     pub(crate) injected_bug: SimBug,
+    pub(crate) round_sharing: RoundSharing,
     pub(crate) trace: bool,
     /// If set, each process randomly starts with either this release or the previous one. The choice uses
     /// this separate random generator, so that the rest of the run is the same as with a single release.
@@ -57,6 +59,9 @@ impl SimContext {
                     encode_and_decode(request, version).map(MessageBody::Request)
                 }
                 MessageBody::Reply(reply) => encode_and_decode(reply, version).map(MessageBody::Reply),
+                MessageBody::Instance(message) => {
+                    encode_and_decode(message, version).map(MessageBody::Instance)
+                }
             };
             let Some(body) = body else { return };
             envelope.body = body;

@@ -4,6 +4,7 @@
 //! Each instance has its own clock, which drifts and can jump forwards. The instance works in ticks, and gets
 //! none while it is paused.
 
+mod direct_links;
 mod engine;
 mod schema;
 mod session;
@@ -30,6 +31,7 @@ use crate::net::{
 };
 use crate::storage::storage_id;
 
+use direct_links::SimDirectLinks;
 use engine::SimEngine;
 use session::SimSession;
 
@@ -136,6 +138,7 @@ pub(crate) struct SimInstance {
     /// its disk is replaced.
     reported_generations: Vec<DiskGenerations>,
     connections: Vec<Option<StorageConnection>>,
+    direct: SimDirectLinks,
     generation: u64,
     /// Whether the instance has given up the writer role permanently.
     pub(crate) stepped_down: bool,
@@ -180,6 +183,7 @@ impl SimInstance {
             linearizable_until: 0,
             reported_generations: vec![DiskGenerations::default(); nodes],
             connections: (0..nodes).map(|_| None).collect(),
+            direct: SimDirectLinks::default(),
             generation: run * CONNECTIONS_PER_INCARNATION,
             stepped_down: false,
             tick_at: Micros::MAX,
@@ -191,6 +195,8 @@ impl SimInstance {
         };
         let incarnation_id = instance.incarnation_id();
         context.choose_wire_version(incarnation_id.process);
+        instance.machine.set_round_sharing(context.round_sharing);
+        instance.listen(context);
         for node in 0..nodes {
             let at = context.now + context.random.below(5 * MS);
             context.net.schedule(at, SimEvent::Connect { instance: incarnation_id, node });
@@ -270,6 +276,7 @@ impl SimInstance {
             self.engine.cache.purge(&low);
         }
         self.step(Happening::EndOfBatch { low }, context);
+        self.dial(context);
         self.engine.assert_no_leaked_locks(&context.oracle.keys);
         assert_eq!(
             self.machine.applied(),
@@ -338,7 +345,9 @@ impl SimInstance {
     }
 
     pub(crate) fn receive(&mut self, envelope: Envelope, context: &mut SimContext) {
-        let ProcessId::Node(node) = envelope.from.process else { return };
+        let ProcessId::Node(node) = envelope.from.process else {
+            return self.receive_from_instance(envelope, context);
+        };
         if incarnation_of(envelope.generation) != self.incarnation {
             return;
         }
@@ -445,6 +454,11 @@ impl SimInstance {
                     self.send(node, request.clone(), context);
                 }
             }
+            InstanceAction::SendToInstance(to, message) => {
+                context.oracle.observe_instance_message(&message);
+                self.send_to_instance(to, message, context);
+            }
+            InstanceAction::Dial(targets) => self.direct.targets = targets,
             InstanceAction::Decided(txn, outcome) => context.oracle.record_decision(txn, outcome),
             InstanceAction::Close(node) => self.close(usize::from(node.0), context),
             InstanceAction::Apply(items) => self.apply(&items, context),

@@ -10,9 +10,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node_core::ids::ConnectionId;
+use node_core::ids::{ConnectionId, Incarnation};
 use node_core::membership::DiskGenerations;
-use node_core::wire::{Reply, Request, WIRE_VERSION, Wire};
+use node_core::wire::{InstanceMessage, Reply, Request, WIRE_VERSION, Wire};
 
 use crate::Random;
 use crate::context::SimContext;
@@ -45,6 +45,7 @@ pub(crate) struct IncarnationId {
 pub(crate) enum MessageBody {
     Request(Request),
     Reply(Reply),
+    Instance(InstanceMessage),
 }
 
 impl MessageBody {
@@ -52,6 +53,7 @@ impl MessageBody {
         let bytes = match self {
             MessageBody::Request(request) => request.encode_for_version(WIRE_VERSION),
             MessageBody::Reply(reply) => reply.encode_for_version(WIRE_VERSION),
+            MessageBody::Instance(message) => message.encode_for_version(WIRE_VERSION),
         };
         bytes.len() as Micros
     }
@@ -60,6 +62,7 @@ impl MessageBody {
 /// Returns whether the message can be large.
 pub(crate) fn is_bulk(body: &MessageBody) -> bool {
     match body {
+        MessageBody::Instance(_) => false,
         MessageBody::Request(request) => matches!(request, Request::Piece { .. }),
         MessageBody::Reply(reply) => {
             matches!(reply, Reply::Subscribed { .. } | Reply::Feed { .. } | Reply::FeedReset { .. })
@@ -135,6 +138,8 @@ pub(crate) enum SimEvent {
     Connect { instance: IncarnationId, node: usize },
     /// An instance notices that a connection is gone.
     InstanceDisconnected(SimConnection),
+    /// An instance notices that its direct connection to another instance is gone.
+    DirectLinkDown { instance: IncarnationId, other: Incarnation },
     /// A session resumes, unless it has already done so.
     Session { instance: IncarnationId, session: usize },
     /// Random faults may be injected.
@@ -162,6 +167,9 @@ pub(crate) struct SimNetwork {
     slow: BTreeMap<(ProcessId, ProcessId), (Micros, Micros)>,
     /// Whether heartbeats queue behind large data transfers (an injected bug).
     pub(crate) one_queue: bool,
+    /// If set, the unordered messages that a process sends to one peer at the same time arrive together, as in
+    /// one frame. The map holds the send time and the arrival time of the last frame on each directed link.
+    pub(crate) frames: Option<BTreeMap<(ProcessId, ProcessId), (Micros, Micros)>>,
     /// Connections that have lost a message and will therefore break.
     broken: BTreeSet<u64>,
     pub(crate) faults: FaultRates,
@@ -178,6 +186,7 @@ impl SimNetwork {
             requires_ordering: BTreeMap::new(),
             slow: BTreeMap::new(),
             one_queue: false,
+            frames: None,
             broken: BTreeSet::new(),
             faults,
             messages: 0,
@@ -214,7 +223,9 @@ impl SimNetwork {
                         at,
                     );
                 }
-                SimEvent::InstanceDisconnected(_) | SimEvent::NodeDisconnected { .. } => {
+                SimEvent::InstanceDisconnected(_)
+                | SimEvent::NodeDisconnected { .. }
+                | SimEvent::DirectLinkDown { .. } => {
                     soon += 10;
                     at = soon;
                 }
@@ -279,7 +290,7 @@ impl SimNetwork {
                 | (ProcessId::Node(node), ProcessId::Instance(instance)) => {
                     SimConnection { instance, node, generation }
                 }
-                _ => return, // Storage nodes retry their requests to each other.
+                _ => return, // Storage nodes retry their requests to each other, and instances tolerate the loss.
             };
             if self.broken.insert(generation) {
                 self.break_connection(link, now + after, random);
@@ -291,7 +302,14 @@ impl SimNetwork {
             self.schedule(again, SimEvent::Deliver(Box::new(envelope.clone())));
         }
         self.messages += 1;
-        let at = now + self.delay(random);
+        let mut at = now + self.delay(random);
+        if let Some(frames) = &mut self.frames {
+            let frame = frames.entry((envelope.from.process, envelope.to)).or_default();
+            if frame.0 != now {
+                *frame = (now, at);
+            }
+            at = frame.1;
+        }
         self.schedule(at, SimEvent::Deliver(Box::new(envelope)));
     }
 
@@ -319,11 +337,13 @@ impl SimNetwork {
 /// Returns whether the node relies on the order of such messages within a connection.
 pub(crate) fn requires_ordering(body: &MessageBody) -> bool {
     match body {
+        MessageBody::Instance(_) => false,
         MessageBody::Request(request) => {
             matches!(
                 request,
                 Request::Hello { .. }
                     | Request::InstanceAttributes { .. }
+                    | Request::DirectLinks { .. }
                     | Request::Heartbeat { .. }
                     | Request::Subscribe { .. }
                     | Request::Unsubscribe

@@ -27,7 +27,7 @@ use node_core::quorum::ClusterMode;
 use node_core::read_ranges::ReadRanges;
 use node_core::storable;
 use node_core::txn::{SharedTxn, Write};
-use node_core::wire::{ChangeFeedItem, Reply, Request, RowBlock, RowVersion, Vote};
+use node_core::wire::{ChangeFeedItem, InstanceMessage, Reply, Request, RowBlock, RowVersion, Vote};
 
 use crate::checkpoints::VolumeCheckpoint;
 use crate::instance::{Workload, check_indexes, parent_key};
@@ -62,6 +62,8 @@ pub struct SimReport {
     pub ranges_validated: u64,
     /// Tombstones that storage nodes removed.
     pub purged: u64,
+    /// Proposals that a writer sent through another instance.
+    pub relayed: u64,
     pub messages: u64,
     /// The longest time from the end of all faults until every writer had committed again.
     pub recovery_ms: u64,
@@ -168,6 +170,14 @@ impl Oracle {
                 sent.extend(bytes.iter().skip(known));
             }
             _ => {}
+        }
+    }
+    /// Observes a message from one instance to another.
+    pub(crate) fn observe_instance_message(&mut self, message: &InstanceMessage) {
+        if let InstanceMessage::Propose { txn, committed } = message {
+            self.counts.relayed += 1;
+            self.observe_request(&Request::Propose(txn.clone()));
+            committed.iter().for_each(|txn| self.record_decision(*txn, TxnOutcome::Commit));
         }
     }
     /// Observes a reply from a storage node to an instance.
@@ -459,6 +469,7 @@ impl std::ops::AddAssign for SimReport {
         self.indexes_built += other.indexes_built;
         self.ranges_validated += other.ranges_validated;
         self.purged += other.purged;
+        self.relayed += other.relayed;
         self.messages += other.messages;
         self.recovery_ms = self.recovery_ms.max(other.recovery_ms);
     }

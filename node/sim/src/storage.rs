@@ -24,7 +24,9 @@ use node_core::state_machine::{
     StorageStateMachine,
 };
 use node_core::txn::SharedTxn;
-use node_core::wire::{BlockRequest, ChangeFeedItem, Membership, Reply, Request, Wire, WireReader};
+use node_core::wire::{
+    BlockRequest, ChangeFeedItem, Membership, Reply, Request, Wire, WireReader, WriterSlotSet,
+};
 
 use crate::bulk_payloads::SimBulkPayloadStore;
 use crate::checkpoints::SimBaseBackup;
@@ -141,6 +143,8 @@ pub(crate) struct VolatileNodeState {
     apply_scheduled: bool,
     feed: ChangeFeedBuffer,
     subscribers: BTreeMap<ConnectionId, ChangeFeedSubscriber>,
+    /// For each connection, the writers that send their commits directly to its instance.
+    direct_writers: BTreeMap<ConnectionId, WriterSlotSet>,
     reads: Vec<DeferredBlockRead>,
     low: VersionVector,
     status_at: Micros,
@@ -275,6 +279,7 @@ impl SimStorageNode {
             apply_scheduled: false,
             feed: ChangeFeedBuffer::new(ordered, self.feed_bytes),
             subscribers: BTreeMap::new(),
+            direct_writers: BTreeMap::new(),
             reads: Vec::new(),
             low: VersionVector::new(),
             status_at: 0,

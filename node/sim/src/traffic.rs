@@ -9,7 +9,7 @@ use crate::net::{Envelope, MessageBody, Micros, ProcessId, is_bulk};
 /// Totals for all processes of a simulation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TrafficCounts {
-    /// Frames between instances and storage nodes. The messages that a process sends to one peer at the same
+    /// Frames to and from instances. The messages that a process sends to one peer at the same
     /// time share a frame, except that bulk data has its own frames. Heartbeats and the other periodic messages
     /// are not counted.
     pub frames: u64,
@@ -40,6 +40,7 @@ impl TrafficCounter {
 
 fn is_periodic(body: &MessageBody) -> bool {
     match body {
+        MessageBody::Instance(_) => false,
         MessageBody::Request(request) => matches!(request, Request::Heartbeat { .. }),
         // A feed message without items only reports the low-water mark.
         MessageBody::Reply(Reply::Feed { items, .. }) => items.is_empty(),

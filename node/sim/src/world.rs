@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use node_core::injected_bugs;
+use node_core::instance::RoundSharing;
 use node_core::purge::PurgeStage;
 use node_core::quorum::{ClusterMode, Quorum};
 use node_core::wire::WIRE_VERSION;
@@ -56,6 +57,8 @@ pub struct SimConfig {
     pub schema_changes: bool,
     /// In multi-master mode, clients also lock ranges and run SERIALIZABLE transactions.
     pub range_reads: bool,
+    /// When multi-master writers send their proposals through another instance.
+    pub round_sharing: RoundSharing,
     /// Some processes run the previous release. A restart may upgrade or downgrade a process.
     pub mixed_versions: bool,
     /// How long clients work while faults are injected.
@@ -82,6 +85,7 @@ impl SimConfig {
             invalid_keys: false,
             schema_changes: false,
             range_reads: false,
+            round_sharing: RoundSharing::UnderLoad,
             mixed_versions: false,
             duration_ms: 0,
             checkpoints: false,
@@ -127,6 +131,7 @@ impl SimConfig {
             mixed_versions,
             schema_changes,
             range_reads: random.chance(40),
+            round_sharing: if random.chance(60) { RoundSharing::Always } else { RoundSharing::UnderLoad },
             ..SimConfig::fault_free(nodes, instances, mode)
         }
     }
@@ -145,6 +150,7 @@ fn event_target(event: &SimEvent) -> Option<ProcessId> {
         SimEvent::Node(incarnation_id, _)
         | SimEvent::InstanceTick(incarnation_id)
         | SimEvent::Connect { instance: incarnation_id, .. }
+        | SimEvent::DirectLinkDown { instance: incarnation_id, .. }
         | SimEvent::Session { instance: incarnation_id, .. } => Some(incarnation_id.process),
         SimEvent::InstanceDisconnected(link) => Some(ProcessId::Instance(link.instance)),
         SimEvent::NodeDisconnected { link, .. } => Some(ProcessId::Node(link.node)),
@@ -220,6 +226,7 @@ impl Simulation {
             traffic: TrafficCounter::default(),
             oracle: Oracle::new(setup.nodes, setup.mode, workload),
             injected_bug: setup.injected_bug,
+            round_sharing: setup.round_sharing,
             trace: setup.trace,
             mixed_versions: setup.mixed_versions.then(|| Random::new(seed ^ 0x0dd)),
             purge_prepared: base_backup
@@ -382,6 +389,11 @@ impl Simulation {
                     instance.on_disconnect(link, &mut self.context);
                 }
             }
+            SimEvent::DirectLinkDown { instance, other } => {
+                self.with_instance(instance, |instance, context| {
+                    instance.on_direct_link_down(other, context)
+                });
+            }
             SimEvent::Session { instance, session } => {
                 self.with_instance(instance, |instance, context| instance.resume_session(session, context));
             }
@@ -482,6 +494,7 @@ impl Simulation {
         let Some(mut instance) = self.instances[index].take() else { return };
         self.suspended.remove(&ProcessId::Instance(index));
         instance.abandon_sessions(&mut self.context);
+        instance.break_direct_links(&mut self.context);
         self.context.log(|| format!("instance {index}, incarnation {}, has exited", instance.incarnation));
         let SimContext { net, now, random, .. } = &mut self.context;
         for link in instance.links() {

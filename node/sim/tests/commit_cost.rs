@@ -2,7 +2,7 @@
 //! instances and six storage nodes.
 
 use node_core::injected_bugs::{self, InjectedBug};
-use node_sim::{Simulation, UpdateClient};
+use node_sim::{ProcessId, Simulation, UpdateClient};
 
 const NODES: usize = 6;
 const INSTANCES: usize = 3;
@@ -13,6 +13,14 @@ const RIVALS: [UpdateClient; 3] = [
     UpdateClient { instance: 1, row: 0 },
     UpdateClient { instance: 2, row: 0 },
 ];
+
+/// Returns eight clients that update different rows through the given instances.
+fn eight_clients(instances: &[usize]) -> Vec<UpdateClient> {
+    (0..8)
+        .zip(instances.iter().cycle())
+        .map(|(row, instance)| UpdateClient { instance: *instance, row })
+        .collect()
+}
 
 fn cluster(seed: u64) -> Simulation {
     Simulation::for_updates(seed, NODES, INSTANCES)
@@ -50,10 +58,10 @@ fn measure(mut world: Simulation, run: impl FnOnce(&mut Simulation) -> Vec<u64>)
 }
 
 #[test]
-fn lone_update_takes_twenty_frames_and_six_flushes() {
+fn lone_update_takes_sixteen_frames_and_six_flushes() {
     let cost = measure(cluster(1), |world| world.run_updates(&LONE_CLIENT, UPDATES));
-    assert!(cost.frames.round() <= 20.0 && cost.flushes <= 6.0, "{cost:?}");
-    assert!(cost.proposals <= 1.0 && cost.latency_ms < 3.5, "{cost:?}");
+    assert!(cost.frames.round() <= 16.0 && cost.flushes <= 6.0, "{cost:?}");
+    assert!(cost.proposals <= 1.0 && cost.latency_ms < 2.9, "{cost:?}");
 }
 
 /// Each update depends on the previous one, whose writer has not yet sent the decision to every storage node.
@@ -63,14 +71,81 @@ fn client_that_changes_instances_does_not_wait_for_delayed_decisions() {
         let client = |turn: usize| UpdateClient { instance: turn % INSTANCES, row: (turn % 5) as u64 };
         (0..UPDATES).flat_map(|turn| world.run_updates(&[client(turn)], 1)).collect()
     });
-    assert!(cost.frames < 22.0 && cost.latency_ms < 3.5, "{cost:?}");
+    assert!(cost.frames < 18.0 && cost.latency_ms < 2.9, "{cost:?}");
 }
 
 #[test]
 fn concurrent_writers_take_no_more_frames_per_update() {
     let clients = [0, 1, 2].map(|instance| UpdateClient { instance, row: instance as u64 });
     let cost = measure(cluster(3), |world| world.run_updates(&clients, UPDATES));
-    assert!(cost.frames < 22.0 && cost.flushes < 5.8, "{cost:?}");
+    assert!(cost.frames < 19.0 && cost.flushes < 5.8, "{cost:?}");
+}
+
+#[test]
+fn eight_clients_on_three_writers_share_rounds() {
+    let cost = measure(cluster(9), |world| world.run_updates(&eight_clients(&[0, 1, 2]), 4 * UPDATES));
+    assert!(cost.flushes <= 1.5 && cost.frames <= 5.0, "{cost:?}");
+}
+
+/// Each direction of the direct link between a writer and a reader fails silently in turn.
+#[test]
+fn partition_between_instances_delays_at_most_two_commits() {
+    let mut world = cluster(10);
+    for (from, to) in [(0, 1), (1, 0)] {
+        world.drop_messages(ProcessId::Instance(from), ProcessId::Instance(to), 1_000);
+        let latencies = world.run_updates(&LONE_CLIENT, UPDATES);
+        let delayed: Vec<u64> = latencies.into_iter().filter(|latency| *latency > 6_000).collect();
+        assert!(
+            (1..=2).contains(&delayed.len()) && delayed.iter().all(|latency| *latency < 30_000),
+            "{delayed:?}"
+        );
+        world.run_for(1_000);
+    }
+    let cost = measure(world, |world| world.run_updates(&LONE_CLIENT, UPDATES));
+    assert!(cost.frames.round() <= 16.0, "the link is not used again: {cost:?}");
+}
+
+/// Instance 0 relays the proposals of the other two. Only a frozen instance's read lease may delay them long.
+#[test]
+fn failed_relay_delays_commits_only_briefly() {
+    type Fault = fn(&mut Simulation);
+    let isolate_from_storage: Fault = |world| {
+        (0..NODES).for_each(|node| world.drop_messages(ProcessId::Instance(0), ProcessId::Node(node), 1_000));
+    };
+    let faults: [(Fault, u64); 4] = [
+        (|world| world.kill_instance(0, 1_000), 30),
+        (isolate_from_storage, 50),
+        (|world| world.pause_node(5, 1_000), 30),
+        (|world| world.pause_instance(0, 1_000), 450),
+    ];
+    let (mut world, clients) = (cluster(11), eight_clients(&[1, 2]));
+    for (number, (fault, limit_ms)) in faults.into_iter().enumerate() {
+        let relayed = world.counts().relayed;
+        world.run_updates(&clients, UPDATES / 2);
+        assert!(world.counts().relayed > relayed, "no round was shared before fault {number}");
+        fault(&mut world);
+        let longest = world.run_updates(&clients, UPDATES / 2).into_iter().max().unwrap_or_default();
+        println!("fault {number}: {longest} µs");
+        assert!(longest < limit_ms * 1_000, "fault {number}: {longest} µs");
+        world.run_for(3_000);
+    }
+    world.finish_updates();
+}
+
+/// The writer exits after the other instances have applied its commit, and before any storage node has
+/// learnt the decision.
+#[test]
+fn decision_that_only_instances_know_reaches_the_storage_nodes() {
+    let undecided_after_crash = |seed| {
+        let mut world = cluster(seed);
+        world.run_updates(&LONE_CLIENT, 20);
+        world.kill_instance(0, 60_000);
+        world.run_for(1_000);
+        world.max_undecided_txns()
+    };
+    assert_eq!((12..15).map(undecided_after_crash).max(), Some(0));
+    let _bug = injected_bugs::inject(InjectedBug::DirectOutcomeNotRepeated);
+    assert_eq!((12..15).map(undecided_after_crash).max(), Some(1));
 }
 
 #[test]
@@ -78,7 +153,7 @@ fn every_storage_node_learns_the_last_decision_promptly() {
     let mut world = cluster(4);
     for _ in 0..20 {
         world.run_updates(&LONE_CLIENT, 1);
-        world.run_for(12);
+        world.run_for(13);
         assert_eq!(world.max_undecided_txns(), 0);
     }
     world.finish_updates();
@@ -106,7 +181,7 @@ fn frozen_storage_node_delays_commits_only_briefly() {
         world.run_for(1_500);
     }
     println!("{longest:?}");
-    assert!(longest.iter().all(|latency| *latency < 60_000), "{longest:?}");
+    assert!(longest.iter().all(|latency| *latency < 30_000), "{longest:?}");
     world.finish_updates();
 }
 

@@ -63,7 +63,7 @@ fn find_failing_seed(bug: SimBug) -> Option<(u64, String)> {
 
 /// The bugs that random runs must detect. Heartbeats behind bulk data and the forgotten lease have their own
 /// scenarios.
-const INJECTED_BUGS: [SimBug; 18] = [
+const INJECTED_BUGS: [SimBug; 22] = [
     SimBug::Core(InjectedBug::RepliesBeforeWrite),
     SimBug::Core(InjectedBug::SegmentDroppedEarly),
     SimBug::Core(InjectedBug::VersionForgotten),
@@ -82,6 +82,10 @@ const INJECTED_BUGS: [SimBug; 18] = [
     SimBug::Core(InjectedBug::RangeIgnoresCommits),
     SimBug::Core(InjectedBug::RangeIgnoresIntents),
     SimBug::ReaderTrustsLease,
+    SimBug::Core(InjectedBug::DirectCommitSkipsGap),
+    SimBug::Core(InjectedBug::DirectCommitIgnoresDependencies),
+    SimBug::Core(InjectedBug::ReceivedReportedAsApplied),
+    SimBug::Core(InjectedBug::RelayDropsLeaseHolders),
 ];
 
 #[test]

@@ -204,11 +204,7 @@ impl Certificates {
     }
     /// Returns why a peer with this certificate, or without one, must not act in `role`. Returns `None` if it
     /// may.
-    pub(crate) fn rejection_reason(
-        &self,
-        presented: Option<CertificateDer<'_>>,
-        role: NodeRole,
-    ) -> Option<String> {
+    pub fn rejection_reason(&self, presented: Option<CertificateDer<'_>>, role: NodeRole) -> Option<String> {
         let Some(presented) = presented else {
             return self.required.then(|| "the peer presented no certificate".to_owned());
         };

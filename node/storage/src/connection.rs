@@ -2,7 +2,7 @@
 
 use node_core::ids::ConnectionId;
 use node_core::membership::DiskGenerations;
-use node_core::wire::{PeerIdentity, Reply};
+use node_core::wire::{PeerIdentity, Reply, WriterSlotSet};
 use node_locks::Mutex;
 use tokio::sync::Notify;
 
@@ -16,6 +16,8 @@ pub(crate) struct Connection {
     /// The negotiated wire version.
     pub(crate) version: u8,
     pub(crate) sender: Sender<Reply>,
+    /// The writers that send their commits directly to this peer, so that its feed may delay them.
+    pub(crate) direct_writers: Mutex<WriterSlotSet>,
     /// Notified when an archive requests a base backup on this connection.
     pub(crate) backup_requested: Notify,
     /// The disk generation numbers, which increase when a storage node's disk is replaced, that were last

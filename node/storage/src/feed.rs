@@ -39,6 +39,7 @@ impl FeedCursor {
                 None
             }
         };
+        self.subscriber.set_direct_writers(*self.connection.direct_writers.lock());
         self.subscriber.next_for_writer(buffer, own, shared.to_millis(Instant::now()))
     }
     pub(crate) fn send_chunk(&mut self, chunk: &ChangeFeedBatch) -> Result<(), ConnectionClosed> {
@@ -103,6 +104,11 @@ impl SharedChangeFeed {
         if self.buffer.send_if_modified(|feed| feed.set_low_water_mark(low)) {
             self.unpark_if(|_| true);
         }
+    }
+    /// Makes a connection's subscriber check again whether it has something to send.
+    pub(crate) fn wake_subscriber(&self, connection: ConnectionId) {
+        self.buffer.send_modify(|_| {});
+        self.unpark_if(|parked| parked.cursor.connection.id == connection);
     }
     pub(crate) fn watch(&self) -> watch::Receiver<ChangeFeedBuffer> {
         self.buffer.subscribe()

@@ -81,6 +81,7 @@ pub(crate) async fn serve(
         peer,
         version: sender.version(),
         sender,
+        direct_writers: node_locks::Mutex::default(),
         backup_requested: Notify::new(),
         sent_generations: node_locks::Mutex::default(),
     });
@@ -302,6 +303,14 @@ fn dispatch_request(
             if shared.instances.lock().registry.set_attributes(run, connection.id, tier, reads) {
                 shared.topology_changed.notify_one();
             }
+        }
+        Request::DirectLinks { address, writers } => {
+            let PeerIdentity::Instance { incarnation, .. } = connection.peer else { return None };
+            if shared.instances.lock().registry.set_address(incarnation, connection.id, address) {
+                shared.topology_changed.notify_one();
+            }
+            *connection.direct_writers.lock() = writers;
+            shared.feed.wake_subscriber(connection.id);
         }
         Request::Join(..)
             if connection.version < MIN_WIRE_VERSION

@@ -631,11 +631,22 @@ pub(crate) async fn connect_to(
     certificates: Option<&Certificates>,
     role: NodeRole,
 ) -> Result<(Sender<Request>, Receiver<Reply>), TransportError> {
+    connect_stream(address, TcpStream::connect(address), certificates, role).await
+}
+
+/// Like [`connect`], for any message types and for a `stream` that the caller opens. `address` names the
+/// server in errors.
+pub async fn connect_stream<S: Wire, R: Wire>(
+    address: &str,
+    stream: impl Future<Output = io::Result<TcpStream>>,
+    certificates: Option<&Certificates>,
+    role: NodeRole,
+) -> Result<(Sender<S>, Receiver<R>), TransportError> {
     let failed =
         |error| TransportError::from_io(error, |error| TransportError::Connect(address.to_owned(), error));
     let open = async {
-        let stream = TcpStream::connect(address).await.map_err(failed)?;
-        let (sender, mut receiver) = open(stream, &[], None).map_err(failed)?;
+        let stream = stream.await.map_err(failed)?;
+        let (sender, mut receiver) = open::<S, R>(stream, &[], None).map_err(failed)?;
         while receiver.buffer.len() < GREETING.len() {
             if receiver.fill_buffer().await.map_err(failed)? == 0 {
                 return Err(failed(io::ErrorKind::ConnectionAborted.into()));
@@ -663,10 +674,10 @@ pub(crate) async fn connect_to(
 }
 
 /// An incoming connection.
-pub struct IncomingConnection {
+pub struct IncomingConnection<S = Reply, R = Request> {
     pub remote: SocketAddr,
-    pub sender: Sender<Reply>,
-    pub receiver: Receiver<Request>,
+    pub sender: Sender<S>,
+    pub receiver: Receiver<R>,
 }
 
 /// Accepts connections until `shutdown` and passes each to `accept`, which must not block. With certificates,
@@ -675,6 +686,16 @@ pub async fn serve(
     listener: TcpListener,
     certificates: Option<Arc<Certificates>>,
     accept: impl Fn(IncomingConnection),
+    shutdown: CancellationToken,
+) {
+    serve_messages(listener, certificates, accept, shutdown).await;
+}
+
+/// Like [`serve`], for any message types.
+pub async fn serve_messages<S: Wire, R>(
+    listener: TcpListener,
+    certificates: Option<Arc<Certificates>>,
+    accept: impl Fn(IncomingConnection<S, R>),
     shutdown: CancellationToken,
 ) {
     let mut greeting = GREETING.to_vec();

@@ -9,6 +9,7 @@ mod cluster_locks;
 mod consistency;
 mod container;
 mod ddl_crashes;
+mod direct_links;
 mod disk;
 mod endpoints;
 mod first_run;

@@ -179,7 +179,7 @@ impl Coordinator {
         }
         open.phase = ProposalPhase::Decided(outcome);
         self.uploads.on_decided(txn, outcome);
-        self.out.push(CoordinatorAction::Decided(txn, outcome));
+        self.out.push(CoordinatorAction::Decided(open.txn.clone(), outcome));
         if outcome == TxnOutcome::Abort
             && let Some(ticket) = open.ticket.take()
         {

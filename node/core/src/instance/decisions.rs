@@ -4,21 +4,23 @@
 //! It is therefore sent immediately only if a process is waiting for it:
 //!
 //! - An abort goes to every node, because its write intents block other writers.
-//! - In multi-master mode, a commit goes to the nodes that supply the other instances' feeds.
+//! - In multi-master mode, a commit goes to the nodes that supply the feeds of the instances that have no
+//!   confirmed direct link to this one (RFC 21).
 //!
 //! The remaining nodes receive a commit's decision ahead of the next request, or after a short delay.
 //!
 //! Another instance may apply the commit during that delay, and propose a transaction that depends on it. A
 //! node that lacks the decision could not order that transaction, and could reject it because of the commit's
 //! write intents. An instance therefore *forwards* the decisions that it depends on, ahead of its proposal.
+//! It does the same ahead of a block read, which the node could not serve without them.
 //!
 //! None of this affects safety: an outcome is chosen by the votes, and a lost decision is recovered.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::{InstanceAction, ReplyHandleTypes};
-use crate::coordinator::Millis;
+use crate::coordinator::{Millis, NodeSet};
 use crate::election::RIVAL_RECOVERY_DELAY_MS;
 use crate::ids::{Incarnation, StorageId, TxnId, TxnOutcome, VersionVector, WriterSlot};
 use crate::injected_bugs::{InjectedBug, is_injected};
@@ -47,10 +49,13 @@ pub(super) struct DecisionOutbox {
     mode: ClusterMode,
     /// Indexed by storage node id.
     delayed: Vec<DelayedCommits>,
-    /// Other writers' applied commits, whose decisions may not have been sent to every storage node.
-    forwarded: VecDeque<TxnId>,
+    /// Other writers' applied commits, whose decisions may not have been sent to every storage node. Each
+    /// comes with the nodes to which this instance has sent its decision.
+    forwarded: VecDeque<(TxnId, NodeSet)>,
     /// For each other instance, the storage node that supplies its feed, if that is known.
     feed_sources: BTreeMap<Incarnation, Option<StorageId>>,
+    /// The instances that receive the commits directly, so that their feeds can wait.
+    direct: BTreeSet<Incarnation>,
 }
 
 impl DecisionOutbox {
@@ -60,6 +65,7 @@ impl DecisionOutbox {
             delayed: vec![DelayedCommits::default(); quorum.nodes()],
             forwarded: VecDeque::new(),
             feed_sources: BTreeMap::new(),
+            direct: BTreeSet::new(),
         }
     }
     /// Records which other instances are connected to the volume.
@@ -73,14 +79,38 @@ impl DecisionOutbox {
             *source = Some(node);
         }
     }
+    /// Records whether an instance receives the commits directly. If it no longer does, the delayed decisions
+    /// become due.
+    pub(super) fn set_direct(&mut self, instance: Incarnation, is_direct: bool, now: Duration) {
+        if is_direct {
+            self.direct.insert(instance);
+        } else if self.direct.remove(&instance) {
+            // The instance may have changed its feed's source in the meantime.
+            self.feed_sources.entry(instance).and_modify(|source| *source = None);
+            self.delayed.iter_mut().filter_map(|delayed| delayed.deadline.as_mut()).for_each(|at| *at = now);
+        }
+    }
+    /// Removes and returns the commits whose decisions must precede the next proposal. The caller sends them.
+    pub(super) fn take_unsent(&mut self) -> Vec<TxnId> {
+        let mut txns: Vec<TxnId> = self.forwarded.drain(..).map(|(txn, _)| txn).collect();
+        for delayed in &mut self.delayed {
+            delayed.deadline = None;
+            txns.append(&mut delayed.txns);
+        }
+        txns.sort_unstable();
+        txns.dedup();
+        txns
+    }
     /// Queues the decision of this instance's commit. `round_trip_timeout` is how long a client's next
     /// proposal may take to follow.
     pub(super) fn queue_commit(&mut self, txn: TxnId, now: Duration, round_trip_timeout: Millis) {
         for (node, delayed) in (0..).map(StorageId).zip(&mut self.delayed) {
-            let may_supply_feed = |source: &Option<StorageId>| source.is_none_or(|source| source == node);
+            let may_supply_feed = |(instance, source): (&Incarnation, &Option<StorageId>)| {
+                !self.direct.contains(instance) && source.is_none_or(|source| source == node)
+            };
             let delay = match self.mode {
                 ClusterMode::SingleMaster => SINGLE_MASTER_DELAY_MS,
-                ClusterMode::MultiMaster if self.feed_sources.values().any(may_supply_feed) => 0,
+                ClusterMode::MultiMaster if self.feed_sources.iter().any(may_supply_feed) => 0,
                 ClusterMode::MultiMaster => round_trip_timeout.min(DELAY_MAX_MS),
             };
             let deadline = now + Duration::from_millis(delay);
@@ -96,21 +126,18 @@ impl DecisionOutbox {
                 ChangeFeedItem::Commit(txn) => {
                     // The transaction's writer sent the decisions of its dependencies ahead of the proposal.
                     sent.join(&txn.deps);
-                    self.forwarded.push_back(txn.id);
+                    self.forwarded.push_back((txn.id, NodeSet::default()));
                 }
                 ChangeFeedItem::Advance { writer_slot, to }
                     if is_injected(InjectedBug::AbortForwardedAsCommit) =>
                 {
-                    self.forwarded.push_back(TxnId {
-                        writer_slot: *writer_slot,
-                        epoch: to.epoch,
-                        seq: to.seq,
-                    });
+                    let aborted = TxnId { writer_slot: *writer_slot, epoch: to.epoch, seq: to.seq };
+                    self.forwarded.push_back((aborted, NodeSet::default()));
                 }
                 ChangeFeedItem::Advance { .. } => {}
             }
         }
-        self.forwarded.retain(|txn| !sent.sees(*txn));
+        self.forwarded.retain(|(txn, _)| !sent.sees(*txn));
         self.forwarded.drain(..self.forwarded.len().saturating_sub(FORWARDED_MAX));
     }
     /// Returns when the next delayed decision must be sent.
@@ -136,12 +163,20 @@ impl DecisionOutbox {
             out[first..].iter().position(is_request).map_or(out.len(), |offset| first + offset);
         for action in out.split_off(first_request) {
             match &action {
-                InstanceAction::Send(node, _) => self.send_delayed(*node, out),
+                InstanceAction::Send(node, request) => {
+                    self.send_delayed(*node, out);
+                    if matches!(request, Request::Read(_)) {
+                        self.forward_to(*node, out);
+                    }
+                }
                 InstanceAction::Broadcast(request) => {
                     nodes.clone().for_each(|node| self.send_delayed(node, out));
                     if matches!(request, Request::Propose(_)) {
                         out.extend(
-                            self.forwarded.drain(..).map(commit_decision).map(InstanceAction::Broadcast),
+                            self.forwarded
+                                .drain(..)
+                                .map(|(txn, _)| commit_decision(txn))
+                                .map(InstanceAction::Broadcast),
                         );
                     }
                 }
@@ -155,6 +190,12 @@ impl DecisionOutbox {
             }
         }
     }
+    fn forward_to<A: ReplyHandleTypes>(&mut self, node: StorageId, out: &mut Vec<InstanceAction<A>>) {
+        for (txn, sent_to) in self.forwarded.iter_mut().filter(|(_, sent_to)| !sent_to.contains(node)) {
+            sent_to.add(node);
+            out.push(InstanceAction::Send(node, commit_decision(*txn)));
+        }
+    }
     fn send_delayed<A: ReplyHandleTypes>(&mut self, node: StorageId, out: &mut Vec<InstanceAction<A>>) {
         let delayed = &mut self.delayed[usize::from(node.0)];
         delayed.deadline = None;
@@ -162,7 +203,7 @@ impl DecisionOutbox {
     }
 }
 
-fn commit_decision(txn: TxnId) -> Request {
+pub(super) fn commit_decision(txn: TxnId) -> Request {
     Request::Decide { txn, outcome: TxnOutcome::Commit, body: None }
 }
 

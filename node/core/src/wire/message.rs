@@ -7,6 +7,7 @@
 use bytes::Bytes;
 
 use super::codec::{DecodeError, Wire, WireReader, WireWriter, wire_enum, wire_struct};
+use super::instance_message::{InstanceAddress, WriterSlotSet};
 use crate::acceptor::{AcceptorCheckpoint, is_plausible_closure};
 use crate::ids::{
     Ballot, BulkPayloadId, Epoch, Incarnation, Key, KeyVersion, Seq, StorageId, StreamPosition, TxnId,
@@ -244,8 +245,10 @@ pub struct InstanceInfo {
     /// The newest format version that the instance can read ([`Request::InstanceAttributes`]), or 0 if it has
     /// not reported one.
     pub reads: u8,
+    /// Where the instance accepts connections from the other instances ([`Request::DirectLinks`]).
+    pub address: Option<InstanceAddress>,
 }
-wire_struct!(InstanceInfo { name, ordinal, tier, incarnation, role, applied, lag_us, silent_ms, connected } since 5 { reads });
+wire_struct!(InstanceInfo { name, ordinal, tier, incarnation, role, applied, lag_us, silent_ms, connected } since 5 { reads } since 6 { address });
 
 /// The holder of a writer slot, as known to one storage node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -293,6 +296,9 @@ pub enum Request {
     /// An instance's promotion tier and the newest format version that it can read. Sent after the handshake
     /// and on every change.
     InstanceAttributes { tier: u8, reads: u8 },
+    /// A multi-master instance's address for the other instances, and the writers that send it their commits
+    /// directly. The feed may delay those writers' commits. Sent after the handshake and on every change.
+    DirectLinks { address: InstanceAddress, writers: WriterSlotSet },
     /// Requests a first-round (fast) vote on the transaction.
     Propose(SharedTxn),
     /// Paxos phase 2, sent in the coordinator's second round or during recovery. A COMMIT always includes the
@@ -388,6 +394,7 @@ wire_enum!(Request {
     29 => InstanceAttributes { tier, reads } since 5,
     30 => TimeIndex(id) since 5,
     31 => BaseBackup(target_time) since 5,
+    32 => DirectLinks { address, writers } since 6,
     40 => Digest { id, start, end, at, rows },
     41 => LiveDigest { id, start, end, at, rows } since 6,
     60 => Locks(request) since 6,

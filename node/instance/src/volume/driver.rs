@@ -2,18 +2,20 @@
 //! and performs the resulting actions in order.
 //!
 //! Each batch handles the queued storage node replies, session requests and timers. The resulting requests
-//! are sent at its end, in one frame per node.
+//! are sent at its end, in one frame per node or instance.
 
 use std::collections::VecDeque;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 use node_core::coordinator::{Millis, Proposal};
-use node_core::ids::{Incarnation, StorageId, TxnOutcome};
+use node_core::ids::{Incarnation, StorageId, TxnOutcome, WriterSlot};
 use node_core::instance::{
-    self, CommitError, InstanceAction, InstanceEvent, InstanceStateMachine, LogLevel, SessionRequest,
+    self, CommitError, InstanceAction, InstanceEvent, InstanceStateMachine, LogLevel, RoundSharing,
+    SessionRequest,
 };
 use node_core::quorum::{ClusterMode, Quorum};
 use node_core::wire::{CachedEncoding, ChangeFeedItem, PeerIdentity, Reply, Request, Vote, Wire, WireWriter};
@@ -25,6 +27,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::apply_delay::{DelayedReply, DelayedReplyQueue};
+use super::direct_connections::DirectConnections;
+use super::direct_links::{DirectConnectionEvent, DirectLinkTasks};
 use super::faults::{DiskFaults, ReplicaFaults};
 use super::group_commit::GroupCommit;
 use super::links::{EVENTS_MAX, StorageLinkConfig, StorageLinkEvent, maintain_link};
@@ -56,6 +60,8 @@ struct VolumeDriver {
     /// The promotion tier last sent to the storage nodes.
     tier: u8,
     mode: ClusterMode,
+    /// The writer slot in multi-master mode.
+    writer_slot: WriterSlot,
     zone: Option<String>,
     requests: mpsc::UnboundedReceiver<SessionRequest<SessionChannels>>,
     status: watch::Sender<instance::VolumeStatus>,
@@ -65,6 +71,10 @@ struct VolumeDriver {
     machine: InstanceStateMachine<SessionChannels>,
     /// Indexed by storage node id.
     connections: Vec<Option<StorageConnection>>,
+    direct: DirectConnections,
+    direct_tasks: DirectLinkTasks,
+    direct_events: mpsc::Receiver<DirectConnectionEvent>,
+    disk_faults: DiskFaults,
     /// Reusable buffer for the state machine's actions.
     actions: Vec<InstanceAction<SessionChannels>>,
     replica_faults: ReplicaFaults,
@@ -111,7 +121,20 @@ pub fn start(
         read_timeout: milliseconds(READ_TIMEOUT),
     };
     let links = links(config, incarnation, &handle.disk_faults);
+    let (direct_events_in, direct_events) = mpsc::channel(EVENTS_MAX);
+    let writer_slot = WriterSlot(config.ordinal);
+    let certificates = config.certificates.clone();
     let driver = VolumeDriver {
+        direct: DirectConnections::default(),
+        direct_tasks: DirectLinkTasks::new(
+            (incarnation, writer_slot),
+            certificates,
+            direct_events_in,
+            stop.clone(),
+        ),
+        direct_events,
+        disk_faults: handle.disk_faults.clone(),
+        writer_slot,
         machine: InstanceStateMachine::new(machine),
         connections: config.storage.iter().map(|_| None).collect(),
         actions: Vec::new(),
@@ -160,6 +183,9 @@ impl VolumeDriver {
         let (events_in, mut events) = mpsc::channel(EVENTS_MAX);
         let stop = self.stop.clone();
         let links = tokio_util::task::TaskTracker::new();
+        if self.mode == ClusterMode::MultiMaster {
+            self.direct_tasks.listen(configs.iter().map(|config| config.address.clone()).collect());
+        }
         for config in configs {
             links.spawn(maintain_link(config, events_in.clone(), stop.clone()));
         }
@@ -168,23 +194,23 @@ impl VolumeDriver {
         let mut queued_requests = VecDeque::new();
         let mut commits = VecDeque::new();
         let mut group_commit = GroupCommit::new(self.shared.started);
+        let (mut stopped, mut timer) = (pin!(stop.cancelled()), pin!(tokio::time::sleep(Duration::ZERO)));
         loop {
-            let interval = match self.machine.is_busy() {
-                _ if !commits.is_empty() => GROUP_COMMIT_INTERVAL,
-                true => BUSY_INTERVAL,
-                false => IDLE_INTERVAL,
-            };
-            let decisions_due =
-                self.machine.next_deadline().map(|at| at.saturating_sub(self.shared.started.elapsed()));
-            let interval =
-                decisions_due.into_iter().chain(self.time_to_next_delayed()).fold(interval, Duration::min);
+            // Moving the timer to an earlier time costs system calls, so an earlier deadline is left in place.
+            // If the timer fires too early, the result is only an empty batch.
+            let due = tokio::time::Instant::now() + self.time_to_next_batch(!commits.is_empty());
+            if timer.is_elapsed() || due < timer.deadline() {
+                timer.as_mut().reset(due);
+            }
+            let mut direct_event = None;
             if link_events.is_empty() && queued_requests.is_empty() {
                 tokio::select! {
                     biased;
-                    () = stop.cancelled() => break,
+                    () = &mut stopped => break,
                     event = events.recv() => link_events.extend(event),
+                    event = self.direct_events.recv() => direct_event = event,
                     request = self.requests.recv() => queued_requests.extend(request),
-                    () = tokio::time::sleep(interval) => {}
+                    () = &mut timer => {}
                 }
             } else {
                 // Yield, because the tasks that serve the storage node connections run on this thread too.
@@ -205,6 +231,7 @@ impl VolumeDriver {
             // Limit the time spent on one batch of events, because heartbeats are sent only at its end. Under
             // load, the remaining events wait for the next batch.
             let end = Instant::now() + BATCH_TIME_MAX;
+            self.handle_direct_events(direct_event, end);
             while let Some(event) = link_events.pop_front() {
                 self.handle_link_event(event);
                 if Instant::now() >= end {
@@ -228,6 +255,7 @@ impl VolumeDriver {
                     break;
                 }
             }
+            group_commit.scale = self.machine.gather_scale();
             if group_commit.should_send(commits.len(), self.machine.proposed_count(), Instant::now()) {
                 commits.drain(..).for_each(|commit| self.handle_event(InstanceEvent::Request(commit)));
             }
@@ -237,6 +265,39 @@ impl VolumeDriver {
             self.handle_event(InstanceEvent::NodeDown(node));
         }
         links.wait().await;
+    }
+
+    /// Returns the time after which a batch must run even if no event arrives.
+    fn time_to_next_batch(&self, has_queued_commits: bool) -> Duration {
+        let interval = match self.machine.is_busy() {
+            _ if has_queued_commits => GROUP_COMMIT_INTERVAL,
+            true => BUSY_INTERVAL,
+            false => IDLE_INTERVAL,
+        };
+        let due = self.machine.next_deadline().map(|at| at.saturating_sub(self.shared.started.elapsed()));
+        due.into_iter().chain(self.time_to_next_delayed()).fold(interval, Duration::min)
+    }
+
+    /// Handles `first` and the queued events of the direct connections, until the time `end`.
+    fn handle_direct_events(&mut self, mut first: Option<DirectConnectionEvent>, end: Instant) {
+        if self.mode == ClusterMode::SingleMaster {
+            return;
+        }
+        // A simulated disk fault and a write trace apply to this instance's own connections to storage.
+        let needs_own_round = self.disk_faults.is_active() || self.shared.traces.is_requested();
+        self.machine.set_round_sharing(if needs_own_round {
+            RoundSharing::Never
+        } else {
+            RoundSharing::UnderLoad
+        });
+        while let Some(event) = first.take().or_else(|| self.direct_events.try_recv().ok()) {
+            for event in self.direct.on_event(event) {
+                self.handle_event(InstanceEvent::DirectLink(event));
+            }
+            if Instant::now() >= end {
+                break;
+            }
+        }
     }
 
     fn handle_link_event(&mut self, event: StorageLinkEvent) {
@@ -340,7 +401,9 @@ impl VolumeDriver {
                 }
             }
             InstanceAction::Broadcast(request) => {
-                if let Request::Propose(txn) = &request {
+                if let Request::Propose(txn) = &request
+                    && (self.mode == ClusterMode::SingleMaster || txn.id.writer_slot == self.writer_slot)
+                {
                     self.tracer.on_proposed(&self.shared.traces, txn);
                 }
                 let mut request = CachedEncoding::new(&request);
@@ -348,6 +411,8 @@ impl VolumeDriver {
                     connection.out.extend_from_slice(&request.encode_for_version(connection.version));
                 }
             }
+            InstanceAction::SendToInstance(to, message) => self.direct.queue(to, &message),
+            InstanceAction::Dial(targets) => self.direct_tasks.dial(targets),
             InstanceAction::Decided(txn, outcome) => {
                 self.tracer.on_decided(&self.shared.traces, txn, outcome == TxnOutcome::Commit);
             }
@@ -440,7 +505,10 @@ impl VolumeDriver {
         self.handle_event(InstanceEvent::EndOfBatch { low: low.clone() });
         self.send_queued();
         self.engine.purge(&low);
-        self.shared.counters.reproposed.store(self.machine.reproposal_count(), Ordering::Relaxed);
+        let counters = &self.shared.counters;
+        counters.reproposed.store(self.machine.reproposal_count(), Ordering::Relaxed);
+        counters.relayed.store(self.machine.relayed_count(), Ordering::Relaxed);
+        counters.direct_links.store(self.machine.direct_link_count() as u64, Ordering::Relaxed);
         let status = self.machine.status();
         self.quorum_log.update(status.nodes_up);
         self.status.send_if_modified(|old| {
@@ -451,11 +519,14 @@ impl VolumeDriver {
     }
 
     fn send_queued(&mut self) {
+        let mut frames = self.direct.send_queued();
         for one in self.connections.iter_mut().flatten().filter(|one| !one.out.is_empty()) {
             let bytes = one.out.split();
             // Ignore a send error: the connection's own task reports that it has closed. Unsent requests are
             // repeated on the next connection.
             let _ = one.sender.send_encoded(one.version, &bytes);
+            frames += 1;
         }
+        self.shared.counters.frames_sent.fetch_add(frames, Ordering::Relaxed);
     }
 }

@@ -48,6 +48,10 @@ impl DiskFaults {
     pub(crate) fn inject(&self, fault: DiskFault) {
         *self.0.lock() = Some(ActiveFault::new(fault));
     }
+    /// Returns whether a fault is in progress.
+    pub(super) fn is_active(&self) -> bool {
+        self.0.lock().as_ref().is_some_and(|active| active.began.elapsed() < active.fault.duration)
+    }
     /// Returns the fault's effect on this node in the current time slice.
     pub(super) fn current_effect(&self, node: StorageId) -> Option<DiskFaultEffect> {
         let mut current = self.0.lock();

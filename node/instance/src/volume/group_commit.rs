@@ -24,16 +24,18 @@ pub(super) struct GroupCommit {
     expected: usize,
     until: Instant,
     backoff_rounds: u32,
+    /// The factor by which slow round trips lengthen both waits.
+    pub(super) scale: u32,
 }
 
 impl GroupCommit {
     pub(super) fn new(now: Instant) -> GroupCommit {
-        GroupCommit { since: None, sent: 0, expected: 0, until: now, backoff_rounds: 0 }
+        GroupCommit { since: None, sent: 0, expected: 0, until: now, backoff_rounds: 0, scale: 1 }
     }
     /// Returns whether to send the `waiting` commits now, given `in_flight` unfinished ones.
     pub(super) fn should_send(&mut self, waiting: usize, in_flight: usize, now: Instant) -> bool {
         if in_flight == 0 && self.sent > 0 {
-            (self.expected, self.until) = (self.sent + waiting, now + REJOIN_WAIT_MAX);
+            (self.expected, self.until) = (self.sent + waiting, now + REJOIN_WAIT_MAX * self.scale);
             self.sent = 0;
         }
         if waiting == 0 {
@@ -43,7 +45,7 @@ impl GroupCommit {
         let expects_more = self.backoff_rounds == 0 && waiting < self.expected;
         let keep_waiting = match in_flight {
             0 => expects_more && now < self.until,
-            _ => now < since + ROUND_WAIT_MAX,
+            _ => now < since + ROUND_WAIT_MAX * self.scale,
         };
         if keep_waiting {
             return false;
@@ -86,6 +88,15 @@ mod tests {
         assert!(!group.should_send(0, 3, now + 3 * MS) && !group.should_send(0, 0, now + 4 * MS));
         assert!(!group.should_send(2, 0, now + 4 * MS));
         assert!(group.should_send(3, 0, now + 5 * MS));
+    }
+
+    #[test]
+    fn slow_round_trips_lengthen_the_wait() {
+        let now = Instant::now();
+        let mut group = GroupCommit { scale: 4, ..GroupCommit::new(now) };
+        assert!(group.should_send(2, 0, now));
+        assert!(!group.should_send(1, 2, now) && !group.should_send(1, 2, now + 3 * ROUND_WAIT_MAX));
+        assert!(group.should_send(1, 2, now + 4 * ROUND_WAIT_MAX));
     }
 
     #[test]

@@ -51,6 +51,12 @@ impl WriteTraceRegistry {
         receiver
     }
 
+    /// Returns whether a subscriber is waiting for a trace.
+    pub(super) fn is_requested(&self) -> bool {
+        self.requested.load(Ordering::Relaxed)
+            && self.waiting.lock().unwrap_or_else(PoisonError::into_inner).iter().any(|one| !one.is_closed())
+    }
+
     /// Returns when this instance applied one writer's transactions up to `position`, or `None` if that was
     /// too long ago or has not happened yet.
     pub(super) fn apply_time(&self, writer_slot: WriterSlot, position: StreamPosition) -> Option<SystemTime> {

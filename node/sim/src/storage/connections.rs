@@ -32,7 +32,7 @@ impl SimStorageNode {
             (MessageBody::Reply(reply), ProcessId::Node(peer)) => {
                 self.enqueue(StorageTask::PeerReply { peer, disk_generations: under, reply }, context)
             }
-            (MessageBody::Reply(_), ProcessId::Instance(_)) => {}
+            (MessageBody::Reply(_), ProcessId::Instance(_)) | (MessageBody::Instance(_), _) => {}
             (MessageBody::Request(request), process) => {
                 self.handle_request(
                     encode_connection_id(process, generation),
@@ -70,6 +70,13 @@ impl SimStorageNode {
                 if live.instances.set_attributes(run, from, tier, reads) {
                     self.broadcast_topology(context);
                 }
+            }
+            Request::DirectLinks { address, writers } => {
+                live.direct_writers.insert(from, writers);
+                if live.instances.set_address(run, from, address) {
+                    self.broadcast_topology(context);
+                }
+                self.send_feed_to_subscriber(from, context);
             }
             Request::Heartbeat { beat, role, epoch, applied, low, lag_us } => {
                 let status = HeartbeatInfo { role, epoch, applied, low, lag_us };
@@ -218,7 +225,9 @@ impl SimStorageNode {
     fn send_feed_to_subscriber(&mut self, to: ConnectionId, context: &mut SimContext) {
         let instance = Incarnation(incarnation_of(decode_connection_id(to).1));
         let own = self.acceptor().and_then(|acceptor| feed::stream_of(instance, &acceptor.writer_slots()));
+        let direct_writers = self.live.as_ref().and_then(|live| live.direct_writers.get(&to).copied());
         while let Some(mut subscriber) = self.live.as_mut().and_then(|live| live.subscribers.remove(&to)) {
+            subscriber.set_direct_writers(direct_writers.unwrap_or_default());
             let reply = self.next_feed_reply(&mut subscriber, own, context.now / MS);
             self.live.as_mut().expect("the node is running").subscribers.insert(to, subscriber);
             let Some(reply) = reply else { return };

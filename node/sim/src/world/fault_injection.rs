@@ -143,6 +143,9 @@ impl Simulation {
         let Some(instance) = &self.instances[index] else { return };
         let links = instance.links();
         let all = self.context.random.chance(20);
+        if all {
+            instance.break_direct_links(&mut self.context);
+        }
         let pick = self.random_node();
         // The storage node or a middlebox may drop the connection without the instance noticing.
         let unnoticed = self.context.random.chance(30);

@@ -1,5 +1,7 @@
 //! Runs a fixed sequence of single-row updates instead of the random workload, and measures their cost.
 
+use std::collections::BTreeMap;
+
 use node_core::feed::FEED_BYTES;
 use node_core::quorum::ClusterMode;
 
@@ -9,8 +11,10 @@ use crate::traffic::TrafficCounts;
 
 /// Number of rows that an [`UpdateClient`] can choose from.
 const ROWS: u64 = 8;
+/// Number of sessions on each instance.
+const SESSIONS: usize = 4;
 
-/// A client that updates one row through one instance. An instance serves at most one such client at a time.
+/// A client that updates one row through one instance. An instance serves up to four such clients.
 #[derive(Clone, Copy, Debug)]
 pub struct UpdateClient {
     pub instance: usize,
@@ -27,7 +31,9 @@ impl Simulation {
         oracle.clients_stopped = true;
         let workload = &mut oracle.workload;
         (workload.lists, workload.cache_bytes, workload.bulk_bytes) = (ROWS, 1 << 20, None);
+        workload.sessions = SESSIONS;
         oracle.keys = workload.keys();
+        simulation.context.net.frames = Some(BTreeMap::new());
         // Restart every process, because the sizes of caches and buffers are read at startup.
         for node in 0..nodes {
             simulation.nodes[node].feed_bytes = FEED_BYTES;
@@ -46,15 +52,21 @@ impl Simulation {
     /// Lets the clients run `count` updates in total, each client one after another without a pause. Returns
     /// the latency of each update in microseconds.
     pub fn run_updates(&mut self, clients: &[UpdateClient], count: usize) -> Vec<Micros> {
-        let is_idle = |simulation: &Simulation, client: &UpdateClient| {
-            simulation.instances[client.instance].as_ref().is_some_and(|one| one.sessions[0].is_idle())
+        let session_of = |number: usize| {
+            clients[..number].iter().filter(|other| other.instance == clients[number].instance).count()
+        };
+        let clients: Vec<_> =
+            clients.iter().enumerate().map(|(number, one)| (one, session_of(number))).collect();
+        let is_idle = |simulation: &Simulation, (client, session): &(&UpdateClient, usize)| {
+            simulation.instances[client.instance].as_ref().is_some_and(|one| one.sessions[*session].is_idle())
         };
         let first = self.context.oracle.history.transactions.len();
         for _ in 0..count {
             self.wait_for_clients(|simulation| clients.iter().any(|client| is_idle(simulation, client)));
-            let client = clients.iter().find(|client| is_idle(self, client)).expect("a client is idle");
+            let (client, session) =
+                clients.iter().find(|client| is_idle(self, client)).expect("a client is idle");
             let instance = self.instances[client.instance].as_mut().expect("the instance is running");
-            instance.start_update(client.row, &mut self.context);
+            instance.start_update(*session, client.row, &mut self.context);
         }
         self.wait_for_clients(|simulation| clients.iter().all(|client| is_idle(simulation, client)));
         self.context.oracle.history.transactions[first..].iter().map(|txn| txn.ended - txn.began).collect()
