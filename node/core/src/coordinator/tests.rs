@@ -118,6 +118,18 @@ fn write_quorum_starts_second_round_when_the_last_vote_is_late() {
 }
 
 #[test]
+fn split_vote_does_not_wait_for_a_node_that_refuses_proposals() {
+    let mut coordinator = with_one_proposal(ClusterMode::MultiMaster, 6);
+    coordinator.accepts(0..3, FIRST, 1);
+    coordinator.receive(3..5, &Reply::Voted { txn: FIRST, vote: Vote::Stale }, 1);
+    coordinator.tick_at(STUCK_TIMEOUT_MS);
+    assert_eq!(coordinator.recovery_ballots(), []);
+    coordinator.receive([5], &Reply::Unable { txn: FIRST, reason: "the disk is full".to_owned() }, 1);
+    coordinator.tick_at(STUCK_TIMEOUT_MS);
+    assert_eq!(coordinator.recovery_ballots().len(), 1);
+}
+
+#[test]
 fn slow_votes_extend_the_wait_for_a_fast_quorum() {
     let mut coordinator = with_one_proposal(ClusterMode::MultiMaster, 6);
     coordinator.accepts(0..4, FIRST, 30);

@@ -49,6 +49,9 @@ impl Coordinator {
         let coming = self.up.difference(open.accepts.union(open.rejects)).len();
         let waited = self.now.saturating_sub(open.since);
         let able = self.up.difference(open.unable).len();
+        // A node that refuses proposals will not break a tie, although it is connected.
+        let is_tie_final = (accepts < q && accepts + rejects >= q)
+            && self.up.difference(open.accepts.union(open.rejects).union(open.unable)).len() == 0;
         // A second round costs a round trip and a log write on every node, so first allow the missing votes
         // about as much time.
         let are_votes_overdue =
@@ -64,7 +67,7 @@ impl Coordinator {
         } else if accepts >= q && (accepts + unseen < f || coming == 0 || are_votes_overdue) {
             self.start_second_round(txn, TxnOutcome::Commit);
         } else if self.up.len() >= q
-            && (waited >= STUCK_TIMEOUT_MS && coming == 0
+            && (waited >= STUCK_TIMEOUT_MS && (coming == 0 || is_tie_final)
                 || waited >= UNABLE_TIMEOUT_MS && able < q
                 // Start recovery only once a write quorum has voted, because otherwise the recovery would not
                 // reach a quorum either.
