@@ -74,7 +74,7 @@ fn instances_share_rounds_and_fall_back_when_partitioned() {
     };
     // The limits leave room for a busy host. The simulation checks the exact counts.
     assert_cost(1, |[_, log_writes]| log_writes < 7.0);
-    assert_cost(8, |[_, log_writes]| log_writes < 2.5);
+    assert_cost(8, |[_, log_writes]| log_writes < 3.0);
     assert!(metric_sum(&instances, "relayed_proposals_total") > 0.0);
 
     cluster.playground(&["partition", "it-0", "it-1"]);
