@@ -37,8 +37,8 @@ COMPARISONS = [
 ]
 # What each thread of Borealis does.
 COMPONENTS = {
-    "storage": "storage nodes: votes, log",
-    "borealis-node": "storage nodes: network",
+    "network": "storage nodes: network, votes, log",
+    "storage": "storage nodes: timers, peers",
     "rows": "storage nodes: rows",
     "volume": "instances: commits, feed",
     "mysql": "instances: sessions, SQL",
