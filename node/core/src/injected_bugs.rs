@@ -69,6 +69,10 @@ pub enum InjectedBug {
     RequesterIsDeadlockVictim,
     /// A base backup uses the current rows without waiting for a read index.
     CheckpointSkipsReadIndex,
+    /// A commit group is proposed before the group whose values it has inherited has committed.
+    SuccessorProposedEarly,
+    /// A commit group is proposed although the instance has applied a commit that changed one of its keys.
+    GroupIgnoresCommits,
 }
 
 thread_local! {

@@ -22,6 +22,7 @@
 //! | [`state_machine`] | the storage state machine: request handling and log writes |
 //! | [`locks`] | row locks, lock waits, deadlock detection, and the lock server |
 //! | [`locked_keys`] | a transaction's locked keys, writes and read checks |
+//! | [`commit_groups`] | merging the transactions on a hot row into one proposal |
 //! | [`read_ranges`] | gap locks as part of a proposal |
 //! | [`links`] | storage node liveness and the choice of feed source |
 //! | [`block_reads`] | routing and retrying block reads |
@@ -40,6 +41,7 @@ mod apply_order;
 mod block_reads;
 pub mod cache;
 mod catch_up;
+pub mod commit_groups;
 pub mod connected_instances;
 pub mod coordinator;
 pub mod election;

@@ -304,6 +304,19 @@ impl LockTable {
         Some(woken)
     }
 
+    /// Releases the owner's locks on the sorted `keys`, and returns the owners to wake. Scans still wait for the
+    /// owner's inserts until it releases all of its locks.
+    pub fn release_keys(&mut self, owner: LockOwner, keys: &[Key]) -> Vec<LockOwner> {
+        let mut woken = Vec::new();
+        if let Some(held) = self.held.get_mut(&owner) {
+            held.keys.retain(|key| keys.binary_search(key).is_err());
+        }
+        for key in keys {
+            self.release_and_grant(key.clone(), Some(owner), &mut woken);
+        }
+        woken
+    }
+
     /// Returns whether any gap lock is held.
     pub fn has_gap_locks(&self) -> bool {
         !self.gap_locks.is_empty()

@@ -13,13 +13,13 @@ use crate::wire::{DecodeError, Wire, WireReader, WireWriter};
 /// A transaction counts as large if its writes and read checks take more than about this many bytes.
 pub const BULK_BYTES_MIN: usize = 256 << 10;
 /// Approximate encoded size of a write, excluding its key and value.
-const WRITE_OVERHEAD_BYTES: usize = 24;
+pub(crate) const WRITE_OVERHEAD_BYTES: usize = 24;
 /// Maximum number of key ranges per index that summarize the keys written by a large transaction.
 const RANGES_MAX: usize = 256;
 /// Length of the key prefix that identifies the table and index. A range never spans two prefixes.
 const PREFIX_BYTES: usize = 6;
 /// The keys of the catalog begin with table id 0.
-const CATALOG_PREFIX: [u8; 4] = [0; 4];
+pub(crate) const CATALOG_PREFIX: [u8; 4] = [0; 4];
 /// If a large transaction has keys longer than this, its written keys are summarized in proportionally fewer
 /// ranges.
 const LONG_KEY_BYTES: usize = 128;

@@ -63,4 +63,8 @@ pub enum SimBug {
     /// In the instance: while it has a read lease, a SERIALIZABLE transaction without writes commits without
     /// waiting for in-flight commits.
     ReaderTrustsLease,
+    /// In the instance: a statement without writes responds before the outcome of the group that it has read.
+    AnswerPrecedesGroup,
+    /// In the instance: a plain read returns the uncommitted value of a commit group.
+    PlainReadSeesGroup,
 }

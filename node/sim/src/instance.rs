@@ -501,7 +501,7 @@ impl SimInstance {
 
     fn apply(&mut self, items: &[ChangeFeedItem], context: &mut SimContext) {
         context.oracle.check_applied_txns(&mut self.followed, items);
-        let wakes = self.engine.apply(items);
+        let wakes = self.engine.apply(items, self.millis(context));
         self.wake_all(wakes, context);
     }
 }

@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use consistency_checker::list_append::{History, ListAction, Transaction};
+use node_core::coordinator::Proposal;
 use node_core::ids::{
     BulkPayloadId, Epoch, Height, Key, KeyVersion, Seq, StreamPosition, TxnId, TxnOutcome, TxnStreamId,
     VersionVector, WriterSlot,
@@ -60,6 +61,8 @@ pub struct SimReport {
     pub indexes_built: u64,
     /// Committed transactions that had read ranges.
     pub ranges_validated: u64,
+    /// Transactions that were proposed in a commit group after its first member.
+    pub merged: u64,
     /// Tombstones that storage nodes removed.
     pub purged: u64,
     /// Proposals that a writer sent through another instance.
@@ -344,6 +347,16 @@ impl Oracle {
             assert!(same, "{key:?} at {} is {expected:?}, but node {node} has {row:?}", block.at);
         }
         assert!(rows.next().is_none(), "node {node} has rows that were never written");
+    }
+
+    /// Asserts that no commit within a group's `deps` has replaced one of the group's bases. The storage nodes
+    /// test only later commits.
+    pub(crate) fn check_group_bases(&self, Proposal { writes, checks, deps, .. }: &Proposal) {
+        let writes = writes.iter().map(|write| (&write.key, write.base));
+        for (key, base) in writes.chain(checks.iter().map(|check| (&check.key, check.base))) {
+            let Some((newest, Some(_))) = self.visible_version(key, deps) else { continue };
+            assert_eq!(base, Some(newest), "a group's base of {key:?} is not the newest version at {deps}");
+        }
     }
 
     // ---- final checks ----

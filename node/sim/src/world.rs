@@ -59,6 +59,8 @@ pub struct SimConfig {
     pub range_reads: bool,
     /// When multi-master writers send their proposals through another instance.
     pub round_sharing: RoundSharing,
+    /// Many clients update a few rows with autocommit statements.
+    pub hot_rows: bool,
     /// Some processes run the previous release. A restart may upgrade or downgrade a process.
     pub mixed_versions: bool,
     /// How long clients work while faults are injected.
@@ -86,6 +88,7 @@ impl SimConfig {
             schema_changes: false,
             range_reads: false,
             round_sharing: RoundSharing::UnderLoad,
+            hot_rows: false,
             mixed_versions: false,
             duration_ms: 0,
             checkpoints: false,
@@ -124,14 +127,19 @@ impl SimConfig {
         let invalid_keys = random.chance(10);
         let mixed_versions = random.chance(30);
         let schema_changes = random.chance(30);
+        let range_reads = random.chance(40);
+        let round_sharing = if random.chance(60) { RoundSharing::Always } else { RoundSharing::UnderLoad };
+        let hot_rows = random.chance(10);
         SimConfig {
             faults,
-            duration_ms: milliseconds,
+            // Clients of hot rows pause only briefly, so a shorter run has as many transactions.
+            duration_ms: if hot_rows { milliseconds / 3 } else { milliseconds },
             invalid_keys,
             mixed_versions,
             schema_changes,
-            range_reads: random.chance(40),
-            round_sharing: if random.chance(60) { RoundSharing::Always } else { RoundSharing::UnderLoad },
+            round_sharing,
+            range_reads,
+            hot_rows,
             ..SimConfig::fault_free(nodes, instances, mode)
         }
     }
@@ -216,6 +224,9 @@ impl Simulation {
         workload.invalid_keys = setup.invalid_keys;
         workload.schema_changes = setup.schema_changes;
         workload.range_reads = setup.range_reads;
+        if setup.hot_rows {
+            workload.concentrate_on_hot_rows();
+        }
         if let Some(checkpoint) = &base_backup {
             (workload.lists, workload.padding_rows) = checkpoint.shape;
         }

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use node_core::cache::{ActiveSnapshots, BlockFetchId, BlockInstallError, Cache, CacheApplyOutcome};
-use node_core::ids::{Height, Key, VersionVector, WriterSlot};
+use node_core::commit_groups::CommitGroups;
+use node_core::coordinator::Millis;
+use node_core::ids::{Height, Key, TxnId, VersionVector, WriterSlot};
+use node_core::instance::CommitError;
 use node_core::locks::{LockOwner, LockTable};
 use node_core::quorum::ClusterMode;
 use node_core::txn::Txn;
@@ -47,6 +50,8 @@ pub(crate) struct SimEngine {
     /// Earlier snapshots, oldest first. A snapshot is open while a transaction references it.
     older: Vec<Weak<VersionVector>>,
     pub(super) locks: LockTable,
+    /// A session is woken by its number.
+    pub(super) groups: CommitGroups<usize>,
     pub(super) inboxes: BTreeMap<LockOwner, LockOwnerInbox>,
     next_owner: u64,
     pub(crate) writer: bool,
@@ -66,6 +71,7 @@ impl SimEngine {
             published: Arc::default(),
             older: Vec::new(),
             locks: LockTable::new(),
+            groups: CommitGroups::new(mode),
             inboxes: BTreeMap::new(),
             next_owner: 1,
             writer: false,
@@ -74,6 +80,10 @@ impl SimEngine {
     }
     pub(crate) fn applied(&self) -> &VersionVector {
         &self.published
+    }
+    /// Returns the transaction's writer slot, unless the slot is this instance's own.
+    pub(super) fn other_writer(&self, txn: TxnId) -> Option<WriterSlot> {
+        self.writer_slot.filter(|own| *own != txn.writer_slot).map(|_| txn.writer_slot)
     }
     pub(super) fn snapshot(&self) -> Arc<VersionVector> {
         self.published.clone()
@@ -109,7 +119,7 @@ impl SimEngine {
     }
 
     /// Applies decided transactions. Returns the sessions that have new notifications.
-    pub(super) fn apply(&mut self, items: &[ChangeFeedItem]) -> Vec<usize> {
+    pub(super) fn apply(&mut self, items: &[ChangeFeedItem], now: Millis) -> Vec<usize> {
         let mut woken = Vec::new();
         for batch in items.chunks(APPLY_BATCH_ITEMS) {
             let horizon = self.snapshot_horizon();
@@ -122,7 +132,10 @@ impl SimEngine {
                 }
             }
             self.cache.evict(self.cache_bytes);
-            for write in new.iter().flat_map(|txn| &txn.writes) {
+            for (txn, write) in new.iter().flat_map(|txn| txn.writes.iter().map(move |write| (txn, write))) {
+                if self.other_writer(txn.id).is_none() && self.groups.is_proposed(&write.key) {
+                    continue; // The lock's holder has inherited this value, or waits for it.
+                }
                 for (owner, _) in self.locks.holders(&write.key) {
                     if let Some(inbox) = self.inboxes.get_mut(&owner) {
                         inbox.changes.push((write.key.clone(), write.height()));
@@ -159,8 +172,12 @@ impl SimEngine {
                     woken.push(inbox.session);
                 }
             }
+            for txn in new {
+                self.groups.on_commit(txn, self.other_writer(txn.id), now);
+            }
             self.publish_snapshot();
         }
+        woken.extend(self.groups.take_wakeups());
         woken
     }
 
@@ -174,6 +191,7 @@ impl SimEngine {
             return Vec::new();
         }
         self.resets += 1;
+        self.groups.fail_unproposed(&CommitError::Conflict("the cache was reset".to_owned()));
         // Storage no longer has versions for the old snapshots, so reads that include them would always be
         // rejected.
         self.older.clear();
@@ -185,6 +203,7 @@ impl SimEngine {
     /// their sessions.
     pub(super) fn fence(&mut self) -> Vec<usize> {
         self.writer = false;
+        self.groups.fail_unproposed(&CommitError::Fenced);
         self.inboxes.values_mut().for_each(|inbox| inbox.fenced = true);
         self.inboxes.values().map(|inbox| inbox.session).collect()
     }

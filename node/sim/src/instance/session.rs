@@ -4,6 +4,8 @@
 //! A statement is restarted from the beginning after every wait. Its progress so far (locks, snapshot and
 //! rows read) is kept in the transaction.
 
+mod commit;
+mod groups;
 mod ranges;
 mod rows;
 mod scripted;
@@ -15,14 +17,11 @@ use bytes::Bytes;
 use consistency_checker::ClientOutcome;
 use consistency_checker::list_append::{Isolation, ListAction, Operation, Transaction};
 use node_core::cache::{CacheScanOutcome, ReadView};
-use node_core::coordinator::Proposal;
 use node_core::ids::{Key, KeyMap, TxnId, VersionVector};
 use node_core::instance::{CommitError, SessionRequest};
 use node_core::locked_keys::{self, LockedKey};
 use node_core::locks::{AcquireResult, LockMode, LockOwner};
-use node_core::purge;
 use node_core::quorum::ClusterMode;
-use node_core::txn::{BulkPayload, estimated_encoded_size};
 use node_core::wire::RowVersion;
 
 use super::SimInstance;
@@ -31,6 +30,7 @@ use super::workload::{
     CHILDREN, TxnScript, WorkloadOp, append_element, child_key, decode_list, invalid_key, list_number,
     list_row_key, padding_row_key, table_end_key, table_start_key,
 };
+use crate::SimBug;
 use crate::context::SimContext;
 use crate::net::{MS, Micros, SimEvent};
 
@@ -60,6 +60,17 @@ pub(super) enum TxnFailure {
     Unknown,
 }
 
+impl From<CommitError> for TxnFailure {
+    fn from(error: CommitError) -> TxnFailure {
+        match error {
+            CommitError::Conflict(_) => TxnFailure::Conflict,
+            CommitError::Unavailable(_) => TxnFailure::Unavailable,
+            CommitError::Unknown(_) => TxnFailure::Unknown,
+            CommitError::Fenced => TxnFailure::ReadOnly,
+        }
+    }
+}
+
 /// What a session waits for, and until when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SessionWait {
@@ -70,6 +81,8 @@ pub(super) enum SessionWait {
     ReadIndex,
     Lock(Micros),
     Lease(Micros),
+    /// A commit group or a turn.
+    Group(Option<Micros>),
     Commit,
 }
 
@@ -113,6 +126,7 @@ pub(super) struct SimTxn {
     waiting_lease: Option<Micros>,
     pub(super) schema: SchemaStatementProgress,
     ranges: ranges::RangeReads,
+    group: groups::GroupParticipation,
 }
 
 pub(crate) struct SimSession {
@@ -163,7 +177,7 @@ impl SimInstance {
                 }
                 SessionWait::Fetch | SessionWait::ReadIndex | SessionWait::Commit => return,
                 SessionWait::Lease(until) if until > context.now => return,
-                SessionWait::Lease(_) => session.state = SessionWait::Running,
+                SessionWait::Lease(_) | SessionWait::Group(_) => session.state = SessionWait::Running,
                 SessionWait::Lock(until) => match self.poll_lock_wait(session, until, context) {
                     Ok(true) => session.state = SessionWait::Running,
                     Ok(false) => return,
@@ -175,6 +189,7 @@ impl SimInstance {
                         session.state = state;
                         if let SessionWait::Lock(until)
                         | SessionWait::Lease(until)
+                        | SessionWait::Group(Some(until))
                         | SessionWait::Thinking(until) = state
                         {
                             self.schedule_session_wakeup(session.number, until, context);
@@ -257,6 +272,7 @@ impl SimInstance {
         context: &mut SimContext,
     ) {
         let Some(mut txn) = session.txn.take() else { return };
+        self.leave_groups(&txn, result, context);
         self.release_resources(&mut txn, context);
         let outcome = match result {
             Ok(()) => ClientOutcome::Committed,
@@ -316,7 +332,11 @@ impl SimInstance {
         for session in &mut self.sessions {
             let proposed = session.state == SessionWait::Commit;
             if let Some(txn) = session.txn.take() {
-                let outcome = if proposed { ClientOutcome::Unknown } else { ClientOutcome::Refused };
+                let outcome = if proposed || txn.group.is_member {
+                    ClientOutcome::Unknown
+                } else {
+                    ClientOutcome::Refused
+                };
                 context.oracle.record_client_outcome(txn.record, outcome, context.now);
             }
         }
@@ -326,6 +346,9 @@ impl SimInstance {
 
     fn run_statement(&mut self, session: &mut SimSession, context: &mut SimContext) -> StepResult {
         let Some(txn) = &mut session.txn else { return Ok(()) };
+        if let Some(owner) = txn.owner.filter(|_| txn.group.is_member) {
+            return self.run_member(session, owner, context);
+        }
         self.ensure_not_doomed(txn)?;
         let Some(op) = txn.script.ops.get(txn.at).cloned() else {
             return self.commit(session, context);
@@ -424,6 +447,7 @@ impl SimInstance {
             Some(snapshot) => snapshot.clone(),
             None => {
                 self.await_read_index(txn, context)?;
+                self.await_dependencies(txn, context)?;
                 // A snapshot on the single writer is always current.
                 let writes_alone = self.engine.mode == ClusterMode::SingleMaster && self.engine.writer;
                 context.oracle.history.transactions[txn.record].fresh &= txn.script.global || writes_alone;
@@ -483,7 +507,9 @@ impl SimInstance {
             // time.
             let snapshot = self.snapshot(txn, context)?;
             let key = list_row_key(number);
-            let value = match txn.overlay.get(&key) {
+            let sees_groups = context.injected_bug == SimBug::PlainReadSeesGroup;
+            let grouped = self.engine.groups.uncommitted_value(&key).filter(|_| sees_groups);
+            let value = match txn.overlay.get(&key).or(grouped) {
                 Some(own) => own.clone(),
                 None => {
                     let version = self.read_row(txn.session, &key, ReadView::Snapshot(&snapshot), context)?;
@@ -587,6 +613,7 @@ impl SimInstance {
         }
         while txn.found.len() <= CHILDREN as usize {
             let key = child_key(row, txn.found.len() as u64 - 1);
+            self.await_writes_of(txn, &key, context)?;
             let committed = self.read_row(txn.session, &key, ReadView::Newest, context)?;
             self.ensure_not_doomed(txn)?;
             let exists = committed.is_some_and(|version| version.value.is_some());
@@ -634,13 +661,17 @@ impl SimInstance {
                 AcquireResult::Granted => {}
                 AcquireResult::Deadlock => return Err(TxnFailure::Deadlock.into()),
                 AcquireResult::Waiting => {
+                    txn.group.is_contended = true;
                     return Err(StatementStopReason::Wait(SessionWait::Lock(
                         context.now + LOCK_WAIT_TIMEOUT,
                     )));
                 }
             }
         }
-        let version = self.read_row(txn.session, key, ReadView::Newest, context)?;
+        let version = match self.access_locked_row(txn, (key, mode), context)? {
+            Some(inherited) => Some(inherited),
+            None => self.read_row(txn.session, key, ReadView::Newest, context)?,
+        };
         if let Some(version) = &version {
             txn.observed.advance(version.ver.txn.writer_slot, version.ver.txn.position());
         }
@@ -652,6 +683,9 @@ impl SimInstance {
         let isolated = txn.script.isolated && !txn.snapshot.as_ref().is_none_or(is_visible);
         if isolated || !locked_keys::record_lock(&mut txn.held, key, mode, check, version.as_ref()) {
             return Err(TxnFailure::Conflict.into());
+        }
+        if mode == LockMode::Exclusive {
+            txn.group.first_row.get_or_insert_with(|| (key.clone(), txn.held[key].height()));
         }
         Ok(match txn.overlay.get(key) {
             Some(own) => own.clone(),
@@ -683,69 +717,5 @@ impl SimInstance {
         }
         self.process_notifications(txn)?;
         if late { Err(TxnFailure::LockTimeout) } else { Ok(true) }
-    }
-
-    // ---- commit ----
-
-    fn commit(&mut self, session: &mut SimSession, context: &mut SimContext) -> StepResult {
-        let Some(txn) = &mut session.txn else { return Ok(()) };
-        if !txn.overlay.is_empty() && !self.engine.applied().covers(&txn.observed) {
-            // Wait until the instance has applied everything that the transaction has read. The versions that
-            // its writes replace must be the newest ones as of its dependencies.
-            return Err(StatementStopReason::Wait(SessionWait::Thinking(context.now + 2 * MS)));
-        }
-        let changes = std::mem::take(&mut txn.overlay);
-        let (mut writes, mut checks) = locked_keys::build_write_set(&mut txn.held, changes, self.engine.mode);
-        if self.engine.cache.is_purging() {
-            purge::use_purge_floor_as_base(&mut writes, &mut checks, self.engine.applied());
-        }
-        if writes.is_empty() {
-            self.validate_reads(txn, context)?;
-            self.end_transaction(session, Ok(()), context);
-            return Err(StatementStopReason::Wait(session.state));
-        }
-        if !self.engine.writer {
-            return Err(TxnFailure::ReadOnly.into());
-        }
-        checks.extend(self.read_ranges(txn, context));
-        txn.snapshot = None;
-        let large = context
-            .oracle
-            .workload
-            .bulk_bytes
-            .is_some_and(|(min, _)| estimated_encoded_size(&writes, &checks) > min);
-        let deps = self.engine.applied().clone();
-        let proposal = match large {
-            true => {
-                let bulk = Some(BulkPayload::new(&writes, &checks));
-                Proposal { ticket: 0, deps, writes: Vec::new(), checks: Vec::new(), bulk }
-            }
-            false => Proposal { ticket: 0, deps, writes, checks, bulk: None },
-        };
-        self.queue_request(SessionRequest::Commit(proposal, session.number), context);
-        Err(StatementStopReason::Wait(SessionWait::Commit))
-    }
-
-    pub(super) fn on_commit_complete(
-        &mut self,
-        number: usize,
-        result: Result<TxnId, CommitError>,
-        context: &mut SimContext,
-    ) {
-        let how = match result {
-            Ok(_) => Ok(()),
-            Err(CommitError::Conflict(_)) => Err(TxnFailure::Conflict),
-            Err(CommitError::Unavailable(_)) => Err(TxnFailure::Unavailable),
-            Err(CommitError::Unknown(_)) => Err(TxnFailure::Unknown),
-            Err(CommitError::Fenced) => Err(TxnFailure::ReadOnly),
-        };
-        self.with_session(number, |instance, session| {
-            assert_eq!(
-                session.state,
-                SessionWait::Commit,
-                "only a committing session receives a commit outcome"
-            );
-            instance.end_transaction(session, how, context);
-        });
     }
 }

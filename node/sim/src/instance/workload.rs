@@ -70,6 +70,8 @@ pub(crate) struct Workload {
     pub(crate) schema_changes: bool,
     /// Whether some multi-master transactions lock ranges or are SERIALIZABLE.
     pub(crate) range_reads: bool,
+    /// Whether most transactions are autocommit statements that compete for a few rows.
+    pub(crate) hot_rows: bool,
 }
 
 /// The statements and settings of a transaction that is yet to run.
@@ -108,7 +110,14 @@ impl Workload {
             invalid_keys: false,
             schema_changes: false,
             range_reads: false,
+            hot_rows: false,
         }
+    }
+    /// Lets many sessions compete for a few rows, so that commit groups form.
+    pub(crate) fn concentrate_on_hot_rows(&mut self) {
+        self.hot_rows = true;
+        (self.lists, self.padding_rows) = (self.lists.min(2), self.padding_rows.min(2));
+        (self.sessions, self.pause, self.isolated) = (self.sessions + 4, 8_000, self.isolated.min(10));
     }
     pub(crate) fn keys(&self) -> Vec<Key> {
         let children =
@@ -129,8 +138,10 @@ impl Workload {
             return TxnScript::schema(op, random.chance(self.global));
         }
         let writes = writer || random.chance(5);
-        let autocommit = random.chance(40);
+        let autocommit = random.chance(if self.hot_rows { 92 } else { 40 });
         let length = match random.below(20) {
+            // A statement with a trigger or with several rows performs several operations.
+            0..8 if autocommit && self.hot_rows => random.between(2, 3),
             _ if autocommit => 1,
             0 => random.between(12, 30),
             _ => random.between(1, 5),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use consistency_checker::ClientOutcome;
 use node_core::feed::FEED_BYTES;
 use node_core::quorum::ClusterMode;
 
@@ -26,12 +27,18 @@ impl Simulation {
     /// the rows and committed an update.
     pub fn for_updates(seed: u64, nodes: usize, instances: usize) -> Simulation {
         let setup = SimConfig::fault_free(nodes, instances, ClusterMode::MultiMaster);
+        Simulation::for_sessions(seed, setup, SESSIONS)
+    }
+
+    /// Like [`Simulation::for_updates`], with this many sessions on each instance. Every instance must be a writer.
+    pub fn for_sessions(seed: u64, setup: SimConfig, sessions: usize) -> Simulation {
+        let SimConfig { nodes, instances, .. } = setup;
         let mut simulation = Simulation::new(seed, setup);
         let oracle = &mut simulation.context.oracle;
         oracle.clients_stopped = true;
         let workload = &mut oracle.workload;
         (workload.lists, workload.cache_bytes, workload.bulk_bytes) = (ROWS, 1 << 20, None);
-        workload.sessions = SESSIONS;
+        workload.sessions = sessions;
         oracle.keys = workload.keys();
         simulation.context.net.frames = Some(BTreeMap::new());
         // Restart every process, because the sizes of caches and buffers are read at startup.
@@ -70,6 +77,33 @@ impl Simulation {
         }
         self.wait_for_clients(|simulation| clients.iter().all(|client| is_idle(simulation, client)));
         self.context.oracle.history.transactions[first..].iter().map(|txn| txn.ended - txn.began).collect()
+    }
+
+    /// Runs `count` updates of random rows below `rows`, with `sessions[i]` clients on instance `i`. Returns the
+    /// number of updates that each client has committed.
+    pub fn run_contended_updates(&mut self, sessions: &[usize], rows: u64, count: usize) -> Vec<usize> {
+        let of_instance =
+            |(instance, count): (usize, &usize)| (0..*count).map(move |number| (instance, number));
+        let clients: Vec<(usize, usize)> = sessions.iter().enumerate().flat_map(of_instance).collect();
+        let is_idle = |simulation: &Simulation, (instance, number): (usize, usize)| {
+            simulation.instances[instance].as_ref().is_some_and(|one| one.sessions[number].is_idle())
+        };
+        let mut started = Vec::new();
+        for _ in 0..count {
+            self.wait_for_clients(|simulation| clients.iter().any(|client| is_idle(simulation, *client)));
+            let client = clients.iter().position(|client| is_idle(self, *client)).expect("a client is idle");
+            started.push((client, self.context.oracle.history.transactions.len()));
+            let (instance, number) = clients[client];
+            let instance = self.instances[instance].as_mut().expect("the instance is running");
+            instance.start_update(number, self.context.random.below(rows), &mut self.context);
+        }
+        self.wait_for_clients(|simulation| clients.iter().all(|client| is_idle(simulation, *client)));
+        let mut committed = vec![0; clients.len()];
+        for (client, record) in started {
+            let outcome = self.context.oracle.history.transactions[record].outcome;
+            committed[client] += usize::from(outcome == ClientOutcome::Committed);
+        }
+        committed
     }
 
     fn wait_for_clients(&mut self, condition: impl Fn(&Simulation) -> bool) {
