@@ -52,6 +52,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(15);
 #[derive(Debug, Default)]
 pub struct VolumeCounters {
     pub committed: AtomicU64,
+    /// Committed transactions that shared the proposal of an earlier transaction.
+    pub merged: AtomicU64,
     /// Transactions that lost a write conflict.
     pub conflicts: AtomicU64,
     /// Commits that were retried after a conflict with a transaction whose outcome was not yet known.
@@ -207,6 +209,13 @@ impl Volume for VolumeHandle {
             self.shared.counters.commit_us.fetch_add(took, Ordering::Relaxed);
         }
         response.unwrap_or_else(|_| Err(CommitError::Unknown("the instance is stopping".into())))
+    }
+    fn count_merged_commits(&self, count: usize, latency: Duration) {
+        let (counters, count) = (&self.shared.counters, count as u64);
+        let took = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
+        counters.committed.fetch_add(count, Ordering::Relaxed);
+        counters.merged.fetch_add(count, Ordering::Relaxed);
+        counters.commit_us.fetch_add(took.saturating_mul(count), Ordering::Relaxed);
     }
     fn read_index(&self, killed: &AtomicBool) -> Result<(), StoreError> {
         if self.shared.is_before_deadline(&self.shared.read_lease_until) {

@@ -5,6 +5,7 @@
 //! [`crate::engine::Engine`]. Neither side calls the other while holding one of its own locks.
 
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use node_core::ids::TxnId;
 use node_core::wire::{BlockRequest, RowBlock};
@@ -21,6 +22,8 @@ pub trait Volume: Send + Sync + 'static {
     /// Proposes a transaction and waits for its outcome. When this returns `Ok`, `Engine::apply` has already
     /// been called with the transaction. The proposal must contain at least one write.
     fn commit(&self, proposal: Proposal) -> Result<TxnId, CommitError>;
+    /// Adds to the statistics that a committed proposal, which took `latency`, carried `count` more transactions.
+    fn count_merged_commits(&self, _count: usize, _latency: Duration) {}
     /// Returns once the engine has applied every commit acknowledged anywhere before this call, or `killed` is set.
     fn read_index(&self, killed: &AtomicBool) -> Result<(), StoreError>;
     /// Returns once the engine has applied every transaction that was committed before this call,

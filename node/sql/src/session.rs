@@ -8,6 +8,7 @@ mod call;
 mod check_table;
 mod checksum;
 mod cluster_ddl_locks;
+mod commit_groups;
 mod create_table_as;
 mod events;
 mod execute;

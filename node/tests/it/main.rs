@@ -15,6 +15,7 @@ mod endpoints;
 mod first_run;
 mod forwarding;
 mod harness;
+mod hot_rows;
 mod isolation;
 mod large_transactions;
 mod limits;

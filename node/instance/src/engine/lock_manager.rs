@@ -304,6 +304,14 @@ impl LockManager {
         woken.is_some()
     }
 
+    /// Releases the owner's locks on the sorted `keys`. Returns whether another owner was waiting for one.
+    pub(super) fn release_keys(&self, owner: LockOwner, keys: &[Key]) -> bool {
+        let mut inner = self.inner.lock();
+        let woken = inner.table.release_keys(owner, keys);
+        inner.wake(&woken);
+        !woken.is_empty()
+    }
+
     /// Returns whether a gap lock covers the key. The table is not locked if no gap lock is known to exist.
     pub(super) fn is_gap_locked(&self, key: &Key) -> bool {
         self.any_gap_locks.load(Ordering::Relaxed) && self.inner.lock().table.is_gap_locked(key)

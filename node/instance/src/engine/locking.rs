@@ -312,9 +312,10 @@ impl EngineTxn {
             return Ok(false);
         }
         self.lock_key_in_cluster(key, mode, wait)?;
-        self.wait_for_lock(wait, &mut |txn, owner_and_inbox, left| {
+        let waited = self.wait_for_lock(wait, &mut |txn, owner_and_inbox, left| {
             txn.engine.lock_manager.acquire(owner_and_inbox, key, mode, left, &txn.options.killed)
-        })
+        })?;
+        self.resolve_uncommitted_row((key, mode), wait, waited)
     }
 
     /// Returns whether the transaction is about to insert a key that a locking read found absent. The lock of

@@ -4,16 +4,18 @@
 //! the [`Engine`], and `node-sql` reads and writes through [`EngineStore`]. Only `EngineStore` references the
 //! volume, so the volume thread can own the engine without a reference cycle.
 //!
-//! Lock order: in-flight fetches, the cache, row locks, a transaction's inbox, and then snapshots. None
-//! of these is held across a fetch, a row lock wait or a call to the volume. The lock on the table of
+//! Lock order: in-flight fetches, the cache, commit groups, row locks, a transaction's inbox, and then snapshots.
+//! None of these is held across a fetch, a row lock wait or a call to the volume. The lock on the table of
 //! prepared transactions may be held across those, and is taken before all the others.
 
 mod auto_increment;
 mod cache_miss_fetch;
 mod cluster_row_locks;
+mod commit;
 mod conflicts;
 mod doomed_txns;
 mod exact_conflicts;
+mod grouping;
 mod lock_manager;
 mod locking;
 mod parent_locks;
@@ -33,6 +35,7 @@ use std::time::{Duration, Instant};
 
 use node_core::cache::{Cache, CacheApplyOutcome, CacheStats};
 use node_core::ids::{Key, VersionVector, WriterSlot};
+use node_core::instance::CommitError;
 use node_core::quorum::ClusterMode;
 use node_core::txn::Txn;
 use node_core::wire::ChangeFeedItem;
@@ -44,6 +47,7 @@ use self::cache_miss_fetch::InFlightFetches;
 pub(crate) use self::cluster_row_locks::STORAGE_OUTDATED_WARNING;
 use self::conflicts::ConflictLog;
 pub use self::conflicts::WriteConflict;
+use self::grouping::SharedCommitGroups;
 use self::lock_manager::{FENCED, LockManager, RESET};
 use self::row_estimates::RangeSampleCache;
 use self::snapshots::SnapshotRegistry;
@@ -118,6 +122,7 @@ pub struct Engine {
     fetches: InFlightFetches,
     snapshots: Arc<SnapshotRegistry>,
     lock_manager: LockManager,
+    groups: SharedCommitGroups,
     sequences: AutoIncrementCounters,
     /// The number of the writer slot that this instance holds, plus 1. It is 0 if the instance holds none.
     writer_slot: AtomicU32,
@@ -163,6 +168,7 @@ impl Engine {
             changes: AtomicU64::new(0),
             fetches: InFlightFetches::default(),
             lock_manager: LockManager::new(snapshots.clone()),
+            groups: SharedCommitGroups::new(config.mode),
             snapshots,
             sequences: AutoIncrementCounters::new(increment, offset),
             writer_slot: AtomicU32::new(0),
@@ -271,6 +277,9 @@ impl Engine {
             }
             cache.applied().clone()
         });
+        self.groups.update(|groups, now| {
+            new.iter().for_each(|txn| groups.on_commit(txn, self.other_writer(txn.id), now));
+        });
         let _lock_rows = self.lock_rows.begin_publishing(new.iter().map(|txn| -> &Txn { txn }));
         let mut writes = new.iter().flat_map(|txn| &txn.writes);
         let mut ranges = new.iter().filter_map(|txn| txn.bulk.as_ref()).flat_map(|bulk| &bulk.ranges);
@@ -302,6 +311,8 @@ impl Engine {
         });
         if missed {
             self.lock_manager.notify_all(RESET);
+            let error = CommitError::Conflict(cache_miss_fetch::HISTORY_GONE.to_owned());
+            self.groups.update(|groups, _| groups.fail_unproposed(&error));
             self.snapshots.reset(&applied);
             // Increment the reset counter again, for transactions that read it during the reset and still got
             // an old snapshot.
@@ -358,6 +369,7 @@ impl Engine {
     pub fn fence(&self) {
         self.set_writer_slot(None);
         self.lock_manager.notify_all(FENCED);
+        self.groups.update(|groups, _| groups.fail_unproposed(&CommitError::Fenced));
     }
 
     pub fn stats(&self) -> EngineStats {
@@ -372,10 +384,10 @@ impl Engine {
     }
 
     /// Returns whether the transaction comes from another instance, and so may have written keys that are
-    /// locked here. This instance's own transactions hold the locks on what they write.
+    /// locked here. This instance's own transactions hold the locks on what they write, or pass them on in a
+    /// commit group.
     fn is_from_other_writer(&self, txn: &Txn) -> bool {
-        self.config.mode == ClusterMode::MultiMaster
-            && self.writer_slot.load(Ordering::SeqCst) != u32::from(txn.id.writer_slot.0) + 1
+        self.config.mode == ClusterMode::MultiMaster && self.other_writer(txn.id).is_some()
     }
 
     /// Returns whether this is a local transaction that released its locks before it committed, and stops

@@ -1,20 +1,17 @@
-//! A transaction's snapshot, reads, writes and commit.
+//! A transaction's snapshot, reads and writes.
 
 use std::collections::HashMap;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_core::cache::ReadView;
-use node_core::ids::{Height, Key, KeyMap, KeyVersion, StreamPosition, TxnId, VersionVector};
-use node_core::locked_keys::{self, LockedKey};
+use node_core::ids::{Height, Key, KeyMap, KeyVersion, VersionVector};
+use node_core::locked_keys::LockedKey;
 use node_core::locks::{KeySpan, LockMode, LockOwner};
-use node_core::purge;
 use node_core::quorum::ClusterMode;
 use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX, is_key_storable};
-use node_core::txn::{ReadCheck, Write};
 use node_core::wire::RowVersion;
 use node_sql::row_store::{
     Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, RowLockIntent, Savepoint, StoreError, StoreTxn,
@@ -23,14 +20,14 @@ use node_sql::row_store::{
 
 use super::cache_miss_fetch::{HISTORY_GONE, ReadContext};
 use super::cluster_row_locks::ClusterRowLocks;
-use super::conflicts::base_heights;
+use super::grouping::GroupParticipation;
 use super::lock_manager::TxnInbox;
 use super::parent_locks::ParentRowLocks;
 use super::reads::{SCAN_BYTES, ScanRequest, ScanResult, next_key};
 use super::snapshots::OpenSnapshot;
 use super::write_set::{WriteSet, write_bytes};
 use super::{Engine, is_catalog_key};
-use crate::volume_api::{CommitError, Proposal, Volume};
+use crate::volume_api::Volume;
 
 /// A transaction on the engine. Its lock owner and maps are allocated lazily, so that read-only transactions
 /// do not pay for them.
@@ -51,6 +48,7 @@ pub(super) struct EngineTxn {
     pub(super) notified_heights: HashMap<Key, Height>,
     pub(super) parents: ParentRowLocks,
     pub(super) cluster_locks: Option<ClusterRowLocks>,
+    pub(super) grouping: GroupParticipation,
     pub(super) owner: Option<(LockOwner, Arc<TxnInbox>)>,
     /// The log positions of the transactions that wrote the row versions read so far. They may be ahead of
     /// what this instance has applied.
@@ -59,7 +57,7 @@ pub(super) struct EngineTxn {
     /// unchanged.
     pub(super) catalog_reads: HashMap<Key, Option<KeyVersion>>,
     /// Whether some key in `locked` has [`LockedKey::for_update`] set.
-    has_for_update_locks: bool,
+    pub(super) has_for_update_locks: bool,
     /// Total length of the keys in `locked`.
     pub(super) locked_key_bytes: usize,
     /// Number of gap-locked ranges.
@@ -105,6 +103,7 @@ impl EngineTxn {
             notified_heights: HashMap::new(),
             parents: ParentRowLocks::default(),
             cluster_locks: None,
+            grouping: GroupParticipation::default(),
             owner: None,
             observed: VersionVector::new(),
             catalog_reads: HashMap::new(),
@@ -143,6 +142,7 @@ impl EngineTxn {
     }
 
     pub(super) fn abort_with_conflict(&mut self, detail: String) -> StoreError {
+        self.request_turn();
         self.abort(StoreError::Conflict { detail })
     }
 
@@ -195,6 +195,7 @@ impl EngineTxn {
             return Ok(snapshot.vector.clone());
         }
         self.wait_for_acknowledged_commits()?;
+        self.await_groups()?;
         let snapshot = self.engine.snapshots.take();
         // The new snapshot may include a commit that dooms the transaction. Processing the notification then
         // gives the transaction an earlier snapshot instead.
@@ -249,7 +250,10 @@ impl EngineTxn {
     }
 
     pub(super) fn read_newest(&mut self, key: &Key) -> Result<Option<RowVersion>, StoreError> {
-        let version = self.engine.read_point(self.read_context(), key, ReadView::Newest);
+        let version = match self.grouping.inherited(key) {
+            Some(inherited) => Ok(Some(inherited.clone())),
+            None => self.engine.read_point(self.read_context(), key, ReadView::Newest),
+        };
         let version = self.validate_read(version, ReadMode::Latest)?;
         self.after_current_read(key, version.as_ref())?;
         self.ensure_active()?;
@@ -275,7 +279,7 @@ impl EngineTxn {
     ) -> Result<ScanBatch, StoreError> {
         let snapshot = match mode {
             ReadMode::Snapshot => Some(self.snapshot()?),
-            _ => None,
+            _ => self.await_group_writes_within((start, end)).map(|()| None)?,
         };
         let view = snapshot.as_deref().map_or(ReadView::Newest, ReadView::Snapshot);
         let request = ScanRequest { start, end, reverse, limit, view };
@@ -352,7 +356,7 @@ impl EngineTxn {
         };
         match (lock, mode) {
             (Some(lock), _) => {
-                let known = Some((version, changes));
+                let known = self.grouping.inherited(key).is_none().then_some((version, changes));
                 // Copy the key so that the lock does not keep the block's shared buffer alive.
                 let key = &Key::copy_from_slice(key);
                 let locked = self.lock_and_read(key, lock, true, self.options.lock_wait, known)?;
@@ -403,107 +407,12 @@ impl EngineTxn {
         self.write_set.set(key, value);
         Ok(())
     }
-
-    /// Returns a version vector that includes every row version the transaction has read, and at which the
-    /// versions it has locked are still the newest. Storage nodes rely on this and check only later versions
-    /// for conflicts.
-    fn compute_dependencies(&mut self) -> Result<VersionVector, StoreError> {
-        loop {
-            let observed = std::mem::take(&mut self.observed);
-            for (writer_slot, StreamPosition { epoch, seq }) in observed.iter() {
-                self.wait_until_applied(TxnId { writer_slot, epoch, seq })?;
-            }
-            let deps = (*self.engine.snapshots.latest_vector()).clone();
-            // Check for conflicts after reading `deps`: a transaction is notified of changes to its locked rows
-            // before those changes become visible in `deps`.
-            self.ensure_active()?;
-            // The read check of a parent row may just have moved to a version that `deps` does not include.
-            if deps.covers(&self.observed) {
-                return Ok(deps);
-            }
-        }
-    }
-
-    fn build_proposal(&mut self, deps: VersionVector, read_ranges: Vec<ReadCheck>) -> Proposal {
-        let mode = self.engine.config.mode;
-        if self.validates_all_reads() {
-            // At SERIALIZABLE, the duplicate check of an INSERT is a read like any other.
-            self.locked.values_mut().for_each(|locked| locked.check = true);
-        }
-        let (mut writes, mut checks) =
-            locked_keys::build_write_set(&mut self.locked, self.write_set.take(), mode);
-        if self.engine.cache.read().is_purging() {
-            purge::use_purge_floor_as_base(&mut writes, &mut checks, &deps);
-        }
-        checks.extend(read_ranges);
-        Proposal { ticket: 0, deps, writes, checks, bulk: None }
-    }
-
-    pub(super) fn try_commit(&mut self) -> Result<(), StoreError> {
-        self.ensure_active()?;
-        if self.write_set.is_empty() {
-            return self.commit_without_writes();
-        }
-        if self.has_for_update_locks {
-            self.rewrite_locked_rows()?;
-        }
-        while self.propose()?.is_continue() {}
-        Ok(())
-    }
-
-    /// Proposes the transaction once. Returns `Continue` if it was rejected and should be proposed again.
-    fn propose(&mut self) -> Result<ControlFlow<()>, StoreError> {
-        let read_ranges = self.read_ranges();
-        let deps = self.compute_dependencies()?;
-        let saved = self.save_for_retry();
-        let proposal = self.build_proposal(deps, read_ranges);
-        if proposal.writes.is_empty() {
-            return self.commit_without_writes().map(ControlFlow::Break);
-        }
-        if !self.engine.is_writer() {
-            return Err(StoreError::ReadOnly);
-        }
-        // No more reads follow, so release the snapshot. The locks stay until the outcome is known.
-        if let Some(snapshot) = self.snapshot.take() {
-            self.engine.snapshots.release(snapshot);
-        }
-        let span = first_and_last_key(&proposal.writes);
-        let bases = match self.engine.config.mode {
-            ClusterMode::MultiMaster => base_heights(&proposal.writes),
-            ClusterMode::SingleMaster => Vec::new(),
-        };
-        match self.volume.commit(proposal) {
-            Ok(_) => Ok(ControlFlow::Break(())),
-            Err(CommitError::Conflict(detail)) => {
-                if let Some(saved) = saved
-                    && self.prepare_retry(saved)?
-                {
-                    return Ok(ControlFlow::Continue(()));
-                }
-                self.engine.conflicts.record(bases, self.options.single_statement);
-                Err(self.abort_with_conflict(detail))
-            }
-            Err(CommitError::Unavailable(reason)) => Err(StoreError::Unavailable { reason }),
-            Err(CommitError::Unknown(reason)) => {
-                // The locks are about to be released although the transaction may still commit, so record its
-                // key range as in doubt.
-                self.engine.in_doubt.lock().extend(span);
-                Err(StoreError::OutcomeUnknown { reason })
-            }
-            Err(CommitError::Fenced) => Err(StoreError::ReadOnly),
-        }
-    }
 }
 
 /// Returns the version unless it is a tombstone. Tombstones are not compared, because one may be purged
 /// between two reads.
 pub(super) fn live_version(version: &RowVersion) -> Option<KeyVersion> {
     version.value.is_some().then_some(version.ver)
-}
-
-/// Returns the first and last written key.
-fn first_and_last_key(writes: &[Write]) -> Option<(Key, Key)> {
-    Some((writes.first()?.key.clone(), writes.last()?.key.clone()))
 }
 
 /// Returns the part of a key range that a scan has already read. `next` is the key at which the scan will
@@ -553,6 +462,17 @@ impl StoreTxn for EngineTxn {
         self.fresh = true;
     }
 
+    fn allow_commit_groups(&mut self) {
+        self.enable_grouping();
+    }
+
+    fn confirm_reads_and_roll_back(&mut self) -> Result<(), StoreError> {
+        if self.depends_on_groups() {
+            self.release_resources();
+        }
+        self.await_groups()
+    }
+
     fn require_linearizable_reads(&mut self) -> Result<(), StoreError> {
         if self.has_other_writers() {
             self.volume.read_index(&self.options.killed)?;
@@ -596,6 +516,9 @@ impl StoreTxn for EngineTxn {
                     ReadMode::Snapshot => self.read_snapshot(key)?,
                     _ => {
                         self.wait_for_acknowledged_commits()?;
+                        if self.depends_on_groups() && self.grouping.inherited(key).is_none() {
+                            self.await_group_writes_within((key, Some(&next_key(key))))?;
+                        }
                         self.begin_optimistic_read(mode);
                         self.read_newest(key)?
                     }
@@ -609,13 +532,14 @@ impl StoreTxn for EngineTxn {
         }
         if mode == ReadMode::LockIfUnchanged
             && let (Some(peeked), Some(version)) = (&self.peeked, &version)
-            && !peeked.vector.sees(version.ver.txn)
+            && (!peeked.vector.sees(version.ver.txn) || self.grouping.inherited(key).is_some())
         {
             return Err(StoreError::RowChanged);
         }
         let row = version.and_then(|version| version.value);
         if row.is_none() {
             self.lock_absent_key(key)?;
+            self.forget_unlocked_row(key);
         }
         Ok(row)
     }
@@ -764,5 +688,6 @@ impl StoreTxn for EngineTxn {
 impl Drop for EngineTxn {
     fn drop(&mut self) {
         self.release_resources();
+        self.leave_groups();
     }
 }

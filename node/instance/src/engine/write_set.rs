@@ -28,6 +28,9 @@ impl WriteSet {
         }
         self.undo.push((key, before));
     }
+    pub(super) fn rows(&self) -> &BTreeMap<Key, Option<Bytes>> {
+        &self.rows
+    }
     /// Returns the number of written keys and their total length.
     pub(super) fn key_count_and_bytes(&self) -> (usize, usize) {
         (self.rows.len(), self.key_bytes)

@@ -121,6 +121,7 @@ impl SessionHost for InstanceSqlHost {
     }
     fn status(&self) -> Vec<(String, String)> {
         let counters = self.volume.counters();
+        let merged = counters.merged.load(Ordering::Relaxed);
         let mut all = vec![
             ("Borealis_commits", counters.committed.load(Ordering::Relaxed)),
             ("Borealis_conflicts", counters.conflicts.load(Ordering::Relaxed)),
@@ -128,7 +129,7 @@ impl SessionHost for InstanceSqlHost {
             ("Borealis_read_indexes", counters.read_indexes.load(Ordering::Relaxed)),
             ("Borealis_block_reads", counters.blocks.load(Ordering::Relaxed)),
             ("Innodb_buffer_pool_reads", counters.blocks.load(Ordering::Relaxed)),
-            ("Innodb_log_writes", counters.committed.load(Ordering::Relaxed)),
+            ("Innodb_log_writes", counters.committed.load(Ordering::Relaxed).saturating_sub(merged)),
             ("Innodb_row_lock_current_waits", self.engine.stats().lock_waiters as u64),
         ];
         if let Some(registry) = self.registry.get() {

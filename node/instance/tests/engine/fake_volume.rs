@@ -65,6 +65,8 @@ pub(crate) struct FakeVolumeClient {
     /// The number of upcoming proposals to reject as if undecided transactions blocked them.
     pub(crate) blocked_proposals: AtomicUsize,
     late: Mutex<Option<Proposal>>,
+    /// Whether commits wait before their vote, and the error with which the next commit fails.
+    held_commits: (Mutex<(bool, Option<CommitError>)>, Condvar),
 }
 
 impl FakeVolumeClient {
@@ -100,6 +102,14 @@ impl FakeVolumeClient {
     pub(crate) fn commit_late(&self) {
         let late = self.late.lock().take().expect("there is one");
         self.decide(self.shared.state.lock(), late, true);
+    }
+    pub(crate) fn hold_commits(&self) {
+        self.held_commits.0.lock().0 = true;
+    }
+    /// Lets commits proceed. The first one fails with `error`, if there is one.
+    pub(crate) fn release_commits(&self, error: Option<CommitError>) {
+        *self.held_commits.0.lock() = (false, error);
+        self.held_commits.1.notify_all();
     }
     pub(crate) fn close_gate(&self) {
         *self.gate.0.lock() = true;
@@ -167,6 +177,14 @@ impl Volume for FakeVolumeClient {
             return Err(CommitError::Fenced);
         }
         self.proposals.lock().push(proposal.clone());
+        let mut held = self.held_commits.0.lock();
+        while held.0 {
+            held = self.held_commits.1.wait(held);
+        }
+        if let Some(error) = held.1.take() {
+            return Err(error);
+        }
+        drop(held);
         if self.blocked_proposals.load(Ordering::SeqCst) > 0 {
             self.blocked_proposals.fetch_sub(1, Ordering::SeqCst);
             return Err(CommitError::Conflict("blocked by a concurrent transaction".to_owned()));
@@ -248,6 +266,7 @@ impl FakeVolume {
             next_outcome_unknown: AtomicBool::new(false),
             blocked_proposals: AtomicUsize::new(0),
             late: Mutex::new(None),
+            held_commits: (Mutex::new((false, None)), Condvar::new()),
         });
         let engine = Arc::new(Engine::new(config));
         assert!(link.engine.set(engine.clone()).is_ok(), "set once");

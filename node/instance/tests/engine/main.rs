@@ -4,6 +4,7 @@
 mod cache;
 mod conflicts;
 mod fake_volume;
+mod hot_rows;
 mod locks;
 mod parent_locks;
 mod prepared;

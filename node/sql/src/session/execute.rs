@@ -415,7 +415,7 @@ impl Session {
         let mut assume_present = autocommit && is_plain_insert(statement);
         loop {
             self.context.session.lock().reserved_auto_increment.clear();
-            match self.try_dml_once(statement, values, assume_present) {
+            match self.try_dml_once(statement, values, assume_present, retries > 0) {
                 // The first attempt assumed that the row cache is up to date. If it was not, the result is a
                 // conflict or a duplicate key, so retry those without the assumption. Never retry an unknown
                 // outcome: the row may have been inserted.
@@ -436,15 +436,21 @@ impl Session {
         statement: &Statement,
         values: BindValues<'_>,
         assume_present: bool,
+        may_join_groups: bool,
     ) -> SqlResult<DmlResult> {
+        let last_insert_id = self.context.session.lock().last_insert_id;
         self.begin_statement()?;
         let mark = with_txn(&self.slot, |txn| {
             if assume_present {
                 txn.allow_stale_reads();
             }
+            if may_join_groups {
+                txn.allow_commit_groups();
+            }
             Ok(txn.savepoint())
         })?;
         match self.apply_dml(statement, values) {
+            Ok(changed) if may_join_groups => self.end_grouped_statement(last_insert_id).map(|()| changed),
             Ok(changed) => {
                 self.end_statement()?;
                 Ok(changed)
@@ -459,6 +465,7 @@ impl Session {
                     // No row was written, so the reserved AUTO_INCREMENT values are unused.
                     self.release_auto_increment_values();
                 }
+                let error = self.confirm_statement_error(error, last_insert_id);
                 Err(self.abort_statement(error))
             }
         }

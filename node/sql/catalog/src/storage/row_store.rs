@@ -363,6 +363,18 @@ pub trait StoreTxn: Send {
     /// reject a commit that is based on stale row versions. A conflict or duplicate-key error may then be
     /// spurious; it is real only if the statement also fails without this option.
     fn allow_stale_reads(&mut self) {}
+    /// Lets a single statement lock and read the uncommitted rows of other such statements, and share a proposal
+    /// with them (`docs/rfcs/0020-hot-rows.md`). The caller must retry the statement after a conflict. No result
+    /// may reach the client before [`StoreTxn::commit`] or [`StoreTxn::confirm_reads_and_roll_back`] succeeds.
+    fn allow_commit_groups(&mut self) {}
+    /// If the transaction has read uncommitted rows, rolls it back and waits until those rows are committed.
+    ///
+    /// # Errors
+    ///
+    /// The error of the commit that failed, or [`StoreError::Killed`]. The transaction's reads are then invalid.
+    fn confirm_reads_and_roll_back(&mut self) -> Result<(), StoreError> {
+        Ok(())
+    }
     /// Makes the statement's reads of the latest version include every commit acknowledged by other writers,
     /// regardless of [`ReadFreshness`] and [`StoreTxn::allow_stale_reads`].
     fn require_linearizable_reads(&mut self) -> Result<(), StoreError> {
