@@ -132,6 +132,8 @@ pub struct CommitGroups<W> {
     newest_groups: KeyMap<GroupId>,
     participants: BTreeMap<LockOwner, Participant>,
     turns: WriterTurns<W>,
+    /// Whether a proposal has failed for lack of storage, and no transaction has committed since.
+    is_volume_failing: bool,
     wakeups: Vec<W>,
 }
 
@@ -164,6 +166,7 @@ impl<W> CommitGroups<W> {
             newest_groups: KeyMap::default(),
             participants: BTreeMap::new(),
             turns: WriterTurns::default(),
+            is_volume_failing: false,
             wakeups: Vec::new(),
         }
     }
@@ -218,9 +221,11 @@ impl<W> CommitGroups<W> {
     }
 
     /// Returns whether a transaction may build on the group's values. In multi-master mode a proposed group has
-    /// no successor, because one instance's successors would keep the other instances from the row.
+    /// no successor, because one instance's successors would keep the other instances from the row. While the
+    /// volume fails, successors would only use up their retries.
     fn can_extend(&self, group: &CommitGroup<W>) -> bool {
-        group.state != GroupState::Proposed || self.mode == ClusterMode::SingleMaster
+        group.state != GroupState::Proposed
+            || self.mode == ClusterMode::SingleMaster && !self.is_volume_failing
     }
 
     /// Returns whether the groups that the transaction depends on write a key in the range. A read of that range
@@ -421,9 +426,12 @@ impl<W> CommitGroups<W> {
 
     /// Fails a group, its successor, and the transactions that depend on them.
     fn fail(&mut self, id: GroupId, error: &CommitError) {
-        // Only the members of a proposed group can be in doubt.
+        // A transaction that was never proposed has certainly failed, and may succeed when it runs again.
         let unproposed = match error {
-            CommitError::Unknown(reason) => CommitError::Unavailable(reason.clone()),
+            CommitError::Unknown(reason) | CommitError::Unavailable(reason) => {
+                self.is_volume_failing = true;
+                CommitError::Conflict(format!("an earlier update of the row was not confirmed: {reason}"))
+            }
             error => error.clone(),
         };
         if let Some(next) = self.groups[&id].successor
@@ -470,6 +478,7 @@ impl<W> CommitGroups<W> {
 
     /// Handles a commit before it becomes part of the applied position. `writer` is `None` for this instance.
     pub fn on_commit(&mut self, txn: &Txn, writer: Option<WriterSlot>, now: Millis) {
+        self.is_volume_failing = false;
         self.turns.on_commit(txn, writer, now, &mut self.wakeups);
         if self.groups.is_empty() || is_injected(InjectedBug::GroupIgnoresCommits) {
             return;

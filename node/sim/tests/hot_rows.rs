@@ -59,8 +59,11 @@ fn three_writers_take_turns_on_a_row() {
 /// With several rows, the instance whose turn it is often has no update of that row waiting.
 #[test]
 fn turns_do_not_stall_writers_of_several_rows() {
-    let counts = measure(ClusterMode::MultiMaster, &[4, 4, 4], 8, 1_500);
-    assert!(counts.commits_per_second > 700.0, "{counts:?}");
+    // Without groups and turns, these clients commit about 630 and 1,200 updates per second.
+    for (sessions, commits_per_second) in [([1, 1, 1], 500.0), ([4, 4, 4], 950.0)] {
+        let counts = measure(ClusterMode::MultiMaster, &sessions, 8, 1_500);
+        assert!(counts.commits_per_second > commits_per_second, "{counts:?}");
+    }
 }
 
 fn run_with_faults(seed: u64, injected_bug: SimBug) -> u64 {

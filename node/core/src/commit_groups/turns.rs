@@ -15,6 +15,10 @@ use crate::txn::Txn;
 const ROWS_MAX: usize = 64;
 /// A row is forgotten after this time without a conflict or a turn.
 const EXPIRY_MS: Millis = 2_000;
+/// A lost conflict adds this to a row's loss score, and a commit of this instance subtracts 1.
+const LOSS_SCORE: u32 = 2;
+/// Turns begin at this score. If conflicts are rarer, waiting for turns costs more than the conflicts do.
+const LOSS_SCORE_MIN: u32 = 3 * LOSS_SCORE;
 /// A wait that times out adds this to a row's penalty, and a wait that ends with the turn subtracts 1.
 const TIMEOUT_PENALTY: u32 = 8;
 /// At this penalty, the other instances evidently do not keep the row busy, and turns pause for `PAUSE_MS`.
@@ -28,6 +32,8 @@ struct RowRotation<W> {
     writers: Vec<Option<WriterSlot>>,
     /// Whether another instance is believed to compete for the row.
     is_active: bool,
+    /// Rises with lost conflicts, and stays at `LOSS_SCORE_MIN` while this instance takes turns.
+    loss_score: u32,
     /// The row's newest known height.
     height: Height,
     /// The height that a transaction had read when it lost a conflict. Its retry waits for a newer version.
@@ -44,12 +50,13 @@ struct RowRotation<W> {
 }
 
 impl<W> RowRotation<W> {
-    fn is_in_use(&self, now: Millis) -> bool {
-        self.is_active && now >= self.paused_until
+    fn takes_turns(&self) -> bool {
+        self.loss_score == LOSS_SCORE_MIN
     }
     /// Returns the number of commits that this instance should wait for.
     fn turns_ahead(&self) -> usize {
-        let position = self.writers.iter().position(Option::is_none).unwrap_or(0);
+        let position =
+            self.writers.iter().position(Option::is_none).filter(|_| self.takes_turns()).unwrap_or(0);
         position.max(usize::from(self.lost_at.is_some_and(|read| self.height <= read)))
     }
     /// Moves the writer of a new version to the end. The writers ahead of it have not used their turns, and
@@ -93,7 +100,7 @@ impl<W> WriterTurns<W> {
 
     /// Returns `None` if this instance may update the row now, and otherwise the time at which to stop waiting.
     pub(super) fn wait_for_turn(&mut self, key: &Key, now: Millis, waker: W) -> Option<Millis> {
-        let row = self.rows.get_mut(key).filter(|row| row.is_in_use(now))?;
+        let row = self.rows.get_mut(key).filter(|row| row.is_active)?;
         let ahead = row.turns_ahead();
         let until = row.changed_at + ahead as Millis * self.turn_duration.timeout();
         if ahead > 0 && now < until {
@@ -105,7 +112,7 @@ impl<W> WriterTurns<W> {
                 if ahead == 0 { row.penalty.saturating_sub(1) } else { row.penalty + TIMEOUT_PENALTY };
         }
         if row.penalty >= PENALTY_MAX {
-            (row.penalty, row.paused_until) = (PENALTY_MAX - 1, now + PAUSE_MS);
+            (row.penalty, row.loss_score, row.paused_until) = (PENALTY_MAX - 1, 0, now + PAUSE_MS);
         }
         (row.waker, row.lost_at, row.own_turn_at) = (None, None, Some(now));
         None
@@ -130,7 +137,11 @@ impl<W> WriterTurns<W> {
                 self.turn_duration.record(now.saturating_sub(began));
             }
             row.record_version(height, writer, now);
-            row.is_active = row.writers != [None];
+            if row.writers == [None] {
+                (row.is_active, row.loss_score) = (false, 0);
+            } else if writer.is_none() && !row.takes_turns() {
+                row.loss_score = row.loss_score.saturating_sub(1);
+            }
             if row.turns_ahead() == 0 {
                 wakeups.extend(row.waker.take());
             }
@@ -151,6 +162,7 @@ impl<W> WriterTurns<W> {
         let row = self.rows.entry(key.clone()).or_insert_with(|| RowRotation {
             writers: Vec::new(),
             is_active: false,
+            loss_score: 0,
             height: read,
             lost_at: None,
             changed_at: now,
@@ -162,6 +174,9 @@ impl<W> WriterTurns<W> {
         });
         if !std::mem::replace(&mut row.is_active, true) {
             (row.writers, row.height, row.changed_at) = (Vec::new(), read, now);
+        }
+        if now >= row.paused_until {
+            row.loss_score = LOSS_SCORE_MIN.min(row.loss_score + LOSS_SCORE);
         }
         row.lost_at = row.lost_at.max(Some(read));
         if let Some((height, writer)) = newest.filter(|(height, _)| *height > row.height) {

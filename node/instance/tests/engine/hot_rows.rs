@@ -89,7 +89,7 @@ fn chain_of_updates_is_one_proposal_that_only_its_members_see() {
 }
 
 #[test]
-fn unknown_outcome_fails_the_successor_and_the_readers_for_certain() {
+fn unknown_outcome_makes_the_successor_and_the_readers_run_again() {
     let (instance, first) = with_proposed_group(ClusterMode::SingleMaster);
     let second = join_group(&instance, append(&instance, "b", 11));
     let mut reader = begin_statement(&instance);
@@ -98,7 +98,7 @@ fn unknown_outcome_fails_the_successor_and_the_readers_for_certain() {
     instance.link.release_commits(Some(CommitError::Unknown("no response".to_owned())));
     assert!(matches!(first.join().expect("no panic"), Err(StoreError::OutcomeUnknown { .. })));
     for dependent in [second, reader] {
-        assert!(matches!(dependent.join().expect("no panic"), Err(StoreError::Unavailable { .. })));
+        assert!(matches!(dependent.join().expect("no panic"), Err(StoreError::Conflict { .. })));
     }
     assert_eq!((instance.link.proposals.lock().len(), committed_value(&instance)), (1, value("-")));
 }
