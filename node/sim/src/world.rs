@@ -218,15 +218,15 @@ impl Simulation {
         let quorum = Quorum::new(setup.nodes, setup.mode).expect("the tests use supported volume sizes");
         let mut random = Random::new(seed);
         let mut workload = Workload::new(&mut random);
+        if setup.hot_rows && setup.fragment_bytes.is_none() {
+            workload.concentrate_on_hot_rows();
+        }
         if let Some(bytes) = setup.fragment_bytes {
             workload.bulk_bytes = Some((0, bytes));
         }
         workload.invalid_keys = setup.invalid_keys;
         workload.schema_changes = setup.schema_changes;
         workload.range_reads = setup.range_reads;
-        if setup.hot_rows {
-            workload.concentrate_on_hot_rows();
-        }
         if let Some(checkpoint) = &base_backup {
             (workload.lists, workload.padding_rows) = checkpoint.shape;
         }

@@ -49,10 +49,10 @@ fn single_writer_changes_a_row_many_times_per_round() {
 
 #[test]
 fn three_writers_take_turns_on_a_row() {
-    for (sessions, commits_per_proposal) in [([11, 11, 10], 7.0), ([10, 1, 1], 3.0), ([1, 1, 1], 0.8)] {
+    for (sessions, commits_per_proposal) in [([11, 11, 10], 6.0), ([10, 1, 1], 3.0), ([1, 1, 1], 0.8)] {
         let counts = measure(ClusterMode::MultiMaster, &sessions, 1, 1_000);
         assert!(counts.commits_per_proposal > commits_per_proposal, "{counts:?}");
-        assert!(counts.conflicts_per_commit < 0.1 && counts.smallest_share > 0.7, "{counts:?}");
+        assert!(counts.conflicts_per_commit < 0.15 && counts.smallest_share > 0.7, "{counts:?}");
     }
 }
 

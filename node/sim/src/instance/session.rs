@@ -249,7 +249,9 @@ impl SimInstance {
     fn next_statement(&mut self, session: &mut SimSession, context: &mut SimContext) {
         let Some(txn) = &mut session.txn else { return };
         // The client's think time between two statements.
-        let pause = if txn.script.autocommit { 0 } else { context.random.below(2_000) };
+        // Operations need distinct start times, because the checker tells statements apart by them.
+        let step = u64::from(txn.at + 1 < txn.script.ops.len());
+        let pause = if txn.script.autocommit { step } else { context.random.below(2_000) };
         txn.at += 1;
         txn.since = context.now + pause;
         txn.fresh = false;
@@ -332,6 +334,7 @@ impl SimInstance {
         for session in &mut self.sessions {
             let proposed = session.state == SessionWait::Commit;
             if let Some(txn) = session.txn.take() {
+                txn.discard_unconfirmed_reads(context);
                 let outcome = if proposed || txn.group.is_member {
                     ClientOutcome::Unknown
                 } else {

@@ -116,6 +116,8 @@ impl Workload {
     /// Lets many sessions compete for a few rows, so that commit groups form.
     pub(crate) fn concentrate_on_hot_rows(&mut self) {
         self.hot_rows = true;
+        // So many sessions would exceed the simulated nodes' limit on large transactions, even without faults.
+        self.bulk_bytes = None;
         (self.lists, self.padding_rows) = (self.lists.min(2), self.padding_rows.min(2));
         (self.sessions, self.pause, self.isolated) = (self.sessions + 4, 8_000, self.isolated.min(10));
     }

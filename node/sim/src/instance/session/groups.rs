@@ -31,6 +31,14 @@ pub(super) struct GroupParticipation {
 }
 
 impl SimTxn {
+    /// Removes the reads of a failed statement that has inherited a value. Its client never receives them.
+    pub(super) fn discard_unconfirmed_reads(&self, context: &mut SimContext) {
+        if !self.group.inherited.is_empty() {
+            let operations = &mut context.oracle.history.transactions[self.record].operations;
+            operations.retain(|operation| !matches!(operation.action, ListAction::Read { .. }));
+        }
+    }
+
     fn may_join_groups(&self) -> bool {
         let stays_out = |op: &WorkloadOp| matches!(op, WorkloadOp::Schema(_) | WorkloadOp::LockRange(..));
         let script = &self.script;
@@ -190,10 +198,8 @@ impl SimInstance {
         context: &mut SimContext,
     ) {
         txn.owner.into_iter().for_each(|owner| self.engine.groups.leave(owner));
-        if result.is_err() && !txn.group.inherited.is_empty() {
-            // The client receives only the error, and nothing that the statement has read.
-            let operations = &mut context.oracle.history.transactions[txn.record].operations;
-            operations.retain(|operation| !matches!(operation.action, ListAction::Read { .. }));
+        if result.is_err() {
+            txn.discard_unconfirmed_reads(context);
         }
         if let (Err(TxnFailure::Conflict), Some((key, read))) = (result, &txn.group.first_row)
             && txn.may_join_groups()
