@@ -5,6 +5,7 @@ mod hash_join;
 
 use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::column_conversion::{integer_value, rounded_integer};
+use node_sql_catalog::plan::TableAccess;
 use node_sql_catalog::schema::statistics::TableStatistics;
 use node_sql_catalog::storage::encoding::{
     ROW_INDEX, index_prefix, index_range, prefix_range, prefix_successor, push_key,
@@ -173,14 +174,14 @@ impl IndexCandidate {
     }
 }
 
-/// Chooses the cheapest access path for the constraints and the ORDER BY. With `prefers_index`, a secondary
-/// index that narrows the scan is chosen even if it excludes few rows.
+/// Chooses the cheapest access path for the constraints and the ORDER BY. A locking read locks each row that it
+/// examines, so it prefers a secondary index to a full scan even if the index excludes few rows.
 pub(crate) fn choose_access_plan(
     table: &TableDef,
     statistics: &TableStatistics,
     constraints: &[Constraint],
     order: &[OrderTerm],
-    prefers_index: bool,
+    access: TableAccess,
 ) -> AccessPlan {
     let table_rows = statistics.rows_for_planning();
     let key_column = table.columns.len();
@@ -206,6 +207,9 @@ pub(crate) fn choose_access_plan(
         Some(_) => IndexCandidate::new(0, table_rows).with_cost(1.0, order),
         None => IndexCandidate::new(ROWS_BY_HIDDEN_KEY, table_rows).with_cost(1.0, order),
     };
+    let is_locking = !matches!(access, TableAccess::Snapshot | TableAccess::DmlSource);
+    let avoids_full_scan = is_locking && best.equal.is_empty() && !best.has_range();
+    let avoids_hiding_rows = access.skips_locked_rows() && !best.unique;
     for (position, index) in table
         .indexes
         .iter()
@@ -215,7 +219,7 @@ pub(crate) fn choose_access_plan(
     {
         let mut candidate = evaluate_index(table, index, position as u8, statistics, constraints, order);
         let narrows = !candidate.equal.is_empty() || candidate.has_range();
-        if prefers_index && narrows {
+        if avoids_full_scan && !candidate.equal.is_empty() || avoids_hiding_rows && narrows {
             candidate = candidate.with_cost(0.9, order);
         }
         let helps = narrows || candidate.ordered && !order.is_empty();

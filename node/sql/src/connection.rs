@@ -225,6 +225,22 @@ impl QueryEngine {
         typed: bool,
         on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<u64> {
+        if !query.has_limit {
+            return self.run_query(query, values, typed, on_row);
+        }
+        let outer = std::mem::replace(&mut self.slot.lock().has_limit, true);
+        let count = self.run_query(query, values, typed, on_row);
+        self.slot.lock().has_limit = outer;
+        count
+    }
+
+    fn run_query(
+        &self,
+        query: &Query,
+        values: BindValues<'_>,
+        typed: bool,
+        on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
+    ) -> SqlResult<u64> {
         let mut beside = Vec::new();
         for part in &query.overflow_queries {
             beside.extend(self.query_one_row(part, values, typed)?);

@@ -13,7 +13,7 @@ use node_sql_catalog::performance_schema::RowIoCounts;
 use node_sql_catalog::plan::TableAccess;
 use node_sql_catalog::storage::catalog_rows::{definition_key, key_after};
 use node_sql_catalog::storage::encoding::{Cell, ColumnOffsets, cell_at, decode_row, index_entry, push_key};
-use node_sql_catalog::storage::row_store::{Key, LockWait, ReadMode, StoreError, StoreTxn};
+use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreError, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::format_timestamp_in_zone;
 use node_sql_types::time_zone::SqlTimeZone;
@@ -32,6 +32,8 @@ const FIRST_BATCH_ROWS: usize = 8;
 const MAX_BATCH_ROWS: usize = 256;
 /// Target size of a batch; wide rows are read in smaller batches.
 const BATCH_BYTES: usize = 1 << 20;
+/// A scan that a LIMIT may end locks at most one row ahead for this many rows that it has examined.
+const EXAMINED_ROWS_PER_ROW_AHEAD: usize = 16;
 
 /// The state of one table scan.
 pub(crate) struct TableScan {
@@ -44,6 +46,10 @@ pub(crate) struct TableScan {
     batch: usize,
     /// Number of rows still needed to satisfy the LIMIT.
     remaining_rows: usize,
+    /// Whether the query has a LIMIT that `remaining_rows` does not reflect, because SQLite filters the rows.
+    may_end_early: bool,
+    /// Number of rows that the current scan has fetched.
+    examined_rows: usize,
     located: ColumnOffsets,
     is_located: bool,
     computed: SystemTableRows,
@@ -143,6 +149,8 @@ impl TableScan {
             at: 0,
             batch: FIRST_BATCH_ROWS,
             remaining_rows: usize::MAX,
+            may_end_early: false,
+            examined_rows: 0,
             located: ColumnOffsets::default(),
             is_located: false,
             computed: SystemTableRows::default(),
@@ -173,10 +181,12 @@ impl TableScan {
         self.remaining_rows = count(0).map_or(usize::MAX, |limit| limit.saturating_add(skip));
         self.path = path;
         self.batch = FIRST_BATCH_ROWS;
+        self.examined_rows = 0;
         let is_full_scan = path.equal + path.low + path.high == 0 && !path.by_key;
         (self.zone, self.mode, self.peeks) = {
             let mut slot = self.module.slot.lock();
             slot.touched.full_scans += u64::from(is_full_scan);
+            self.may_end_early = slot.has_limit && !path.limit;
             (slot.zone, slot.mode(self.module.access), slot.semi_consistent_read)
         };
         self.spans = keys_and_ranges_to_read(&self.module.table, path, conditions, self.zone).into();
@@ -291,8 +301,24 @@ impl TableScan {
             self.remaining_rows -= self.rows.len();
         }
         self.read += self.rows.len();
+        self.examined_rows += self.rows.len();
         self.batch = next_batch_size(self.batch, &self.rows);
         Ok(())
+    }
+
+    /// Returns the size of the next batch of a scan that locks rows. A batch locks all of its rows and gaps
+    /// before SQLite examines the first row.
+    fn locking_batch_rows(&self) -> usize {
+        // Transactions that lock the same range queue for its first row. If the waiters already held the later
+        // gaps, an insert by the row's holder would deadlock. SKIP LOCKED must not hide unused rows from other
+        // workers.
+        if self.examined_rows == 0 || self.module.access.skips_locked_rows() {
+            1
+        } else if self.may_end_early {
+            (self.examined_rows / EXAMINED_ROWS_PER_ROW_AHEAD).clamp(1, self.batch)
+        } else {
+            self.batch
+        }
     }
 
     fn read(
@@ -302,7 +328,7 @@ impl TableScan {
         txn: &mut dyn StoreTxn,
     ) -> SqlResult<()> {
         let mode = self.mode;
-        let no_wait = matches!(module.access, TableAccess::NoWait | TableAccess::SkipLocked);
+        let no_wait = module.access.is_nowait() || module.access.skips_locked_rows();
         let index = match self.path.index {
             ROWS_BY_HIDDEN_KEY => None,
             position => module.table.indexes.get(usize::from(position)).filter(|i| !i.primary),
@@ -321,20 +347,21 @@ impl TableScan {
         };
         let mode =
             if module.access == TableAccess::Update && self.peeks { ReadMode::Optimistic } else { mode };
-        // Rows that are locked ahead of need would be skipped by other workers, although the statement may never
-        // return them.
-        let batch_rows = if module.skips_cluster_locks() { 1 } else { self.batch.min(self.remaining_rows) };
+        let is_unique_lookup = index.is_some_and(|index| self.path.is_unique_lookup(index));
+        let locks_range = !matches!(mode, ReadMode::Snapshot | ReadMode::Optimistic) && !is_unique_lookup;
+        let batch_rows =
+            if locks_range { self.locking_batch_rows() } else { self.batch }.min(self.remaining_rows);
         // Index entries are read without locks; the rows are then locked and checked again.
         let scan_mode = match module.access {
             // SKIP LOCKED takes no gap lock, so it also skips rows that other transactions are inserting.
-            TableAccess::SkipLocked => ReadMode::Latest,
-            TableAccess::NoWait => ReadMode::GapLockNoWait,
+            access if access.skips_locked_rows() => ReadMode::Latest,
+            access if access.is_nowait() => ReadMode::GapLockNoWait,
             _ if mode == ReadMode::Optimistic => mode,
             _ if index.is_some() && mode != ReadMode::Snapshot => ReadMode::GapLock,
             _ => mode,
         };
         let mut found = Vec::new();
-        if mode != ReadMode::Snapshot && index.is_some_and(|index| self.path.is_unique_lookup(index)) {
+        if mode != ReadMode::Snapshot && is_unique_lookup {
             // An existing unique key already blocks inserts, so no gap lock is needed.
             found = txn.scan(&range, false, batch_rows, ReadMode::Latest)?;
             if let [(entry, row_key)] = &found[..]
@@ -426,9 +453,9 @@ fn cell_in_time_zone<'a>(
 
 /// Locks a row without waiting. Returns false if the row is locked and SKIP LOCKED skips it.
 fn try_lock_row(txn: &mut dyn StoreTxn, key: &Key, access: TableAccess) -> SqlResult<bool> {
-    match txn.lock(key, LockWait::NoWait) {
-        Ok(_) => Ok(true),
-        Err(StoreError::LockTimeout) if access == TableAccess::SkipLocked => Ok(false),
+    match txn.try_lock_row(key, access.is_exclusive()) {
+        Ok(()) => Ok(true),
+        Err(StoreError::LockTimeout) if access.skips_locked_rows() => Ok(false),
         Err(error) => Err(map_lock_error(error, access)),
     }
 }
@@ -436,7 +463,7 @@ fn try_lock_row(txn: &mut dyn StoreTxn, key: &Key, access: TableAccess) -> SqlRe
 /// Converts a row store error to a SQL error. For a NOWAIT read, a lock timeout becomes MySQL's NOWAIT error.
 fn map_lock_error(error: StoreError, access: TableAccess) -> SqlError {
     match error {
-        StoreError::LockTimeout if access == TableAccess::NoWait => SqlError::lock_nowait(),
+        StoreError::LockTimeout if access.is_nowait() => SqlError::lock_nowait(),
         error => error.into(),
     }
 }

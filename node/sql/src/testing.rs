@@ -455,6 +455,10 @@ impl StoreTxn for MemoryTxn {
         self.acquire(key, mode, wait)?;
         Ok(self.read(key, u64::MAX))
     }
+    fn try_lock_row(&mut self, key: &Key, is_exclusive: bool) -> Result<(), StoreError> {
+        let mode = if is_exclusive { LockMode::Exclusive } else { LockMode::Shared };
+        self.acquire(key, mode, LockWait::NoWait)
+    }
     fn put(&mut self, key: Key, value: Bytes) -> Result<(), StoreError> {
         self.write(key, Some(value))
     }

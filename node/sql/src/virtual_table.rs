@@ -45,6 +45,8 @@ pub(crate) struct SessionTxnState {
     /// Whether an UPDATE under READ COMMITTED is scanning without locks, so that it waits only for the rows
     /// that it changes.
     pub(crate) semi_consistent_read: bool,
+    /// Whether the running query has a LIMIT.
+    pub(crate) has_limit: bool,
     /// The IDs of the tables that the running UPDATE or DELETE is scanning. In these tables it locks more
     /// rows than match its condition.
     pub(crate) searched: Vec<u32>,
@@ -64,7 +66,8 @@ impl SessionTxnState {
     pub(crate) fn mode(&self, access: TableAccess) -> ReadMode {
         use IsolationLevel::{RepeatableRead, Serializable};
         match (access, self.isolation) {
-            (TableAccess::Share, _) | (TableAccess::Snapshot, Serializable) => ReadMode::Share,
+            (TableAccess::Share | TableAccess::ShareNoWait | TableAccess::ShareSkipLocked, _)
+            | (TableAccess::Snapshot, Serializable) => ReadMode::Share,
             (TableAccess::DmlSource, RepeatableRead | Serializable) => ReadMode::Share,
             (TableAccess::Snapshot | TableAccess::DmlSource, _) => ReadMode::Snapshot,
             (TableAccess::Update | TableAccess::NoWait | TableAccess::SkipLocked, _) => ReadMode::Update,
@@ -125,11 +128,6 @@ impl VirtualTableModule {
             missing_column_values: before,
             declaration,
         })
-    }
-    /// Returns whether scans use SKIP LOCKED with the lock server. Such a scan needs a round trip for each row
-    /// that it examines, and hides that row from the workers on all instances.
-    pub(crate) fn skips_cluster_locks(&self) -> bool {
-        self.access == TableAccess::SkipLocked && self.instance.variables.has_cluster_row_locks()
     }
     /// Returns the table's estimated row count.
     pub(crate) fn estimated_rows(&self) -> usize {
@@ -362,8 +360,7 @@ unsafe fn plan_scan(module: &VirtualTableModule, info: &mut ffi::sqlite3_index_i
         .map(|o| OrderTerm { column: column_of(o.iColumn), descending: o.desc != 0 })
         .collect();
     let statistics = module.instance.statistics.get(table, &*module.store);
-    let mut choice =
-        choose_access_plan(table, &statistics, &constraints, &order, module.skips_cluster_locks());
+    let mut choice = choose_access_plan(table, &statistics, &constraints, &order, module.access);
     if matches!(module.access, TableAccess::Snapshot | TableAccess::DmlSource) {
         HashJoinKey::extend_plan(table, &statistics, &constraints, info.colUsed, &mut choice);
     }

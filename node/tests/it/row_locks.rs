@@ -105,6 +105,8 @@ fn check_waits_that_end_without_the_lock([a, b, c]: &mut [Conn; 3]) {
     run_all(b, "BEGIN; UPDATE t SET n = 1 WHERE id = 3");
     assert_eq!(error_code(&b.query_drop("SELECT * FROM t WHERE id < 3 FOR UPDATE NOWAIT")), Some(3572));
     assert_eq!(query_value(b, "SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED"), 2);
+    run_all(a, "SELECT * FROM t WHERE id = 9 FOR UPDATE");
+    assert_eq!(query_value(b, "SELECT COUNT(*) FROM t WHERE id = 9 FOR SHARE NOWAIT"), 0);
     let kill = format!("KILL QUERY {}", b.connection_id());
     assert_eq!(run_behind_lock((b, "DELETE FROM t WHERE id = 1"), c, |c| run(c, &kill)), Some(1317));
     run_all(c, "SET innodb_lock_wait_timeout = 1");
@@ -113,6 +115,13 @@ fn check_waits_that_end_without_the_lock([a, b, c]: &mut [Conn; 3]) {
     run(a, "COMMIT");
     run(b, "COMMIT");
     assert_eq!(query_value(c, "SELECT SUM(n) FROM t"), 2);
+
+    // A transaction that waits for the first row of a range does not block the holder's insert into that range.
+    run_all(a, "BEGIN; SELECT * FROM t FOR UPDATE");
+    run(b, "BEGIN");
+    let insert = |_: &mut Conn| run_all(a, "INSERT INTO t (id) VALUES (4); COMMIT");
+    assert_eq!(run_behind_lock((b, "SELECT * FROM t FOR UPDATE"), c, insert), None);
+    run_all(b, "DELETE FROM t WHERE id = 4; COMMIT");
 
     // The smaller transaction is the deadlock victim, although the larger one closes the cycle.
     run_all(a, "BEGIN; UPDATE t SET n = 7 WHERE id IN (1, 2)");

@@ -605,6 +605,12 @@ impl StoreTxn for EngineTxn {
         }
     }
 
+    fn try_lock_row(&mut self, key: &Key, is_exclusive: bool) -> Result<(), StoreError> {
+        self.ensure_active()?;
+        let mode = if is_exclusive { LockMode::Exclusive } else { LockMode::Shared };
+        self.lock_and_read(key, mode, true, Duration::ZERO, None).map(|_| ())
+    }
+
     fn put(&mut self, key: Key, value: Bytes) -> Result<(), StoreError> {
         self.put_or_delete(key, Some(value))
     }

@@ -64,12 +64,24 @@ pub enum TableAccess {
     NoWait,
     /// Like `Update`, but skips rows that other transactions have locked.
     SkipLocked,
+    /// Like `NoWait`, with shared locks.
+    ShareNoWait,
+    /// Like `SkipLocked`, with shared locks.
+    ShareSkipLocked,
 }
 
 impl TableAccess {
     /// Returns whether rows are locked exclusively.
     pub fn is_exclusive(self) -> bool {
         matches!(self, Self::Update | Self::NoWait | Self::SkipLocked)
+    }
+    /// Returns whether the read has the NOWAIT option.
+    pub fn is_nowait(self) -> bool {
+        matches!(self, Self::NoWait | Self::ShareNoWait)
+    }
+    /// Returns whether the read has the SKIP LOCKED option.
+    pub fn skips_locked_rows(self) -> bool {
+        matches!(self, Self::SkipLocked | Self::ShareSkipLocked)
     }
 }
 
@@ -98,6 +110,8 @@ pub fn module_name(database: &str, table: &str, access: TableAccess) -> String {
         TableAccess::DmlSource => "c",
         TableAccess::NoWait => "n",
         TableAccess::SkipLocked => "k",
+        TableAccess::ShareNoWait => "sn",
+        TableAccess::ShareSkipLocked => "sk",
     };
     format!("{prefix}{}.{database}.{table}", database.len())
 }
@@ -119,6 +133,8 @@ pub struct Query {
     pub tables: Vec<TableReference>,
     /// Whether the query locks rows.
     pub locking: bool,
+    /// Whether the query or one of its subqueries has a LIMIT, which may end a scan early.
+    pub has_limit: bool,
     /// For SQL_CALC_FOUND_ROWS with LIMIT: the query produces all rows, and only this range of them is sent
     /// to the client.
     pub page: Option<LimitOffset>,

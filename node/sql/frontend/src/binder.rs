@@ -112,6 +112,8 @@ pub(crate) struct Binder<'a> {
     /// The access mode for the tables of the current FROM clause.
     pub(crate) access: TableAccess,
     pub(crate) locking: bool,
+    /// Whether a LIMIT clause has been bound.
+    pub(crate) has_limit: bool,
     pub(crate) cacheable: bool,
     /// Whether the type of some expression depends on a parameter's value, as in `SELECT ?`.
     pub(crate) typed_by_parameters: bool,
@@ -174,6 +176,7 @@ impl<'a> Binder<'a> {
             ctes: Vec::new(),
             access: TableAccess::Snapshot,
             locking: false,
+            has_limit: false,
             cacheable: true,
             typed_by_parameters: false,
             invalid_number: None,
@@ -256,6 +259,7 @@ impl<'a> Binder<'a> {
             columns,
             tables,
             locking,
+            has_limit: self.has_limit,
             page: None,
             calls_stored_functions: self.calls_functions,
             time_limit: None,

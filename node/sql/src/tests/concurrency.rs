@@ -2,6 +2,7 @@
 
 mod cluster_locks;
 mod kill;
+mod locking_reads;
 mod locks;
 mod retries;
 mod transactions;

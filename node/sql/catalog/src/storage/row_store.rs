@@ -411,6 +411,12 @@ pub trait StoreTxn: Send {
     /// Locks a key for insertion, whether or not it exists, and returns its latest value, including the
     /// transaction's own change.
     fn lock(&mut self, key: &Key, wait: LockWait) -> Result<Option<Bytes>, StoreError>;
+    /// Takes the row lock that a following [`StoreTxn::get`] needs, without waiting.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::LockTimeout`] if another transaction holds a conflicting lock.
+    fn try_lock_row(&mut self, key: &Key, is_exclusive: bool) -> Result<(), StoreError>;
     /// Writes a key, locking it first if necessary.
     ///
     /// # Errors

@@ -33,7 +33,7 @@ pub fn current_view_columns(
         let mut binder = Binder::new(&ctx, "");
         binder.collation = Collation::by_name(&view.creation_context.connection).unwrap_or(binder.collation);
         let result_columns = apply_column_names(
-            binder.bind_view_query(table, view, &table.name, false)?.0.columns,
+            binder.bind_view_query(table, view, &table.name, false, None)?.0.columns,
             &view.columns,
         )?;
         result_columns

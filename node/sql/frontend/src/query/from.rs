@@ -201,7 +201,8 @@ impl Binder<'_> {
             .filter(|locking| locking.tables.is_empty() || locking.tables.iter().any(|o| o == visible_name));
         let usage = match locking {
             _ if changed => TableUsage::Change,
-            Some(locking) if !locking.share => TableUsage::Lock,
+            // As in MySQL, locking the rows of a view needs only the SELECT privilege on its base tables.
+            Some(locking) if !locking.share && self.view_depth == 0 => TableUsage::Lock,
             _ => TableUsage::Read,
         };
         let access = match locking {
@@ -209,7 +210,9 @@ impl Binder<'_> {
             Some(locking) => match locking.wait_policy {
                 LockWaitPolicy::Wait if locking.share => TableAccess::Share,
                 LockWaitPolicy::Wait => TableAccess::Update,
+                LockWaitPolicy::NoWait if locking.share => TableAccess::ShareNoWait,
                 LockWaitPolicy::NoWait => TableAccess::NoWait,
+                LockWaitPolicy::SkipLocked if locking.share => TableAccess::ShareSkipLocked,
                 LockWaitPolicy::SkipLocked => TableAccess::SkipLocked,
             },
             None => self.access,
@@ -221,7 +224,7 @@ impl Binder<'_> {
             return Err(SqlError::partition_clause_on_nonpartitioned());
         }
         if let Some(view) = &table.view {
-            return self.bind_view_reference(&table, view, visible_name, &sql_name, changed);
+            return self.bind_view_reference(&table, view, visible_name, &sql_name, changed, locking);
         }
         self.reject_read_of_modified_table(&table, visible_name)?;
         let sql = self.register_table_use(&table, access, &sql_name);
@@ -290,13 +293,15 @@ impl Binder<'_> {
     }
 
     /// Binds a view's query in the context in which the view was created. Also returns the accesses of that
-    /// query.
+    /// query. `locking` is the outer query's locking clause, which applies to the tables in the view's FROM
+    /// clause.
     pub(crate) fn bind_view_query(
         &mut self,
         table: &Arc<TableDef>,
         view: &View,
         visible_name: &str,
         changed: bool,
+        locking: Option<&LockingClause>,
     ) -> SqlResult<(BoundQuery, AccessedObjects)> {
         // Check for KILL, because expanding nested views takes exponential time if each view references the
         // next one twice.
@@ -306,7 +311,12 @@ impl Binder<'_> {
             return Err(SqlError::too_high_level_of_nesting());
         }
         let (statement, _) = parse(&view.query, SqlMode::from_stored(&view.sql_mode))?;
-        let Statement::Query(query) = statement else { return Err(invalid_view_error(table)) };
+        let Statement::Query(mut query) = statement else { return Err(invalid_view_error(table)) };
+        // As in MySQL, a view with ALGORITHM = TEMPTABLE or with a set operation is read without locks.
+        let is_lockable = table.id != 0 && !view.temptable && matches!(query.body, QueryBody::Select(_));
+        if let Some(locking) = locking.filter(|_| is_lockable) {
+            query.locking = Some(LockingClause { tables: Vec::new(), ..locking.clone() });
+        }
         let (scopes, named) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.ctes));
         let text = std::mem::replace(&mut self.text, Cow::Owned(view.query.clone()));
         let database = self.database.replace(view.database.clone());
@@ -357,9 +367,11 @@ impl Binder<'_> {
         visible_name: &str,
         sql_name: &str,
         changed: bool,
+        locking: Option<&LockingClause>,
     ) -> SqlResult<Sql> {
-        let (selected, accesses) =
-            self.bind_view_query(table, view, visible_name, changed).map_err(|error| match error.code {
+        let (selected, accesses) = self
+            .bind_view_query(table, view, visible_name, changed, locking)
+            .map_err(|error| match error.code {
                 1054 | 1146 | 1305 => invalid_view_error(table),
                 _ => error,
             })?;

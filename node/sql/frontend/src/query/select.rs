@@ -117,6 +117,20 @@ impl BoundQuery {
     }
 }
 
+/// Moves the locking clause that follows a set operation, such as UNION, to the last SELECT, as MySQL does.
+fn move_locking_to_last_operand(query: &Query) -> Query {
+    let mut query = query.clone();
+    let mut last = &mut query.body;
+    while let QueryBody::Set { right, .. } = last {
+        last = right;
+    }
+    *last = QueryBody::Nested(Box::new(Query {
+        locking: query.locking.take(),
+        ..Query::from_body(last.clone())
+    }));
+    query
+}
+
 impl Binder<'_> {
     /// Binds a subquery of an expression.
     pub(crate) fn bind_subquery(&mut self, query: &Query) -> SqlResult<BoundQuery> {
@@ -184,6 +198,9 @@ impl Binder<'_> {
     fn bind_query_after_ctes(&mut self, query: &Query, options: SelectOptions) -> SqlResult<BoundQuery> {
         if query.locking.is_some() {
             self.locking = true;
+            if let QueryBody::Set { .. } = &query.body {
+                return self.bind_query_after_ctes(&move_locking_to_last_operand(query), options);
+            }
         }
         if let QueryBody::Select(select) = &query.body {
             return self.bind_select(
@@ -219,6 +236,7 @@ impl Binder<'_> {
 
     pub(crate) fn bind_limit(&mut self, limit: Option<&Limit>) -> SqlResult<LimitClause> {
         let Some(limit) = limit else { return Ok(LimitClause::default()) };
+        self.has_limit = true;
         let mut number = |expr: &Expr| -> SqlResult<Sql> {
             let value = match &expr.kind {
                 ExprKind::Int(n) => {

@@ -139,6 +139,7 @@ fn our_rows(client: &mut TestClient, table: &Arc<TableDef>, sql: &str) -> String
         columns: Vec::new(),
         tables: vec![TableReference { table: table.clone(), access: TableAccess::Snapshot }],
         locking: false,
+        has_limit: false,
     };
     let mut rows = Vec::new();
     let mut keep = |row: &[node_sql_types::types::Value]| {

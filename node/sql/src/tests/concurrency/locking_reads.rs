@@ -1,0 +1,76 @@
+//! Which rows a locking read locks, and in which mode.
+
+use crate::tests::{TestClient, TestServer};
+
+fn create_jobs(client: &mut TestClient) {
+    client.run("CREATE TABLE job (id INT PRIMARY KEY, state INT NOT NULL DEFAULT 0)");
+    client.run("INSERT INTO job (id) VALUES (1), (2), (3), (4)");
+}
+
+/// Returns the IDs of the jobs that no other transaction has locked.
+fn unlocked_jobs(client: &mut TestClient) -> String {
+    client.rows("SELECT id FROM job FOR UPDATE SKIP LOCKED")
+}
+
+#[test]
+fn limit_with_an_unindexed_filter_locks_no_later_rows() {
+    let server = TestServer::new();
+    let (mut a, mut b) = (server.client(), server.client());
+    create_jobs(&mut a);
+    for statement in [
+        "SELECT id FROM job WHERE state = 0 ORDER BY id LIMIT 2 FOR UPDATE SKIP LOCKED",
+        "SELECT id FROM job WHERE state = 0 ORDER BY id LIMIT 2 FOR UPDATE NOWAIT",
+        "SELECT id FROM job WHERE state = 0 ORDER BY id LIMIT 2 FOR UPDATE",
+        "SELECT id FROM job WHERE state = 0 ORDER BY id LIMIT 2 FOR SHARE",
+        "UPDATE job SET state = 1 WHERE state = 0 ORDER BY id LIMIT 2",
+        "DELETE FROM job WHERE state = 0 ORDER BY id LIMIT 2",
+    ] {
+        a.run(&format!("BEGIN; {statement}"));
+        assert_eq!(unlocked_jobs(&mut b), "3 4", "{statement}");
+        a.run("ROLLBACK");
+    }
+}
+
+#[test]
+fn locking_read_uses_an_index_that_excludes_few_rows() {
+    let server = TestServer::new();
+    let (mut a, mut b) = (server.client(), server.client());
+    a.run("CREATE TABLE job (id INT PRIMARY KEY, state INT, KEY (state))");
+    let rows: Vec<String> = (1..=200).map(|id| format!("({id}, {})", id % 2)).collect();
+    a.run(&format!("INSERT INTO job VALUES {}; ANALYZE TABLE job", rows.join(", ")));
+    a.run("BEGIN; SELECT * FROM job WHERE state = 0 FOR UPDATE");
+    assert_eq!(b.rows("SELECT COUNT(*) FROM job FOR UPDATE SKIP LOCKED"), "100");
+}
+
+#[test]
+fn locking_clause_applies_to_views_and_to_the_last_select_of_a_union() {
+    let server = TestServer::new();
+    let (mut a, mut b) = (server.client(), server.client());
+    create_jobs(&mut a);
+    a.run("CREATE VIEW plain AS SELECT * FROM job; CREATE VIEW nested AS SELECT * FROM plain");
+    a.run("CREATE ALGORITHM = TEMPTABLE VIEW copied AS SELECT * FROM job");
+    for (query, unlocked) in [
+        ("SELECT * FROM plain WHERE id = 1 FOR UPDATE", "2 3 4"),
+        ("SELECT * FROM nested n WHERE id = 2 FOR SHARE OF n", "1 3 4"),
+        ("SELECT * FROM copied FOR UPDATE", "1 2 3 4"),
+        ("SELECT id FROM job WHERE id = 1 UNION SELECT id FROM job WHERE id = 2 FOR UPDATE", "1 3 4"),
+    ] {
+        a.run(&format!("BEGIN; {query}"));
+        assert_eq!(unlocked_jobs(&mut b), unlocked, "{query}");
+        a.run("ROLLBACK");
+    }
+}
+
+#[test]
+fn nowait_and_skip_locked_conflict_only_with_incompatible_locks() {
+    let server = TestServer::new();
+    let (mut a, mut b) = (server.client(), server.client());
+    create_jobs(&mut a);
+    a.run("BEGIN; SELECT * FROM job WHERE id = 1 FOR SHARE; DELETE FROM job WHERE id = 2");
+    assert_eq!(b.rows("SELECT id FROM job FOR SHARE SKIP LOCKED"), "1 3 4");
+    assert_eq!(b.rows("SELECT id FROM job WHERE id = 1 FOR SHARE NOWAIT"), "1");
+    assert_eq!(b.error("SELECT id FROM job WHERE id = 2 FOR SHARE NOWAIT").0, 3572);
+    // A missing row has only a gap lock, and gap locks do not conflict with each other.
+    a.run("SELECT * FROM job WHERE id = 9 FOR UPDATE");
+    assert_eq!(b.rows("SELECT id FROM job WHERE id = 9 FOR UPDATE NOWAIT"), "");
+}
