@@ -482,6 +482,7 @@ impl std::ops::AddAssign for SimReport {
         self.indexes_built += other.indexes_built;
         self.ranges_validated += other.ranges_validated;
         self.purged += other.purged;
+        self.merged += other.merged;
         self.relayed += other.relayed;
         self.messages += other.messages;
         self.recovery_ms = self.recovery_ms.max(other.recovery_ms);

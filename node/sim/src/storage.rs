@@ -102,7 +102,7 @@ impl state_machine::StorageNodeAccess for StateMachineHost<'_> {
     }
 }
 
-/// A task queued for the storage thread.
+/// A task queued for the driver.
 enum StorageTask {
     Request { from: ConnectionId, request: Request },
     PeerReply { peer: usize, disk_generations: DiskGenerations, reply: Reply },
@@ -397,7 +397,7 @@ impl SimStorageNode {
         context.log(|| format!("node {} loses its disk", self.index));
     }
 
-    // ---- the storage thread ----
+    // ---- the driver ----
 
     fn enqueue(&mut self, work: StorageTask, context: &mut SimContext) {
         let incarnation_id = self.incarnation_id();
@@ -455,7 +455,7 @@ impl SimStorageNode {
             StorageTask::PeerReply { peer, disk_generations, reply } => {
                 let Some(live) = &mut self.live else { return };
                 let newest = live.peer_generations[peer].join(&disk_generations);
-                // These replies do not come from the peer's storage thread, so it does not matter whether
+                // These replies do not come from the peer's driver, so it does not matter whether
                 // their disk generations are outdated.
                 let labelled = !matches!(
                     reply,
@@ -497,7 +497,7 @@ impl SimStorageNode {
         }
     }
 
-    /// Asks the storage thread for a checkpoint, a consistent copy of the rows.
+    /// Asks the driver for a checkpoint, a consistent copy of the rows.
     pub(crate) fn enqueue_checkpoint(&mut self, number: u64, context: &mut SimContext) {
         self.enqueue(StorageTask::Checkpoint(number), context);
     }

@@ -1,4 +1,4 @@
-//! Handles the requests that a storage node serves outside its storage thread, mirroring the server, reads
+//! Handles the requests that a storage node serves outside its driver, mirroring the server, reads
 //! and topology of `node-storage`.
 
 use node_core::connected_instances::HeartbeatInfo;
