@@ -1,9 +1,11 @@
 //! Tests that a storage node's votes and promises survive restarts and disk loss.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use node_core::ids::{Epoch, TxnOutcome, VersionVector};
+use node_core::txn::Txn;
 use node_core::wire::{
     ChangeFeedItem, InstanceInfo, InstanceRole, Membership, RecordedTxnOutcome, Reply, Request, Vote,
     WIRE_VERSION,
@@ -109,7 +111,9 @@ async fn a_node_with_an_emptied_disk_copies_the_volume_and_votes_again() {
         }
     }
     // The transaction commits with three of three accepts, one of which is about to be lost.
-    let chosen = txn(COUNT + 1, "chosen", None);
+    // On a slow host the purge horizon advances, and a node then rejects a writer that has seen nothing.
+    let up_to_date = |seq, base| Arc::new(Txn { deps: at(seq - 1), ..Txn::clone(&txn(seq, "chosen", base)) });
+    let chosen = up_to_date(COUNT + 1, None);
     for client in &mut clients {
         assert_eq!(client.vote(&chosen).await, Vote::Accept);
     }
@@ -124,10 +128,12 @@ async fn a_node_with_an_emptied_disk_copies_the_volume_and_votes_again() {
     nodes.remove(0).stop().await;
     let mut other = TestClient::connect(&nodes[0]).await;
     let mut client = TestClient::connect(&back).await;
+    let next = up_to_date(COUNT + 2, Some((1, COUNT + 1)));
     for client in [&mut client, &mut other] {
         assert_eq!(client.settled(&chosen).await, RecordedTxnOutcome::Decided(TxnOutcome::Commit));
-        let next = txn(COUNT + 2, "chosen", Some((1, COUNT + 1)));
         assert_eq!(client.vote(&next).await, Vote::Accept);
+    }
+    for client in [&mut client, &mut other] {
         client.decide(&next);
         assert_eq!(client.rows(at(COUNT + 2)).await.len(), usize::try_from(COUNT + 1).expect("few"));
     }
