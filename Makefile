@@ -17,8 +17,10 @@ stage := .ci/stage
 # Tests always select the whole workspace. Another selection of packages changes the features of the dependencies, and
 # Cargo then rebuilds most of them.
 tests := cargo test --workspace --quiet
-unit_tests := --lib --bins --test engine --test nodes --test generated --test released_api
-simulation_tests := --test scenarios --test commit_cost --test injected_bugs --test checkpoints --test archive
+# The test targets come from the file names, so that no new test file is left out.
+test_targets = $(addprefix --test ,$(basename $(notdir $(1))))
+unit_tests := --lib --bins --test engine --test nodes $(call test_targets,$(wildcard crds/tests/*.rs node/api/tests/*.rs))
+simulation_tests := $(call test_targets,$(filter-out %/model.rs %/random.rs,$(wildcard node/sim/tests/*.rs)))
 
 ##@ Run
 
