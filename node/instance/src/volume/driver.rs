@@ -284,15 +284,20 @@ impl VolumeDriver {
             return;
         }
         // A simulated disk fault and a write trace apply to this instance's own connections to storage.
-        let needs_own_round = self.disk_faults.is_active() || self.shared.traces.is_requested();
+        let has_disk_fault = self.disk_faults.is_active();
+        let needs_own_round = has_disk_fault || self.shared.traces.is_requested();
         self.machine.set_round_sharing(if needs_own_round {
             RoundSharing::Never
         } else {
             RoundSharing::UnderLoad
         });
         while let Some(event) = first.take().or_else(|| self.direct_events.try_recv().ok()) {
-            for event in self.direct.on_event(event) {
-                self.handle_event(InstanceEvent::DirectLink(event));
+            // Direct commits would bypass a simulated disk fault. When their messages are dropped, the other
+            // instances fall back to the path through the storage nodes.
+            if !has_disk_fault || !matches!(event, DirectConnectionEvent::Messages { .. }) {
+                for event in self.direct.on_event(event) {
+                    self.handle_event(InstanceEvent::DirectLink(event));
+                }
             }
             if Instant::now() >= end {
                 break;
