@@ -19,7 +19,7 @@ use super::connect::{self, TABLE_SCAN_TIMEOUT};
 const TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-const TABLES: [&str; 9] = [
+pub(crate) const TABLES: [&str; 9] = [
     "check_lists",
     "check_elements",
     "check_accounts",

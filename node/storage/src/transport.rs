@@ -682,17 +682,7 @@ pub struct IncomingConnection<S = Reply, R = Request> {
 
 /// Accepts connections until `shutdown` and passes each to `accept`, which must not block. With certificates,
 /// TLS is offered or required.
-pub async fn serve(
-    listener: TcpListener,
-    certificates: Option<Arc<Certificates>>,
-    accept: impl Fn(IncomingConnection),
-    shutdown: CancellationToken,
-) {
-    serve_messages(listener, certificates, accept, shutdown).await;
-}
-
-/// Like [`serve`], for any message types.
-pub async fn serve_messages<S: Wire, R>(
+pub async fn serve<S: Wire, R>(
     listener: TcpListener,
     certificates: Option<Arc<Certificates>>,
     accept: impl Fn(IncomingConnection<S, R>),

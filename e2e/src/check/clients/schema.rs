@@ -9,6 +9,7 @@ use super::super::connect::Connector;
 use super::super::context::RunContext;
 use super::super::progress::Workload;
 use super::super::random::Random;
+use super::super::tables::TABLES;
 
 /// A table is read-only during a schema change, so pause between changes to let the other clients make
 /// progress. The changes take longer as the table grows, so each pause lasts as long as the previous change,
@@ -26,8 +27,6 @@ const CHANGES: [&str; 6] = [
     "ALTER TABLE check_ledger FORCE",
     "ALTER TABLE check_ledger COMMENT 'changed'",
 ];
-const CHECK_TABLES_SQL: &str = "CHECK TABLE check_lists, check_elements, check_accounts, check_transfers, check_ledger, \
-     check_lock_log, check_counters, check_jobs, check_job_results";
 
 /// A result row of CHECK TABLE: table, operation, message type and message text.
 type CheckTableRow = (String, String, String, String);
@@ -54,7 +53,7 @@ pub(crate) fn run(client: u32, mut connector: Connector<'_>, context: &RunContex
 
 /// Returns the errors that CHECK TABLE reports for the workload tables.
 pub(crate) fn check_all_tables(conn: &mut Conn) -> mysql::Result<Vec<String>> {
-    Ok(check_table_errors(conn.query(CHECK_TABLES_SQL)?).collect())
+    Ok(check_table_errors(conn.query(format!("CHECK TABLE {}", TABLES.join(", ")))?).collect())
 }
 
 fn check_table_errors(rows: Vec<CheckTableRow>) -> impl Iterator<Item = String> {

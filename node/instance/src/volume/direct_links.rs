@@ -167,7 +167,7 @@ async fn listen(context: Arc<DirectLinkContext>, storage: Vec<String>) {
             drop(permit);
         });
     };
-    transport::serve_messages(listener, context.certificates.clone(), accept, context.stop.clone()).await;
+    transport::serve(listener, context.certificates.clone(), accept, context.stop.clone()).await;
 }
 
 async fn serve_accepted(

@@ -7,6 +7,7 @@ use node_core::feed::FEED_BYTES;
 use node_core::quorum::ClusterMode;
 
 use super::{PROGRESS_TIMEOUT, SimConfig, Simulation};
+use crate::Random;
 use crate::net::{MS, Micros};
 use crate::traffic::TrafficCounts;
 
@@ -62,20 +63,10 @@ impl Simulation {
         let session_of = |number: usize| {
             clients[..number].iter().filter(|other| other.instance == clients[number].instance).count()
         };
-        let clients: Vec<_> =
-            clients.iter().enumerate().map(|(number, one)| (one, session_of(number))).collect();
-        let is_idle = |simulation: &Simulation, (client, session): &(&UpdateClient, usize)| {
-            simulation.instances[client.instance].as_ref().is_some_and(|one| one.sessions[*session].is_idle())
-        };
+        let sessions: Vec<_> =
+            clients.iter().enumerate().map(|(number, one)| (one.instance, session_of(number))).collect();
         let first = self.context.oracle.history.transactions.len();
-        for _ in 0..count {
-            self.wait_for_clients(|simulation| clients.iter().any(|client| is_idle(simulation, client)));
-            let (client, session) =
-                clients.iter().find(|client| is_idle(self, client)).expect("a client is idle");
-            let instance = self.instances[client.instance].as_mut().expect("the instance is running");
-            instance.start_update(*session, client.row, &mut self.context);
-        }
-        self.wait_for_clients(|simulation| clients.iter().all(|client| is_idle(simulation, client)));
+        self.run_sessions(&sessions, count, |client, _| clients[client].row);
         self.context.oracle.history.transactions[first..].iter().map(|txn| txn.ended - txn.began).collect()
     }
 
@@ -85,6 +76,23 @@ impl Simulation {
         let of_instance =
             |(instance, count): (usize, &usize)| (0..*count).map(move |number| (instance, number));
         let clients: Vec<(usize, usize)> = sessions.iter().enumerate().flat_map(of_instance).collect();
+        let started = self.run_sessions(&clients, count, |_, random| random.below(rows));
+        let mut committed = vec![0; clients.len()];
+        for (client, record) in started {
+            let outcome = self.context.oracle.history.transactions[record].outcome;
+            committed[client] += usize::from(outcome == ClientOutcome::Committed);
+        }
+        committed
+    }
+
+    /// Runs `count` updates, each on the first idle client. A client is an instance and one of its sessions.
+    /// Returns each update's client and its index in the history.
+    fn run_sessions(
+        &mut self,
+        clients: &[(usize, usize)],
+        count: usize,
+        choose_row: impl Fn(usize, &mut Random) -> u64,
+    ) -> Vec<(usize, usize)> {
         let is_idle = |simulation: &Simulation, (instance, number): (usize, usize)| {
             simulation.instances[instance].as_ref().is_some_and(|one| one.sessions[number].is_idle())
         };
@@ -95,15 +103,10 @@ impl Simulation {
             started.push((client, self.context.oracle.history.transactions.len()));
             let (instance, number) = clients[client];
             let instance = self.instances[instance].as_mut().expect("the instance is running");
-            instance.start_update(number, self.context.random.below(rows), &mut self.context);
+            instance.start_update(number, choose_row(client, &mut self.context.random), &mut self.context);
         }
         self.wait_for_clients(|simulation| clients.iter().all(|client| is_idle(simulation, *client)));
-        let mut committed = vec![0; clients.len()];
-        for (client, record) in started {
-            let outcome = self.context.oracle.history.transactions[record].outcome;
-            committed[client] += usize::from(outcome == ClientOutcome::Committed);
-        }
-        committed
+        started
     }
 
     fn wait_for_clients(&mut self, condition: impl Fn(&Simulation) -> bool) {

@@ -12,6 +12,7 @@ use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::plan::{AlterAction, Ddl, TableName};
 use node_sql_catalog::session::cluster_locks::{ClusterTableLock, TableLockScope, TableLockTarget};
 use node_sql_catalog::session::table_locks::MetadataLockSet;
+use node_sql_catalog::variables::NO_EFFECT_WARNING;
 use node_sql_types::error::SqlResult;
 
 use super::Session;
@@ -73,7 +74,7 @@ impl Session {
         };
         let text =
             format!("This statement did not wait for transactions on other instances, because {reason}");
-        self.context.session.lock().warn(WarningLevel::Warning, 1235, text);
+        self.context.session.lock().warn(WarningLevel::Warning, NO_EFFECT_WARNING, text);
         Ok(None)
     }
 

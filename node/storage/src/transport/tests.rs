@@ -153,7 +153,7 @@ async fn cancelled_connect_closes_the_server_side() {
     let stop = CancellationToken::new();
     let (begun_tx, begun_rx) = tokio::sync::oneshot::channel();
     let begun = std::sync::Mutex::new(Some(begun_tx));
-    let accept = move |accepted| {
+    let accept = move |accepted: IncomingConnection| {
         // The client is dropped before its connect call completes.
         if let Some(begun) = begun.lock().expect("the lock is not poisoned").take() {
             begun.send(()).expect("the test waits");
