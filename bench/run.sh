@@ -53,10 +53,10 @@ measure() {
     --user "$user" --writers "$(joined "${writers[@]}")" --pids "$(joined "${processes[@]}")" --subject "$@" >>"$samples"
 }
 
-# playground SUBJECT MODE [LINE]: measures the example cluster of MODE, with LINE added to its spec.
+# playground SUBJECT MODE [SECTION LINE]: measures the example cluster of MODE, with LINE added to a section of its manifest.
 playground() {
   local data=$work/playground ready status
-  sed "\$a\\  ${3:-}" "examples/$2.yaml" >"$work/manifest.yaml"
+  sed "${3:+s/^\\( *\\)$3:\$/&\\n\\1  $4/}" "examples/$2.yaml" >"$work/manifest.yaml"
   ready=$("$node" playground up -f "$work/manifest.yaml" --data-dir "$data" --port 0 --detach \
     | sed -n 's/^Ready after \([0-9.]*\) s.*/\1/p')
   cluster_of "$data"
@@ -140,9 +140,9 @@ for round in $(seq "$rounds"); do
     mode=${subject%%-*}-master
     case $network:$subject in
       loopback:single | loopback:multi) playground "$mode" "$mode" ;;
-      loopback:multi-locks) playground "$mode-locks" "$mode" 'parameters: {borealis_row_locks: CLUSTER}' ;;
-      loopback:single-tls | loopback:multi-tls) playground "$mode-tls" "$mode" 'tls: {betweenNodes: Required}' ;;
-      loopback:single-archive | loopback:multi-archive) playground "$mode-archive" "$mode" 'backtrackWindow: 1h' ;;
+      loopback:multi-locks) playground "$mode-locks" "$mode" parameters 'borealis_row_locks: CLUSTER' ;;
+      loopback:single-tls | loopback:multi-tls) playground "$mode-tls" "$mode" spec 'tls: {betweenNodes: Required}' ;;
+      loopback:single-archive | loopback:multi-archive) playground "$mode-archive" "$mode" spec 'backtrackWindow: 1h' ;;
       loopback:mariadb | loopback:mysql) standalone "$subject" ;;
       zones:single | zones:multi) zoned "$mode" "$mode" ;;
       zones:multi-locks) zoned "$mode-locks" "$mode" --parameter borealis_row_locks=CLUSTER ;;

@@ -1,6 +1,5 @@
 """The running servers of one subject: their SQL endpoints and their resource use."""
 
-import collections
 import http.client
 import os
 import re
@@ -49,16 +48,16 @@ class Servers:
         """The CPU time of all servers, including that of threads that have ended."""
         return sum(name_and_cpu_seconds(Path(f"/proc/{pid}/stat"))[1] for pid in self.pids)
 
-    def thread_cpu_seconds(self) -> dict[str, float]:
-        """The CPU time of the running threads, by thread name."""
-        seconds: dict[str, float] = collections.defaultdict(float)
+    def thread_cpu_seconds(self) -> dict[tuple[str, str], float]:
+        """The CPU time of the running threads, by thread ID and name."""
+        seconds = {}
         for pid in self.pids:
             for thread in Path(f"/proc/{pid}/task").iterdir():
                 try:
                     name, used = name_and_cpu_seconds(thread / "stat")
                 except (FileNotFoundError, ProcessLookupError):
                     continue
-                seconds[name] += used
+                seconds[thread.name, name] = used
         return seconds
 
     def log_flushes(self) -> int:

@@ -52,8 +52,10 @@ class Workloads:
         sample.metrics["errors"] = 100 * outcome.errors / (outcome.commits + outcome.errors)
         if servers.storage_http:
             sample.metrics["flushes"] = (servers.log_flushes() - flushes) / outcome.commits
-            for name, seconds in servers.thread_cpu_seconds().items():
-                sample.threads[name] = max(0, seconds - threads.get(name, 0)) * 1e6 / outcome.commits
+            # Compare each thread with itself, because threads of an earlier test may have ended meanwhile.
+            for (thread, name), seconds in servers.thread_cpu_seconds().items():
+                used = (seconds - threads.get((thread, name), 0)) * 1e6 / outcome.commits
+                sample.threads[name] = sample.threads.get(name, 0) + used
 
     def sysbench(self, script: str, writers: list[Address], *arguments: str) -> str:
         # sysbench spreads its threads over all combinations of the hosts and ports. One of the lists has a single entry.
