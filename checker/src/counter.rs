@@ -7,9 +7,13 @@
 //! 2. Each value that no increment returned is matched with an increment that returned nothing and that was
 //!    running at that time. Every acknowledged increment needs a value. An increment with an unknown outcome
 //!    can take effect at any time after its start, or never.
+//!
+//! In multi-master mode, the instances apply a commit at slightly different times before it is acknowledged. A
+//! read can therefore miss a value that only a read on another instance has returned. The reads of each
+//! instance are checked separately, each time together with all increments.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeSet, BinaryHeap};
 
 use crate::{Anomaly, AnomalyKind, ClientOutcome, Micros};
 
@@ -29,6 +33,8 @@ pub enum CounterAction {
 pub struct CounterOperation {
     /// ID of the client that ran the operation.
     pub client: u32,
+    /// Index of the instance that ran the operation.
+    pub instance: usize,
     /// Time at which the first statement was sent.
     pub began: Micros,
     /// Time at which the last response arrived.
@@ -46,9 +52,28 @@ struct ValueWindow {
     is_returned: bool,
 }
 
-/// Checks the operations on one counter, and returns the first anomaly.
-pub fn check_counter(operations: &[CounterOperation], final_value: u64) -> Option<Anomaly> {
-    value_windows(operations, final_value).and_then(|windows| match_increments(operations, &windows)).err()
+/// Checks the operations on one counter, and returns the first anomaly. With `total_order`, as in
+/// single-master mode, reads on different instances must also agree with each other.
+pub fn check_counter(
+    operations: &[CounterOperation],
+    final_value: u64,
+    total_order: bool,
+) -> Option<Anomaly> {
+    let check = |operations: &[CounterOperation]| {
+        value_windows(operations, final_value)
+            .and_then(|windows| match_increments(operations, &windows))
+            .err()
+    };
+    if total_order || operations.is_empty() {
+        return check(operations);
+    }
+    let instances: BTreeSet<usize> = operations.iter().map(|operation| operation.instance).collect();
+    instances.into_iter().find_map(|instance| {
+        let is_included = |operation: &CounterOperation| {
+            operation.instance == instance || !matches!(operation.action, CounterAction::Read(_))
+        };
+        check(&operations.iter().copied().filter(is_included).collect::<Vec<_>>())
+    })
 }
 
 /// Returns the window of each value from 1 to the final value.
@@ -90,13 +115,15 @@ fn value_windows(operations: &[CounterOperation], final_value: u64) -> Result<Ve
             windows[count - index - 1].latest.min(windows[count - index].latest);
     }
     match (1_u64..).zip(&windows).find(|(_, window)| window.earliest > window.latest) {
-        Some((value, ValueWindow { earliest, latest, .. })) => Err(Anomaly {
-            kind: AnomalyKind::StaleRead,
-            description: format!(
-                "the counter had reached {value} at {latest} µs, but an operation that began at {earliest} µs \
-                 found a lower value"
-            ),
-        }),
+        Some((value, window)) => {
+            let first = operations.iter().filter(|operation| operation.ended == window.latest);
+            let second = operations.iter().filter(|operation| operation.began == window.earliest);
+            let description = format!(
+                "the counter had reached {value}, but a later operation found a lower value: {:?}",
+                first.chain(second).collect::<Vec<_>>()
+            );
+            Err(Anomaly { kind: AnomalyKind::StaleRead, description })
+        }
         None => Ok(windows),
     }
 }
@@ -148,9 +175,34 @@ mod tests {
     fn check(history: &[(Micros, Micros, CounterAction)], final_value: u64) -> Option<AnomalyKind> {
         let operations: Vec<CounterOperation> = history
             .iter()
-            .map(|&(began, ended, action)| CounterOperation { client: 0, began, ended, action })
+            .map(|&(began, ended, action)| CounterOperation { client: 0, instance: 0, began, ended, action })
             .collect();
-        check_counter(&operations, final_value).map(|anomaly| anomaly.kind)
+        let [single_master, multi_master] = kinds_in_each_mode(&operations, final_value);
+        assert_eq!(single_master, multi_master);
+        single_master
+    }
+
+    fn kinds_in_each_mode(operations: &[CounterOperation], final_value: u64) -> [Option<AnomalyKind>; 2] {
+        [true, false].map(|total_order| Some(check_counter(operations, final_value, total_order)?.kind))
+    }
+
+    #[test]
+    fn multi_master_instances_may_disagree_only_until_the_acknowledgement() {
+        let on =
+            |instance, began, ended, action| CounterOperation { client: 0, instance, began, ended, action };
+        let stale = Some(AnomalyKind::StaleRead);
+        let mut history = [on(0, 0, 9, IncrementTo(1)), on(1, 1, 2, Read(1)), on(2, 3, 4, Read(0))];
+        assert_eq!(kinds_in_each_mode(&history, 1), [stale, None]);
+        history[2] = on(1, 3, 4, Read(0));
+        assert_eq!(kinds_in_each_mode(&history, 1), [stale, stale], "one instance returned an older value");
+        history[2] = on(2, 10, 11, Read(0));
+        assert_eq!(
+            kinds_in_each_mode(&history, 1),
+            [stale, stale],
+            "a read missed an acknowledged increment"
+        );
+        history[0] = on(0, 0, 9, Increment(Committed));
+        assert_eq!(kinds_in_each_mode(&history, 1), [stale, Some(AnomalyKind::LostWrite)]);
     }
 
     #[test]

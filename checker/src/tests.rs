@@ -562,3 +562,21 @@ fn bank_detects_wrong_total_and_unexplained_balances() {
     assert_eq!(kinds(&[], &[10, 10], &[row]), [AnomalyKind::WrongTotal, AnomalyKind::WrongTotal]);
     assert_eq!(kinds(&[], &[10, 10], &[]), [AnomalyKind::LostWrite]);
 }
+
+#[test]
+fn only_a_doomed_transaction_may_miss_an_acknowledged_commit() {
+    let stale = || vec![AnomalyKind::StaleRead];
+    let winner = || transaction_on(0, 10).append(1, 1).append(2, 2);
+    let loser =
+        |began| transaction_on(1, began).append(1, 3).until(30).read(2, &[]).outcome(ClientOutcome::Refused);
+    let ends: &[(u32, &[u32])] = &[(1, &[1]), (2, &[2])];
+    assert_eq!(anomalies_in_both_modes(|| vec![winner(), loser(5)], ends), [stale(), vec![]]);
+    // The commit was acknowledged before the first lock, so it cannot have doomed the transaction.
+    assert_anomaly(AnomalyKind::StaleRead, || vec![winner(), loser(20)], ends);
+    let committed = || transaction_on(1, 5).append(3, 3).until(30).read(2, &[]);
+    assert_anomaly(
+        AnomalyKind::StaleRead,
+        || vec![winner(), committed()],
+        &[(1, &[1]), (2, &[2]), (3, &[3])],
+    );
+}

@@ -169,11 +169,17 @@ impl<'a> TransactionOrderGraph<'a> {
             Isolation::RepeatableRead => taken.truncate(1),
             Isolation::Snapshot => taken = vec![transaction.began],
         }
+        // In multi-master mode, a transaction that did not commit may have been doomed at any time after its
+        // first lock. Its snapshot then precedes the conflicting commit, and no longer advances.
+        let may_be_doomed = !self.index.history.total_order && !self.index.committed[number];
+        let first_lock = transaction.operations.iter().find(|operation| transaction.takes_lock(operation));
+        let fresh_until =
+            first_lock.filter(|_| may_be_doomed).map_or(Micros::MAX, |operation| operation.began);
         let mut snapshots = Vec::new();
         for at in taken {
             let node = self.add_node(GraphNode::Snapshot(number));
             self.add_edge(Some(node), self.commits[number], Dependency::SameTransaction);
-            self.record_read_start(transaction, at, node);
+            self.record_read_start(transaction, fresh_until.min(at), node);
             snapshots.push((at, node));
         }
         if atomic && let Some((_, snapshot)) = snapshots.first() {

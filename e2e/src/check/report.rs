@@ -77,7 +77,7 @@ pub(crate) fn check_histories(
         let log: Vec<(u64, u64)> = rows.map(|(_, position, id)| (*position, *id)).collect();
         anomalies.extend(mutual_exclusion::check_lock_log(&attempts, &log));
     }
-    anomalies.extend((0..COUNTERS).filter_map(|id| check_hot_row(id, &counters, end)));
+    anomalies.extend((0..COUNTERS).filter_map(|id| check_hot_row(id, &counters, single_master, end)));
     anomalies.extend(queue.check(&end.queued_jobs, &end.job_results));
     let (claims, duplicates) = (queue.claims.len(), queue.duplicate_claims());
     print_line(&format!(
@@ -89,10 +89,13 @@ pub(crate) fn check_histories(
 fn check_hot_row(
     id: u64,
     operations: &BTreeMap<u64, Vec<CounterOperation>>,
+    single_master: bool,
     end: &FinalTableContents,
 ) -> Option<Anomaly> {
     let Anomaly { kind, description } = match end.counters.iter().find(|(counter, _)| *counter == id) {
-        Some((_, value)) => counter::check_counter(operations.get(&id).map_or(&[], Vec::as_slice), *value)?,
+        Some((_, value)) => {
+            counter::check_counter(operations.get(&id).map_or(&[], Vec::as_slice), *value, single_master)?
+        }
         None => Anomaly { kind: AnomalyKind::LostWrite, description: "the row is missing".to_owned() },
     };
     Some(Anomaly { kind, description: format!("counter {id}: {description}") })

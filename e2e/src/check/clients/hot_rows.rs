@@ -33,7 +33,7 @@ pub(crate) fn run(
         let began = context.now();
         let counter = began / TURN_MICROS % COUNTERS;
         let Some(action) = run_operation(link, &mut random, counter) else { continue };
-        let ended = context.now();
+        let (ended, instance) = (context.now(), link.instance);
         match action {
             CounterAction::Read(_) => context.record_outcome(client, ClientOutcome::Committed),
             CounterAction::Increment(outcome) => context.record_write(client, Workload::HotRows, outcome),
@@ -41,7 +41,7 @@ pub(crate) fn run(
                 context.record_write(client, Workload::HotRows, ClientOutcome::Committed);
             }
         }
-        operations.push((counter, CounterOperation { client, began, ended, action }));
+        operations.push((counter, CounterOperation { client, instance, began, ended, action }));
     }
     operations
 }
