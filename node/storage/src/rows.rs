@@ -43,6 +43,7 @@ mod handle;
 mod journal;
 mod keys;
 mod memtable;
+mod memtable_key;
 mod purge;
 mod quarantine;
 mod retention;
@@ -254,7 +255,7 @@ impl RowStore {
             None => self.meta.remove(META_FORMAT).map_err(self.store_error("change")),
         }
     }
-    /// Returns the newest version of a key, which may be a tombstone. To avoid a disk read, it may return
+    /// Returns the newest version of a key, which may be a tombstone. To avoid a lookup, it may return
     /// `None` if the snapshot `known` already sees that version.
     pub(crate) fn latest(
         &self,

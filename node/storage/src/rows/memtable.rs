@@ -19,13 +19,14 @@ use node_core::wire::RowVersion;
 use node_locks::RwLock;
 use smallvec::SmallVec;
 
+use super::memtable_key::MemtableKey;
 use super::quarantine::Quarantine;
 use super::version_bytes;
 
 /// Number of writes applied before the lock is released to waiting readers.
 const WRITES_PER_LOCK: usize = 4096;
 /// Estimated memory overhead per row.
-const ROW_OVERHEAD_BYTES: usize = 200;
+const ROW_OVERHEAD_BYTES: usize = 224;
 
 /// Consecutive versions of one key, newest first.
 pub(super) type VersionChain = SmallVec<[RowVersion; 1]>;
@@ -33,10 +34,17 @@ pub(super) type VersionChain = SmallVec<[RowVersion; 1]>;
 /// The rows and transaction records of one memtable, either the active one or the one being flushed.
 #[derive(Default)]
 pub(super) struct MemtableData {
-    pub(super) rows: BTreeMap<Key, VersionChain>,
+    rows: BTreeMap<MemtableKey, VersionChain>,
     /// The records of committed transactions. A large transaction's record omits its writes and refers to the
     /// separate file that holds them.
     pub(super) txns: BTreeMap<TxnId, SharedTxn>,
+}
+
+impl MemtableData {
+    /// Returns the rows in key order.
+    pub(super) fn rows(&self) -> impl ExactSizeIterator<Item = (&Key, &VersionChain)> {
+        self.rows.iter().map(|(entry, chain)| (&entry.key, chain))
+    }
 }
 
 /// An immutable memtable that is being flushed.
@@ -74,7 +82,7 @@ impl MemtableState {
 pub(super) enum MemtableLookup {
     /// The newest version is in the memtable.
     Hit(KeyVersion),
-    /// Any version in the LSM tree is visible to the given snapshot, so no disk lookup is needed.
+    /// The newest version, if there is one, is visible to the given snapshot, so no further lookup is needed.
     CoveredBySnapshot,
     /// The LSM tree must be checked.
     Miss,
@@ -167,7 +175,7 @@ impl Memtable {
     /// Inserts a row without checking whether the row store can store it.
     #[cfg(test)]
     pub(super) fn insert_unchecked(&self, key: Key, version: RowVersion) {
-        self.0.write().active.rows.entry(key).or_default().insert(0, version);
+        self.0.write().active.rows.entry(MemtableKey::new(&key)).or_default().insert(0, version);
     }
     /// Sets whether all rows are being copied from another storage node. During such a copy, the LSM tree may
     /// hold newer row versions than the memtable.
@@ -233,13 +241,17 @@ impl Memtable {
     /// Looks up the newest version of a key in the memtable.
     pub(super) fn latest(&self, key: &Key, known: &VersionVector) -> MemtableLookup {
         let inner = self.0.read();
+        let sees_stored = !known.is_empty() && known.covers(&inner.stored) && !inner.copying;
+        // Transactions are applied in delayed batches, so a proposal has usually seen all of them.
+        if sees_stored && known.covers(&inner.applied) {
+            return MemtableLookup::CoveredBySnapshot;
+        }
+        let key = MemtableKey::new(key);
         let mut versions =
-            inner.tables().filter_map(|table| table.rows.get(key)).flatten().map(|have| have.ver);
+            inner.tables().filter_map(|table| table.rows.get(&key)).flatten().map(|have| have.ver);
         match versions.find(|ver| inner.applied.sees(ver.txn)) {
             Some(ver) => MemtableLookup::Hit(ver),
-            None if !known.is_empty() && known.covers(&inner.stored) && !inner.copying => {
-                MemtableLookup::CoveredBySnapshot
-            }
+            None if sees_stored => MemtableLookup::CoveredBySnapshot,
             None => MemtableLookup::Miss,
         }
     }
@@ -297,12 +309,13 @@ impl Memtable {
             rows: Vec::new(),
             limit_key: None,
         };
-        let bounds = (Bound::Included(start), end.map_or(Bound::Unbounded, Bound::Excluded));
+        let (start, end) = (MemtableKey::new(start), end.map(MemtableKey::new));
+        let bounds = (Bound::Included(&start), end.as_ref().map_or(Bound::Unbounded, Bound::Excluded));
         // One cursor per memtable, newest first, each with its next row.
         let mut tables: SmallVec<[_; 2]> = inner
             .tables()
             .map(|table| {
-                let mut rows = table.rows.range::<Key, _>(bounds);
+                let mut rows = table.rows.range::<MemtableKey, _>(bounds);
                 (next_in_direction(&mut rows, reverse), rows)
             })
             .collect();
@@ -333,10 +346,11 @@ impl Memtable {
 }
 
 fn next_in_direction<'a>(
-    rows: &mut btree_map::Range<'a, Key, VersionChain>,
+    rows: &mut btree_map::Range<'a, MemtableKey, VersionChain>,
     reverse: bool,
 ) -> Option<(&'a Key, &'a VersionChain)> {
-    if reverse { rows.next_back() } else { rows.next() }
+    let (entry, chain) = if reverse { rows.next_back() } else { rows.next() }?;
+    Some((&entry.key, chain))
 }
 
 /// Returns the transaction record to keep for peers and subscribers. A large transaction's record omits its
@@ -356,7 +370,7 @@ impl MemtableState {
         }
         let version = RowVersion { ver: write.version(txn), value: write.value.clone() };
         self.bytes += write.key.len() + write.value.as_ref().map_or(0, Bytes::len) + ROW_OVERHEAD_BYTES;
-        let chain = self.active.rows.entry(write.key.clone()).or_default();
+        let chain = self.active.rows.entry(MemtableKey::new(&write.key)).or_default();
         if chain.first().is_some_and(|have| have.ver.height >= version.ver.height) {
             return;
         }

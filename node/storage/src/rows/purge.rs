@@ -78,7 +78,7 @@ impl RowStore {
     }
     /// Estimates how many stored bytes become garbage through the deletions in a memtable.
     pub(super) fn estimate_deleted_bytes(&self, table: &MemtableData) -> Result<u64, RowStoreError> {
-        let deleted = || table.rows.iter().filter(|(_, chain)| chain[0].value.is_none()).map(|(key, _)| key);
+        let deleted = || table.rows().filter(|(_, chain)| chain[0].value.is_none()).map(|(key, _)| key);
         let count = deleted().count();
         let (mut samples, mut bytes) = (0, 0);
         for key in deleted().step_by(count.div_ceil(SAMPLES).max(1)) {

@@ -315,7 +315,7 @@ impl RowWriter {
     /// as a superseded version, every deleted row that a snapshot may still read.
     pub(crate) fn flush_or_defer(&mut self) -> Result<(), RowStoreError> {
         let deletes = |table: &MemtableData| {
-            2 * table.rows.values().filter(|chain| chain[0].value.is_none()).count() > table.rows.len()
+            2 * table.rows().filter(|(_, chain)| chain[0].value.is_none()).count() > table.rows().len()
         };
         let memory = &self.store.memtable;
         if memory.is_flushing() || self.low.covers(&self.applied) || !memory.with_active_memtable(deletes) {
@@ -343,7 +343,7 @@ impl RowWriter {
         self.deferred = None;
         let (FrozenMemtable { table, applied }, all) = self.store.memtable.freeze();
         let same = applied == self.durable && self.store.memtable.complete_from() == self.complete_from;
-        if !same || !table.txns.is_empty() || !table.rows.is_empty() {
+        if !same || !table.txns.is_empty() || table.rows().len() > 0 {
             self.flush(&table, &applied)?;
         } else if self.dirty {
             self.store.sync()?;
@@ -408,7 +408,7 @@ impl RowWriter {
         let mut ingestion = self.store.latest.start_ingestion().map_err(self.store.store_error("change"))?;
         let mut value = BytesMut::new();
         let left_out = |key: &Key| overtaken.contains(key) || failed.contains(key);
-        for (key, chain) in table.rows.iter().filter(|(key, _)| !left_out(key)) {
+        for (key, chain) in table.rows().filter(|(key, _)| !left_out(key)) {
             value.clear();
             chain[0].put(&mut WireWriter::new(&mut value));
             if !self.ingest(chain[0].ver.txn, key, || ingestion.write(&key[..], &value[..]))? {
@@ -467,7 +467,7 @@ impl RowWriter {
         let (mut superseded, mut overtaken) = (Vec::new(), HashSet::new());
         let copying = self.store.memtable.is_copying();
         let (mut batch, mut stored) = (self.store.db.batch(), SortedLookup::new(&self.store));
-        for (key, chain) in &table.rows {
+        for (key, chain) in table.rows() {
             for pair in chain.windows(2).filter(|pair| is_version_needed(&self.low, pair[0].ver.txn)) {
                 superseded.push(self.add_superseded_version(&mut batch, key, &pair[1], pair[0].ver.txn));
             }
