@@ -4,6 +4,7 @@
 //! changes; error 1213 rolls back the whole transaction. An autocommit statement that loses a commit conflict
 //! is retried a few times (`borealis_autocommit_retries`). Explicit transactions are never retried.
 
+mod background_tasks;
 mod call;
 mod check_table;
 mod checksum;
@@ -68,8 +69,8 @@ use crate::rows::with_txn;
 use crate::schema::{SchemaCache, SchemaView};
 use crate::virtual_table::{SharedTxnState, SystemTableProvider};
 
+use background_tasks::BackgroundTasks;
 pub use forward::ForwardedStatementHandler;
-use garbage_collector::GarbageCollector;
 use locks::ExplicitLocks;
 use plan_cache::{CachedPlan, PlanCache, PlanCacheDependencies};
 
@@ -130,7 +131,7 @@ pub struct SessionManager {
     instance: Arc<InstanceState>,
     schema: Arc<SchemaCache>,
     incarnation: u64,
-    garbage_collector: Arc<GarbageCollector>,
+    background: Arc<BackgroundTasks>,
 }
 
 impl SessionManager {
@@ -138,7 +139,7 @@ impl SessionManager {
     pub fn new(store: Arc<dyn RowStore>, instance: Arc<InstanceState>) -> Self {
         let schema = Arc::new(SchemaCache::new(store.clone(), instance.clone()));
         let incarnation = RandomState::new().build_hasher().finish();
-        Self { store, instance, schema, incarnation, garbage_collector: Arc::default() }
+        Self { store, instance, schema, incarnation, background: Arc::default() }
     }
     /// Changes the administrator's name or password. This takes effect at the next login.
     pub fn set_administrator(&self, user: &str, password: &str) {
@@ -301,7 +302,7 @@ impl SessionManager {
             next_temporary: 0,
             dropped_temporary_tables: Vec::new(),
             incarnation: self.incarnation,
-            garbage_collector: self.garbage_collector.clone(),
+            background: self.background.clone(),
             explicit_locks: ExplicitLocks::default(),
             forwarder: None,
             transaction_forwarded: false,
@@ -373,7 +374,7 @@ pub struct Session {
     dropped_temporary_tables: Vec<TableName>,
     /// Distinguishes this process from an earlier one with the same instance name.
     pub(crate) incarnation: u64,
-    garbage_collector: Arc<GarbageCollector>,
+    background: Arc<BackgroundTasks>,
     /// Locks held by LOCK TABLES and similar statements.
     explicit_locks: ExplicitLocks,
     /// On a replica: the write forwarding connection to the writer.

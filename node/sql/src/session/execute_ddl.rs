@@ -151,7 +151,7 @@ impl Session {
             executor.changing_tables.iter().for_each(|table| _ = changing.remove(table));
         }
         if result.is_err() {
-            self.schedule_failed_ddl_cleanup(executor.changing_tables);
+            self.schedule_failed_ddl_cleanup(&executor.changing_tables);
         }
         let (notes, warnings) = (executor.notes, executor.warnings.into_inner());
         if executor.has_garbage {

@@ -1,7 +1,6 @@
 //! Background garbage collection of the keys of dropped tables and indexes. It lets DROP and TRUNCATE return
 //! immediately, however large the table is.
 
-use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
@@ -31,7 +30,7 @@ pub(super) struct GarbageCollector {
 }
 
 impl GarbageCollector {
-    fn wake(self: &Arc<Self>, sessions: SessionManager) {
+    fn wake(&self, sessions: SessionManager) {
         {
             let mut state = self.state.lock();
             if state.running {
@@ -40,8 +39,8 @@ impl GarbageCollector {
             }
             state.running = true;
         }
-        let collector = self.clone();
         let work = move || {
+            let collector = &sessions.background.garbage_collector;
             // Garbage that cannot be deleted now stays recorded until the next catalog change triggers a
             // pass.
             while collect_with_retries(&sessions).is_ok() && collector.should_rerun() {}
@@ -79,17 +78,6 @@ fn collect_once(sessions: &SessionManager) -> SqlResult<()> {
 
 impl Session {
     pub(super) fn schedule_garbage_collection(&self) {
-        self.garbage_collector.wake(self.session_manager());
-    }
-
-    /// Returns a manager with which a background thread can open its own sessions.
-    pub(super) fn session_manager(&self) -> SessionManager {
-        SessionManager {
-            store: self.store.clone(),
-            instance: self.context.instance.clone(),
-            schema: self.schema.clone(),
-            incarnation: self.incarnation,
-            garbage_collector: self.garbage_collector.clone(),
-        }
+        self.background.garbage_collector.wake(self.session_manager());
     }
 }

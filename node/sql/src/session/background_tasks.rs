@@ -1,0 +1,25 @@
+//! The work that sessions leave to background threads.
+
+use super::failed_ddl_cleanup::FailedDdlCleanup;
+use super::garbage_collector::GarbageCollector;
+use super::{Session, SessionManager};
+
+/// The state of an instance's background threads, which all of its sessions share.
+#[derive(Default)]
+pub(super) struct BackgroundTasks {
+    pub(super) garbage_collector: GarbageCollector,
+    pub(super) failed_ddl_cleanup: FailedDdlCleanup,
+}
+
+impl Session {
+    /// Returns a manager with which a background thread can open its own sessions.
+    pub(super) fn session_manager(&self) -> SessionManager {
+        SessionManager {
+            store: self.store.clone(),
+            instance: self.context.instance.clone(),
+            schema: self.schema.clone(),
+            incarnation: self.incarnation,
+            background: self.background.clone(),
+        }
+    }
+}
