@@ -316,7 +316,7 @@ impl Binder<'_> {
         let tables = std::mem::take(&mut self.tables);
         let accesses = std::mem::replace(&mut self.accesses, AccessedObjects::muted());
         self.scopes.push(Scope { all_are_targets: true, ..Scope::new() });
-        let from = self.bind_from(table_ref, None)?;
+        let from = self.bind_from(table_ref, &[])?;
         let scope = self.scopes.pop().unwrap_or_default();
         let query = scope.tables[0].bases.iter().find(|base| base.table.id == id).map(|base| {
             let sql = sql!(
@@ -537,7 +537,7 @@ impl Binder<'_> {
     ) -> SqlResult<Sql> {
         self.access = TableAccess::DmlSource;
         self.scopes.push(Scope { targets: changed, statement, ..Scope::new() });
-        let from = self.bind_from(&rows.tables, None)?;
+        let from = self.bind_from(&rows.tables, &[])?;
         self.record_target_tables();
         self.enter_clause("where clause", SelectAliasPriority::No);
         let filter = rows.filter.as_ref().map(|filter| self.bind_filter(filter)).transpose()?;
@@ -586,7 +586,7 @@ impl Binder<'_> {
         let used = self.tables.clone();
         self.scopes.push(Scope { all_are_targets: true, ..Scope::new() });
         let metadata_only = std::mem::replace(&mut self.metadata_only, true);
-        let found = self.bind_from(tables, None);
+        let found = self.bind_from(tables, &[]);
         self.metadata_only = metadata_only;
         found?;
         self.tables = used;

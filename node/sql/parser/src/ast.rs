@@ -330,7 +330,7 @@ pub struct Query {
     pub body: QueryBody,
     pub order_by: Vec<OrderItem>,
     pub limit: Option<Limit>,
-    pub locking: Option<LockingClause>,
+    pub locking: Vec<LockingClause>,
     /// The targets of `INTO @a, b`.
     pub into: Vec<IntoTarget>,
 }
@@ -339,7 +339,7 @@ impl Query {
     /// Creates a query that has no clauses other than its body.
     pub fn from_body(body: QueryBody) -> Self {
         let (with, order_by, into) = (WithClause::default(), Vec::new(), Vec::new());
-        Self { with, body, order_by, limit: None, locking: None, into }
+        Self { with, body, order_by, limit: None, locking: Vec::new(), into }
     }
     pub fn has_no_order_or_limit(&self) -> bool {
         self.order_by.is_empty() && self.limit.is_none()
@@ -369,6 +369,13 @@ pub struct LockingClause {
     /// The tables listed after OF; empty means all tables.
     pub tables: Vec<String>,
     pub wait_policy: LockWaitPolicy,
+}
+
+impl LockingClause {
+    /// Returns whether the clause locks the table that has this alias or name.
+    pub fn applies_to(&self, table: &str) -> bool {
+        self.tables.is_empty() || self.tables.iter().any(|listed| listed == table)
+    }
 }
 
 /// What a locking read does with a row that another transaction has locked.

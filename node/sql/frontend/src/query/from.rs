@@ -29,23 +29,32 @@ use crate::sql::{Sql, sql};
 
 const MAX_VIEW_DEPTH: usize = 63;
 
+/// Returns the locking clause that applies to a table. As in MySQL, more than one is an error.
+fn locking_clause_of<'a>(table: &str, clauses: &'a [LockingClause]) -> SqlResult<Option<&'a LockingClause>> {
+    let mut matching = clauses.iter().filter(|clause| clause.applies_to(table));
+    match (matching.next(), matching.next()) {
+        (clause, None) => Ok(clause),
+        _ => Err(SqlError::duplicate_table_lock(table)),
+    }
+}
+
 impl Binder<'_> {
     /// Binds a FROM clause, and checks that FOR UPDATE OF lists only its tables.
     pub(crate) fn bind_from_with_locking(
         &mut self,
         from: &TableRef,
-        locking: Option<&LockingClause>,
+        locking: &[LockingClause],
     ) -> SqlResult<Sql> {
         let sql = self.bind_from(from, locking)?;
         let unknown = |name: &&String| !self.scope().tables.iter().any(|table| table.alias == **name);
-        match locking.and_then(|locking| locking.tables.iter().find(unknown)) {
+        match locking.iter().flat_map(|clause| &clause.tables).find(unknown) {
             None => Ok(sql),
             Some(name) => Err(SqlError::unresolved_table_lock(name)),
         }
     }
 
     /// Returns the SQL of a FROM clause, and adds its tables to the innermost scope.
-    pub(crate) fn bind_from(&mut self, from: &TableRef, locking: Option<&LockingClause>) -> SqlResult<Sql> {
+    pub(crate) fn bind_from(&mut self, from: &TableRef, locking: &[LockingClause]) -> SqlResult<Sql> {
         match from {
             TableRef::Table { name, alias, partitions, hints } => {
                 let sql = self.bind_table_reference(name, alias.as_deref(), partitions, locking)?;
@@ -180,7 +189,7 @@ impl Binder<'_> {
         name: &QualifiedName,
         alias: Option<&str>,
         partitions: &[String],
-        locking: Option<&LockingClause>,
+        locking: &[LockingClause],
     ) -> SqlResult<Sql> {
         let visible_name = alias.unwrap_or(&name.name);
         let sql_name = self.new_alias("t");
@@ -197,8 +206,7 @@ impl Binder<'_> {
         let scope = self.scope();
         let changed = scope.all_are_targets || scope.targets.contains(&scope.tables.len());
         let command = if changed && !scope.statement.is_empty() { scope.statement } else { "SELECT" };
-        let locking = locking
-            .filter(|locking| locking.tables.is_empty() || locking.tables.iter().any(|o| o == visible_name));
+        let locking = locking_clause_of(visible_name, locking)?;
         let usage = match locking {
             _ if changed => TableUsage::Change,
             // As in MySQL, locking the rows of a view needs only the SELECT privilege on its base tables.
@@ -315,7 +323,7 @@ impl Binder<'_> {
         // As in MySQL, a view with ALGORITHM = TEMPTABLE or with a set operation is read without locks.
         let is_lockable = table.id != 0 && !view.temptable && matches!(query.body, QueryBody::Select(_));
         if let Some(locking) = locking.filter(|_| is_lockable) {
-            query.locking = Some(LockingClause { tables: Vec::new(), ..locking.clone() });
+            query.locking = vec![LockingClause { tables: Vec::new(), ..locking.clone() }];
         }
         let (scopes, named) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.ctes));
         let text = std::mem::replace(&mut self.text, Cow::Owned(view.query.clone()));
@@ -420,7 +428,7 @@ impl Binder<'_> {
         right: &TableRef,
         kind: JoinKind,
         condition: &JoinCondition,
-        locking: Option<&LockingClause>,
+        locking: &[LockingClause],
     ) -> SqlResult<Sql> {
         // The current number of tables and of visible columns in the scope.
         let count = |binder: &Self| (binder.scope().tables.len(), binder.scope().visible_columns.len());

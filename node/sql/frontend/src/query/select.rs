@@ -125,7 +125,7 @@ fn move_locking_to_last_operand(query: &Query) -> Query {
         last = right;
     }
     *last = QueryBody::Nested(Box::new(Query {
-        locking: query.locking.take(),
+        locking: std::mem::take(&mut query.locking),
         ..Query::from_body(last.clone())
     }));
     query
@@ -196,7 +196,7 @@ impl Binder<'_> {
     }
 
     fn bind_query_after_ctes(&mut self, query: &Query, options: SelectOptions) -> SqlResult<BoundQuery> {
-        if query.locking.is_some() {
+        if !query.locking.is_empty() {
             self.locking = true;
             if let QueryBody::Set { .. } = &query.body {
                 return self.bind_query_after_ctes(&move_locking_to_last_operand(query), options);
@@ -227,7 +227,7 @@ impl Binder<'_> {
             && inner.limit.is_none()
         {
             let (order_by, limit) = (query.order_by.clone(), query.limit.clone());
-            let locking = query.locking.clone().or_else(|| inner.locking.clone());
+            let locking = if query.locking.is_empty() { &inner.locking } else { &query.locking }.clone();
             return self.bind_query(&Query { order_by, limit, locking, ..(**inner).clone() }, options);
         }
         let selected = self.bind_query_body(&query.body, false, SelectOptions::default())?;
@@ -296,7 +296,7 @@ impl Binder<'_> {
     fn bind_select_in_scope(&mut self, select: &Select, context: SelectContext<'_>) -> SqlResult<BoundQuery> {
         let options = context.options;
         self.scope_mut().all_are_targets = options.expose_bases;
-        let locking = context.query.and_then(|q| q.locking.as_ref());
+        let locking = context.query.map_or(&[][..], |query| &query.locking);
         let from = select.from.as_ref().map(|from| self.bind_from_with_locking(from, locking)).transpose()?;
         let from = Sql::clause("FROM", from.as_ref());
         self.enter_clause("where clause", SelectAliasPriority::No);

@@ -36,12 +36,12 @@ impl Parser<'_> {
         let operators = [("UNION", SetOp::Union), ("EXCEPT", SetOp::Except)];
         let body = self.nested(|p| p.parse_set_operations(&mut into, &operators))?;
         let (order_by, limit) = (self.parse_order_by()?, self.parse_limit()?);
-        let mut query = Query { with, body, order_by, limit, locking: None, into };
+        let mut query = Query { with, body, order_by, limit, locking: Vec::new(), into };
         loop {
             if let Some(share) = self.skip_one_of(&[("FOR UPDATE", false), ("FOR SHARE", true)]) {
-                query.locking = Some(self.parse_locking_clause(share)?);
+                query.locking.push(self.parse_locking_clause(share)?);
             } else if self.skip_word("LOCK IN SHARE MODE") {
-                query.locking = Some(LockingClause {
+                query.locking.push(LockingClause {
                     share: true,
                     tables: Vec::new(),
                     wait_policy: LockWaitPolicy::Wait,
@@ -49,9 +49,7 @@ impl Parser<'_> {
             } else if self.is_word("INTO") {
                 self.parse_select_into(&mut query.into)?;
             } else {
-                if let Some(locking) = &query.locking {
-                    push_down_locking(&mut query.body, locking);
-                }
+                push_down_locking(&mut query.body, &query.locking);
                 return Ok(query);
             }
         }
@@ -468,10 +466,12 @@ fn new_join(left: TableRef, right: TableRef, kind: JoinKind, condition: JoinCond
     TableRef::Join { left: Box::new(left), right: Box::new(right), kind, condition }
 }
 
-/// Moves a locking clause (FOR UPDATE or FOR SHARE) that follows parentheses to the query inside them.
-fn push_down_locking(mut body: &mut QueryBody, locking: &LockingClause) {
+/// Copies the locking clauses (FOR UPDATE or FOR SHARE) that follow parentheses to the query inside them.
+fn push_down_locking(mut body: &mut QueryBody, locking: &[LockingClause]) {
     while let QueryBody::Nested(inner) = body {
-        inner.locking.get_or_insert_with(|| locking.clone());
+        if inner.locking.is_empty() {
+            inner.locking = locking.to_vec();
+        }
         body = &mut inner.body;
     }
 }

@@ -110,6 +110,8 @@ fn unknown_and_ambiguous_names_are_rejected() {
             1406,
         ),
         ("SELECT * FROM t FOR UPDATE OF u", 3568),
+        ("SELECT * FROM t FOR UPDATE OF u FOR SHARE OF t", 3568),
+        ("SELECT * FROM t FOR UPDATE OF t FOR SHARE", 3569),
         ("CREATE TEMPORARY TABLE t LIKE t", 1066),
         ("SELECT a FROM t HAVING d = 1", 1054),
         ("CREATE USER longer_than_32_45678901234567890123456789", 1470),

@@ -62,6 +62,19 @@ fn locking_clause_applies_to_views_and_to_the_last_select_of_a_union() {
 }
 
 #[test]
+fn each_locking_clause_applies_to_its_own_tables() {
+    let server = TestServer::new();
+    let (mut a, mut b) = (server.client(), server.client());
+    create_jobs(&mut a);
+    a.run(
+        "BEGIN; SELECT 1 FROM job x, job y, job z WHERE x.id = 1 AND y.id = 2 AND z.id = 3 \
+         FOR UPDATE OF x FOR SHARE OF y",
+    );
+    assert_eq!(unlocked_jobs(&mut b), "3 4");
+    assert_eq!(b.rows("SELECT id FROM job FOR SHARE SKIP LOCKED"), "2 3 4");
+}
+
+#[test]
 fn nowait_and_skip_locked_conflict_only_with_incompatible_locks() {
     let server = TestServer::new();
     let (mut a, mut b) = (server.client(), server.client());

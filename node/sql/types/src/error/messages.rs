@@ -243,6 +243,7 @@ messages! {
     3513 invalid_bitwise_operands_size() "Binary operands of bitwise operators must be of equal length"
     3516 unexpected_geometry_type(what, kind, name) "{what} value is a geometry of unexpected type {kind} in {name}."
     3568 unresolved_table_lock(name) "Unresolved table name `{name}` in locking clause."
+    3569 duplicate_table_lock(name) "Table `{name}` appears in multiple locking clauses."
     3572 lock_nowait() "Statement aborted because lock(s) could not be acquired immediately and NOWAIT is set."
     3580 window_circularity_in_window_graph() "There is a circularity in the window dependency graph."
     3581 window_no_child_partitioning() "A window which depends on another cannot define partitioning."
