@@ -217,13 +217,15 @@ upgrades: kubernetes-tools ## Upgrade from the previous release N=20 times under
 
 bench: ## Compare throughput and latency with MySQL, MariaDB and Galera
 	@bench/run.sh
-	@bench/run.sh --threads 64 --rounds 1 --subjects single,mariadb,galera --output bench/results-64.md
+	@bench/run.sh --threads 64 --rounds 1 --subjects single,multi,galera,sync \
+	  --tests oltp_update_index,oltp_write_only,oltp_read_write,oltp_insert --output bench/results-64.md
 
 bench-tpcc: ## Compare TPC-C through three writers with Galera and MySQL
-	@bench/run.sh --tests tpcc --seconds 20 --rounds 1 --subjects multi,multi-locks,sync,mysql --output bench/tpcc.md
+	@bench/run.sh --tests tpcc --warehouses 2 --seconds 20 --rounds 1 --subjects multi,multi-locks,sync,mysql --output bench/tpcc.md
 
 bench-zones: ## Compare with Galera when the three zones have a network delay between them; needs root
-	@bench/run.sh --network zones --subjects single,multi,galera,sync --output bench/zones.md
+	@bench/run.sh --network zones --subjects single,multi,galera,sync \
+	  --tests oltp_update_index,oltp_read_write,one_client,hot_row --output bench/zones.md
 
 bench-options: ## Measure the cost of TLS between nodes and of a backtrack window
 	@bench/options.sh

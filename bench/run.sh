@@ -130,7 +130,7 @@ if [ "${BENCH_ISOLATED:-}" = prepare ]; then exit; fi
 if [ "$network" = zones ]; then
   trap 'finish; zones_down' EXIT
   zones_up
-  round_trip=$(zone_round_trip)
+  round_trip=$(zone_round_trip 0)
 fi
 
 for round in $(seq "$rounds"); do
@@ -153,6 +153,8 @@ for round in $(seq "$rounds"); do
         exit 2
         ;;
     esac
+    # A cluster keeps running when one link fails, so the result would be wrong without any error.
+    if [ "$network" = zones ]; then for link in 0 1 2; do zone_round_trip $link >/dev/null; done; fi
   done
 done
 

@@ -11,20 +11,36 @@
 zone_hosts=(10.77.0.1 10.77.0.2 10.77.0.3)
 client_host=10.77.1.1
 link_pids=()
+queued_packets_max=1024
+
+# link_end ZONE INTERFACE: connects a zone's tap interface to a switch whose sockets are in $work/ZONE-INTERFACE.
+link_end() {
+  ip netns exec "$1" vde_switch --hub --tap "$2" --sock "$work/$1-$2" <>"$work/no-input" &>>"$work/links.log" &
+  link_pids+=($!)
+  for _ in $(seq 100); do
+    if [ -S "$work/$1-$2/ctl" ]; then return; fi
+    sleep 0.05
+  done
+  cat "$work/links.log" >&2
+  return 1
+}
 
 zones_up() {
   need ip iproute2
-  need dpipe vdeplug
+  need vde_switch vde-switch
   need wirefilter vde-wirefilter
-  local i here next ip
-  ip=$(command -v ip)
+  local i here next
   mkdir -p /run/netns
   mount -t tmpfs tmpfs /run/netns
   ip link set lo up
   ip address add $client_host/32 dev lo
+  echo $queued_packets_max >/proc/sys/net/unix/max_dgram_qlen
+  # vde_switch and wirefilter exit at the end of their standard input.
+  mkfifo "$work/no-input"
   for i in 0 1 2; do
     here=${zone_hosts[i]}
     ip netns add "$here"
+    echo $queued_packets_max | ip netns exec "$here" tee /proc/sys/net/unix/max_dgram_qlen >/dev/null
     ip link add "zone$i" up type veth peer name client netns "$here"
     ip -netns "$here" -batch - <<END
 link set lo up
@@ -42,22 +58,23 @@ END
   done
   for i in 0 1 2; do
     here=${zone_hosts[i]} next=${zone_hosts[(i + 1) % 3]}
-    dpipe "$ip" netns exec "$here" vde_plug tap://next = wirefilter --delay LR1 = \
-      "$ip" netns exec "$next" vde_plug tap://previous 2>>"$work/links.log" &
+    link_end "$here" next
+    link_end "$next" previous
+    # wirefilter connects to two switches, because it loses the packet boundaries on a pipe under load.
+    wirefilter --delay LR1 --vde-plug "$work/$here-next:$work/$next-previous" <>"$work/no-input" &>>"$work/links.log" &
     link_pids+=($!)
   done
   galera_hosts=("${zone_hosts[@]}")
 }
 
-# dpipe puts the processes of a link into a process group.
 zones_down() {
-  local pid
-  for pid in "${link_pids[@]}"; do kill -- "-$pid" 2>/dev/null || true; done
+  kill "${link_pids[@]}" 2>/dev/null || true
 }
 
-# zone_round_trip: prints the median time in milliseconds that another zone takes to refuse a connection.
+# zone_round_trip LINK: prints the median time in milliseconds that the zone at the other end of link 0, 1 or 2 takes to
+# refuse a connection. Fails if the link is down.
 zone_round_trip() {
-  ip netns exec "${zone_hosts[0]}" python3 -c '
+  ip netns exec "${zone_hosts[$1]}" python3 -c '
 import errno, socket, statistics, sys, time
 times = []
 for _ in range(200):
@@ -66,7 +83,7 @@ for _ in range(200):
         start = time.perf_counter()
         if probe.connect_ex((sys.argv[1], 1)) != errno.ECONNREFUSED: sys.exit("the link between the zones is down")
         times.append(time.perf_counter() - start)
-print(f"{statistics.median(times) * 1000:.1f}")' "${zone_hosts[1]}"
+print(f"{statistics.median(times) * 1000:.1f}")' "${zone_hosts[($1 + 1) % 3]}"
 }
 
 # borealis_in_zones MODE ARGUMENT...: starts two storage nodes and one instance in each zone, and passes the arguments to

@@ -139,7 +139,9 @@ class Workloads:
 
         self.measure(sample, load)
         report = self.go_tpc(writers[0], "check")
-        if "failed" in report:
+        # A violation is a bug in Borealis. For another database, it is a result of the benchmark.
+        sample.metrics["consistent"] = "failed" not in report
+        if self.servers.storage_http and not sample.metrics["consistent"]:
             raise SystemExit(f"{sample.subject} violates a consistency condition of TPC-C:\n{report[-2000:]}")
 
 
