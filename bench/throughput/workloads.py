@@ -118,6 +118,8 @@ class Workloads:
     def tpcc(self, sample: Sample) -> None:
         writers = self.servers.writers
         self.go_tpc(writers[0], "--threads", "2", "prepare", "--no-check")
+        # With the statistics of the empty tables, MySQL and MariaDB take many minutes for the consistency checks.
+        self.servers.sql(writers[0], f"ANALYZE TABLE {', '.join(TPCC_TABLES)}")
         self.warm(TPCC_TABLES, "1")
 
         def client(position: int) -> str:
@@ -139,10 +141,10 @@ class Workloads:
 
         self.measure(sample, load)
         report = self.go_tpc(writers[0], "check")
-        # A violation is a bug in Borealis. For another database, it is a result of the benchmark.
         sample.metrics["consistent"] = "failed" not in report
-        if self.servers.storage_http and not sample.metrics["consistent"]:
-            raise SystemExit(f"{sample.subject} violates a consistency condition of TPC-C:\n{report[-2000:]}")
+        # Another database's wrong total is a result. Any failure of Borealis, or of a query, ends the benchmark.
+        if "failed" in report and (self.servers.storage_http or "but got" not in report):
+            raise SystemExit(f"{sample.subject} failed a consistency check of TPC-C:\n{report[-2000:]}")
 
 
 def percentile(histogram: list[tuple[float, int]], rank: int) -> float:
