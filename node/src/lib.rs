@@ -11,6 +11,7 @@ mod command_tests;
 mod credentials;
 mod export;
 mod http;
+mod immediate_exit;
 mod instance;
 mod memory;
 mod metrics;
@@ -29,6 +30,7 @@ use mimalloc::MiMalloc;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::args::{Arguments, NodeCommand};
+use crate::immediate_exit::exit_on_sigquit;
 use crate::role::NodeRoleError;
 
 #[global_allocator]
@@ -46,8 +48,8 @@ pub fn main() -> ExitCode {
     raise_open_file_limit();
     memory::start_purge_thread();
     let result = match arguments.command {
-        NodeCommand::Storage(args) => role::run(storage::run(*args)),
-        NodeCommand::Instance(args) => role::run(instance::run(*args)),
+        NodeCommand::Storage(args) => role::run(exit_on_sigquit(storage::run(*args))),
+        NodeCommand::Instance(args) => role::run(exit_on_sigquit(instance::run(*args))),
         NodeCommand::Archive(args) => role::run(archive::run(*args)),
         NodeCommand::Completion { shell } => print_completion_script(shell),
         NodeCommand::Rebuild(args) => archive::rebuild(&args),
