@@ -110,7 +110,8 @@ tools() { # cluster
   expect "$cluster is Ready again" becomes_ready "$cluster"
   expect "kubectl aurora failover says why not" refuses "is already the writer" failover "$other"
   expect "kubectl aurora connect" aurora connect -- -Ne 'SELECT @@aurora_server_id'
-  expect "kubectl aurora break kill" aurora break kill "$cluster-storage-1"
+  crashes() { aurora break kill "$1" | grep "killed the process of $1"; }
+  expect "kubectl aurora break kill" crashes "$cluster-storage-1"
   expect "$cluster is Ready again" becomes_ready "$cluster"
   expect "kubectl aurora report" reports "$cluster"
   expect "the console shows the cluster, and breaks it" console_works "$cluster"

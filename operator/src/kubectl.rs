@@ -4,27 +4,36 @@
 //! permissions.
 
 mod args;
+mod backtrack;
 mod client;
+mod clone;
+mod cluster;
+mod connect;
 mod diagnostics_report;
 mod error;
 mod faults;
+mod forwarder;
+mod interrupts;
+mod kill;
 mod port_forward;
 mod realism;
 mod replace_volume;
-mod restore;
+mod routes;
 mod snapshots;
 mod status;
+mod tunnel;
 mod upgrade;
 mod verify;
+mod watch;
 
 use std::process::ExitCode;
 
 use clap::CommandFactory;
 use clap_complete::Shell;
-use crds::target_time::format_unix_ms;
 
 use args::{PluginArgs, PluginCommand};
 use client::Kubectl;
+use error::PluginError;
 
 /// The executable name under which the binary acts as the plugin.
 pub(crate) const PLUGIN_NAME: &str = "kubectl-aurora";
@@ -33,47 +42,59 @@ pub(crate) const PLUGIN_NAME: &str = "kubectl-aurora";
 pub(crate) fn run() -> ExitCode {
     let PluginArgs { options, command } =
         PluginArgs::parse_normalized(std::env::args_os()).unwrap_or_else(|error| error.exit());
-    let kubectl = Kubectl::new(options.namespace, options.context, options.kubeconfig);
-    let cluster = options.cluster.as_deref();
-    let result = match command {
-        PluginCommand::Status { output, .. } => status::status(&kubectl, cluster, output),
-        PluginCommand::Failover { instance } => status::fail_over(&kubectl, cluster, instance.as_deref()),
-        PluginCommand::Backtrack { to, snapshot, .. } => {
-            let time = || format_unix_ms(to.expect("the parser requires a time or a snapshot").to_unix_ms());
-            restore::backtrack(&kubectl, cluster, &snapshot.unwrap_or_else(time))
+    // Dropping the runtime kills the kubectl processes that background tasks have started.
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+    let result = runtime.map_err(PluginError::Runtime).and_then(|runtime| {
+        run_command(&Kubectl::new(&options, runtime.handle().clone()), options.cluster.as_deref(), command)
+    });
+    result.unwrap_or_else(|error| {
+        client::print_error(&format!("error: {}", crate::controller::format_error_chain(&error)));
+        ExitCode::FAILURE
+    })
+}
+
+fn run_command(
+    kubectl: &Kubectl,
+    cluster: Option<&str>,
+    command: PluginCommand,
+) -> Result<ExitCode, PluginError> {
+    match command {
+        PluginCommand::Status { output, .. } => status::status(kubectl, cluster, output),
+        PluginCommand::Watch(args) => watch::watch(kubectl, cluster, &args),
+        PluginCommand::PortForward(args) => port_forward::forward_ports(kubectl, cluster, &args),
+        PluginCommand::Failover { instance, .. } => status::fail_over(kubectl, cluster, instance.as_ref()),
+        PluginCommand::Backtrack { snapshot: Some(snapshot), .. } => {
+            backtrack::backtrack(kubectl, cluster, &snapshot)
+        }
+        PluginCommand::Backtrack { to, .. } => {
+            let time = backtrack::format_past_time(to.expect("the parser requires a time or a snapshot"))?;
+            backtrack::backtrack(kubectl, cluster, &time)
         }
         PluginCommand::Clone { name, at, snapshot, .. } => {
-            restore::clone_cluster(&kubectl, cluster, &name, at, snapshot)
+            clone::clone_cluster(kubectl, cluster, &name, at, snapshot)
         }
-        PluginCommand::Snapshot { name, .. } => snapshots::create(&kubectl, cluster, &name),
+        PluginCommand::Snapshot { name, .. } => snapshots::create(kubectl, cluster, &name),
         PluginCommand::Snapshots { name: None, output, .. } => {
-            snapshots::list_snapshots(&kubectl, cluster, output)
+            snapshots::list_snapshots(kubectl, cluster, output)
         }
-        PluginCommand::Snapshots { name: Some(name), .. } => snapshots::delete(&kubectl, cluster, &name),
+        PluginCommand::Snapshots { name: Some(name), .. } => snapshots::delete(kubectl, cluster, &name),
         PluginCommand::Completion { shell } => {
             client::print_line(completion_script(shell).trim_end());
             Ok(ExitCode::SUCCESS)
         }
-        PluginCommand::Verify(args) => verify::verify(&kubectl, cluster, &args),
-        PluginCommand::Upgrade { image } => upgrade::upgrade(&kubectl, cluster, image.as_deref()),
-        PluginCommand::Replace { node } => replace_volume::replace_storage_node(&kubectl, cluster, &node),
-        PluginCommand::Connect { instance, arguments } => {
-            port_forward::connect(&kubectl, cluster, instance.as_deref(), &arguments)
+        PluginCommand::Verify(args) => verify::verify(kubectl, cluster, &args),
+        PluginCommand::Upgrade { image, .. } => upgrade::upgrade(kubectl, cluster, image.as_deref()),
+        PluginCommand::Replace { node, .. } => replace_volume::replace_storage_node(kubectl, cluster, &node),
+        PluginCommand::Connect { instance, arguments, .. } => {
+            connect::connect(kubectl, cluster, instance.as_ref(), &arguments)
         }
-        PluginCommand::Break(fault) => faults::inject_fault(&kubectl, cluster, &fault),
-        PluginCommand::Realism { settings } => realism::run_realism(&kubectl, cluster, &settings),
-        PluginCommand::Console { port, operator } => {
-            port_forward::open_console(&kubectl, cluster, port, &operator)
+        PluginCommand::Break(fault) => faults::inject_fault(kubectl, cluster, &fault),
+        PluginCommand::Realism { settings } => realism::run_realism(kubectl, cluster, &settings),
+        PluginCommand::Console { port, operator, .. } => {
+            connect::open_console(kubectl, cluster, port, &operator)
         }
-        PluginCommand::Report { output, operator } => {
-            diagnostics_report::write_report(&kubectl, cluster, output.as_deref(), &operator)
-        }
-    };
-    match result {
-        Ok(code) => code,
-        Err(error) => {
-            client::print_error(&format!("error: {}", crate::controller::format_error_chain(&error)));
-            ExitCode::FAILURE
+        PluginCommand::Report { output, operator, .. } => {
+            diagnostics_report::write_report(kubectl, cluster, output.as_deref(), &operator)
         }
     }
 }

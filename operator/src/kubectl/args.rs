@@ -2,30 +2,33 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use crds::target_time::TargetTime;
 
-use super::{faults, verify};
+use super::faults::FaultCommand;
+use super::{port_forward, verify, watch};
 
 const EXAMPLES: &str = "\
 Examples:
   kubectl aurora status                 Show the status of all clusters in the namespace
   kubectl aurora connect                Open a MySQL prompt on the writer
+  kubectl aurora port-forward           Forward local ports to the endpoints, also across failovers
+  kubectl aurora watch                  Write rows, and show each error and gap during a failover
   kubectl aurora console                Print the URL of the cluster's web console
   kubectl aurora break kill             Kill the writer to cause a failover
   kubectl aurora failover shop-2        Make shop-2 the writer in a planned failover
   kubectl aurora snapshot monday        Take a snapshot named monday
-  kubectl aurora verify -c shop         Check that the backups of cluster shop can be restored
+  kubectl aurora verify shop            Check that the backups of cluster shop can be restored
   kubectl aurora upgrade                Upgrade to the operator's image with a rolling update
   kubectl aurora replace shop-storage-3 Rebuild a storage node that lost its host or disk
   kubectl aurora report                 Collect diagnostics for a bug report
 
-Select the cluster with --cluster. You can omit it if the namespace has only one cluster, or if you name an \
-instance or storage node. The commands status, snapshot, snapshots, backtrack, clone and verify also accept the \
-cluster's name as their first argument.";
+Every command accepts the cluster's name as its first argument or with --cluster. You can omit the name if \
+the namespace has only one cluster, or if you name an instance or storage node.";
 
 #[derive(Debug, Parser)]
 #[command(
@@ -56,12 +59,16 @@ pub(super) struct GlobalOptions {
     /// Name of the cluster. Optional if the namespace has only one cluster.
     #[arg(short, long, global = true)]
     pub(super) cluster: Option<String>,
+    /// How long to wait for an operation to finish, such as 90s or 2h. 0 waits without limit.
+    #[arg(long, global = true, value_name = "DURATION", default_value = "30m", value_parser = parse_duration)]
+    pub(super) timeout: Duration,
 }
 
 #[derive(Debug, Subcommand)]
 pub(super) enum PluginCommand {
     /// Show the health, writer, endpoints, instances and storage nodes of clusters. Exits with code 2 if a
     /// cluster is not ready.
+    #[command(override_usage = "kubectl aurora status [OPTIONS] [CLUSTER]")]
     Status {
         /// Name of the cluster, as an alternative to --cluster.
         #[arg(hide = true)]
@@ -70,15 +77,34 @@ pub(super) enum PluginCommand {
         #[arg(short, long, value_name = "FORMAT", default_value = "table")]
         output: OutputFormat,
     },
+    /// Insert rows continuously, show each error and each gap, and finally check that no acknowledged row was
+    /// lost.
+    ///
+    /// The command writes through the cluster endpoint, or through the instance endpoints in multi-master mode.
+    /// The rows go into a new table in the cluster's default database. The table is dropped after a successful
+    /// check. The exit code is 1 if a row was lost or the rows could not be checked.
+    #[command(override_usage = "kubectl aurora watch [OPTIONS] [CLUSTER] [INSTANCE]...")]
+    Watch(watch::WatchArgs),
+    /// Forward local ports to a cluster's endpoints. New connections follow each endpoint through failovers and
+    /// pod restarts.
+    #[command(override_usage = "kubectl aurora port-forward [OPTIONS] [CLUSTER] [ENDPOINT]...")]
+    PortForward(port_forward::PortForwardArgs),
     /// Promote a replica to writer in a planned failover, and report how long it took.
+    #[command(override_usage = "kubectl aurora failover [OPTIONS] [CLUSTER] [INSTANCE]")]
     Failover {
         /// Instance to promote, such as shop-2. Defaults to the replica with the best promotion tier.
         instance: Option<String>,
+        /// The second argument, if the first argument is the cluster's name.
+        #[arg(hide = true, value_name = "INSTANCE")]
+        second: Option<String>,
     },
     /// Rewind a cluster in place to an earlier time or a snapshot.
     ///
     /// Open connections are closed; the endpoints and the password do not change. A backtrack is reversible:
     /// you can backtrack again to a later time.
+    #[command(
+        override_usage = "kubectl aurora backtrack [OPTIONS] [CLUSTER] <AGO|--to TIME|--snapshot NAME>"
+    )]
     Backtrack {
         /// How far to go back from now, such as 5m or 1h30m.
         #[arg(required_unless_present_any = ["to", "snapshot"])]
@@ -94,6 +120,7 @@ pub(super) enum PluginCommand {
         snapshot: Option<String>,
     },
     /// Create a new cluster with a copy of an existing cluster's data.
+    #[command(override_usage = "kubectl aurora clone [OPTIONS] [CLUSTER] <NAME>")]
     Clone {
         /// Name of the new cluster.
         name: String,
@@ -109,6 +136,7 @@ pub(super) enum PluginCommand {
         snapshot: Option<String>,
     },
     /// Take a named snapshot of a cluster. The snapshot is kept until you delete it.
+    #[command(override_usage = "kubectl aurora snapshot [OPTIONS] [CLUSTER] <NAME>")]
     Snapshot {
         /// Name for the snapshot: up to 63 letters, digits, dots, hyphens and underscores.
         name: String,
@@ -117,8 +145,9 @@ pub(super) enum PluginCommand {
         second: Option<String>,
     },
     /// List a cluster's snapshots, or delete one.
+    #[command(override_usage = "kubectl aurora snapshots [OPTIONS] [CLUSTER] [NAME --delete]")]
     Snapshots {
-        /// With --delete, the name of the snapshot to delete. Otherwise, the name of the cluster.
+        /// Name of the snapshot to delete with --delete.
         name: Option<String>,
         /// The second argument, if the first argument is the cluster's name.
         #[arg(hide = true, value_name = "NAME", requires = "delete")]
@@ -132,32 +161,46 @@ pub(super) enum PluginCommand {
     },
     /// Check that a cluster's snapshots, archive and object storage backup can be restored. Requires
     /// permission to exec into its pods.
+    #[command(override_usage = "kubectl aurora verify [OPTIONS] [CLUSTER]")]
     Verify(verify::VerifyArgs),
     /// Upgrade a cluster to another image with a rolling update, and show the progress.
+    #[command(override_usage = "kubectl aurora upgrade [OPTIONS] [CLUSTER]")]
     Upgrade {
+        /// Name of the cluster, as an alternative to --cluster.
+        #[arg(hide = true)]
+        name: Option<String>,
         /// Container image to upgrade to. Defaults to the operator's own image.
         #[arg(long)]
         image: Option<String>,
     },
     /// Rebuild a storage node on a new volume after its Kubernetes node or disk was lost. Requires a quorum
     /// of other healthy storage nodes.
+    #[command(override_usage = "kubectl aurora replace [OPTIONS] [CLUSTER] <NODE>")]
     Replace {
         /// Storage node to replace, such as shop-storage-3.
         node: String,
+        /// The second argument, if the first argument is the cluster's name.
+        #[arg(hide = true, value_name = "NODE")]
+        second: Option<String>,
     },
     /// Open a MySQL prompt through a port-forward. Requires the `mysql` client.
+    #[command(override_usage = "kubectl aurora connect [OPTIONS] [CLUSTER] [INSTANCE] [-- <ARGUMENTS>...]")]
     Connect {
         /// Instance to connect to, such as shop-1. Defaults to the writer.
         instance: Option<String>,
+        /// The second argument, if the first argument is the cluster's name.
+        #[arg(hide = true, value_name = "INSTANCE")]
+        second: Option<String>,
         /// Arguments to pass to `mysql`, such as -e 'SELECT 1'.
         #[arg(last = true)]
         arguments: Vec<String>,
     },
     /// Inject a fault to test how the cluster and your application respond.
     #[command(subcommand)]
-    Break(faults::FaultCommand),
+    Break(FaultCommand),
     /// Simulate Aurora's DNS delay, replica lag, failover time and connection limit. With no arguments, show
     /// the current settings.
+    #[command(override_usage = "kubectl aurora realism [OPTIONS] [CLUSTER] [SETTING]...")]
     Realism {
         /// `aurora` for the preset, `off`, or FIELD=VALUE pairs of spec.realism, such as
         /// staleEndpointSeconds=10.
@@ -165,7 +208,11 @@ pub(super) enum PluginCommand {
         settings: Vec<String>,
     },
     /// Port-forward to the cluster's web console and print its URL.
+    #[command(override_usage = "kubectl aurora console [OPTIONS] [CLUSTER]")]
     Console {
+        /// Name of the cluster, as an alternative to --cluster.
+        #[arg(hide = true)]
+        name: Option<String>,
         /// Local port to listen on. 0 selects a free port.
         #[arg(long, default_value_t = 0)]
         port: u16,
@@ -179,7 +226,11 @@ pub(super) enum PluginCommand {
         operator: String,
     },
     /// Collect objects, events, logs, node status and metrics for a bug report. Secrets are not read.
+    #[command(override_usage = "kubectl aurora report [OPTIONS] [CLUSTER]")]
     Report {
+        /// Name of the cluster, as an alternative to --cluster.
+        #[arg(hide = true)]
+        name: Option<String>,
         /// Path of the archive to write. Defaults to borealis-CLUSTER.tar.gz.
         #[arg(short, long)]
         output: Option<String>,
@@ -210,7 +261,8 @@ pub(super) enum OutputFormat {
 
 impl PluginArgs {
     /// Parses a command line. A cluster name that is given as the first argument is moved to
-    /// `options.cluster`, so that every command finds it there.
+    /// `options.cluster`. If only the existing clusters can tell whether that argument is a cluster's name, as
+    /// in `failover shop-2`, the argument stays for the command to resolve.
     pub(super) fn parse_normalized(
         arguments: impl IntoIterator<Item = impl Into<OsString> + Clone>,
     ) -> Result<PluginArgs, clap::Error> {
@@ -233,10 +285,24 @@ impl PluginCommand {
     fn take_cluster_argument(&mut self) -> Result<Option<String>, clap::Error> {
         Ok(match self {
             PluginCommand::Status { name, .. }
+            | PluginCommand::Upgrade { name, .. }
+            | PluginCommand::Console { name, .. }
+            | PluginCommand::Report { name, .. }
+            | PluginCommand::Break(FaultCommand::Heal { name })
             | PluginCommand::Verify(verify::VerifyArgs { name, .. })
             | PluginCommand::Snapshots { name, delete: false, .. } => name.take(),
             PluginCommand::Clone { name, second, .. }
             | PluginCommand::Snapshot { name, second }
+            | PluginCommand::Replace { node: name, second }
+            | PluginCommand::Failover { instance: Some(name), second }
+            | PluginCommand::Connect { instance: Some(name), second, .. }
+            | PluginCommand::Break(
+                FaultCommand::Delete { pod: Some(name), second }
+                | FaultCommand::Kill { pod: Some(name), second }
+                | FaultCommand::Partition { pod: Some(name), second }
+                | FaultCommand::Zone { zone: name, second }
+                | FaultCommand::LoseDisk { node: name, second },
+            )
             | PluginCommand::Snapshots { name: Some(name), second, .. } => {
                 second.take().map(|second| std::mem::replace(name, second))
             }
@@ -254,6 +320,15 @@ impl PluginCommand {
             PluginCommand::Backtrack { ago, .. } => ago.take(),
             _ => None,
         })
+    }
+}
+
+/// Parses a duration such as `90s` or `1h30m`.
+pub(super) fn parse_duration(text: &str) -> Result<Duration, &'static str> {
+    match text.parse() {
+        Ok(TargetTime::Ago(duration)) => Ok(duration),
+        _ if text == "0" => Ok(Duration::ZERO),
+        _ => Err("must be a duration with a unit, such as 90s, 5m or 1h30m"),
     }
 }
 
@@ -290,6 +365,18 @@ mod tests {
             ("backtrack", " --snapshot monday"),
             ("clone", " copy"),
             ("clone", " --at 5m copy"),
+            ("upgrade", " --image borealis:2"),
+            ("console", ""),
+            ("report", " -o report.tar.gz"),
+            ("replace", " shop-storage-3"),
+            ("failover", " shop-1"),
+            ("connect", " shop-1 -- -e status"),
+            ("break delete", " shop-1"),
+            ("break kill", " shop-1"),
+            ("break partition", " shop-1"),
+            ("break zone", " zone-1"),
+            ("break lose-disk", " shop-storage-3"),
+            ("break heal", ""),
         ] {
             let (cluster, parsed) = meaning(&format!("{command}{rest}"));
             assert_eq!(cluster, None, "{command}{rest}");
@@ -305,6 +392,7 @@ mod tests {
             ("backtrack shop 5m -c orders", "two clusters, shop and orders"),
             ("backtrack shop", "\"shop\" must be a duration"),
             ("backtrack", "required"),
+            ("status --timeout 30", "a duration with a unit"),
             ("backtrack shop 5m --snapshot monday", "cannot be used with"),
             ("snapshots shop monday", "--delete"),
             ("snapshots --delete", "required"),

@@ -8,7 +8,8 @@ use std::process::{Command, ExitCode};
 use crds::names::LABEL_INSTANCE;
 use serde_json::Value;
 
-use super::client::{Kubectl, cluster_name, list_items, print_line, spawn_error};
+use super::client::{CLUSTERS, Kubectl, list_items, print_line, spawn_error};
+use super::cluster::{cluster_name, resolve_cluster};
 use super::error::PluginError;
 use crate::child_cache::cluster_selector;
 
@@ -18,7 +19,7 @@ pub(super) fn write_report(
     output: Option<&str>,
     operator: &str,
 ) -> Result<ExitCode, PluginError> {
-    let cluster = kubectl.resolve_cluster(name, None)?;
+    let cluster = resolve_cluster(kubectl, name)?;
     let name = cluster_name(&cluster);
     let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
     let title = format!("borealis-{name}");
@@ -32,11 +33,7 @@ pub(super) fn write_report(
     let kinds = "statefulsets,services,endpointslices,poddisruptionbudgets,persistentvolumeclaims,pods";
     files.save_output("versions.txt", kubectl, &["version"])?;
     files.save_output("machines.txt", kubectl, &["get", "nodes", "-o", "wide", "--show-labels"])?;
-    files.save_output(
-        "cluster.yaml",
-        kubectl,
-        &["get", "auroraclusters.borealis.dev", name, "-o", "yaml"],
-    )?;
+    files.save_output("cluster.yaml", kubectl, &["get", CLUSTERS, name, "-o", "yaml"])?;
     files.save_output("objects.yaml", kubectl, &["get", kinds, "-l", &selector, "-o", "yaml"])?;
     let policies = format!("{LABEL_INSTANCE}={name}");
     files.save_output(

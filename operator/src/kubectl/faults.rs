@@ -1,8 +1,7 @@
 //! `kubectl aurora break`: injects faults through the Kubernetes API. Kubernetes recovers from most of them
 //! automatically.
 
-use std::io::Write;
-use std::process::{ExitCode, Stdio};
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Subcommand;
@@ -10,10 +9,12 @@ use crds::cluster::AuroraCluster;
 use crds::names::LABEL_INSTANCE;
 use serde_json::json;
 
-use super::client::{Kubectl, cluster_name, is_pod_of_cluster, print_line, spawn_error};
+use super::client::{Kubectl, print_line};
+use super::cluster::{
+    cluster_name, find_writer, pod_names, require_not_hibernated, resolve_with_pod, storage_node_names,
+};
 use super::error::PluginError;
-use super::port_forward::find_writer;
-use super::status::sleep;
+use super::kill::kill_pods;
 
 /// How long to wait for a partitioned pod to be reported unreachable. The operator's status watch times out
 /// after seven seconds.
@@ -27,35 +28,61 @@ const LABEL_PARTITION: &str = "borealis.dev/cut";
 )]
 pub(super) enum FaultCommand {
     /// Delete a pod gracefully. A writer fails over to a replica before it exits.
+    #[command(override_usage = "kubectl aurora break delete [OPTIONS] [CLUSTER] [POD]")]
     Delete {
         /// Instance or storage node to delete, such as shop-0. Defaults to the writer.
         pod: Option<String>,
+        /// The second argument, if the first argument is the cluster's name.
+        #[arg(hide = true, value_name = "POD")]
+        second: Option<String>,
     },
-    /// Force-delete a pod, which kills its process.
+    /// Crash a pod's process, without a graceful shutdown. Kubernetes then restarts the container. Requires
+    /// permission to exec into the pod.
+    #[command(override_usage = "kubectl aurora break kill [OPTIONS] [CLUSTER] [POD]")]
     Kill {
         /// Instance or storage node to kill, such as shop-storage-3. Defaults to the writer.
         pod: Option<String>,
+        /// The second argument, if the first argument is the cluster's name.
+        #[arg(hide = true, value_name = "POD")]
+        second: Option<String>,
     },
     /// Kill all of the cluster's instances and storage nodes in one availability zone.
+    #[command(override_usage = "kubectl aurora break zone [OPTIONS] [CLUSTER] <ZONE>")]
     Zone {
         /// Name of the zone, as shown by `kubectl aurora status`.
         zone: String,
+        /// The second argument, if the first argument is the cluster's name.
+        #[arg(hide = true, value_name = "ZONE")]
+        second: Option<String>,
     },
     /// Partition a pod from the network with a NetworkPolicy, until you run `break heal`. Fails if
     /// NetworkPolicies are not enforced.
     #[command(alias = "cut")]
+    #[command(override_usage = "kubectl aurora break partition [OPTIONS] [CLUSTER] [POD]")]
     Partition {
         /// Instance or storage node to partition. Defaults to the writer.
         pod: Option<String>,
+        /// The second argument, if the first argument is the cluster's name.
+        #[arg(hide = true, value_name = "POD")]
+        second: Option<String>,
     },
     /// Heal all network partitions that `break partition` created for the cluster.
     #[command(alias = "mend")]
-    Heal,
+    #[command(override_usage = "kubectl aurora break heal [OPTIONS] [CLUSTER]")]
+    Heal {
+        /// Name of the cluster, as an alternative to --cluster.
+        #[arg(hide = true)]
+        name: Option<String>,
+    },
     /// Delete a storage node's volume. The node restarts with an empty one and copies the data from its
     /// peers.
+    #[command(override_usage = "kubectl aurora break lose-disk [OPTIONS] [CLUSTER] <NODE>")]
     LoseDisk {
         /// Storage node whose volume to delete, such as shop-storage-3.
         node: String,
+        /// The second argument, if the first argument is the cluster's name.
+        #[arg(hide = true, value_name = "NODE")]
+        second: Option<String>,
     },
 }
 
@@ -64,25 +91,32 @@ pub(super) fn inject_fault(
     name: Option<&str>,
     fault: &FaultCommand,
 ) -> Result<ExitCode, PluginError> {
-    let target = match fault {
-        FaultCommand::Delete { pod } | FaultCommand::Kill { pod } | FaultCommand::Partition { pod } => {
-            pod.as_deref()
-        }
-        FaultCommand::LoseDisk { node } => Some(node.as_str()),
-        FaultCommand::Zone { .. } | FaultCommand::Heal => None,
+    let argument = match fault {
+        FaultCommand::Delete { pod, .. }
+        | FaultCommand::Kill { pod, .. }
+        | FaultCommand::Partition { pod, .. } => pod.as_ref(),
+        FaultCommand::LoseDisk { node, .. } => Some(node),
+        FaultCommand::Zone { .. } | FaultCommand::Heal { .. } => None,
     };
-    let cluster = kubectl.resolve_cluster(name, target)?;
-    if let Some(unknown) = target.filter(|target| !is_pod_of_cluster(cluster_name(&cluster), target)) {
+    let (cluster, target) = resolve_with_pod(kubectl, name, argument)?;
+    if let Some(unknown) = target.filter(|target| !pod_names(&cluster).iter().any(|pod| pod == target)) {
         return Err(PluginError::PodNotInCluster {
             unknown: unknown.to_owned(),
             cluster: cluster_name(&cluster).to_owned(),
         });
     }
+    if !matches!(fault, FaultCommand::Heal { .. }) {
+        require_not_hibernated(&cluster)?;
+    }
     let victim = || target.map_or_else(|| find_writer(&cluster), |target| Ok(target.to_owned()));
     match fault {
-        FaultCommand::Delete { .. } => delete_pods(kubectl, &[victim()?], false)?,
-        FaultCommand::Kill { .. } => delete_pods(kubectl, &[victim()?], true)?,
-        FaultCommand::Zone { zone } => {
+        FaultCommand::Delete { .. } => {
+            let pod = victim()?;
+            kubectl.run(&["delete", "pod", "--wait=false", &pod])?;
+            print_line(&format!("deleted {pod}; Kubernetes will recreate the pod"));
+        }
+        FaultCommand::Kill { .. } => kill_pods(kubectl, &cluster, &[victim()?])?,
+        FaultCommand::Zone { zone, .. } => {
             let victims = pods_in_zone(&cluster, zone);
             if victims.is_empty() {
                 return Err(PluginError::EmptyZone {
@@ -90,20 +124,20 @@ pub(super) fn inject_fault(
                     zone: zone.clone(),
                 });
             }
-            delete_pods(kubectl, &victims, true)?;
+            kill_pods(kubectl, &cluster, &victims)?;
         }
         FaultCommand::Partition { .. } => partition_pod(kubectl, &cluster, &victim()?)?,
-        FaultCommand::Heal => {
+        FaultCommand::Heal { .. } => {
             let label = format!("{LABEL_PARTITION}=true,{LABEL_INSTANCE}={}", cluster_name(&cluster));
             let output = kubectl.run(&["delete", "networkpolicies", "-l", &label])?;
             print_line(output.trim());
         }
-        FaultCommand::LoseDisk { node } => {
-            if !node.contains("-storage-") {
+        FaultCommand::LoseDisk { node, .. } => {
+            if !storage_node_names(&cluster).contains(node) {
                 return Err(PluginError::NoDisk { node: node.clone() });
             }
             kubectl.run(&["delete", "pvc", &format!("data-{node}"), "--wait=false"])?;
-            delete_pods(kubectl, std::slice::from_ref(node), true)?;
+            force_delete_pods(kubectl, std::slice::from_ref(node))?;
             print_line(
                 "The storage node's volume was deleted too. Run `kubectl aurora status` to see when the node is healthy again.",
             );
@@ -112,12 +146,12 @@ pub(super) fn inject_fault(
     Ok(ExitCode::SUCCESS)
 }
 
-fn delete_pods(kubectl: &Kubectl, pods: &[String], force: bool) -> Result<(), PluginError> {
-    let flags: &[&str] = if force { &["--grace-period=0", "--force"] } else { &[] };
-    let pods: Vec<&str> = pods.iter().map(String::as_str).collect();
-    kubectl.run(&[&["delete", "pod", "--wait=false"][..], flags, &pods].concat())?;
-    let verb = if force { "killed" } else { "deleted" };
-    print_line(&format!("{verb} {}; Kubernetes will recreate the missing pods", pods.join(", ")));
+/// Deletes pods without waiting for their processes to exit. The processes still receive SIGTERM.
+pub(super) fn force_delete_pods(kubectl: &Kubectl, pods: &[String]) -> Result<(), PluginError> {
+    let mut args = vec!["delete", "pod", "--wait=false", "--grace-period=0", "--force"];
+    args.extend(pods.iter().map(String::as_str));
+    kubectl.run(&args)?;
+    print_line(&format!("deleted {}; Kubernetes will recreate the missing pods", pods.join(", ")));
     Ok(())
 }
 
@@ -141,23 +175,16 @@ fn partition_pod(kubectl: &Kubectl, cluster: &AuroraCluster, pod: &str) -> Resul
             "policyTypes": ["Ingress", "Egress"],
         },
     });
-    let mut apply = kubectl.command(&["apply", "-f", "-"]);
-    let mut apply =
-        apply.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().map_err(spawn_error("kubectl"))?;
-    let written = apply.stdin.take().map(|mut input| input.write_all(body.to_string().as_bytes()));
-    let applied = apply.wait().map_err(spawn_error("kubectl"))?;
-    if !applied.success() || !matches!(written, Some(Ok(()))) {
-        return Err(PluginError::CreateNetworkPolicy);
-    }
+    kubectl.submit("apply", &body)?;
     let started_at = Instant::now();
     while started_at.elapsed() < PARTITION_TIMEOUT {
-        if !is_reachable(&kubectl.resolve_cluster(Some(cluster_name(cluster)), None)?, pod) {
+        if !is_reachable(&kubectl.get_cluster(cluster_name(cluster))?, pod) {
             print_line(&format!(
                 "{pod} is partitioned from the network; run `kubectl aurora break heal` to heal the partition"
             ));
             return Ok(());
         }
-        sleep(Duration::from_millis(500));
+        kubectl.wait_before_next_poll(&format!("the partition of {pod}"))?;
     }
     kubectl.run(&["delete", "networkpolicy", &policy])?;
     Err(PluginError::PartitionNotEnforced { pod: pod.to_owned() })

@@ -8,22 +8,22 @@ use crds::cluster::AuroraCluster;
 use crds::status::StorageNodeSummary;
 use node_api::{NodeStatus, StorageStatus, WriterSlotPosition};
 
-use super::client::{Kubectl, cluster_name, print_line};
+use super::client::{Kubectl, print_line};
+use super::cluster::{cluster_name, require_not_hibernated, resolve_with_pod};
 use super::error::PluginError;
-use super::status::sleep;
 
 /// How long to wait for the other storage nodes to catch up with the most advanced one.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for Kubernetes to provision a new volume and schedule the pod.
 const RESCHEDULE_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) fn replace_storage_node(
     kubectl: &Kubectl,
     name: Option<&str>,
     node: &str,
 ) -> Result<ExitCode, PluginError> {
-    let cluster = kubectl.resolve_cluster(name, Some(node))?;
+    let (cluster, _) = resolve_with_pod(kubectl, name, Some(&node.to_owned()))?;
+    require_not_hibernated(&cluster)?;
     let votes = check_quorum_without_node(&cluster, node)?;
     wait_for_peers_to_catch_up(kubectl, &cluster, node)?;
     let claim = format!("data-{node}");
@@ -94,7 +94,7 @@ fn wait_for_peers_to_catch_up(
             if started_at.elapsed() > CATCH_UP_TIMEOUT {
                 return Err(PluginError::CatchUpTimeout { node: other.name.clone() });
             }
-            sleep(POLL_INTERVAL);
+            kubectl.wait_before_next_poll(&format!("the catch-up of {}", other.name))?;
         }
     }
     Ok(())
@@ -155,11 +155,11 @@ fn wait_for_replacement(
             } else if started_at.elapsed() > RESCHEDULE_TIMEOUT {
                 return Err(PluginError::ReplacementTimeout { node: node.to_owned() });
             }
-        } else if let Some(one) = find_voting_node(&kubectl.resolve_cluster(Some(cluster), None)?, node) {
+        } else if let Some(one) = find_voting_node(&kubectl.get_cluster(cluster)?, node) {
             print_line(&format!("{} is healthy again after {} s", one.name, started_at.elapsed().as_secs()));
             return Ok(ExitCode::SUCCESS);
         }
-        sleep(POLL_INTERVAL);
+        kubectl.wait_before_next_poll(&format!("the replacement of {node}"))?;
     }
 }
 

@@ -4,29 +4,38 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
+use crds::snapshots::{is_valid_name, scheduled_at};
 use crds::status::{AuroraClusterStatus, Condition, SnapshotSummary};
 
 use super::args::OutputFormat;
-use super::client::{Kubectl, cluster_name, print_json, print_line};
+use super::client::{Kubectl, print_json, print_line};
+use super::cluster::{cluster_name, require_archive, require_not_paused, resolve_cluster};
 use super::error::PluginError;
-use super::status::{format_table, sleep};
+use super::status::format_table;
 use crate::requests::unique_request_annotation_value;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to wait for the operator to start handling a snapshot request, or to recover from a transient
 /// error.
 const OPERATOR_TIMEOUT: Duration = Duration::from_secs(30);
-
-fn status(kubectl: &Kubectl, cluster: &str) -> Result<AuroraClusterStatus, PluginError> {
-    Ok(kubectl.resolve_cluster(Some(cluster), None)?.status.unwrap_or_default())
-}
 
 fn find_snapshot<'a>(status: &'a AuroraClusterStatus, name: &str) -> Option<&'a SnapshotSummary> {
     status.snapshots.iter().find(|snapshot| snapshot.name == name)
 }
 
-fn annotate(kubectl: &Kubectl, cluster: &str, annotation: &str) -> Result<(), PluginError> {
-    kubectl.run(&["annotate", "--overwrite", "auroraclusters.borealis.dev", cluster, annotation]).map(drop)
+/// Sets a request annotation and waits until `check` returns a value. Withdraws the request if the operator
+/// cannot carry it out.
+fn request<T>(
+    kubectl: &Kubectl,
+    cluster: &str,
+    (annotation, value): (&str, &str),
+    check: impl Fn(&AuroraClusterStatus) -> Option<T>,
+) -> Result<T, PluginError> {
+    kubectl.annotate(cluster, &format!("{annotation}={value}"))?;
+    let result = wait_for_status(kubectl, cluster, check);
+    if let Err(PluginError::Refused(_) | PluginError::SnapshotTimeout) = result {
+        kubectl.withdraw_request(cluster, annotation, value)?;
+    }
+    result
 }
 
 /// Polls the status until `check` returns a value. On timeout, the error is the message of the `Snapshots`
@@ -38,7 +47,7 @@ fn wait_for_status<T>(
 ) -> Result<T, PluginError> {
     let mut since = Instant::now();
     loop {
-        let status = status(kubectl, cluster)?;
+        let status = kubectl.get_cluster(cluster)?.status.unwrap_or_default();
         if let Some(found) = check(&status) {
             return Ok(found);
         }
@@ -51,12 +60,12 @@ fn wait_for_status<T>(
             let refused = |condition: Condition| PluginError::Refused(condition.message);
             return Err(condition.map_or(PluginError::SnapshotTimeout, refused));
         }
-        sleep(POLL_INTERVAL);
+        kubectl.wait_before_next_poll(&format!("the snapshot request for {cluster}"))?;
     }
 }
 
 pub(super) fn create(kubectl: &Kubectl, selected: Option<&str>, name: &str) -> Result<ExitCode, PluginError> {
-    let existing = kubectl.resolve_cluster(selected, None)?;
+    let existing = resolve_cluster(kubectl, selected)?;
     let cluster = cluster_name(&existing);
     if selected.is_none() && name == cluster {
         return Err(PluginError::MissingSnapshotName { cluster: cluster.to_owned() });
@@ -64,15 +73,21 @@ pub(super) fn create(kubectl: &Kubectl, selected: Option<&str>, name: &str) -> R
     if existing.status.as_ref().is_some_and(|status| find_snapshot(status, name).is_some()) {
         return Err(PluginError::SnapshotExists { cluster: cluster.to_owned(), name: name.to_owned() });
     }
+    if !is_valid_name(name) || scheduled_at(name).is_some() {
+        return Err(PluginError::InvalidSnapshotName(name.to_owned()));
+    }
+    require_archive(&existing)?;
+    require_not_paused(&existing)?;
     let requested = existing.metadata.annotations.as_ref().and_then(|all| all.get(ANNOTATION_SNAPSHOT));
     if requested.is_some_and(|requested| requested == name) {
         // The operator creates a snapshot only once for each requested name, so clear the old request before
         // reusing the name of a deleted snapshot.
-        annotate(kubectl, cluster, &format!("{ANNOTATION_SNAPSHOT}-"))?;
+        kubectl.annotate(cluster, &format!("{ANNOTATION_SNAPSHOT}-"))?;
         wait_for_status(kubectl, cluster, |status| status.snapshot_made.is_none().then_some(()))?;
     }
-    annotate(kubectl, cluster, &format!("{ANNOTATION_SNAPSHOT}={name}"))?;
-    let created = wait_for_status(kubectl, cluster, |status| find_snapshot(status, name).cloned())?;
+    let created = request(kubectl, cluster, (ANNOTATION_SNAPSHOT, name), |status| {
+        find_snapshot(status, name).cloned()
+    })?;
     print_line(&format!(
         "Created snapshot {name} of {cluster} ({}), with all data up to {}",
         created.size, created.time
@@ -85,7 +100,7 @@ pub(super) fn list_snapshots(
     selected: Option<&str>,
     output: OutputFormat,
 ) -> Result<ExitCode, PluginError> {
-    let existing = kubectl.resolve_cluster(selected, None)?;
+    let existing = resolve_cluster(kubectl, selected)?;
     let cluster = cluster_name(&existing);
     let snapshots = existing.status.clone().unwrap_or_default().snapshots;
     if output == OutputFormat::Json {
@@ -105,14 +120,17 @@ pub(super) fn list_snapshots(
 }
 
 pub(super) fn delete(kubectl: &Kubectl, selected: Option<&str>, name: &str) -> Result<ExitCode, PluginError> {
-    let existing = kubectl.resolve_cluster(selected, None)?;
+    let existing = resolve_cluster(kubectl, selected)?;
     let cluster = cluster_name(&existing);
     if existing.status.as_ref().is_none_or(|status| find_snapshot(status, name).is_none()) {
         return Err(PluginError::NoSnapshot { cluster: cluster.to_owned(), name: name.to_owned() });
     }
+    require_archive(&existing)?;
+    require_not_paused(&existing)?;
     let value = unique_request_annotation_value(&existing, ANNOTATION_DELETE_SNAPSHOT, name);
-    annotate(kubectl, cluster, &format!("{ANNOTATION_DELETE_SNAPSHOT}={value}"))?;
-    wait_for_status(kubectl, cluster, |status| find_snapshot(status, name).is_none().then_some(()))?;
+    request(kubectl, cluster, (ANNOTATION_DELETE_SNAPSHOT, &value), |status| {
+        find_snapshot(status, name).is_none().then_some(())
+    })?;
     print_line(&format!("Deleted snapshot {name}"));
     Ok(ExitCode::SUCCESS)
 }

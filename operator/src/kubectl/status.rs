@@ -1,17 +1,20 @@
 //! The `status` and `failover` commands.
 
 use std::process::ExitCode;
-use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use crds::cluster::{AuroraCluster, ClusterMode};
-use crds::conditions::ConditionReason;
+use crds::conditions::{ConditionReason, ConditionType};
 use crds::names::ANNOTATION_FAILOVER_TO;
 use crds::realism::{RealismSpec, max_failover_delay};
 use serde_json::{Value, json};
 
 use super::args::OutputFormat;
-use super::client::{Kubectl, cluster_name, list_items, print_json, print_line};
+use super::client::{Kubectl, list_items, print_json, print_line};
+use super::cluster::{
+    cluster_name, is_condition_true, require_instance, require_not_hibernated, require_not_paused,
+    resolve_with_pod,
+};
 use super::error::PluginError;
 use crate::requests::unique_request_annotation_value;
 
@@ -27,7 +30,7 @@ pub(super) fn status(
     output: OutputFormat,
 ) -> Result<ExitCode, PluginError> {
     let clusters = match name {
-        Some(name) => vec![kubectl.resolve_cluster(Some(name), None)?],
+        Some(name) => vec![kubectl.get_cluster(name)?],
         None => kubectl.list_clusters()?,
     };
     if clusters.is_empty() {
@@ -43,8 +46,7 @@ pub(super) fn status(
 }
 
 fn is_ready(cluster: &AuroraCluster) -> bool {
-    let mut conditions = cluster.status.iter().flat_map(|status| &status.conditions);
-    conditions.any(|one| one.condition_type == "Ready" && one.status == "True")
+    is_condition_true(cluster, ConditionType::Ready)
 }
 
 /// Returns a cluster's entry in the output of `status -o json`.
@@ -138,30 +140,26 @@ pub(super) fn format_table<const N: usize>(rows: &[[String; N]]) -> Vec<String> 
 pub(super) fn fail_over(
     kubectl: &Kubectl,
     name: Option<&str>,
-    to: Option<&str>,
+    to: Option<&String>,
 ) -> Result<ExitCode, PluginError> {
-    let cluster = kubectl.resolve_cluster(name, to)?;
+    let (cluster, to) = resolve_with_pod(kubectl, name, to)?;
     let name = cluster_name(&cluster);
     if cluster.spec.mode == ClusterMode::MultiMaster {
         return Err(PluginError::MultiMasterFailover { name: name.to_owned() });
     }
     let before = cluster.status.clone().unwrap_or_default();
-    let existing: Vec<&str> = before.instances.iter().map(|one| one.name.as_str()).collect();
-    if let Some(to) = to.filter(|to| !existing.contains(to)) {
-        let (instance, cluster) = (to.to_owned(), name.to_owned());
-        return Err(PluginError::NoInstance { instance, cluster, available: existing.join(", ") });
-    }
+    to.map(|to| require_instance(&cluster, to)).transpose()?;
+    require_not_hibernated(&cluster)?;
+    require_not_paused(&cluster)?;
     let value = unique_request_annotation_value(&cluster, ANNOTATION_FAILOVER_TO, to.unwrap_or_default());
     let request = format!("{ANNOTATION_FAILOVER_TO}={value}");
     let earlier_events = list_events(kubectl, name, &FAILOVER_FAILURE_REASONS)?;
-    let resource = ["auroraclusters.borealis.dev", name];
-    kubectl.run(&["annotate", "--overwrite", resource[0], resource[1], &request])?;
+    kubectl.annotate(name, &request)?;
     let started_at = Instant::now();
     let parameters = cluster.spec.realism.as_ref().map(RealismSpec::parameters).unwrap_or_default();
-    let timeout = FAILOVER_TIMEOUT + max_failover_delay(&parameters);
+    let timeout = kubectl.timeout.min(FAILOVER_TIMEOUT + max_failover_delay(&parameters));
     while started_at.elapsed() < timeout {
-        let now: AuroraCluster = kubectl.get_json(&["get", resource[0], resource[1]])?;
-        let status = now.status.unwrap_or_default();
+        let status = kubectl.get_cluster(name)?.status.unwrap_or_default();
         if let (true, Some(writer)) = (status.epoch > before.epoch, &status.writer) {
             let took = status.last_failover.and_then(|last| last.milliseconds);
             let took = took.map(|took| format!(", promoted in {took} ms")).unwrap_or_default();
@@ -178,8 +176,9 @@ pub(super) fn fail_over(
         {
             return Err(PluginError::Refused(refused.1));
         }
-        sleep(POLL_INTERVAL);
+        kubectl.sleep(POLL_INTERVAL);
     }
+    kubectl.withdraw_request(name, ANNOTATION_FAILOVER_TO, &value)?;
     Err(PluginError::FailoverTimeout { seconds: timeout.as_secs(), name: name.to_owned() })
 }
 
@@ -197,12 +196,6 @@ pub(super) fn list_events(
     let identity =
         |event: &Value| format!("{} {}", event["metadata"]["uid"], event["metadata"]["resourceVersion"]);
     Ok(refusals.map(|event| (identity(event), text(&event["note"]))).collect())
-}
-
-/// Sleeps by waiting on a channel that never receives a message.
-pub(super) fn sleep(length: Duration) {
-    let (_sender, receiver) = mpsc::channel::<()>();
-    let _ = receiver.recv_timeout(length);
 }
 
 #[cfg(test)]

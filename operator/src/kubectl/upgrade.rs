@@ -3,16 +3,13 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use crds::cluster::AuroraCluster;
 use crds::conditions::{ConditionReason, ConditionType};
-use crds::status::{AuroraClusterStatus, Condition};
 use serde_json::json;
 
-use super::client::{Kubectl, cluster_name, print_line};
+use super::client::{CLUSTERS, Kubectl, print_line};
+use super::cluster::{cluster_name, find_condition, require_not_paused, resolve_cluster};
 use super::error::PluginError;
-use super::status::sleep;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to wait for the operator to start the upgrade.
 const OPERATOR_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -21,7 +18,7 @@ pub(super) fn upgrade(
     name: Option<&str>,
     image: Option<&str>,
 ) -> Result<ExitCode, PluginError> {
-    let cluster = kubectl.resolve_cluster(name, None)?;
+    let cluster = resolve_cluster(kubectl, name)?;
     let name = cluster_name(&cluster);
     let current = cluster.spec.image.as_deref().unwrap_or("its original image");
     let offered = cluster.status.as_ref().and_then(|status| status.upgrade_available.as_deref());
@@ -31,8 +28,9 @@ pub(super) fn upgrade(
         ));
         return Ok(ExitCode::SUCCESS);
     };
+    require_not_paused(&cluster)?;
     let patch = json!({ "spec": { "image": image } }).to_string();
-    let patch = ["patch", "auroraclusters.borealis.dev", name, "--type=merge", "--patch", &patch];
+    let patch = ["patch", CLUSTERS, name, "--type=merge", "--patch", &patch];
     kubectl.run(&patch)?;
     print_line(&format!(
         "Upgrading {name} from {current} to {image}. The upgrade continues if you interrupt this command."
@@ -44,10 +42,10 @@ pub(super) fn upgrade(
 fn watch_rollout(kubectl: &Kubectl, name: &str) -> Result<ExitCode, PluginError> {
     let (started_at, mut last_message) = (Instant::now(), String::new());
     loop {
-        let cluster: AuroraCluster = kubectl.get_json(&["get", "auroraclusters.borealis.dev", name])?;
+        let cluster = kubectl.get_cluster(name)?;
         let status = cluster.status.clone().unwrap_or_default();
         let is_current = Some(status.observed_generation) == cluster.metadata.generation;
-        match updating_condition(&status).filter(|_| is_current) {
+        match find_condition(&cluster, ConditionType::Updating).filter(|_| is_current) {
             Some(condition) if condition.status == "True" => {
                 if last_message != condition.message {
                     print_line(&format!("  {}", condition.message));
@@ -66,11 +64,6 @@ fn watch_rollout(kubectl: &Kubectl, name: &str) -> Result<ExitCode, PluginError>
             }
             None => {}
         }
-        sleep(POLL_INTERVAL);
+        kubectl.wait_before_next_poll(&format!("the upgrade of {name}"))?;
     }
-}
-
-fn updating_condition(status: &AuroraClusterStatus) -> Option<&Condition> {
-    let kind = ConditionType::Updating.to_string();
-    status.conditions.iter().find(|one| one.condition_type == kind)
 }

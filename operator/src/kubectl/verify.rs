@@ -1,14 +1,15 @@
 //! The `verify` command: checks that a cluster's backups can be restored. The check runs in the archive pod,
 //! which has the snapshots, the change log and the object storage credentials.
 
-use std::process::{ExitCode, Stdio};
+use std::process::ExitCode;
 
 use clap::Args;
 use crds::backup::BackupLocation;
 use crds::names::{ARCHIVE, ClusterName};
 use serde_json::Value;
 
-use super::client::{Kubectl, cluster_name, spawn_error};
+use super::client::{Kubectl, spawn_error};
+use super::cluster::{cluster_name, require_not_hibernated, resolve_cluster};
 use super::error::PluginError;
 
 /// The archive's options that `borealis-node verify` also accepts.
@@ -44,7 +45,8 @@ pub(super) fn verify(
     cluster: Option<&str>,
     args: &VerifyArgs,
 ) -> Result<ExitCode, PluginError> {
-    let cluster = kubectl.resolve_cluster(cluster, None)?;
+    let cluster = resolve_cluster(kubectl, cluster)?;
+    require_not_hibernated(&cluster)?;
     let name = cluster_name(&cluster);
     let no_archive = || PluginError::NoArchive { name: name.to_string() };
     let pod = format!("{}-0", ClusterName::new(name).ok_or_else(no_archive)?.archive_stateful_set());
@@ -52,7 +54,10 @@ pub(super) fn verify(
     let command =
         serde_json::from_str(&found).ok().and_then(|pod| command(&pod, args)).ok_or_else(no_archive)?;
     let mut exec = kubectl.command(&["exec", &pod, "--container", ARCHIVE, "--"]);
-    let exit_status = exec.args(command).stdin(Stdio::null()).status().map_err(spawn_error("kubectl"))?;
+    let finished =
+        kubectl.block_on(async { tokio::time::timeout(kubectl.timeout, exec.args(command).status()).await });
+    let timed_out = |_| PluginError::VerifyTimeout { seconds: kubectl.timeout.as_secs() };
+    let exit_status = finished.map_err(timed_out)?.map_err(spawn_error("kubectl"))?;
     match exit_status.code() {
         Some(0) => Ok(ExitCode::SUCCESS),
         // Exit code 2 means that the binary did not recognize the command line.

@@ -1,0 +1,355 @@
+//! The `watch` command: inserts rows as an application would, reports each error and each gap between
+//! acknowledged writes, and finally checks that no acknowledged row was lost.
+//!
+//! The client uses a new ID after an error, so each ID has one outcome: acknowledged or not.
+
+mod write_log;
+
+use std::collections::BTreeSet;
+use std::io::{self, IsTerminal, Write};
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use console::ConsoleLogin;
+use crds::cluster::{AuroraCluster, ClusterMode};
+use crds::names::ClusterName;
+use mysql::prelude::Queryable;
+use mysql::{Conn, OptsBuilder};
+
+use super::args::parse_duration;
+use super::client::{Kubectl, print_error, print_line};
+use super::cluster::{
+    cluster_name, find_writer, instance_names, read_login, require_instance, require_not_hibernated,
+    resolve_with_arguments,
+};
+use super::error::PluginError;
+use super::forwarder::{Forwarder, bind};
+use super::interrupts::Interrupts;
+use write_log::WriteLog;
+
+/// The pause after each write, whether the write succeeded or not.
+const WRITE_INTERVAL: Duration = Duration::from_millis(10);
+/// How long to wait for the response to a write before reconnecting.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long to wait for the statements that create, read and drop the table.
+const TABLE_TIMEOUT: Duration = Duration::from_secs(20);
+const LIVE_LINE_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Args, Debug)]
+pub(super) struct WatchArgs {
+    /// Instances to write through, in multi-master mode. The client moves to the next instance after an error.
+    /// Defaults to all instances.
+    #[arg(value_name = "INSTANCE")]
+    instances: Vec<String>,
+    /// Stop after this time, such as 30s or 5m. By default, the command runs until you press Ctrl-C.
+    #[arg(long, value_parser = parse_duration)]
+    duration: Option<Duration>,
+}
+
+pub(super) fn watch(
+    kubectl: &Kubectl,
+    selected: Option<&str>,
+    args: &WatchArgs,
+) -> Result<ExitCode, PluginError> {
+    let (cluster, instances) = resolve_with_arguments(kubectl, selected, &args.instances)?;
+    let services = write_services(&cluster, instances)?;
+    require_not_hibernated(&cluster)?;
+    find_writer(&cluster)?;
+    let login = read_login(kubectl, &cluster)?;
+    let interrupts = Interrupts::listen(kubectl)?;
+    let forwarding = forward_services(kubectl, cluster_name(&cluster), &services);
+    let Some(endpoints) = kubectl.block_on(interrupts.run_until_first(forwarding)).transpose()? else {
+        return Ok(ExitCode::FAILURE);
+    };
+    let mut client = WatchClient { login, mode: cluster.spec.mode, endpoints };
+    let table = format!("borealis_watch_{:08x}", getrandom::u32().unwrap_or_else(|_| std::process::id()));
+    let create = format!("CREATE TABLE IF NOT EXISTS {table} (id BIGINT PRIMARY KEY)");
+    client
+        .run_on_any_writer(|connection| connection.query_drop(&create))
+        .map_err(|cause| PluginError::WatchSetup { table: table.clone(), cause })?;
+    print_line(&format!(
+        "Inserting rows into {}.{table} through {}. Press Ctrl-C to stop.",
+        client.login.database,
+        services.join(", ")
+    ));
+
+    let started_at = Instant::now();
+    let should_stop =
+        || interrupts.count() > 0 || args.duration.is_some_and(|limit| started_at.elapsed() >= limit);
+    let log = insert_rows(kubectl, &mut client, &table, should_stop);
+    print_line(&format!("\n{}", log.summary(started_at.elapsed())));
+
+    let lost = find_lost_rows(kubectl, &mut client, &table, log.acknowledged(), &interrupts)?;
+    print_line(&format!("Lost rows: {}", lost.len()));
+    if let Some(&first) = lost.first() {
+        return Err(PluginError::RowsLost { table, first });
+    }
+    let drop_table = format!("DROP TABLE IF EXISTS {table}");
+    if let Err(cause) = client.run_on_any_writer(|connection| connection.query_drop(&drop_table)) {
+        print_error(&format!("warning: failed to drop the table {table}: {cause}"));
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the Services to write through, in the order in which the client tries them.
+fn write_services(cluster: &AuroraCluster, instances: &[String]) -> Result<Vec<String>, PluginError> {
+    instances.iter().try_for_each(|instance| require_instance(cluster, instance))?;
+    let name = cluster_name(cluster);
+    match (cluster.spec.mode, instances) {
+        (ClusterMode::MultiMaster, []) => Ok(instance_names(cluster)),
+        (ClusterMode::MultiMaster, _) => Ok(instances.to_vec()),
+        (ClusterMode::SingleMaster, []) => {
+            Ok(ClusterName::new(name).iter().map(ClusterName::cluster_endpoint).collect())
+        }
+        (ClusterMode::SingleMaster, _) => {
+            Err(PluginError::SingleMasterInstances { cluster: name.to_owned() })
+        }
+    }
+}
+
+/// Forwards a free local port to each Service.
+async fn forward_services(
+    kubectl: &Kubectl,
+    cluster: &str,
+    services: &[String],
+) -> Result<Vec<LocalEndpoint>, PluginError> {
+    let forwarder = Forwarder::start(kubectl, cluster).await?;
+    let mut endpoints = Vec::new();
+    for service in services {
+        let (listener, port) = bind(0).await?;
+        // The client reports failed connections itself.
+        forwarder.serve(listener, service, |_| {});
+        endpoints.push(LocalEndpoint { service: service.clone(), port });
+    }
+    Ok(endpoints)
+}
+
+/// Inserts one row at a time until `should_stop` returns true, and prints what happens.
+fn insert_rows(
+    kubectl: &Kubectl,
+    client: &mut WatchClient,
+    table: &str,
+    should_stop: impl Fn() -> bool,
+) -> WriteLog {
+    let (started_at, mut log, mut session) = (Instant::now(), WriteLog::default(), None);
+    let mut live_line = LiveLine { is_terminal: io::stdout().is_terminal(), drawn_at: started_at };
+    for id in 1.. {
+        let result = client.insert(&mut session, table, id);
+        let now = started_at.elapsed();
+        kubectl.sleep(WRITE_INTERVAL);
+        let is_last = should_stop();
+        let event = match result {
+            Ok(instance) => log.record_write(id, &instance, now),
+            // Ctrl-C also stops the kubectl processes, so the last error says nothing about the cluster.
+            Err(_) if is_last => None,
+            Err(message) => log.record_error(message),
+        };
+        if let Some(event) = event {
+            live_line.erase();
+            print_line(&format!("{:>7.1} s  {event}", now.as_secs_f64()));
+        }
+        if is_last {
+            break;
+        }
+        live_line.draw(|| format!("{:>7.1} s  {}", now.as_secs_f64(), log.current_state(now)));
+    }
+    live_line.erase();
+    log
+}
+
+/// Returns the acknowledged IDs that are not in the table. Waits for a writer until the command's timeout expires
+/// or the user presses Ctrl-C.
+fn find_lost_rows(
+    kubectl: &Kubectl,
+    client: &mut WatchClient,
+    table: &str,
+    acknowledged: &[u64],
+    interrupts: &Interrupts,
+) -> Result<BTreeSet<u64>, PluginError> {
+    let (started_at, earlier_interrupts) = (Instant::now(), interrupts.count());
+    let mut is_waiting = false;
+    loop {
+        let stored =
+            client.run_on_any_writer(|connection| connection.query(format!("SELECT id FROM {table}")));
+        let cause = match stored {
+            Ok(stored) => return Ok(missing_ids(acknowledged, &stored)),
+            Err(cause) => cause,
+        };
+        if cause.is_missing_table
+            || started_at.elapsed() >= kubectl.timeout
+            || interrupts.count() > earlier_interrupts
+        {
+            return Err(PluginError::WatchCheck { table: table.to_owned(), cause });
+        }
+        if !std::mem::replace(&mut is_waiting, true) {
+            print_error(&format!(
+                "Waiting for a writer to check the rows ({cause}). Press Ctrl-C to skip the check."
+            ));
+        }
+        kubectl.sleep(Duration::from_millis(250));
+    }
+}
+
+fn missing_ids(acknowledged: &[u64], stored: &[u64]) -> BTreeSet<u64> {
+    let stored: BTreeSet<&u64> = stored.iter().collect();
+    acknowledged.iter().filter(|id| !stored.contains(id)).copied().collect()
+}
+
+/// An endpoint that is forwarded to a local port.
+struct LocalEndpoint {
+    service: String,
+    port: u16,
+}
+
+/// An open connection, and the instance at its other end.
+struct InstanceSession {
+    connection: Conn,
+    instance: String,
+}
+
+/// A failed connection attempt or statement, as the user sees it.
+#[derive(Debug, thiserror::Error)]
+#[error("{server}: {message}")]
+pub(crate) struct ClientError {
+    /// The instance, or the endpoint if no instance has responded.
+    server: String,
+    message: String,
+    is_missing_table: bool,
+}
+
+impl ClientError {
+    /// Describes `error`. `network_message` describes the error if it is not a response from the server.
+    fn new(server: &str, error: &mysql::Error, network_message: &str) -> ClientError {
+        const NO_SUCH_TABLE: u16 = 1146;
+        let (message, is_missing_table) = match error {
+            mysql::Error::MySqlError(error) => {
+                (format!("error {}: {}", error.code, error.message), error.code == NO_SUCH_TABLE)
+            }
+            _ => (network_message.to_owned(), false),
+        };
+        ClientError { server: server.to_owned(), message, is_missing_table }
+    }
+}
+
+/// A MySQL client that moves to the next endpoint after an error.
+struct WatchClient {
+    login: ConsoleLogin,
+    mode: ClusterMode,
+    /// The first endpoint is the current one.
+    endpoints: Vec<LocalEndpoint>,
+}
+
+impl WatchClient {
+    fn connect(&self, timeout: Duration) -> Result<InstanceSession, ClientError> {
+        let LocalEndpoint { service, port } = &self.endpoints[0];
+        let options = OptsBuilder::new()
+            .ip_or_hostname(Some("127.0.0.1"))
+            .tcp_port(*port)
+            .user(Some(&self.login.user))
+            .pass(Some(&self.login.password))
+            .db_name(Some(&self.login.database))
+            .prefer_socket(false)
+            .read_timeout(Some(timeout))
+            .write_timeout(Some(timeout));
+        let connect = || {
+            let mut connection = Conn::new(options)?;
+            // Without autocommit, the response to an INSERT would not acknowledge a commit.
+            connection.query_drop("SET autocommit = 1")?;
+            let instance = connection.query_first("SELECT @@aurora_server_id")?.unwrap_or_default();
+            Ok(InstanceSession { connection, instance })
+        };
+        connect().map_err(|error| ClientError::new(service, &error, "cannot connect"))
+    }
+
+    /// Inserts a row, and returns the instance that acknowledged the row. Connects first if `session` is empty.
+    fn insert(
+        &mut self,
+        session: &mut Option<InstanceSession>,
+        table: &str,
+        id: u64,
+    ) -> Result<String, String> {
+        let open = session.take().map_or_else(|| self.connect(WRITE_TIMEOUT), Ok);
+        let inserted = open.and_then(|mut open| {
+            let sent_at = Instant::now();
+            let Err(error) = open.connection.query_drop(format!("INSERT INTO {table} VALUES ({id})")) else {
+                return Ok(session.insert(open).instance.clone());
+            };
+            let timed_out = format!("no response within {} s", WRITE_TIMEOUT.as_secs());
+            let message = if sent_at.elapsed() >= WRITE_TIMEOUT { &timed_out } else { "connection lost" };
+            Err(ClientError::new(&open.instance, &error, message))
+        });
+        inserted.map_err(|error| {
+            self.endpoints.rotate_left(1);
+            error.to_string()
+        })
+    }
+
+    /// Runs `statement` on a new connection, trying each endpoint once. Returns the last error if all fail.
+    fn run_on_any_writer<T>(
+        &mut self,
+        statement: impl Fn(&mut Conn) -> mysql::Result<T>,
+    ) -> Result<T, ClientError> {
+        let mut result = self.run_on_writer(&statement);
+        for _ in 1..self.endpoints.len() {
+            if result.is_err() {
+                self.endpoints.rotate_left(1);
+                result = self.run_on_writer(&statement);
+            }
+        }
+        result
+    }
+
+    /// Runs `statement` in a session that sees every acknowledged write. A stale read would report rows as lost.
+    fn run_on_writer<T>(&self, statement: impl Fn(&mut Conn) -> mysql::Result<T>) -> Result<T, ClientError> {
+        let InstanceSession { mut connection, instance } = self.connect(TABLE_TIMEOUT)?;
+        let failed = |error| ClientError::new(&instance, &error, "connection lost");
+        if self.mode == ClusterMode::MultiMaster {
+            connection
+                .query_drop("SET aurora_mm_session_consistency_level = 'REGIONAL_RAW'")
+                .map_err(failed)?;
+        } else if connection.query_first("SELECT @@innodb_read_only").map_err(failed)? != Some(0) {
+            let message = "the instance is not the writer".to_owned();
+            return Err(ClientError { server: instance, message, is_missing_table: false });
+        }
+        statement(&mut connection).map_err(failed)
+    }
+}
+
+/// The last line of a terminal, which is redrawn in place. The line is omitted if stdout is not a terminal.
+struct LiveLine {
+    is_terminal: bool,
+    drawn_at: Instant,
+}
+
+impl LiveLine {
+    fn draw(&mut self, text: impl FnOnce() -> String) {
+        if self.drawn_at.elapsed() >= LIVE_LINE_INTERVAL {
+            self.drawn_at = Instant::now();
+            self.replace(&text());
+        }
+    }
+
+    fn erase(&self) {
+        self.replace("");
+    }
+
+    fn replace(&self, text: &str) {
+        if self.is_terminal {
+            // Line wrapping is switched off for the text, because only one row of the terminal is erased.
+            let _ =
+                write!(io::stdout(), "\r\x1b[K\x1b[?7l{text}\x1b[?7h").and_then(|()| io::stdout().flush());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_acknowledged_rows_can_be_lost() {
+        assert_eq!(missing_ids(&[1, 2, 4], &[4, 3, 2, 1]), BTreeSet::new());
+        assert_eq!(missing_ids(&[1, 2, 4], &[1, 3, 5]), BTreeSet::from([2, 4]));
+    }
+}

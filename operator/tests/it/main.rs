@@ -1,0 +1,6 @@
+//! Tests of the `kubectl aurora` binary against a fake `kubectl`. `e2e/run.sh` tests the plugin on Kubernetes.
+
+mod fake_kubectl;
+mod kill;
+mod port_forward;
+mod refusals;
