@@ -17,7 +17,7 @@ from pathlib import Path
 # What each fault is, and how long writes may stop: at the median, and at worst.
 FAULTS = {
     "delete": ("`kubectl delete pod`, which causes a switchover", 1000, 2000),
-    "force": ("`kubectl delete pod --force`", 1000, 2000),
+    "force": ("`kubectl delete pod --force`, which still sends SIGTERM and is not a crash", 1000, 2000),
     "kill": ("SIGKILL in the container", 1000, 2000),
     "pause": ("SIGSTOP in the container", 3000, 4000),
     "cut": ("the writer's Kubernetes node is disconnected", 3000, 4000),
