@@ -535,9 +535,10 @@ multi_master() {
   expect "orders: a table is made" from_pod orders setup orders-0:3306
   expect "orders: an instance is deleted and a survivor writes on" \
     survivor orders orders-0 k delete pod orders-1 --wait=false
-  expect "orders: an instance is killed and a survivor writes on" \
+  expect "orders: an instance is force-deleted and a survivor writes on" \
     survivor orders orders-0 k delete pod orders-2 --grace-period=0 --force
   expect "orders is Ready again" becomes_ready orders
+  expect "orders: kubectl aurora watch continues on another writer after a crash" watched_crash orders
   expect "orders: deletion leaves only the volumes" delete_cluster orders
 }
 
@@ -570,6 +571,11 @@ single_master() {
   for began in WriterPromoted EndpointSwitched FailoverRequested BecameReady; do
     expect "shop: an Event tells $began" told "$began"
   done
+
+  expect "shop: kubectl aurora watch and port-forward follow a deleted writer" \
+    watched_failover shop Resigned aurora break delete shop
+  expect "shop: kubectl aurora watch and port-forward follow a crashed writer" \
+    watched_failover shop "Disconnected|Silent" aurora break kill shop
 
   tools shop
 
@@ -607,6 +613,8 @@ faults() {
 . "$here/failovers.sh"
 # shellcheck source=e2e/tools.sh
 . "$here/tools.sh"
+# shellcheck source=e2e/watch.sh
+. "$here/watch.sh"
 # shellcheck source=e2e/life.sh
 . "$here/life.sh"
 # shellcheck source=e2e/back.sh
