@@ -118,8 +118,6 @@ class Workloads:
     def tpcc(self, sample: Sample) -> None:
         writers = self.servers.writers
         self.go_tpc(writers[0], "--threads", "2", "prepare", "--no-check")
-        # With the statistics of the empty tables, MySQL and MariaDB take many minutes for the consistency checks.
-        self.servers.sql(writers[0], f"ANALYZE TABLE {', '.join(TPCC_TABLES)}")
         self.warm(TPCC_TABLES, "1")
 
         def client(position: int) -> str:
