@@ -4,6 +4,7 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
+use crate::actions::ApiAction;
 use crate::call_context::{ACCOUNT_ID, ApiCall};
 use crate::error::ApiError;
 use crate::metadata::SecretRecord;
@@ -18,6 +19,37 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 const DEFAULT_RECOVERY_DAYS: u32 = 30;
 /// Length of generated passwords.
 const PASSWORD_LENGTH: usize = 28;
+
+/// A secret as the metadata stores it.
+pub(crate) type StoredSecret = SecretRecord;
+
+macro_rules! secrets_actions {
+    ($($name:ident($fields:literal) $act:path, $remark:literal;)*) => {
+        &[$(ApiAction { name: stringify!($name), fields: $fields, remark: $remark, act: $act }),*]
+    };
+}
+
+/// Actions of the `secretsmanager` service, in documentation order.
+pub(crate) const ACTIONS: &[ApiAction<Value>] = secrets_actions! {
+    CreateSecret("Name Description SecretString SecretBinary ClientRequestToken Tags KmsKeyId") create, "";
+    PutSecretValue("SecretId SecretString SecretBinary ClientRequestToken VersionStages") put_secret_value, "the previous value is discarded";
+    GetSecretValue("SecretId VersionId VersionStage") value, "";
+    DescribeSecret("SecretId") describe, "";
+    ListSecrets("MaxResults NextToken IncludePlannedDeletion SortOrder") list, "";
+    DeleteSecret("SecretId RecoveryWindowInDays ForceDeleteWithoutRecovery") delete, "";
+    RestoreSecret("SecretId") restore, "";
+};
+
+/// Returns whether an action belongs to Secrets Manager.
+pub(crate) fn has_action(name: &str) -> bool {
+    ACTIONS.iter().any(|action| action.name == name)
+}
+
+/// Returns whether an action belongs to Secrets Manager and changes no cluster. `RotateSecret` changes a
+/// cluster's password.
+pub(crate) fn changes_only_metadata(name: &str) -> bool {
+    has_action(name) && name != "RotateSecret"
+}
 
 fn arn(call: &ApiCall<'_>, name: &str, secret: &SecretRecord) -> String {
     format!("arn:aws:secretsmanager:{}:{ACCOUNT_ID}:secret:{name}-{}", call.region, secret.suffix)
