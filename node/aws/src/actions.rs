@@ -1,9 +1,8 @@
 //! The table of supported API actions, which `docs/reference/rds-api.md` reproduces.
 
-use serde_json::Value;
-
 use crate::call_context::ApiCall;
 use crate::error::ApiError;
+pub(crate) use crate::secrets::ACTIONS as SECRETS;
 use crate::xml::Xml;
 use crate::{
     backtrack, clusters, data_api, endpoints, informational_actions, instances, parameter_and_subnet_groups,
@@ -23,13 +22,14 @@ pub(crate) struct ApiAction<Output: 'static = Xml> {
 impl<Output> ApiAction<Output> {
     /// Returns whether the action changes no state.
     pub(crate) fn is_read_only(&self) -> bool {
-        ["Describe", "List", "Get"].iter().any(|word| self.name.starts_with(word))
+        ["Describe", "List", "Get", "BatchGet", "Validate"].iter().any(|word| self.name.starts_with(word))
     }
 
     /// Returns whether the action changes no cluster, so that restoring the metadata undoes it.
     pub(crate) fn changes_only_metadata(&self) -> bool {
-        ["Secret", "Tags", "SubnetGroup", "HttpEndpoint"].iter().any(|word| self.name.contains(word))
+        ["Tags", "SubnetGroup", "HttpEndpoint"].iter().any(|word| self.name.contains(word))
             || matches!(self.name, "CreateDBClusterParameterGroup" | "DeleteDBClusterParameterGroup")
+            || secrets::changes_only_metadata(self.name)
     }
 }
 
@@ -90,17 +90,6 @@ pub(crate) const RDS: &[ApiAction] = actions! {
 /// Actions of the `sts` service.
 pub(crate) const STS: &[ApiAction] = actions! {
     GetCallerIdentity("") informational_actions::get_caller_identity, "returns the same identity for every caller";
-};
-
-/// Actions of the `secretsmanager` service.
-pub(crate) const SECRETS: &[ApiAction<Value>] = actions! {
-    CreateSecret("Name Description SecretString SecretBinary ClientRequestToken Tags KmsKeyId") secrets::create, "";
-    PutSecretValue("SecretId SecretString SecretBinary ClientRequestToken VersionStages") secrets::put_secret_value, "the previous value is discarded";
-    GetSecretValue("SecretId VersionId VersionStage") secrets::value, "";
-    DescribeSecret("SecretId") secrets::describe, "";
-    ListSecrets("MaxResults NextToken IncludePlannedDeletion SortOrder") secrets::list, "";
-    DeleteSecret("SecretId RecoveryWindowInDays ForceDeleteWithoutRecovery") secrets::delete, "";
-    RestoreSecret("SecretId") secrets::restore, "";
 };
 
 /// Renders the supported actions as the Markdown table in `docs/reference/rds-api.md`.

@@ -30,7 +30,7 @@ impl ApiError {
             "DatabaseUnavailableException" => 504,
             "MissingAuthenticationToken" | "IncompleteSignature" | "DBClusterQuotaExceededFault" => 403,
             "InvalidClientTokenId" | "SignatureDoesNotMatch" => 403,
-            "InternalFailure" => 500,
+            "InternalFailure" | "InternalServerErrorException" | "InternalServiceError" => 500,
             _ => 400,
         };
         ApiError { code, status, message: message.to_string() }

@@ -89,7 +89,7 @@ pub(crate) struct ApiMetadata {
     pub(crate) snapshots: BTreeMap<String, SnapshotRecord>,
     /// Backtracks by cluster name, newest last.
     pub(crate) backtracks: BTreeMap<String, Vec<BacktrackRecord>>,
-    pub(crate) secrets: BTreeMap<String, SecretRecord>,
+    pub(crate) secrets: BTreeMap<String, crate::secrets::StoredSecret>,
     /// Tags by resource type and name, as in an ARN: `cluster:shop`.
     pub(crate) tags: BTreeMap<String, Tags>,
     pub(crate) events: VecDeque<RdsEvent>,

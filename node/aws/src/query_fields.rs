@@ -54,6 +54,11 @@ impl RequestFields {
         self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
+    /// Returns a field's value, even if it is empty.
+    pub(crate) fn get_including_empty(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
     pub(crate) fn required(&self, name: &str) -> Result<&str, ApiError> {
         let missing =
             || ApiError::new("MissingParameter", format!("The request must contain the parameter {name}"));
