@@ -1,25 +1,21 @@
-//! AWS Signature Version 4 verification, for when the API is reachable from other hosts.
+//! Checks the signatures of API requests, for when the API is reachable from other hosts.
 
 use axum::http::{HeaderMap, header};
-use jiff::civil::DateTime;
-use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
-use ring::{digest, hmac};
+pub(crate) use node_sigv4::ALGORITHM;
+use node_sigv4::{Credential, SignatureError, SignedRequest};
 
 use crate::error::ApiError;
 
 /// Maximum difference between the client's clock and ours, in either direction.
 const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(15);
-pub(crate) const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
 /// Access keys, as pairs of key ID and secret.
 pub struct AccessKeys(pub Vec<(String, String)>);
 
 /// The parsed `Authorization` header.
 struct AuthorizationHeader<'a> {
-    key: &'a str,
-    /// The credential scope: date, region, service and terminator.
-    scope: &'a str,
+    credential: &'a str,
     headers: &'a str,
     signature: &'a str,
 }
@@ -29,10 +25,8 @@ impl<'a> AuthorizationHeader<'a> {
         let header_value =
             headers.get(header::AUTHORIZATION)?.to_str().ok()?.strip_prefix(ALGORITHM)?.strip_prefix(' ')?;
         let part = |name: &str| header_value.split(',').find_map(|part| part.trim().strip_prefix(name));
-        let (key, scope) = part("Credential=")?.split_once('/')?;
         Some(AuthorizationHeader {
-            key,
-            scope,
+            credential: part("Credential=")?,
             headers: part("SignedHeaders=")?,
             signature: part("Signature=")?,
         })
@@ -54,58 +48,34 @@ impl AccessKeys {
         let mismatch = |why: &str| ApiError::new("SignatureDoesNotMatch", why);
         let signed = AuthorizationHeader::parse(headers).ok_or_else(incomplete)?;
         let date = headers.get("x-amz-date").and_then(|date| date.to_str().ok()).ok_or_else(incomplete)?;
-        let signs_required_headers =
-            ["host", "x-amz-date"].iter().all(|name| signed.headers.split(';').any(|one| one == *name));
-        let matches_date = |day: &str| !day.is_empty() && date.starts_with(day);
-        if !signs_required_headers || !signed.scope.split('/').next().is_some_and(matches_date) {
+        let credential = Credential::parse(signed.credential, date).map_err(|_| incomplete())?;
+        let names: Vec<&str> = signed.headers.split(';').collect();
+        if !names.contains(&"host") || !names.contains(&"x-amz-date") {
             return Err(incomplete());
         }
-        let (_, secret) = self.0.iter().find(|(key_id, _)| key_id == signed.key).ok_or_else(|| {
+        let (_, secret) = self.0.iter().find(|(key_id, _)| key_id == credential.key_id).ok_or_else(|| {
             ApiError::new("InvalidClientTokenId", "The security token included in the request is invalid.")
         })?;
-        let at = DateTime::strptime("%Y%m%dT%H%M%SZ", date).and_then(|time| time.to_zoned(TimeZone::UTC));
-        let at = at.map_err(|_| incomplete())?.timestamp();
-        if at.duration_since(now).abs() > MAX_CLOCK_SKEW {
+        if credential.signed_at.duration_since(now).abs() > MAX_CLOCK_SKEW {
             return Err(mismatch(&format!("Signature expired: {date} is more than 15 minutes from {now}")));
         }
-        let request = canonical_request_digest(path, headers, signed.headers, body).ok_or_else(incomplete)?;
-        let text = format!("{ALGORITHM}\n{date}\n{}\n{}", signed.scope, hex(&request));
-        let mut key = hmac::Key::new(hmac::HMAC_SHA256, format!("AWS4{secret}").as_bytes());
-        for part in signed.scope.split('/') {
-            key = hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref());
-        }
-        let signature = decode_hex(signed.signature).ok_or_else(incomplete)?;
-        hmac::verify(&key, text.as_bytes(), &signature).map_err(|_| {
-            mismatch(
+        let values: Option<Vec<String>> = names.iter().map(|name| header_value(headers, name)).collect();
+        let values = values.ok_or_else(incomplete)?;
+        let headers: Vec<(&str, &str)> = names.into_iter().zip(values.iter().map(String::as_str)).collect();
+        let request = SignedRequest { method: "POST", path, query: &[], headers: &headers, body };
+        credential.verify(secret, &request, signed.signature).map_err(|error| match error {
+            SignatureError::Malformed => incomplete(),
+            SignatureError::Mismatch => mismatch(
                 "The request signature we calculated does not match the signature you provided. Check your AWS Secret Access Key and signing method.",
-            )
+            ),
         })
     }
 }
 
-/// Returns the SHA-256 digest of the canonical request, or `None` if a signed header is missing.
-fn canonical_request_digest(path: &str, headers: &HeaderMap, signed: &str, body: &[u8]) -> Option<Vec<u8>> {
-    let mut text = format!("POST\n{path}\n\n");
-    for name in signed.split(';') {
-        let values = headers.get_all(name).into_iter().map(|value| value.to_str().ok());
-        let values = values.map(|value| Some(value?.split_whitespace().collect::<Vec<_>>().join(" ")));
-        let values: Vec<String> = values.collect::<Option<_>>()?;
-        if values.is_empty() {
-            return None;
-        }
-        text.push_str(&format!("{name}:{}\n", values.join(",")));
-    }
-    text.push_str(&format!("\n{signed}\n{}", hex(digest::digest(&digest::SHA256, body).as_ref())));
-    Some(digest::digest(&digest::SHA256, text.as_bytes()).as_ref().to_vec())
-}
-
-fn hex(decode_hex: &[u8]) -> String {
-    decode_hex.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn decode_hex(hex: &str) -> Option<Vec<u8>> {
-    let pair = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
-    hex.len().is_multiple_of(2).then(|| hex.as_bytes().chunks(2).map(pair).collect())?
+/// Returns a header's values, separated by commas, or `None` if the header is missing or not text.
+fn header_value(headers: &HeaderMap, name: &str) -> Option<String> {
+    let values: Option<Vec<&str>> = headers.get_all(name).iter().map(|value| value.to_str().ok()).collect();
+    values.filter(|values| !values.is_empty()).map(|values| values.join(","))
 }
 
 #[cfg(test)]
@@ -139,6 +109,25 @@ mod tests {
     }
 
     #[test]
+    fn requests_of_all_sdks_are_accepted() {
+        let requests: [serde_json::Value; 4] =
+            serde_json::from_str(include_str!("signature/sdk_requests.json")).expect("four requests");
+        let keys = AccessKeys(vec![("test".to_owned(), "test".to_owned())]);
+        let now = "2026-12-27T19:51:00Z".parse().expect("a time");
+        let text = |value: &serde_json::Value| value.as_str().expect("text").to_owned();
+        for request in requests {
+            let headers = request["headers"].as_object().expect("an object").iter();
+            let headers: HeaderMap = headers
+                .map(|(name, value)| (name.parse().expect("a name"), text(value).parse().expect("a value")))
+                .collect();
+            let verify =
+                |path: &str| keys.verify_signature(path, &headers, text(&request["body"]).as_bytes(), now);
+            assert_eq!(verify(&text(&request["path"])), Ok(()), "{}", request["sdk"]);
+            assert_eq!(verify("/BatchExecute").map_err(|error| error.code), Err("SignatureDoesNotMatch"));
+        }
+    }
+
+    #[test]
     fn only_unmodified_requests_signed_with_a_known_key_are_accepted() {
         let keys = [("other", "x"), ("key-1", "secret-1")];
         let same = ("-", "-");
@@ -154,7 +143,7 @@ mod tests {
             (("T100000Z", "T100001Z"), "SignatureDoesNotMatch"),
             (("=c377", "=c378"), "SignatureDoesNotMatch"),
             (("=c377", "=c37"), "IncompleteSignature"),
-            (("=c377", "=+377"), "SignatureDoesNotMatch"),
+            (("=c377", "=+377"), "IncompleteSignature"),
             (("host;", ""), "IncompleteSignature"),
             (("host;", "host;absent;"), "IncompleteSignature"),
             (("Signature=", "S="), "IncompleteSignature"),

@@ -7,10 +7,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use jiff::civil::DateTime;
-use jiff::tz::TimeZone;
-use ring::{digest, hmac};
+use node_sigv4::{ALGORITHM, Credential, SignedRequest};
 
+const MALFORMED: &str = "the token is malformed";
 /// Maximum lifetime of a token.
 const MAX_LIFETIME_SECONDS: u64 = 900;
 /// How far the client's clock may be ahead of the server's.
@@ -71,33 +70,38 @@ impl IamAccessKeys {
         local_address: Option<SocketAddr>,
         now: u64,
     ) -> Result<(), &'static str> {
-        let token = std::str::from_utf8(token).map_err(|_| "the token is malformed")?;
-        let (endpoint, query) = token.split_once("/?").ok_or("the token is malformed")?;
+        let token = std::str::from_utf8(token).map_err(|_| MALFORMED)?;
+        let (endpoint, query) = token.split_once('?').ok_or(MALFORMED)?;
+        // The SDK for Go omits the path. All SDKs sign the path `/`.
+        let endpoint = endpoint.strip_suffix('/').unwrap_or(endpoint);
+        let mut query = node_sigv4::parse_query(query);
+        let position = query.iter().position(|(name, _)| name == "X-Amz-Signature").ok_or(MALFORMED)?;
+        let (_, signature) = query.remove(position);
         let parameter = |name: &str| {
-            let pair =
-                query.split('&').filter_map(|pair| pair.split_once('=')).find(|(known, _)| *known == name);
-            pair.map(|(_, value)| percent_decode(value)).ok_or("the token is malformed")
+            query.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str()).ok_or(MALFORMED)
         };
-        if parameter("Action")? != "connect" || parameter("X-Amz-Algorithm")? != "AWS4-HMAC-SHA256" {
-            return Err("the token is malformed");
+        if parameter("Action")? != "connect" || parameter("X-Amz-Algorithm")? != ALGORITHM {
+            return Err(MALFORMED);
         }
         if parameter("DBUser")? != user {
             return Err("the token is for another user");
         }
-        let (credential, date) = (parameter("X-Amz-Credential")?, parameter("X-Amz-Date")?);
-        let (id, scope) = credential.split_once('/').ok_or("the token is malformed")?;
-        let secret = self.all().find(|(known, _)| known == id);
-        let (_, secret) = secret.ok_or("the token's access key is unknown")?;
-        let (key, text) = signing_key_and_text(&secret, scope, &date, endpoint, query)
-            .ok_or("the token's credential scope is not rds-db")?;
-        // `verify` compares in constant time, so the response time reveals nothing about the valid signature.
-        decode_hex(&parameter("X-Amz-Signature")?)
-            .and_then(|signature| hmac::verify(&key, text.as_bytes(), &signature).ok())
-            .ok_or("the token's signature is invalid")?;
-        let begin = DateTime::strptime("%Y%m%dT%H%M%SZ", &date).ok();
-        let begin =
-            begin.and_then(|time| time.to_zoned(TimeZone::UTC).ok()).ok_or("the token's date is invalid")?;
-        let begin = u64::try_from(begin.timestamp().as_second()).unwrap_or(0);
+        let credential = Credential::parse(parameter("X-Amz-Credential")?, parameter("X-Amz-Date")?)
+            .map_err(|_| MALFORMED)?;
+        if credential.service != "rds-db" {
+            return Err("the token's credential scope is not rds-db");
+        }
+        let key = self.all().find(|(id, _)| id == credential.key_id);
+        let (_, secret) = key.ok_or("the token's access key is unknown")?;
+        let request = SignedRequest {
+            method: "GET",
+            path: "/",
+            query: &query,
+            headers: &[("host", endpoint)],
+            body: b"",
+        };
+        credential.verify(&secret, &request, &signature).map_err(|_| "the token's signature is invalid")?;
+        let begin = u64::try_from(credential.signed_at.as_second()).unwrap_or(0);
         let lifetime = parameter("X-Amz-Expires")?.parse().unwrap_or(0).min(MAX_LIFETIME_SECONDS);
         if now + CLOCK_SKEW_SECONDS < begin || now > begin + lifetime {
             return Err("the token has expired");
@@ -120,59 +124,6 @@ fn matches_endpoint(endpoint: &str, local_address: Option<SocketAddr>) -> bool {
     let same = host.parse::<IpAddr>().is_ok_and(|host| host == local_address.ip().to_canonical());
     // Host names are not resolved; only IP addresses are compared.
     port.parse() == Ok(local_address.port()) && (same || host.parse::<IpAddr>().is_err())
-}
-
-/// Returns the AWS Signature Version 4 signing key and the "string to sign" for a request to connect to the
-/// endpoint.
-fn signing_key_and_text(
-    secret: &str,
-    scope: &str,
-    date: &str,
-    endpoint: &str,
-    query: &str,
-) -> Option<(hmac::Key, String)> {
-    let mut parts = scope.split('/');
-    let (day, region) = (parts.next()?, parts.next()?);
-    if parts.next()? != "rds-db" || parts.next()? != "aws4_request" || !date.starts_with(day) {
-        return None;
-    }
-    let mut signed: Vec<&str> =
-        query.split('&').filter(|pair| !pair.starts_with("X-Amz-Signature=")).collect();
-    signed.sort_unstable();
-    let empty_hash = hex(digest::digest(&digest::SHA256, b"").as_ref());
-    let request = format!("GET\n/\n{}\nhost:{endpoint}\n\nhost\n{empty_hash}", signed.join("&"));
-    let request = hex(digest::digest(&digest::SHA256, request.as_bytes()).as_ref());
-    let text = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{request}");
-    let sign = |key: &[u8], text: &str| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes());
-    let mut key = sign(format!("AWS4{secret}").as_bytes(), day);
-    for part in [region, "rds-db", "aws4_request"] {
-        key = sign(key.as_ref(), part);
-    }
-    Some((hmac::Key::new(hmac::HMAC_SHA256, key.as_ref()), text))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-/// Decodes lowercase hexadecimal digits.
-fn decode_hex(text: &str) -> Option<Vec<u8>> {
-    let byte_at = |index: usize| u8::from_str_radix(text.get(index..index + 2)?, 16).ok();
-    let bytes: Vec<u8> = (0..text.len()).step_by(2).map(byte_at).collect::<Option<_>>()?;
-    (hex(&bytes) == text).then_some(bytes)
-}
-
-/// Decodes URL percent-encoding.
-fn percent_decode(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let [first, after @ ..] = rest {
-        let code = || u8::from_str_radix(std::str::from_utf8(after.get(..2)?).ok()?, 16).ok();
-        let code = if *first == b'%' { code() } else { None };
-        bytes.push(code.unwrap_or(*first));
-        rest = if code.is_some() { &after[2..] } else { after };
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 #[cfg(test)]
@@ -199,6 +150,20 @@ mod tests {
         assert_eq!(token("app user", "127.1.0.2:3307", TEN), Err("the token is for another host or port"));
         assert_eq!(token("app user", here, TEN + 901), Err("the token has expired"));
         assert_eq!(token("app user", here, TEN - 301), Err("the token has expired"));
+    }
+
+    #[test]
+    fn tokens_of_all_sdks_are_accepted() {
+        let now = 1_798_401_060;
+        let lines = include_str!("iam_tokens/sdk_tokens.txt").lines();
+        let tokens: Vec<&str> = lines.filter(|line| !line.starts_with('#')).collect();
+        assert_eq!(tokens.len(), 8);
+        for token in tokens {
+            assert_eq!(check("test:test", token, "app user", "127.1.0.2:3306", now), Ok(()), "{token}");
+            let moved =
+                check("test:test", &token.replace(":3306", ":3307"), "app user", "127.1.0.2:3307", now);
+            assert_eq!(moved, Err("the token's signature is invalid"), "{token}");
+        }
     }
 
     #[test]
