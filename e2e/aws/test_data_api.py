@@ -31,7 +31,16 @@ def fault(call, *given: object, **more: object) -> tuple[str, str]:
 
 
 def test_a_cluster_keeps_its_own_password_as_a_secret() -> None:
+    # The Data API must work whatever the cluster requires of other clients.
+    group = {"DBClusterParameterGroupName": "strict"}
+    RDS.create_db_cluster_parameter_group(**group, DBParameterGroupFamily="aurora-mysql8.0", Description="strict")
+    parameters = [
+        {"ParameterName": name, "ParameterValue": setting, "ApplyMethod": "immediate"}
+        for name, setting in (("require_secure_transport", "ON"), ("autocommit", "0"))
+    ]
+    RDS.modify_db_cluster_parameter_group(**group, Parameters=parameters)
     RDS.create_db_cluster(
+        **group,
         DBClusterIdentifier="shop",
         Engine="aurora-mysql",
         MasterUsername="boss",
@@ -48,7 +57,7 @@ def test_a_cluster_keeps_its_own_password_as_a_secret() -> None:
     PLACE["secretArn"] = secret
     assert fault(run, "SELECT 1")[0] == "HttpEndpointNotEnabledException"
     assert RDS.enable_http_endpoint(ResourceArn=PLACE["resourceArn"])["HttpEndpointEnabled"]
-    assert value("SELECT 1") == 1
+    assert value("SELECT @@require_secure_transport + 0", schema="ignored") == 1
 
 
 def test_all_types_go_in_and_come_back() -> None:
@@ -145,6 +154,41 @@ def test_statements_after_an_implicit_commit_are_still_rolled_back() -> None:
     assert value("SELECT COUNT(*) FROM drafts") == 0
 
 
+def test_expressions_have_the_collation_of_tables() -> None:
+    assert value("SELECT COUNT(*) FROM (SELECT CAST(1 AS CHAR) AS c) x JOIN t ON t.name = x.c") == 0
+
+
+def test_decimal_with_an_exponent_stays_exact() -> None:
+    for text, expected in (("1E+3", 1000), ("0E-8", "0.00000000")):
+        assert value("SELECT :0", parameters=[parameter(**{"0": text}) | {"typeHint": "DECIMAL"}]) == expected
+
+
+def test_only_generated_keys_are_reported() -> None:
+    run("CREATE TABLE signed (id INT AUTO_INCREMENT PRIMARY KEY)")
+    assert run("INSERT INTO signed VALUES (2000), (3000)")["generatedFields"] == []
+    assert run("INSERT INTO signed VALUES (-5)")["generatedFields"] == []
+    run(f"CREATE TABLE large (id BIGINT UNSIGNED AUTO_INCREMENT PRIMARY KEY) AUTO_INCREMENT = {2**63 - 1}")
+    keys = run("INSERT INTO large VALUES (NULL), (NULL)")["generatedFields"]
+    assert keys == [{"longValue": 2**63 - 1}, {"stringValue": str(2**63)}]
+
+
+def test_size_limit_applies_to_the_response_and_not_to_a_row() -> None:
+    assert len(value("SELECT REPEAT('x', 500000)")) == 500_000
+    nulls = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 900) SELECT {} FROM n"
+    assert fault(run, nulls.format(", ".join(["NULL"] * 100)))[0] == "UnsupportedResultException"
+
+
+def test_stored_program_is_one_statement() -> None:
+    run("/* a comment */ CREATE PROCEDURE labelled() l:BEGIN SELECT 'a\\\\;'; LEAVE l; SELECT 2; END;")
+    assert value("CALL labelled()") == "a\\;"
+    for body in ("SELECT 1", "BEGIN SELECT 1; SELECT 2; END"):
+        refusal = fault(run, f"CREATE PROCEDURE second() {body}; DROP TABLE drafts")
+        assert refusal == ("ValidationException", "Multistatements aren't supported.")
+    assert "1064" in fault(run, "CREATE PROCEDURE second() BEGIN SELECT 1; SELEKT 2; END")[1]
+    assert "1305" in fault(run, "CALL second()")[1]
+    assert value("SELECT COUNT(*) FROM drafts") == 0
+
+
 def test_what_goes_wrong_has_auroras_names() -> None:
     missing = fault(run, "SELECT * FROM nowhere")
     assert missing == (
@@ -153,7 +197,6 @@ def test_what_goes_wrong_has_auroras_names() -> None:
     )
     assert fault(run, "SELECT 1; SELECT 2") == ("ValidationException", "Multistatements aren't supported.")
     assert fault(run, "SELECT :x") == ("BadRequestException", "Cannot find parameter: x")
-    assert fault(run, "SELECT REPEAT('x', 70000)")[0] == "UnsupportedResultException"
     many = (
         "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 900) SELECT REPEAT('x', 2000) FROM n"
     )
@@ -163,6 +206,26 @@ def test_what_goes_wrong_has_auroras_names() -> None:
     assert fault(DATA.execute_statement, **other, sql="SELECT 1")[0] == "DatabaseNotFoundException"
     other = PLACE | {"secretArn": "nothing-like-it"}
     assert fault(DATA.execute_statement, **other, sql="SELECT 1")[0] == "SecretsErrorException"
+
+
+def wait_for_login() -> None:
+    """Waits until the secret's password works. The server applies a new password within a second."""
+    end = time.monotonic() + 10
+    while True:
+        try:
+            assert value("SELECT 1") == 1
+            break
+        except DATA.exceptions.DatabaseErrorException:
+            assert time.monotonic() < end
+            time.sleep(0.1)
+
+
+def test_rotation_changes_the_master_password() -> None:
+    secret = {"SecretId": PLACE["secretArn"]}
+    before = SECRETS.get_secret_value(**secret)["SecretString"]
+    SECRETS.rotate_secret(**secret, RotationRules={"AutomaticallyAfterDays": 7})
+    assert SECRETS.get_secret_value(**secret)["SecretString"] != before
+    wait_for_login()
 
 
 def test_secrets_are_made_changed_and_deleted() -> None:
@@ -179,15 +242,7 @@ def test_secrets_are_made_changed_and_deleted() -> None:
     )
     SECRETS.put_secret_value(SecretId=made["ARN"], SecretString=login.replace("guessed", "a-new-word"))
     PLACE["secretArn"] = made["ARN"]
-    end = time.monotonic() + 10
-    while True:
-        try:
-            assert value("SELECT 1") == 1
-            break
-        except DATA.exceptions.DatabaseErrorException:
-            # The server hears of its new password within a second.
-            assert time.monotonic() < end
-            time.sleep(0.1)
+    wait_for_login()
     assert SECRETS.describe_secret(SecretId="shop/boss-login")["Tags"] == [{"Key": "env", "Value": "test"}]
     assert [one["Name"] for one in SECRETS.list_secrets()["SecretList"]] == ["shop/boss-login"]
     SECRETS.delete_secret(SecretId="shop/boss-login", RecoveryWindowInDays=7)

@@ -1,10 +1,12 @@
 //! The RDS Data API, which runs SQL over HTTP. It connects to the cluster's writer with the user and password
 //! stored in a secret.
 //!
-//! A call outside a transaction uses its own connection. A transaction keeps its connection between calls
-//! ([`transactions`]) and is rolled back when it stays idle.
+//! A call outside a transaction uses its own connection. There is no pool, because idle connections would keep
+//! a cluster from pausing. A transaction keeps its connection between calls ([`transactions`]) and is rolled back
+//! when it stays idle.
 
 mod connection;
+mod multi_statements;
 mod results;
 mod statement;
 mod transactions;
@@ -77,6 +79,9 @@ pub(crate) const OPERATIONS: &[DataApiOperation] = &[
     },
 ];
 
+/// AWS's service model has the field `schema`, but documents it as unsupported. It has no effect.
+type IgnoredSchema = Option<String>;
+
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct ExecuteRequest {
@@ -84,6 +89,8 @@ struct ExecuteRequest {
     secret_arn: String,
     sql: String,
     database: Option<String>,
+    #[serde(rename = "schema")]
+    _schema: IgnoredSchema,
     transaction_id: Option<String>,
     #[serde(default)]
     parameters: Vec<SqlParameter>,
@@ -104,6 +111,8 @@ struct BatchExecuteRequest {
     secret_arn: String,
     sql: String,
     database: Option<String>,
+    #[serde(rename = "schema")]
+    _schema: IgnoredSchema,
     transaction_id: Option<String>,
     #[serde(default)]
     parameter_sets: Vec<Vec<SqlParameter>>,
@@ -115,6 +124,8 @@ struct BeginTransactionRequest {
     resource_arn: String,
     secret_arn: String,
     database: Option<String>,
+    #[serde(rename = "schema")]
+    _schema: IgnoredSchema,
 }
 
 #[derive(Deserialize)]
@@ -177,8 +188,9 @@ impl DataApi {
             continue_after_timeout: request.continue_after_timeout,
         };
         self.run_on_connection(target, move |connection, login| {
-            let statement = ParameterizedStatement::parse(&sql, connection.no_backslash_escape())?;
+            let statement = ParameterizedStatement::parse(&sql, connection.no_backslash_escape());
             let sql = statement.bind(&parameters, connection.no_backslash_escape())?;
+            multi_statements::require_single_statement(connection, &sql)?;
             results::execute_statement(connection, &sql, &result_options, login)
         })
     }
@@ -195,13 +207,14 @@ impl DataApi {
             continue_after_timeout: false,
         };
         self.run_on_connection(target, move |connection, login| {
-            let statement = ParameterizedStatement::parse(&sql, connection.no_backslash_escape())?;
+            let statement = ParameterizedStatement::parse(&sql, connection.no_backslash_escape());
             if needs_own_transaction {
                 connection::begin_transaction(connection)?;
             }
             let mut done = Vec::new();
             for set in sets {
                 let sql = statement.bind(&set, connection.no_backslash_escape())?;
+                multi_statements::require_single_statement(connection, &sql)?;
                 done.push(
                     json!({"generatedFields": results::execute_update(connection, &sql, login)?.generated}),
                 );

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use mysql::consts::CapabilityFlags;
 use mysql::prelude::Queryable;
-use mysql::{Conn, DriverError, Error, OptsBuilder};
+use mysql::{Conn, DriverError, Error, OptsBuilder, SslOpts};
 use serde_json::Value;
 
 use crate::error::ApiError;
@@ -14,6 +14,10 @@ use crate::error::ApiError;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for one Data API call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// The driver asks for `utf8mb4_general_ci`, which conflicts with the default collation of tables. A call outside
+/// a transaction must commit even if the cluster's parameters turn autocommit off.
+const SESSION_SETTINGS: &str = "SET NAMES utf8mb4, autocommit = 1";
 
 /// The credentials and address used to connect to a cluster's writer.
 #[derive(Clone)]
@@ -34,6 +38,10 @@ impl WriterLogin {
             .pass(Some(&self.password))
             .db_name(database)
             .prefer_socket(false)
+            // The cluster or the account may require TLS. The certificate is not verified: it may be
+            // self-signed, and it does not name the address that the platform reports for the writer.
+            .ssl_opts(SslOpts::default().with_danger_accept_invalid_certs(true))
+            .init(vec![SESSION_SETTINGS])
             // Report matched rather than changed rows for UPDATE, as JDBC drivers do.
             .additional_capabilities(CapabilityFlags::CLIENT_FOUND_ROWS)
             .tcp_connect_timeout(Some(CONNECT_TIMEOUT));

@@ -14,11 +14,9 @@ use serde_json::{Value, json};
 use super::connection::{WriterLogin, to_api_error};
 use crate::error::ApiError;
 
-/// Maximum size of a response. Responses with `formattedRecords` have a separate limit.
+/// Maximum size of `records` as JSON. `formattedRecords` has a separate limit.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 const FORMATTED_BYTES_MAX: usize = 10 << 20;
-/// Maximum size of one row.
-const ROW_BYTES_MAX: usize = 64 << 10;
 /// MySQL's ID of the `binary` character set.
 const BINARY_CHARSET_ID: u16 = 63;
 /// Maximum size of a utf8mb4 character. MySQL reports a string column's length as its number of characters
@@ -138,15 +136,29 @@ fn to_update_result(connection: &mut Conn, summary: &StatementSummary) -> Result
     let info = summary.info.strip_prefix("Records:").unwrap_or_default();
     let mut numbers = info.split_whitespace().filter_map(|word| word.parse::<u64>().ok());
     let (records, duplicates) = (numbers.next().unwrap_or(1), numbers.next().unwrap_or(0));
-    let (count, step) = match (records, duplicates) {
-        (2.., 0) => {
-            let step = connection.query_first("SELECT @@auto_increment_increment");
-            (records, step.map_err(|error| to_api_error(&error))?.unwrap_or(1))
+    let count = if duplicates == 0 { records } else { 1 };
+    if count == 1 && i64::try_from(first_key).is_ok() {
+        return Ok(UpdateResult { rows, generated: vec![encode_key(first_key)] });
+    }
+    // If a statement generates no key, the server reports the last explicit key, as an unsigned number even if it
+    // is negative. Only a generated key changes `LAST_INSERT_ID()`.
+    let session = connection.query_first("SELECT LAST_INSERT_ID(), @@auto_increment_increment");
+    let generated = match session.map_err(|error| to_api_error(&error))? {
+        Some::<(u64, u64)>((last_insert_id, step)) if last_insert_id == first_key => {
+            let keys = std::iter::successors(Some(first_key), |key| key.checked_add(step));
+            (0..count).zip(keys).map(|(_, key)| encode_key(key)).collect()
         }
-        _ => (1, 1),
+        _ => Vec::new(),
     };
-    let generated = (0..count).map(|index| json!({"longValue": first_key + index * step})).collect();
     Ok(UpdateResult { rows, generated })
+}
+
+/// Encodes a generated key. `longValue` is signed, so a larger key is a string, as in a result set.
+fn encode_key(key: u64) -> Value {
+    match i64::try_from(key) {
+        Ok(key) => json!({"longValue": key}),
+        Err(_) => json!({"stringValue": key.to_string()}),
+    }
 }
 
 /// Runs a statement and builds the `ExecuteStatement` response.
@@ -161,22 +173,22 @@ pub(super) fn execute_statement(
     let (mut records, mut formatted, mut bytes) = (Vec::new(), String::new(), 0);
     let summary = run_statement(connection, sql, login, |columns, row| {
         let values = (0..columns.len()).map(|index| row.as_ref(index).unwrap_or(&Sent::NULL));
-        let length: usize =
-            values.clone().map(|value| if let Sent::Bytes(value) = value { value.len() } else { 0 }).sum();
-        bytes += length;
-        if length > ROW_BYTES_MAX || bytes > max_bytes {
-            return Err(unsupported_result_error(
-                "Database returned more than the allowed response size limit",
-            ));
-        }
         let fields = columns
             .iter()
             .zip(values)
             .map(|(column, value)| encode_field(column, value, result_options.options));
         if as_json {
             append_json_row(&mut formatted, columns, fields)?;
+            bytes = formatted.len();
         } else {
-            records.push(fields.map(|(kind, value)| json!({kind: value})).collect::<Vec<_>>());
+            let record: Value = fields.map(|(kind, value)| json!({kind: value})).collect();
+            bytes += record.to_string().len() + ",".len();
+            records.push(record);
+        }
+        if bytes > max_bytes {
+            return Err(unsupported_result_error(
+                "Database returned more than the allowed response size limit",
+            ));
         }
         Ok(())
     })?;

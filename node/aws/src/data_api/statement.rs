@@ -9,11 +9,17 @@ use serde::de::IgnoredAny;
 
 use crate::error::ApiError;
 
+/// The keywords that can follow a label in a stored program, as in `retry:LOOP`.
+const KEYWORDS_AFTER_LABEL: [&str; 4] = ["BEGIN", "LOOP", "REPEAT", "WHILE"];
+/// Largest exponent of a DECIMAL parameter. MySQL's DECIMAL has at most 65 digits.
+const MAX_DECIMAL_EXPONENT: u16 = 100;
+
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct SqlParameter {
+    #[serde(default)]
     name: String,
-    value: ParameterValue,
+    value: Option<ParameterValue>,
     type_hint: Option<TypeHint>,
 }
 
@@ -52,27 +58,15 @@ pub(super) struct ParameterizedStatement<'a> {
 impl<'a> ParameterizedStatement<'a> {
     /// Splits a statement at its named parameters. `no_backslash_escapes` is true if the SQL mode treats a
     /// backslash as an ordinary character.
-    pub(super) fn parse(
-        sql: &'a str,
-        no_backslash_escapes: bool,
-    ) -> Result<ParameterizedStatement<'a>, ApiError> {
-        let (mut parts, mut begin, mut at) = (Vec::new(), 0, 0);
-        let mut ended = false;
-        while at < sql.len() {
-            let next = token_length(&sql[at..], no_backslash_escapes);
-            let token = &sql[at..at + next];
-            let is_blank = token.trim().is_empty() || is_comment(token);
-            if ended && !is_blank && token != ";" && !is_stored_program_definition(sql) {
-                return Err(ApiError::new("ValidationException", "Multistatements aren't supported."));
-            }
-            ended |= token == ";";
+    pub(super) fn parse(sql: &'a str, no_backslash_escapes: bool) -> ParameterizedStatement<'a> {
+        let (mut parts, mut begin) = (Vec::new(), 0);
+        for (at, token) in tokens(sql, no_backslash_escapes) {
             if let Some(name) = token.strip_prefix(':').filter(|name| !name.is_empty()) {
                 parts.push((&sql[begin..at], name));
-                begin = at + next;
+                begin = at + token.len();
             }
-            at += next;
         }
-        Ok(ParameterizedStatement { parts, rest: &sql[begin..] })
+        ParameterizedStatement { parts, rest: &sql[begin..] }
     }
 
     /// Returns the SQL text with the parameter values substituted.
@@ -83,16 +77,43 @@ impl<'a> ParameterizedStatement<'a> {
     ) -> Result<String, ApiError> {
         let mut sql = String::new();
         for (text, name) in &self.parts {
-            let bound_parameter = parameters.iter().find(|parameter| parameter.name == *name);
-            let bound_parameter = bound_parameter.ok_or_else(|| {
-                ApiError::new("BadRequestException", format!("Cannot find parameter: {name}"))
-            })?;
             sql.push_str(text);
-            sql.push_str(&bound_parameter.to_sql_literal(no_backslash_escapes)?);
+            let is_name_end = |last: char| last.is_alphanumeric() || matches!(last, '_' | '$' | '`');
+            let follows_label = || {
+                KEYWORDS_AFTER_LABEL.iter().any(|keyword| keyword.eq_ignore_ascii_case(name))
+                    && text.trim_end().ends_with(is_name_end)
+            };
+            match parameters.iter().find(|parameter| parameter.name == *name) {
+                Some(parameter) => {
+                    // In `LIMIT:count`, the value must not become a part of the keyword.
+                    if sql.ends_with(is_name_end) {
+                        sql.push(' ');
+                    }
+                    sql.push_str(&parameter.to_sql_literal(no_backslash_escapes)?);
+                }
+                None if follows_label() => sql.extend([":", name]),
+                None => {
+                    return Err(ApiError::new(
+                        "BadRequestException",
+                        format!("Cannot find parameter: {name}"),
+                    ));
+                }
+            }
         }
         sql.push_str(self.rest);
         Ok(sql)
     }
+}
+
+/// Returns the tokens of a statement with their offsets, except for white space and comments.
+pub(super) fn tokens(sql: &str, no_backslash_escapes: bool) -> impl Iterator<Item = (usize, &str)> {
+    let mut end = 0;
+    let all = std::iter::from_fn(move || {
+        let begin = (end < sql.len()).then_some(end)?;
+        end += token_length(&sql[begin..], no_backslash_escapes);
+        Some((begin, &sql[begin..end]))
+    });
+    all.filter(|(_, token)| !token.trim().is_empty() && !is_comment(token))
 }
 
 /// Returns the length of the first token: a parameter, a quoted string or identifier, a comment, or a single
@@ -110,9 +131,8 @@ fn token_length(text: &str, no_backslash_escapes: bool) -> usize {
             (at + 1).min(text.len())
         }
         b':' => {
-            let named = bytes.get(1).is_some_and(|byte| byte.is_ascii_alphabetic() || *byte == b'_');
             let letter = |byte: &&u8| byte.is_ascii_alphanumeric() || **byte == b'_';
-            1 + if named { bytes[1..].iter().take_while(letter).count() } else { 0 }
+            1 + bytes[1..].iter().take_while(letter).count()
         }
         _ if !is_comment(text) => text.chars().next().map_or(1, char::len_utf8),
         b'/' => until("*/", 2),
@@ -129,19 +149,12 @@ fn is_comment(text: &str) -> bool {
     dashes || enclosed || text.starts_with('#')
 }
 
-/// Returns whether the statement defines a stored program, whose body may contain semicolons.
-fn is_stored_program_definition(sql: &str) -> bool {
-    let head = sql.split('(').next().unwrap_or_default().to_ascii_uppercase();
-    let mut words = head.split_whitespace();
-    let program = |word| matches!(word, "PROCEDURE" | "FUNCTION" | "TRIGGER" | "EVENT");
-    matches!(words.next(), Some("CREATE" | "ALTER")) && words.any(program)
-}
-
 impl SqlParameter {
     fn to_sql_literal(&self, no_backslash_escapes: bool) -> Result<String, ApiError> {
         let invalid_parameter =
             |what: &str| ApiError::new("BadRequestException", format!("{}: {what}", self.name));
-        Ok(match &self.value {
+        let value = self.value.as_ref().ok_or_else(|| invalid_parameter("the parameter has no value"))?;
+        Ok(match value {
             ParameterValue::IsNull(true) => "NULL".to_owned(),
             ParameterValue::IsNull(false) => {
                 return Err(invalid_parameter("isNull cannot be false; pass a value instead"));
@@ -151,11 +164,10 @@ impl SqlParameter {
             // Without an exponent the literal would be parsed as DECIMAL.
             ParameterValue::DoubleValue(value) => format!("{value:e}"),
             ParameterValue::StringValue(text) => match self.type_hint {
-                Some(hint) if !hint.accepts(text) => {
-                    return Err(invalid_parameter(&format!("{text:?} is not a valid {hint:?}")));
-                }
-                Some(TypeHint::Decimal) => text.clone(),
-                _ => Value::from(text).as_sql(no_backslash_escapes),
+                Some(hint) => hint
+                    .to_sql_literal(text, no_backslash_escapes)
+                    .ok_or_else(|| invalid_parameter(&format!("{text:?} is not a valid {hint:?}")))?,
+                None => Value::from(text).as_sql(no_backslash_escapes),
             },
             ParameterValue::BlobValue(text) => {
                 let bytes = BASE64_STANDARD
@@ -172,8 +184,8 @@ impl SqlParameter {
 }
 
 impl TypeHint {
-    /// Returns whether a string has the format that this type hint requires.
-    fn accepts(self, text: &str) -> bool {
+    /// Returns the literal for a string, or `None` if it does not have the format that this type hint requires.
+    fn to_sql_literal(self, text: &str, no_backslash_escapes: bool) -> Option<String> {
         // In the date and time patterns, the character `0` matches any digit.
         let matches_pattern = |form: &str, text: &str| {
             let same =
@@ -185,24 +197,42 @@ impl TypeHint {
             let (integer_part, part) = text.split_once('.').unwrap_or((text, "0"));
             matches_pattern(form, integer_part) && !part.is_empty() && fraction(part)
         };
-        match self {
+        let is_valid = match self {
             TypeHint::Date => matches_pattern("0000-00-00", text),
             TypeHint::Time => time("00:00:00"),
             TypeHint::Timestamp => time("0000-00-00 00:00:00"),
-            TypeHint::Decimal => {
-                let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
-                let (integer_part, part) = digits.split_once('.').unwrap_or((digits, ""));
-                let all = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
-                !(integer_part.is_empty() && part.is_empty()) && all(integer_part) && all(part)
-            }
+            TypeHint::Decimal => return decimal_literal(text),
             TypeHint::Json => serde_json::from_str::<IgnoredAny>(text).is_ok(),
             TypeHint::Uuid => {
                 let digit = |byte: u8| if byte.is_ascii_hexdigit() { '0' } else { char::from(byte) };
                 let form: String = text.bytes().map(digit).collect();
                 form == "00000000-0000-0000-0000-000000000000"
             }
-        }
+        };
+        is_valid.then(|| Value::from(text).as_sql(no_backslash_escapes))
     }
+}
+
+/// Rewrites a decimal number without an exponent, because MySQL reads `1E+3` as a DOUBLE.
+fn decimal_literal(text: &str) -> Option<String> {
+    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let exponent =
+        exponent.parse::<i16>().ok().filter(|number| number.unsigned_abs() <= MAX_DECIMAL_EXPONENT)?;
+    let unsigned = mantissa.strip_prefix(['-', '+']).unwrap_or(mantissa);
+    let (integer_part, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+    let digits = format!("{integer_part}{fraction}");
+    if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let shift = usize::from(exponent.unsigned_abs());
+    let (digits, point) = match exponent < 0 {
+        true => (format!("{}{digits}", "0".repeat(shift)), integer_part.len()),
+        false => (digits + &"0".repeat(shift.saturating_sub(fraction.len())), integer_part.len() + shift),
+    };
+    let (integer_part, fraction) = digits.split_at(point);
+    let sign = if mantissa.starts_with('-') { "-" } else { "" };
+    let separator = if fraction.is_empty() { "" } else { "." };
+    Some(format!("{sign}{:0>1}{separator}{fraction}", integer_part.trim_start_matches('0')))
 }
 
 #[cfg(test)]
@@ -211,7 +241,7 @@ mod tests {
 
     fn bind_json(sql: &str, parameters: &str) -> Result<String, ApiError> {
         let parameters: Vec<SqlParameter> = serde_json::from_str(parameters).expect("parameters");
-        ParameterizedStatement::parse(sql, false)?.bind(&parameters, false)
+        ParameterizedStatement::parse(sql, false).bind(&parameters, false)
     }
 
     #[test]
@@ -255,6 +285,10 @@ mod tests {
             ("TIME", "10:00"),
             ("DECIMAL", "1 OR 1"),
             ("DECIMAL", "."),
+            ("DECIMAL", "1E"),
+            ("DECIMAL", "E1"),
+            ("DECIMAL", "1E+101"),
+            ("DECIMAL", "NaN"),
             ("JSON", "{"),
             ("UUID", "x"),
         ] {
@@ -265,10 +299,43 @@ mod tests {
     }
 
     #[test]
-    fn multiple_statements_are_rejected() {
-        assert_eq!(bind_json("SELECT 1; SELECT 2", "[]").expect_err("two").code, "ValidationException");
-        for sql in ["SELECT ';' ; -- the end", "CREATE PROCEDURE p() BEGIN SELECT 1; SELECT 2; END"] {
-            assert_eq!(bind_json(sql, "[]").as_deref(), Ok(sql));
+    fn decimal_with_an_exponent_keeps_its_value_and_scale() {
+        for (text, literal) in [
+            ("1E+3", "1000"),
+            ("0E-8", "0.00000000"),
+            ("-1.25e1", "-12.5"),
+            ("+1.25E2", "125"),
+            ("123.4E-2", "1.234"),
+            ("1.5E-3", "0.0015"),
+            (".50", "0.50"),
+            ("007.", "7"),
+        ] {
+            assert_eq!(decimal_literal(text).as_deref(), Some(literal), "{text}");
         }
+    }
+
+    #[test]
+    fn parameter_names_can_be_numbers() {
+        let parameters =
+            r#"[{"name": "1", "value": {"longValue": 7}}, {"name": "10", "value": {"longValue": 8}}]"#;
+        assert_eq!(
+            bind_json("SELECT :10, '10:10' LIMIT:1", parameters).as_deref(),
+            Ok("SELECT 8, '10:10' LIMIT 7")
+        );
+    }
+
+    #[test]
+    fn labels_are_not_parameters() {
+        let sql = "CREATE PROCEDURE p() l:BEGIN `m` :loop LEAVE l; END LOOP; END";
+        assert_eq!(bind_json(sql, "[]").as_deref(), Ok(sql));
+        let begin = r#"[{"name": "begin", "value": {"longValue": 7}}]"#;
+        assert_eq!(
+            bind_json("SELECT 8 BETWEEN :begin AND 9", begin).as_deref(),
+            Ok("SELECT 8 BETWEEN 7 AND 9")
+        );
+        assert_eq!(
+            bind_json("SELECT 1 = :begin", "[]").expect_err("it is missing").code,
+            "BadRequestException"
+        );
     }
 }
