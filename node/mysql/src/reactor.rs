@@ -2,7 +2,7 @@
 //! enforces timeouts.
 
 use std::io::{self, Read};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -125,9 +125,7 @@ impl Reactor {
     /// Registers a new client and sends the server greeting. `pipe` is present if another process accepted
     /// the connection and passed it to this one.
     fn start_connection(&self, socket: TcpStream, pipe: Option<OwnedFd>) {
-        let prepared = socket.set_nodelay(true).and_then(|()| socket.set_nonblocking(false));
-        let prepared = prepared.and_then(|()| enable_keepalive(&socket));
-        let peer = match prepared.and_then(|()| socket.peer_addr()) {
+        let peer = match prepare_socket(&socket) {
             Ok(peer) => peer,
             Err(error) => {
                 tracing::info!(%error, "client disconnected before its connection was set up");
@@ -144,15 +142,28 @@ impl Reactor {
                 return;
             }
             Err(socket) => {
-                tracing::info!(%peer, "too many connections");
+                tracing::info!(peer = peer.map(tracing::field::display), "too many connections");
                 return reject_connection(&socket, &MysqlError::new(1040, "08004", "Too many connections"));
             }
         };
         match Connection::send_greeting(&self.shared, entry) {
             Ok(connection) => self.shared.park(connection),
-            Err(error) => tracing::info!(%error, %peer, "cannot send the handshake to a client"),
+            Err(error) => {
+                tracing::info!(%error, peer = peer.map(tracing::field::display), "cannot send the handshake to a client")
+            }
         }
     }
+}
+
+/// Sets a client socket's options. Returns the client's address, or `None` for a Unix socket.
+fn prepare_socket(socket: &TcpStream) -> io::Result<Option<SocketAddr>> {
+    socket.set_nonblocking(false)?;
+    if sockopt::socket_domain(socket)? == rustix::net::AddressFamily::UNIX {
+        return Ok(None);
+    }
+    socket.set_nodelay(true)?;
+    enable_keepalive(socket)?;
+    socket.peer_addr().map(Some)
 }
 
 /// Enables TCP keepalive, so that a session whose client host has died releases its locks within two minutes.

@@ -119,7 +119,10 @@ pub(crate) struct TrafficCounters {
 /// The part of a connection that other threads can inspect and close.
 pub(crate) struct ConnectionEntry {
     pub(crate) id: u32,
-    peer: SocketAddr,
+    /// The client's address, or `None` for a Unix socket.
+    peer: Option<SocketAddr>,
+    /// The client's socket. A connection that was handed off may be a Unix socket, which supports the same
+    /// reads, writes and timeouts.
     pub(crate) socket: TcpStream,
     /// Present if another process accepted the connection and passed it to this one. Closing the pipe tells
     /// that process that the connection has ended.
@@ -141,7 +144,7 @@ impl Drop for ConnectionEntry {
 impl ConnectionEntry {
     fn new(
         id: u32,
-        peer: SocketAddr,
+        peer: Option<SocketAddr>,
         socket: TcpStream,
         pipe: Option<OwnedFd>,
         traffic: Arc<TrafficCounters>,
@@ -163,7 +166,11 @@ impl ConnectionEntry {
     }
     /// Returns the client's address, or `localhost` for loopback as in MySQL.
     pub(crate) fn host(&self) -> String {
-        if self.peer.ip().is_loopback() { "localhost".to_owned() } else { self.peer.ip().to_string() }
+        let remote = self.peer.map(|peer| peer.ip()).filter(|ip| !ip.is_loopback());
+        remote.map_or_else(|| "localhost".to_owned(), |ip| ip.to_string())
+    }
+    pub(crate) fn is_unix_socket(&self) -> bool {
+        self.peer.is_none()
     }
     pub(crate) fn record_login(&self, user: &str, encrypted: bool, handler: &dyn Handler) {
         let mut inner = self.inner.lock();
@@ -226,7 +233,7 @@ impl ConnectionEntry {
         ProcessInfo {
             id: self.id,
             user: user.to_owned(),
-            host: format!("{}:{}", self.host(), self.peer.port()),
+            host: self.peer.map_or_else(|| self.host(), |peer| format!("{}:{}", self.host(), peer.port())),
             database: inner.database.clone(),
             command: inner.command,
             time: now.saturating_duration_since(inner.since),
@@ -399,7 +406,7 @@ impl ConnectionRegistry {
     /// connections.
     pub(crate) fn add(
         &self,
-        peer: SocketAddr,
+        peer: Option<SocketAddr>,
         socket: TcpStream,
         pipe: Option<OwnedFd>,
         max: usize,
