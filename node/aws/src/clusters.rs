@@ -225,6 +225,7 @@ pub(crate) fn create_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
         port: port(call)?,
         backtrack_window: backtrack::requested_window_seconds(call)?,
         deletion_protection: fields.flag(deletion_protection::FIELD)?,
+        auto_pause: None,
         from: None,
     };
     let stored = ResourceMetadata { created: call.now, ..ResourceMetadata::default() };
@@ -252,6 +253,7 @@ pub(crate) fn create_cluster_from_source(
         port: port(call)?,
         backtrack_window: backtrack::requested_window_seconds(call)?,
         deletion_protection: call.fields.flag(deletion_protection::FIELD)?,
+        auto_pause: None,
         from: Some(from),
     };
     let mut copied = ResourceMetadata { created: call.now, ..ResourceMetadata::default() };

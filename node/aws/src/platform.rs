@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
+use std::time::Duration;
 
 use jiff::Timestamp;
 
@@ -49,8 +50,11 @@ impl PlatformError {
     }
 }
 
-/// Runs clusters on behalf of the API. All methods return promptly. Long operations continue in the
-/// background, and [`Platform::clusters`] shows their progress.
+/// Runs clusters on behalf of the API. Long operations continue in the background, and [`Platform::clusters`] shows
+/// their progress.
+///
+/// Methods are called from many threads. Those that change a cluster never overlap for the same cluster, and may wait
+/// for it. The others must not wait for any cluster.
 pub trait Platform: Send + Sync + 'static {
     /// Returns the current state of all clusters.
     fn clusters(&self) -> Vec<DbCluster>;
@@ -65,6 +69,22 @@ pub trait Platform: Send + Sync + 'static {
     /// Changes the setting that [`DbCluster::deletion_protection`] reports. It is called only if that is not `None`.
     fn set_deletion_protection(&self, _cluster: &str, _enabled: bool) -> PlatformResult {
         Err(PlatformError::Unsupported("this platform has no deletion protection".to_owned()))
+    }
+    /// Changes the backtrack window. 0 disables backtracking.
+    fn set_backtrack_window(&self, _cluster: &str, _seconds: u32) -> PlatformResult {
+        Err(PlatformError::Unsupported("this platform cannot change the backtrack window".to_owned()))
+    }
+    /// Sets how long the cluster must be idle before it pauses. `None` disables automatic pausing.
+    fn set_auto_pause(&self, _cluster: &str, after: Option<Duration>) -> PlatformResult {
+        match after {
+            Some(_) => Err(PlatformError::Unsupported("this platform cannot pause clusters".to_owned())),
+            None => Ok(()),
+        }
+    }
+    /// Starts to resume a cluster that has paused automatically. Returns whether it is paused or still resuming.
+    /// This method may overlap with any other.
+    fn resume_if_paused(&self, _cluster: &str) -> PlatformResult<bool> {
+        Ok(false)
     }
     /// Takes the next steps of long operations. It is called when a cluster changes, and never during an action.
     fn continue_operations(&self) {}
@@ -152,6 +172,8 @@ pub struct NewCluster {
     pub backtrack_window: u32,
     /// The requested deletion protection, for a platform that has such a setting.
     pub deletion_protection: Option<bool>,
+    /// How long the cluster must be idle before it pauses, or `None` if it never pauses.
+    pub auto_pause: Option<Duration>,
     /// The source of the initial data. The cluster also inherits the source's password.
     pub from: Option<RestoreSource>,
 }
@@ -199,6 +221,16 @@ pub struct DbCluster {
     pub backtrack_failed: bool,
     /// The platform's own deletion protection, or `None` if it has no such setting.
     pub deletion_protection: Option<bool>,
+    pub pause: PauseState,
+}
+
+/// Whether a cluster has paused automatically. As on AWS, a paused cluster and its instances stay
+/// [`ResourceState::Available`], and the writer keeps its role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PauseState {
+    Running,
+    Paused,
+    Resuming,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

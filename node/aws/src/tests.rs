@@ -42,6 +42,7 @@ pub(crate) fn cluster(name: &str, instances: &[&str]) -> DbCluster {
         restorable_range: None,
         backtrack_failed: false,
         deletion_protection: None,
+        pause: crate::platform::PauseState::Running,
     }
 }
 

@@ -9,7 +9,7 @@ use crds::status::{AuroraClusterStatus, BacktrackStage};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use node_api::MYSQL_PORT;
-use node_aws::platform::{DbCluster, DbInstance, ResourceState};
+use node_aws::platform::{DbCluster, DbInstance, PauseState, ResourceState};
 
 use super::final_snapshots::{awaits_final_snapshot, source_of_holder};
 use super::instance_map::{InstanceMap, RdsInstance};
@@ -148,6 +148,7 @@ fn describe_cluster(
         restorable_range: time(&status.earliest_restorable_time).zip(time(&status.latest_restorable_time)),
         backtrack_failed: backtrack == Some(BacktrackProgress::Rejected),
         deletion_protection: Some(resource.spec.deletion_protection),
+        pause: PauseState::Running,
         name,
     }
 }

@@ -9,8 +9,8 @@ use crds::target_time::TargetTime;
 use jiff::Timestamp;
 use node_api::Role;
 use node_aws::platform::{
-    ClusterParameters, CustomEndpoint, DbCluster, DbInstance, NewCluster, Platform, PlatformError,
-    PlatformResult, ResourceState, RestoreSource, SnapshotListing,
+    ClusterParameters, CustomEndpoint, DbCluster, DbInstance, NewCluster, PauseState, Platform,
+    PlatformError, PlatformResult, ResourceState, RestoreSource, SnapshotListing,
 };
 
 use super::clusters::PlaygroundPlatform;
@@ -385,6 +385,7 @@ fn to_db_cluster(runner: &ClusterRunner, in_container: bool) -> DbCluster {
         state: observed.state,
         multi_master,
         deletion_protection: None,
+        pause: PauseState::Running,
         user: user.unwrap_or_else(|| crate::commands::DEFAULT_USER.to_owned()),
         port: cluster.map(|at| at.port).or(any.map(|one| one.port)).unwrap_or(3306),
         endpoint: cluster.map(|at| host(&at.host)),

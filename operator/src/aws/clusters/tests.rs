@@ -170,6 +170,7 @@ fn new_cluster(name: &str) -> NewCluster {
         port: None,
         backtrack_window: 86_400,
         deletion_protection: None,
+        auto_pause: None,
         from: None,
     }
 }
