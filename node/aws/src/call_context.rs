@@ -26,7 +26,7 @@ pub(crate) struct ApiCall<'a> {
     /// The host name that the client used to reach this API.
     pub(crate) host: &'a str,
     pub(crate) metadata: &'a mut ApiMetadata,
-    pub(crate) event_tracker: &'a mut EventTracker,
+    pub(crate) event_tracker: &'a EventTracker,
     pub(crate) platform: &'a dyn Platform,
     pub(crate) now: Timestamp,
 }

@@ -4,6 +4,7 @@
 use crate::call_context::ApiCall;
 use crate::error::ApiError;
 use crate::metadata::ApiMetadata;
+use crate::persistence::PersistentMetadata;
 use crate::platform::{DbCluster, Platform};
 
 /// Name of the request field, the response element and the stored attribute.
@@ -33,26 +34,28 @@ pub(crate) fn apply_request(call: &mut ApiCall<'_>, cluster: &DbCluster) -> Resu
     Ok(())
 }
 
-/// Moves values that an earlier release stored in the metadata to the platform. Returns whether the metadata changed.
+/// Returns whether an earlier release has stored the cluster's value in the metadata, although the platform has a
+/// setting for it.
+pub(crate) fn needs_migration(metadata: &PersistentMetadata, cluster: &DbCluster) -> bool {
+    cluster.deletion_protection.is_some()
+        && metadata.with_current(|metadata| is_stored(metadata, &cluster.name))
+}
+
+/// Moves such a value to the platform. The caller holds the cluster's lock. Returns whether the metadata changed.
 pub(crate) fn migrate_to_platform(
-    metadata: &mut ApiMetadata,
+    metadata: &PersistentMetadata,
     platform: &dyn Platform,
-    clusters: &[DbCluster],
+    cluster: &DbCluster,
 ) -> bool {
-    let mut changed = false;
-    for DbCluster { name, deletion_protection, .. } in clusters {
-        if deletion_protection.is_none() || !is_stored(metadata, name) {
-            continue;
-        }
-        match platform.set_deletion_protection(name, true) {
-            Ok(()) => {
-                store(metadata, name, false);
-                changed = true;
-            }
-            Err(error) => {
-                tracing::warn!(cluster = name, %error, "failed to enable deletion protection; retrying later")
-            }
+    if !needs_migration(metadata, cluster) {
+        return false;
+    }
+    let enabled = platform.set_deletion_protection(&cluster.name, true);
+    match &enabled {
+        Ok(()) => metadata.with_current(|metadata| store(metadata, &cluster.name, false)),
+        Err(error) => {
+            tracing::warn!(cluster = cluster.name, %error, "failed to enable deletion protection; retrying later");
         }
     }
-    changed
+    enabled.is_ok()
 }

@@ -1,11 +1,13 @@
 //! Derives Aurora-style events by comparing successive observations of the clusters.
 
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::platform::{DbCluster, DbInstance, ResourceState};
+use crate::persistence::lock;
+use crate::platform::{DbCluster, DbInstance, PauseState, ResourceState};
 
 /// A failover that takes longer than this is no longer reported as in progress.
 const FAILOVER_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
@@ -82,7 +84,10 @@ pub(crate) struct PendingFailover {
 
 /// Tracks the state of all clusters and generates events when it changes.
 #[derive(Debug, Default)]
-pub(crate) struct EventTracker {
+pub(crate) struct EventTracker(Mutex<TrackedClusters>);
+
+#[derive(Debug, Default)]
+struct TrackedClusters {
     last: BTreeMap<String, DbCluster>,
     failovers: BTreeMap<String, PendingFailover>,
 }
@@ -107,11 +112,14 @@ pub(crate) fn event(
 impl EventTracker {
     /// Returns whether a failover of the cluster is in progress.
     pub(crate) fn is_failing_over(&self, now: Timestamp, cluster: &str) -> bool {
-        self.failovers.get(cluster).is_some_and(|failover| now < failover.started_at + FAILOVER_TIMEOUT)
+        lock(&self.0)
+            .failovers
+            .get(cluster)
+            .is_some_and(|failover| now < failover.started_at + FAILOVER_TIMEOUT)
     }
 
     /// Records that a client has requested a failover.
-    pub(crate) fn record_failover_request(&mut self, now: Timestamp, cluster: &DbCluster) {
+    pub(crate) fn record_failover_request(&self, now: Timestamp, cluster: &DbCluster) {
         if let Some(writer) = writer(cluster) {
             let failover = PendingFailover {
                 started_at: now,
@@ -119,17 +127,28 @@ impl EventTracker {
                 zone: writer.zone,
                 requested: true,
             };
-            self.failovers.insert(cluster.name.clone(), failover);
+            lock(&self.0).failovers.insert(cluster.name.clone(), failover);
         }
     }
 
     /// Forgets a requested failover that Kubernetes or the playground rejected.
-    pub(crate) fn cancel_failover_request(&mut self, cluster: &str) {
-        self.failovers.remove(cluster);
+    pub(crate) fn cancel_failover_request(&self, cluster: &str) {
+        lock(&self.0).failovers.remove(cluster);
     }
 
     /// Records the current state of the clusters and returns the events since the previous observation.
-    pub(crate) fn observe(&mut self, now: Timestamp, clusters: Vec<DbCluster>) -> Vec<RdsEvent> {
+    pub(crate) fn observe(&self, now: Timestamp, clusters: Vec<DbCluster>) -> Vec<RdsEvent> {
+        lock(&self.0).observe(now, clusters)
+    }
+
+    /// Records the clusters that exist at startup without generating events for them.
+    pub(crate) fn set_baseline(&self, clusters: Vec<DbCluster>) {
+        lock(&self.0).last = clusters.into_iter().map(|cluster| (cluster.name.clone(), cluster)).collect();
+    }
+}
+
+impl TrackedClusters {
+    fn observe(&mut self, now: Timestamp, clusters: Vec<DbCluster>) -> Vec<RdsEvent> {
         let mut events = Vec::new();
         let clusters: BTreeMap<String, DbCluster> =
             clusters.into_iter().map(|cluster| (cluster.name.clone(), cluster)).collect();
@@ -137,6 +156,7 @@ impl EventTracker {
             match self.last.remove(name) {
                 Some(before) => {
                     detect_state_changes(now, &before, cluster, &mut events);
+                    detect_pause(now, &before, cluster, &mut events);
                     self.detect_failover(now, &before, cluster, &mut events);
                 }
                 None => events.push(event(
@@ -156,11 +176,6 @@ impl EventTracker {
         events
     }
 
-    /// Records the clusters that exist at startup without generating events for them.
-    pub(crate) fn set_baseline(&mut self, clusters: Vec<DbCluster>) {
-        self.last = clusters.into_iter().map(|cluster| (cluster.name.clone(), cluster)).collect();
-    }
-
     fn detect_failover(
         &mut self,
         now: Timestamp,
@@ -171,6 +186,11 @@ impl EventTracker {
         let name = &after.name;
         if after.multi_master || after.state != ResourceState::Available || after.instances.is_empty() {
             // No failover is possible in a cluster that is multi-master, not available, or without instances.
+            self.failovers.remove(name);
+            return;
+        }
+        if is_pause_involved(before, after) {
+            // Any instance may become the writer when the cluster resumes.
             self.failovers.remove(name);
             return;
         }
@@ -198,6 +218,38 @@ fn writer(cluster: &DbCluster) -> Option<&DbInstance> {
     cluster.instances.iter().find(|instance| instance.writer)
 }
 
+fn is_pause_involved(before: &DbCluster, after: &DbCluster) -> bool {
+    before.pause != PauseState::Running || after.pause != PauseState::Running
+}
+
+/// Generates Aurora's events RDS-EVENT-0370 and 0372 to 0374 for each instance.
+fn detect_pause(now: Timestamp, before: &DbCluster, after: &DbCluster, events: &mut Vec<RdsEvent>) {
+    const CYCLE: [&str; 4] = [
+        "Initiated pause for the DB instance.",
+        "Successfully paused the DB instance.",
+        "Initiated resume for the DB instance.",
+        "Successfully resumed the DB instance.",
+    ];
+    if after.state != ResourceState::Available {
+        // A paused cluster that is stopped does not resume.
+        return;
+    }
+    let messages = match (before.pause, after.pause) {
+        (PauseState::Running | PauseState::Resuming, PauseState::Paused) => &CYCLE[..2],
+        (PauseState::Running, PauseState::Resuming) => &CYCLE[..3],
+        (PauseState::Paused, PauseState::Resuming) => &CYCLE[2..3],
+        (PauseState::Paused, PauseState::Running) => &CYCLE[2..],
+        (PauseState::Resuming, PauseState::Running) => &CYCLE[3..],
+        _ => return,
+    };
+    for instance in &after.instances {
+        let to_event = |message: &&str| {
+            event(now, EventSource::Instance, &instance.name, "serverless", (*message).to_owned())
+        };
+        events.extend(messages.iter().map(to_event));
+    }
+}
+
 fn detect_state_changes(now: Timestamp, before: &DbCluster, after: &DbCluster, events: &mut Vec<RdsEvent>) {
     if before.state == ResourceState::Deleting
         && matches!(after.state, ResourceState::Available | ResourceState::Stopped)
@@ -216,7 +268,7 @@ fn detect_state_changes(now: Timestamp, before: &DbCluster, after: &DbCluster, e
         };
         let (was_available, is_available) =
             (old.state == ResourceState::Available, instance.state == ResourceState::Available);
-        let restarted = old.incarnation != instance.incarnation;
+        let restarted = old.incarnation != instance.incarnation && !is_pause_involved(before, after);
         if was_available && (!is_available || restarted) {
             emit(name, InstanceChange::ShutDown);
         }

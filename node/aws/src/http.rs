@@ -1,9 +1,8 @@
 //! The HTTP layer: form requests and XML responses for RDS, JSON for Secrets Manager and the Data API.
 
-use std::collections::VecDeque;
 use std::io;
 use std::net::TcpListener;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -20,14 +19,12 @@ use crate::data_api::DataApi;
 use crate::error::ApiError;
 use crate::query_fields::RequestFields;
 use crate::random;
-use crate::service::RdsService;
+use crate::service::{RdsService, ResponseCache};
 use crate::signature::ALGORITHM;
 use crate::xml::Xml;
 
 /// Maximum size of a request body.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
-/// Number of responses cached for clients that retry a request.
-const MAX_CACHED_RESPONSES: usize = 256;
 /// Interval between checks for expired Data API transactions.
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -35,9 +32,7 @@ const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) struct ApiState {
     service: Arc<RdsService>,
     data: Arc<DataApi>,
-    /// Recent responses, keyed by the invocation ID that an AWS SDK sends with a request and repeats when it
-    /// retries.
-    cached_responses: Arc<Mutex<VecDeque<(String, ApiResponse)>>>,
+    cached_responses: Arc<ResponseCache<ApiResponse>>,
 }
 
 #[derive(Clone, Debug)]
@@ -188,20 +183,7 @@ impl ApiState {
     ) -> ApiResponse {
         let call = headers.get("amz-sdk-invocation-id").and_then(|value| value.to_str().ok());
         let Some(call) = call.filter(|_| !is_read_only) else { return act() };
-        // Hold the lock while the action runs, so that a retry waits for the first response.
-        let mut cached_responses = self.cached_responses.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, cached)) = cached_responses.iter().find(|(cached, _)| cached == call) {
-            return cached.clone();
-        }
-        let response = act();
-        // Errors are not cached, because a retry may succeed.
-        if response.status == 200 {
-            cached_responses.push_back((call.to_owned(), response.clone()));
-            if cached_responses.len() > MAX_CACHED_RESPONSES {
-                cached_responses.pop_front();
-            }
-        }
-        response
+        self.cached_responses.run_once(call, act, |response| response.status == 200)
     }
 }
 

@@ -8,7 +8,8 @@
 //!
 //! Invariants:
 //! - A field that an action does not support is rejected, never ignored.
-//! - Actions run one at a time, and their changes are saved before the response is sent (`persistence`).
+//! - Actions on the same resource run one at a time, and all others run concurrently (`service`).
+//! - An action's changes are saved before the response is sent (`persistence`).
 //! - A retried request is executed once and gets the same response.
 //!
 //! Signatures are verified if access keys are configured (`signature`). Without keys, any client that can

@@ -86,8 +86,12 @@ pub trait Platform: Send + Sync + 'static {
     fn resume_if_paused(&self, _cluster: &str) -> PlatformResult<bool> {
         Ok(false)
     }
-    /// Takes the next steps of long operations. It is called when a cluster changes, and never during an action.
-    fn continue_operations(&self) {}
+    /// Returns the clusters for which [`Platform::continue_operations`] has work. They may have been deleted.
+    fn clusters_with_operations(&self) -> BTreeSet<String> {
+        BTreeSet::new()
+    }
+    /// Takes the next steps of a cluster's long operations. It is never called during an action on that cluster.
+    fn continue_operations(&self, _cluster: &str) {}
     fn start(&self, cluster: &str) -> PlatformResult;
     fn stop(&self, cluster: &str) -> PlatformResult;
     fn add_instance(&self, cluster: &str, name: &str, tier: u8) -> PlatformResult;
@@ -178,14 +182,12 @@ pub struct NewCluster {
     pub from: Option<RestoreSource>,
 }
 
-impl NewCluster {
-    /// Formats the backtrack window for a manifest: in minutes up to 999, otherwise in hours.
-    pub fn backtrack_window_spec(&self) -> Option<String> {
-        match self.backtrack_window.div_ceil(60) {
-            0 => None,
-            minutes @ 1..1_000 => Some(format!("{minutes}m")),
-            minutes => Some(format!("{}h", minutes.div_ceil(60))),
-        }
+/// Formats a backtrack window for a manifest: in minutes up to 999, otherwise in hours.
+pub fn backtrack_window_spec(seconds: u32) -> Option<String> {
+    match seconds.div_ceil(60) {
+        0 => None,
+        minutes @ 1..1_000 => Some(format!("{minutes}m")),
+        minutes => Some(format!("{}h", minutes.div_ceil(60))),
     }
 }
 

@@ -1,17 +1,27 @@
-//! Executes API actions one at a time and persists their changes.
+//! Executes API actions and persists their changes.
+//!
+//! Actions on the same resource run one at a time, and all others run concurrently ([`locks`]). Read-only actions and
+//! the Data API take no lock. No other mutex that they need is held during a call to the platform, so a slow cluster
+//! delays only the changes that concern it.
+
+mod locks;
+mod observation;
+mod response_cache;
+#[cfg(test)]
+mod tests;
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use jiff::Timestamp;
 
+use self::locks::{LockSet, ResourceLocks};
+pub(crate) use self::response_cache::ResponseCache;
 use crate::actions::{ApiAction, RDS, STS};
 use crate::call_context::ApiCall;
-use crate::deletion_protection;
-use crate::endpoints;
 use crate::error::ApiError;
-use crate::events::{EventTracker, InstanceChange};
-use crate::metadata::MetadataStore;
+use crate::events::EventTracker;
+use crate::metadata::{ApiMetadata, MetadataStore};
 use crate::persistence::PersistentMetadata;
 use crate::platform::Platform;
 use crate::query_fields::RequestFields;
@@ -22,7 +32,11 @@ pub struct RdsService {
     platform: Arc<dyn Platform>,
     /// Access keys that requests must be signed with. If `None`, signatures are not verified.
     pub(crate) keys: Option<AccessKeys>,
-    state: Mutex<(PersistentMetadata, EventTracker)>,
+    metadata: PersistentMetadata,
+    event_tracker: EventTracker,
+    locks: ResourceLocks,
+    /// Whether metadata of deleted resources may remain. It is locked during each observation of the clusters.
+    is_cleanup_due: Mutex<bool>,
 }
 
 /// An action of the AWS Query protocol, resolved from a request.
@@ -45,83 +59,15 @@ impl RdsService {
         keys: Option<AccessKeys>,
     ) -> io::Result<RdsService> {
         let metadata = PersistentMetadata::load(metadata_store)?;
-        let mut event_tracker = EventTracker::default();
+        let event_tracker = EventTracker::default();
         event_tracker.set_baseline(platform.clusters());
-        Ok(RdsService { platform, keys, state: Mutex::new((metadata, event_tracker)) })
-    }
-
-    fn state(&self) -> MutexGuard<'_, (PersistentMetadata, EventTracker)> {
-        // Poisoning is harmless: an action that panicked has persisted nothing, and its in-memory changes are
-        // consistent.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Records events for changes to the clusters and drops the metadata of deleted resources. Call it
-    /// whenever a cluster changes.
-    pub fn observe_clusters(&self) {
-        let mut state = self.state();
-        let (persistent, event_tracker) = &mut *state;
-        self.platform.continue_operations();
-        let clusters = self.platform.clusters();
-        let metadata = &mut persistent.current;
-        let migrated = deletion_protection::migrate_to_platform(metadata, self.platform.as_ref(), &clusters);
-        let events = event_tracker.observe(Timestamp::now(), clusters.clone());
-        if events.is_empty() {
-            persistent.save_or_retry_later(migrated);
-            return;
-        }
-        for event in events.iter().filter(|event| event.instance_change == Some(InstanceChange::Restarted)) {
-            metadata.instances.entry(event.name.clone()).or_default().pending_reboot = false;
-        }
-        metadata.add_events(events);
-        let instances: Vec<&str> =
-            clusters.iter().flat_map(|cluster| &cluster.instances).map(|one| one.name.as_str()).collect();
-        metadata.instances.retain(|name, _| instances.contains(&name.as_str()));
-        metadata.clusters.retain(|name, _| clusters.iter().any(|cluster| cluster.name == *name));
-        let cluster_exists = |name: &String| clusters.iter().any(|cluster| cluster.name == *name);
-        metadata.secrets.retain(|_, secret| secret.cluster.as_ref().is_none_or(cluster_exists));
-        metadata.secrets.retain(|_, secret| secret.deletion_time.is_none_or(|at| Timestamp::now() < at));
-        metadata.backtracks.retain(|name, _| cluster_exists(name));
-        metadata.endpoints.retain(|_, endpoint| cluster_exists(&endpoint.cluster));
-        metadata.tags.retain(|key, _| match key.split_once(':') {
-            Some(("cluster", name)) => clusters.iter().any(|cluster| cluster.name == name),
-            Some(("db", name)) => instances.contains(&name),
-            _ => true,
-        });
-        persistent.save_or_retry_later(true);
-    }
-
-    /// Reapplies a cluster's custom endpoints after it has restarted.
-    pub fn on_cluster_started(&self, cluster: &str) {
-        let mut state = self.state();
-        let (PersistentMetadata { current: metadata, .. }, event_tracker) = &mut *state;
-        let (fields, now) = (RequestFields::default(), Timestamp::now());
-        let platform = self.platform.as_ref();
-        let call = ApiCall { fields: &fields, region: "", host: "", metadata, event_tracker, platform, now };
-        if call.metadata.endpoints.values().any(|endpoint| endpoint.cluster == cluster)
-            && let Err(fault) = endpoints::apply_to_platform(&call, cluster, "")
-        {
-            tracing::warn!(cluster, %fault, "failed to start custom endpoints");
-        }
-    }
-
-    /// Builds the context of an API call from the given AWS region, and runs a read-only callback with it.
-    pub(crate) fn with_api_call<T>(
-        &self,
-        region: &str,
-        read: impl FnOnce(&ApiCall<'_>) -> Result<T, ApiError>,
-    ) -> Result<T, ApiError> {
-        let mut state = self.state();
-        let (PersistentMetadata { current: metadata, .. }, event_tracker) = &mut *state;
-        let (fields, platform) = (RequestFields::default(), self.platform.as_ref());
-        read(&ApiCall {
-            fields: &fields,
-            region,
-            host: "",
+        Ok(RdsService {
+            platform,
+            keys,
             metadata,
             event_tracker,
-            platform,
-            now: Timestamp::now(),
+            locks: ResourceLocks::default(),
+            is_cleanup_due: Mutex::default(),
         })
     }
 
@@ -167,11 +113,38 @@ impl RdsService {
         (region, host): (&str, &str),
         fields: &RequestFields,
     ) -> Result<T, ApiError> {
-        let mut state = self.state();
-        let (persistent, event_tracker) = &mut *state;
-        let (platform, now) = (self.platform.as_ref(), Timestamp::now());
-        persistent.execute(action, fields, |metadata| {
-            (action.act)(&mut ApiCall { fields, region, host, metadata, event_tracker, platform, now })
+        let required_locks = || LockSet::for_request(action, fields, &self.metadata, self.platform.as_ref());
+        let _guard = (!action.is_read_only()).then(|| self.locks.acquire(required_locks));
+        self.metadata
+            .execute(action, fields, |metadata| self.call(fields, (region, host), metadata, action.act))
+    }
+
+    /// Builds the context of an API call from the given AWS region, and runs a read-only callback with it.
+    pub(crate) fn with_api_call<T>(
+        &self,
+        region: &str,
+        read: impl FnOnce(&ApiCall<'_>) -> Result<T, ApiError>,
+    ) -> Result<T, ApiError> {
+        let mut metadata = self.metadata.copy_without_events();
+        self.call(&RequestFields::default(), (region, ""), &mut metadata, |call| read(call))
+    }
+
+    fn call<T>(
+        &self,
+        fields: &RequestFields,
+        (region, host): (&str, &str),
+        metadata: &mut ApiMetadata,
+        handler: impl FnOnce(&mut ApiCall<'_>) -> T,
+    ) -> T {
+        let (event_tracker, platform) = (&self.event_tracker, self.platform.as_ref());
+        handler(&mut ApiCall {
+            fields,
+            region,
+            host,
+            metadata,
+            event_tracker,
+            platform,
+            now: Timestamp::now(),
         })
     }
 }

@@ -9,7 +9,8 @@ mod platform;
 mod runner;
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -34,6 +35,8 @@ use self::clusters::{ClusterNotification, PlaygroundPlatform};
 const METADATA_FILE: &str = "rds.json";
 /// Timeout for all clusters to shut down.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(90);
+/// Interval at which the service observes the clusters even without a change, so that it finishes deferred work.
+const OBSERVATION_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between checks of whether the background process is listening.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -110,11 +113,13 @@ fn service(
     let service = Arc::new(service);
     let event_service = service.clone();
     let event_thread = std::thread::Builder::new().name("aws-events".into()).spawn(move || {
-        for notifications in notifications {
-            match notifications {
-                ClusterNotification::Changed => event_service.observe_clusters(),
-                ClusterNotification::Started(cluster) => event_service.on_cluster_started(&cluster),
-                ClusterNotification::Shutdown => return,
+        loop {
+            match notifications.recv_timeout(OBSERVATION_INTERVAL) {
+                Ok(ClusterNotification::Changed) | Err(RecvTimeoutError::Timeout) => {
+                    event_service.observe_clusters()
+                }
+                Ok(ClusterNotification::Started(cluster)) => event_service.on_cluster_started(&cluster),
+                Ok(ClusterNotification::Shutdown) | Err(RecvTimeoutError::Disconnected) => return,
             }
         }
     });

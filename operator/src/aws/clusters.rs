@@ -1,8 +1,8 @@
 //! Implements RDS API operations as changes to `AuroraCluster` resources, which the operator then reconciles.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crds::bootstrap::{BootstrapSpec, PointInTime, SnapshotSource};
 use crds::cluster::{AuroraCluster, AuroraClusterSpec, ClusterMode};
@@ -21,7 +21,7 @@ use node_api::client::NodeClient;
 use node_api::{MYSQL_PORT, NodeStatus};
 use node_aws::platform::{
     ClusterParameters, CustomEndpoint, DbCluster, NewCluster, Platform, PlatformError, PlatformResult,
-    ResourceState, RestoreSource, SnapshotListing,
+    ResourceState, RestoreSource, SnapshotListing, backtrack_window_spec,
 };
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -30,7 +30,7 @@ use tracing::warn;
 
 use super::cluster_descriptions::{self, RdsDescribeState};
 use super::instance_map::{ANNOTATION_INSTANCES, InstanceMap};
-use super::snapshots::{check_deletable, enable_archive_patch};
+use super::snapshots::{backtrack_window_patch, check_deletable, enable_archive_patch};
 use super::{endpoints, parameters};
 use crate::child_cache::{
     DeserializeGuardedCluster, ObservedPod, cluster_selector, observe_pod, pod_selector,
@@ -58,6 +58,8 @@ pub(super) struct KubernetesPlatform {
     template: AuroraClusterSpec,
     runtime: Handle,
     cache: Mutex<RdsPlatformCache>,
+    /// When the last successful listing began. It is locked during a listing, so that the cache never goes back in time.
+    listed_at: tokio::sync::Mutex<Option<Instant>>,
 }
 
 #[derive(Default)]
@@ -114,6 +116,7 @@ impl KubernetesPlatform {
             template,
             runtime,
             cache: Mutex::default(),
+            listed_at: tokio::sync::Mutex::default(),
         }
     }
 
@@ -129,8 +132,15 @@ impl KubernetesPlatform {
         self.runtime.block_on(work).map_err(platform_error)
     }
 
-    /// Lists all clusters and their pods, and updates the cache.
+    /// Lists all clusters and their pods, and updates the cache. Concurrent callers share a listing if it began after
+    /// their calls.
     pub(super) async fn list_clusters(&self) -> Result<Vec<DbCluster>, kube::Error> {
+        let called_at = Instant::now();
+        let mut listed_at = self.listed_at.lock().await;
+        if listed_at.is_some_and(|listed_at| listed_at > called_at) {
+            return Ok(self.cache.lock().last_clusters.clone());
+        }
+        let began_at = Instant::now();
         let (resources, pods) = (self.api::<DeserializeGuardedCluster>(), self.api::<Pod>());
         let (all_objects, cluster_pods) =
             (ListParams::default(), ListParams::default().labels(&pod_selector()));
@@ -156,6 +166,7 @@ impl KubernetesPlatform {
         );
         clusters.extend(cache.terminating.values().cloned());
         cache.last_clusters.clone_from(&clusters);
+        *listed_at = Some(began_at);
         Ok(clusters)
     }
 
@@ -263,19 +274,22 @@ impl KubernetesPlatform {
         let last_view = self.clusters().into_iter().find(|one| one.name == cluster);
         let own_objects = ListParams::default().labels(&cluster_selector(cluster));
         self.block_on(async {
+            // No listing may run between the deletion and its record, because it would miss the cluster.
+            let listing = self.listed_at.lock().await;
             match self.api::<AuroraCluster>().delete(cluster, &DeleteParams::default()).await {
                 Err(kube::Error::Api(status)) if status.code == 404 => {}
                 deleted => drop(deleted?),
             }
+            if let Some(last_view) = last_view {
+                let terminating =
+                    DbCluster { state: ResourceState::Deleting, instances: vec![], ..last_view };
+                self.cache.lock().terminating.insert(cluster.to_owned(), terminating);
+            }
+            drop(listing);
             // Kubernetes keeps each PVC until the last pod that uses it has terminated.
             let claims = self.api::<PersistentVolumeClaim>();
             claims.delete_collection(&DeleteParams::default(), &own_objects).await.map(drop)
-        })?;
-        if let Some(last_view) = last_view {
-            let terminating = DbCluster { state: ResourceState::Deleting, instances: vec![], ..last_view };
-            self.cache.lock().terminating.insert(cluster.to_owned(), terminating);
-        }
-        Ok(())
+        })
     }
 
     /// Reads the administrator's credentials from a cluster's Secret.
@@ -413,7 +427,7 @@ impl Platform for KubernetesPlatform {
         // As in RDS, a new cluster has no instances.
         (spec.instances, spec.hibernated) = (1, true);
         spec.database = new.database.clone().unwrap_or(spec.database);
-        spec.backtrack_window = new.backtrack_window_spec().or(spec.backtrack_window);
+        spec.backtrack_window = backtrack_window_spec(new.backtrack_window).or(spec.backtrack_window);
         spec.parameters.extend(parameters::to_spec_parameters(&new.parameters));
         spec.deletion_protection = new.deletion_protection.unwrap_or(spec.deletion_protection);
         let mut resource = AuroraCluster::new(&new.name, spec);
@@ -423,7 +437,7 @@ impl Platform for KubernetesPlatform {
 
     fn delete(&self, cluster: &str, final_snapshot: Option<&str>) -> PlatformResult {
         if final_snapshot.is_some() {
-            self.advance_final_snapshots();
+            self.advance_final_snapshots(cluster);
             return Ok(());
         }
         check_deletable(&self.list_resources()?, cluster)?;
@@ -434,8 +448,17 @@ impl Platform for KubernetesPlatform {
         self.patch_with_retry(cluster, |_| Ok(json!({ "spec": { "deletionProtection": enabled } }))).map(drop)
     }
 
-    fn continue_operations(&self) {
-        self.advance_final_snapshots();
+    fn set_backtrack_window(&self, cluster: &str, seconds: u32) -> PlatformResult {
+        let all = self.list_resources()?;
+        self.patch_with_retry(cluster, |current| backtrack_window_patch(&all, current, seconds)).map(drop)
+    }
+
+    fn clusters_with_operations(&self) -> BTreeSet<String> {
+        self.clusters_with_final_snapshot_steps()
+    }
+
+    fn continue_operations(&self, cluster: &str) {
+        self.advance_final_snapshots(cluster);
     }
 
     fn start(&self, cluster: &str) -> PlatformResult {

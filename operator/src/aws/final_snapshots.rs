@@ -8,6 +8,8 @@
 //! - A cluster is deleted only after its holder reports the snapshot.
 //! - All progress is stored in annotations, so the deletion continues after a restart of the API.
 
+use std::collections::BTreeSet;
+
 use crds::cluster::{AuroraCluster, AuroraClusterSpec};
 use crds::names::ANNOTATION_SNAPSHOT;
 use k8s_openapi::jiff::Timestamp;
@@ -67,13 +69,16 @@ fn is_source_of(cluster: &AuroraCluster, holder: &AuroraCluster) -> bool {
         .is_some_and(|uid| cluster.metadata.uid.as_ref() == Some(uid))
 }
 
-fn plan_steps(all: &[AuroraCluster]) -> Vec<FinalSnapshotStep> {
+/// Returns the next steps, each with the name of the cluster whose final snapshot it concerns.
+fn plan_steps(all: &[AuroraCluster]) -> Vec<(String, FinalSnapshotStep)> {
     let is_cancelled = |cluster: &&AuroraCluster| {
         awaits_final_snapshot(cluster) && !all.iter().any(|holder| is_source_of(cluster, holder))
     };
-    let cancelled =
-        all.iter().filter(is_cancelled).map(ResourceExt::name_any).map(FinalSnapshotStep::CancelDeletion);
-    cancelled.chain(all.iter().filter_map(|holder| plan_holder_step(all, holder))).collect()
+    let cancel =
+        |cluster: &AuroraCluster| (cluster.name_any(), FinalSnapshotStep::CancelDeletion(cluster.name_any()));
+    let advance =
+        |holder: &AuroraCluster| source_of_holder(holder).cloned().zip(plan_holder_step(all, holder));
+    all.iter().filter(is_cancelled).map(cancel).chain(all.iter().filter_map(advance)).collect()
 }
 
 fn plan_holder_step(all: &[AuroraCluster], holder: &AuroraCluster) -> Option<FinalSnapshotStep> {
@@ -139,11 +144,17 @@ impl KubernetesPlatform {
         )
     }
 
-    /// Takes the next step for each final snapshot. A step that fails is retried by the next call.
-    pub(super) fn advance_final_snapshots(&self) {
+    /// Returns the clusters for which [`Self::advance_final_snapshots`] has a step to take.
+    pub(super) fn clusters_with_final_snapshot_steps(&self) -> BTreeSet<String> {
         // `Platform::clusters` logs the failure to list the resources.
         let all = self.list_resources().unwrap_or_default();
-        for step in plan_steps(&all) {
+        plan_steps(&all).into_iter().map(|(cluster, _)| cluster).collect()
+    }
+
+    /// Takes the next step for each final snapshot of a cluster. A step that fails is retried by the next call.
+    pub(super) fn advance_final_snapshots(&self, cluster: &str) {
+        let all = self.list_resources().unwrap_or_default();
+        for (_, step) in plan_steps(&all).into_iter().filter(|(source, _)| source == cluster) {
             if let Err(error) = self.apply_step(&all, &step) {
                 warn!(%error, ?step, "failed to advance a final snapshot; retrying later");
             }

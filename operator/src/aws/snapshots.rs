@@ -10,7 +10,9 @@ use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
 use crds::snapshots::{is_valid_name, scheduled_at};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use node_aws::platform::{AUTOMATED_SNAPSHOT_PREFIX, DbSnapshot, PlatformError, PlatformResult};
+use node_aws::platform::{
+    AUTOMATED_SNAPSHOT_PREFIX, DbSnapshot, PlatformError, PlatformResult, backtrack_window_spec,
+};
 use serde_json::{Value, json};
 
 use super::clusters::{KubernetesPlatform, annotation_patch, instance_map_of, request_annotation_patch};
@@ -28,6 +30,27 @@ pub(super) fn enable_archive_patch(resource: &AuroraCluster) -> Value {
     } else {
         json!({ "spec": { "backtrackWindow": DEFAULT_BACKTRACK_WINDOW } })
     }
+}
+
+/// Returns a merge patch that sets the backtrack window. It does not remove an archive that is still needed.
+pub(super) fn backtrack_window_patch(
+    all_clusters: &[AuroraCluster],
+    resource: &AuroraCluster,
+    seconds: u32,
+) -> PlatformResult<Value> {
+    let mut spec = resource.spec.clone();
+    spec.backtrack_window = backtrack_window_spec(seconds);
+    if resource.spec.has_archive() && !spec.has_archive() {
+        check_no_dependents(all_clusters, &resource.name_any(), None)?;
+        let names: Vec<String> = list_snapshots(resource).into_iter().map(|(_, one)| one.name).collect();
+        if !names.is_empty() {
+            return Err(PlatformError::InvalidState(format!(
+                "the cluster's snapshots need a backtrack window: delete {} first",
+                names.join(", ")
+            )));
+        }
+    }
+    Ok(json!({ "spec": { "backtrackWindow": spec.backtrack_window } }))
 }
 
 fn rds_identifier(cluster: &str, name: &str) -> String {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 
 use crds::cluster::ClusterMode;
 use crds::manifest::AuroraClusterManifest;
-use node_aws::platform::{NewCluster, PlatformError, PlatformResult, ResourceState};
+use node_aws::platform::{NewCluster, PlatformError, PlatformResult, ResourceState, backtrack_window_spec};
 
 use super::runner::{ClusterJob, ClusterRunner, FallibleTask};
 use crate::PlaygroundError;
@@ -37,6 +37,8 @@ pub(super) struct PlaygroundPlatform {
     /// Arguments of `up` common to all clusters.
     arguments: Vec<String>,
     lock_runners: Arc<Mutex<BTreeMap<String, ClusterRunner>>>,
+    /// Locked from the choice of a new cluster's directory until the cluster is listed.
+    pub(super) creation: Mutex<()>,
 }
 
 /// Returns the directories that hold, or once held, a cluster.
@@ -77,6 +79,7 @@ impl PlaygroundPlatform {
             notifications,
             arguments,
             lock_runners: Arc::default(),
+            creation: Mutex::default(),
             root,
         };
         for cluster_dir in cluster_dirs(&clusters.root) {
@@ -102,6 +105,7 @@ impl PlaygroundPlatform {
             notifications,
             arguments,
             lock_runners: all,
+            creation: Mutex::default(),
             root,
         };
         let runner =
@@ -245,7 +249,7 @@ impl PlaygroundPlatform {
             spec.database.clone_from(database);
         }
         spec.parameters = manifest::to_spec_parameters(&new.parameters);
-        spec.backtrack_window = new.backtrack_window_spec();
+        spec.backtrack_window = backtrack_window_spec(new.backtrack_window);
         let accepted = manifest::validate_for_playground(manifest.clone(), PathBuf::from("the request"));
         accepted.map(|_| manifest).map_err(|error| PlatformError::InvalidValue(error.to_string()))
     }

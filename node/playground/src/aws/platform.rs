@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
+use std::sync::PoisonError;
 
 use crds::cluster::ClusterMode;
 use crds::target_time::TargetTime;
@@ -52,6 +53,7 @@ impl Platform for PlaygroundPlatform {
         let file = self.api_dir.root().join(format!("{}.json", new.name));
         fs::write(&file, serde_json::to_string(&manifest).expect("plain data serialises"))
             .map_err(PlatformError::backend)?;
+        let _creation = self.creation.lock().unwrap_or_else(PoisonError::into_inner);
         let cluster_dir = self.dir_for_new_cluster(&new.name);
         // Create the directory now, so that the password can be written to it.
         drop(cluster_dir.create_and_lock().map_err(PlatformError::backend)?);
@@ -130,7 +132,7 @@ impl Platform for PlaygroundPlatform {
         let files = [self.api_dir.root().join(format!("{cluster}.json")), self.stopped_marker_path(cluster)];
         let remove = Box::new(move || {
             let removed = remove(&layout, &files);
-            all.lock().unwrap_or_else(std::sync::PoisonError::into_inner).remove(&name);
+            all.lock().unwrap_or_else(PoisonError::into_inner).remove(&name);
             removed
         });
         runner.enqueue(ClusterJob::Delete { final_snapshot: final_snapshot.map(str::to_owned), remove });

@@ -401,6 +401,10 @@ fn delete_with_final_snapshot(server: &FakeApiServer, clusters: &KubernetesPlatf
     all.iter().map(ResourceExt::name_any).find(|name| name != "shop").expect("a holder exists")
 }
 
+fn continue_operations(clusters: &KubernetesPlatform) {
+    clusters.clusters_with_operations().iter().for_each(|cluster| clusters.continue_operations(cluster));
+}
+
 fn complete_final_snapshot(server: &FakeApiServer, holder: &str) {
     let status = json!({
         "snapshots": [{ "name": "last", "time": "2026-12-24T08:30:00Z" }],
@@ -417,7 +421,7 @@ fn is_hibernated(server: &FakeApiServer, cluster: &str) -> bool {
 fn final_snapshot_outlives_its_cluster_and_can_be_restored_under_the_same_name() {
     let (_runtime, server, clusters) = clusters();
     let holder = delete_with_final_snapshot(&server, &clusters);
-    clusters.continue_operations();
+    continue_operations(&clusters);
     let listed: Vec<_> =
         clusters.clusters().into_iter().map(|one| (one.name, one.state, one.instances)).collect();
     assert_eq!(listed, [("shop".to_owned(), ResourceState::Deleting, vec![])]);
@@ -428,12 +432,12 @@ fn final_snapshot_outlives_its_cluster_and_can_be_restored_under_the_same_name()
     );
 
     complete_final_snapshot(&server, &holder);
-    clusters.continue_operations();
+    continue_operations(&clusters);
     assert_eq!(
         (clusters.clusters(), server.object("persistentvolumeclaims", "data-shop-storage-0")),
         (vec![], None)
     );
-    clusters.continue_operations();
+    continue_operations(&clusters);
     assert!(is_hibernated(&server, &holder));
     let SnapshotListing::All(snapshots) = clusters.snapshots() else { panic!("the server responds") };
     assert_eq!((snapshots[0].cluster.as_str(), snapshots[0].complete), ("shop", true));
@@ -445,13 +449,13 @@ fn final_snapshot_outlives_its_cluster_and_can_be_restored_under_the_same_name()
         .create(NewCluster { from, password: None, ..new_cluster("shop") })
         .expect("the snapshot is complete");
     assert_eq!(server.secret_value("shop-admin", "password"), "100%");
-    clusters.continue_operations();
+    continue_operations(&clusters);
     assert!(!is_hibernated(&server, &holder));
     assert!(
         clusters.delete_snapshot("last").expect_err("it is needed").to_string().contains("being restored")
     );
     server.set_status("shop", json!({ "conditions": [{ "type": "Bootstrapped", "status": "True" }] }));
-    clusters.continue_operations();
+    continue_operations(&clusters);
     assert!(is_hibernated(&server, &holder));
     clusters.delete_snapshot("last").expect("no cluster depends on it");
     assert_eq!((server.object("auroraclusters", &holder), clusters.clusters().len()), (None, 1));
@@ -462,7 +466,7 @@ fn deleting_an_incomplete_final_snapshot_cancels_the_deletion() {
     let (_runtime, server, clusters) = clusters();
     delete_with_final_snapshot(&server, &clusters);
     clusters.delete_snapshot("last").expect("the snapshot exists");
-    clusters.continue_operations();
+    continue_operations(&clusters);
     let shop = clusters.clusters().remove(0);
     assert_eq!(
         (shop.state, shop.instances, is_hibernated(&server, "shop")),
@@ -476,7 +480,7 @@ fn cluster_that_is_protected_during_its_final_snapshot_is_kept() {
     let holder = delete_with_final_snapshot(&server, &clusters);
     clusters.set_deletion_protection("shop", true).expect("the cluster exists");
     complete_final_snapshot(&server, &holder);
-    clusters.continue_operations();
+    continue_operations(&clusters);
     assert!(server.object("auroraclusters", "shop").is_some());
     assert!(server.object("persistentvolumeclaims", "data-shop-storage-0").is_some());
 }
