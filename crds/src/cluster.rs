@@ -10,6 +10,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::auto_pause::AutoPause;
 use crate::backup::BackupSpec;
 use crate::bootstrap::BootstrapSpec;
 use crate::endpoints::EndpointSpec;
@@ -89,6 +90,11 @@ pub struct AuroraClusterSpec {
     /// If true, all pods are stopped and their PersistentVolumeClaims are kept. Set this field to false to
     /// resume the cluster. Defaults to false.
     pub hibernated: bool,
+    /// Pauses the cluster when it has had no client connection for some time, like Aurora Serverless v2 with
+    /// a minimum capacity of 0. A paused cluster runs no instances, and the next connection waits while they
+    /// start. Disabled by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub auto_pause: Option<AutoPause>,
     /// If true, the API server rejects deletion of this resource. Requires Kubernetes 1.30 or later; the
     /// DeletionProtected condition reports whether the protection is active. Defaults to false.
     pub deletion_protection: bool,
@@ -166,6 +172,7 @@ impl Default for AuroraClusterSpec {
             image: None,
             maintenance: MaintenanceSpec::default(),
             hibernated: false,
+            auto_pause: None,
             deletion_protection: false,
             backtrack_window: None,
             bootstrap: None,

@@ -145,6 +145,10 @@ pub enum ConditionReason {
     OutcomeUnknown,
     /// A step of the setup has completed.
     SetupComplete,
+    /// The cluster is paused because it is idle.
+    AutoPaused,
+    /// The cluster is starting its instances after a pause.
+    Resuming,
 }
 
 /// A one-word summary of a cluster's state.
@@ -168,6 +172,10 @@ pub enum Phase {
     Hibernated,
     /// A backtrack is in progress.
     Backtracking,
+    /// The cluster is idle and runs no instances. The next connection resumes it.
+    AutoPaused,
+    /// The instances are starting after a pause.
+    Resuming,
 }
 
 /// The reasons of the Kubernetes events for an `AuroraCluster`.
@@ -228,6 +236,10 @@ pub enum EventReason {
     WritesBlocked,
     /// A pod, a volume or another object cannot be created or started.
     ProvisioningBlocked,
+    /// The cluster has paused because it is idle.
+    AutoPaused,
+    /// The cluster is starting its instances after a pause.
+    Resuming,
 }
 
 macro_rules! display_as_variant {

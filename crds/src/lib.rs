@@ -5,6 +5,7 @@
 //! ([`node_api`]). The `k8s` feature adds the CRDs ([`resource`]), the cluster's status ([`status`]), and the
 //! resources for snapshots and backtracks ([`operations`]).
 
+pub mod auto_pause;
 pub mod backup;
 pub mod bootstrap;
 pub mod certificates;
@@ -33,6 +34,8 @@ pub mod status;
 pub mod target_time;
 pub mod tls;
 pub mod validate;
+
+pub use auto_pause::AutoPause;
 
 // The names under which earlier releases exported these modules.
 #[doc(hidden)]

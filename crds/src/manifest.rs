@@ -88,6 +88,7 @@ pub const SPEC: FieldShape = FieldShape::Object(&[
     ("image", FieldShape::Any),
     ("maintenance", FieldShape::Object(&[("window", FieldShape::Any), ("autoUpgrade", FieldShape::Any)])),
     ("hibernated", FieldShape::Any),
+    ("autoPause", crate::auto_pause::SHAPE),
     ("deletionProtection", FieldShape::Any),
     ("backtrackWindow", FieldShape::Any),
     ("bootstrap", crate::bootstrap::SHAPE),

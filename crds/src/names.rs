@@ -30,6 +30,9 @@ pub const ANNOTATION_BACKTRACK_TO: &str = "borealis.dev/backtrack-to";
 pub const ANNOTATION_SNAPSHOT: &str = "borealis.dev/snapshot";
 /// Annotation that requests the deletion of the named snapshot.
 pub const ANNOTATION_DELETE_SNAPSHOT: &str = "borealis.dev/delete-snapshot";
+/// Annotation that resumes a cluster that `spec.autoPause` has paused. Its value is ignored, and the operator
+/// removes the annotation.
+pub const ANNOTATION_RESUME: &str = "borealis.dev/resume";
 /// Annotation that pauses reconciliation unless its value is `false`. Endpoints are still updated.
 pub const ANNOTATION_PAUSED: &str = "borealis.dev/paused";
 /// Value of the `app.kubernetes.io/name` label, and prefix of the field manager names used for server-side

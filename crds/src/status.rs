@@ -12,7 +12,7 @@ pub struct AuroraClusterStatus {
     /// The metadata.generation of the spec that this status reflects.
     pub observed_generation: i64,
     /// Summary of the cluster's state: Creating, Available, Degraded, FailingOver, QuorumLost, Hibernating,
-    /// Hibernated, Backtracking or Invalid.
+    /// Hibernated, AutoPaused, Resuming, Backtracking or Invalid.
     pub phase: String,
     /// Progress of a rolling update, as updated pods out of all pods, such as 2/9. Absent if no update is in
     /// progress.
@@ -22,6 +22,9 @@ pub struct AuroraClusterStatus {
     /// that image.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade_available: Option<String>,
+    /// State of auto-pause. Absent if spec.autoPause is not set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub auto_pause: Option<crate::auto_pause::AutoPauseStatus>,
     /// Number of ready instances out of the desired number, such as 3/3.
     pub ready: String,
     /// Name of the current writer instance, or of the last one during a failover. SingleMaster mode only.

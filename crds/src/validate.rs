@@ -69,6 +69,8 @@ pub struct ValidatedCluster {
     pub auto_upgrade: Option<MaintenanceWindow>,
     /// Whether all pods should be stopped.
     pub hibernated: bool,
+    /// How long the cluster must be idle before it pauses; `None` if auto-pause is disabled.
+    pub auto_pause: Option<Duration>,
     /// Whether the API server should reject deletion of the resource.
     pub deletion_protection: bool,
     /// The backtrack window; `None` if the spec does not set one.
@@ -173,6 +175,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         image,
         maintenance: MaintenanceSpec { window, auto_upgrade },
         hibernated,
+        auto_pause,
         deletion_protection,
         backtrack_window,
         bootstrap,
@@ -223,6 +226,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
     let parsed = window.as_deref().and_then(MaintenanceWindow::parse);
     require(window.is_some() == parsed.is_some(), "spec.maintenance.window", rules::WINDOW);
     require(!auto_upgrade || window.is_some(), "spec.maintenance", rules::AUTO_UPGRADE);
+    let auto_pause = auto_pause.as_ref().and_then(|auto_pause| auto_pause.validate(&mut require));
     realism.iter().for_each(|realism| realism.validate(*mode, &mut require));
     pod_settings::validation::validate(spec, &mut require);
     let single = matches!(mode, ClusterMode::SingleMaster);
@@ -246,6 +250,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         image: image.clone(),
         auto_upgrade: parsed.filter(|_| *auto_upgrade),
         hibernated: *hibernated,
+        auto_pause,
         deletion_protection: *deletion_protection,
         backtrack_window: parsed_window.flatten(),
         begins_from: bootstrap.as_ref().and_then(BootstrapSpec::origin),

@@ -9,6 +9,8 @@
 //! writer when its writer slot is open. Losing the writer slot closes every client connection. Otherwise a
 //! connection pool would keep getting error 1290 without noticing that the writer has moved.
 
+mod client_activity;
+
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -24,6 +26,8 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
+
+pub use client_activity::{ClientActivity, ClientSessionGuard};
 
 use crate::engine::{COMMIT_MEMORY_HALVES, Engine, EngineConfig, WriteConflict};
 use crate::lock_server_link::LockServerLink;

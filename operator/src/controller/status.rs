@@ -97,6 +97,7 @@ pub(crate) fn next_status(
             .as_ref()
             .filter(|image| *image != operator_image)
             .map(|_| operator_image.to_owned()),
+        auto_pause: None,
         ready: format!("{ready}/{}", desired.instances),
         // While there is no writer, keep the last writer in the status. The `WriterAvailable` condition
         // reports that it was lost.
