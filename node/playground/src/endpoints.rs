@@ -57,7 +57,7 @@ pub(crate) fn start(
     listeners::start("endpoints", "an endpoint", listeners, handle_connection)
 }
 
-async fn handle_connection(
+pub(crate) async fn handle_connection(
     client: TcpStream,
     endpoint: EndpointKind,
     mut routes: watch::Receiver<EndpointRoutes>,
