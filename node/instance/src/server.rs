@@ -22,6 +22,7 @@ use node_sql::context::InstanceState;
 use node_sql::error::{SqlError, SqlResult};
 use node_sql::forward::WriteForwardingEndpoint;
 use node_sql::row_store::RowStore;
+use node_sql::time_zone::set_system_zone;
 use node_sql::types::Value;
 use node_sql::variables::{GlobalVariables, InstanceInfo, needs_restart};
 use node_storage::address_hints;
@@ -121,6 +122,14 @@ pub(crate) fn start(
     let port = listener.local_addr().map_err(listen_error)?.port();
     let store = Arc::new(EngineStore::new(engine.clone(), volume.clone()));
     let multi_master = config.mode == ClusterMode::MultiMaster;
+    if let Ok(tz) = std::env::var("TZ")
+        && !set_system_zone(&tz)
+    {
+        tracing::warn!(
+            tz,
+            "the environment variable TZ names no known time zone; the SYSTEM time zone is UTC"
+        );
+    }
     let variables = GlobalVariables::new(&InstanceInfo {
         server_id: config.name.clone(),
         hostname: config.name.clone(),
@@ -155,7 +164,8 @@ pub(crate) fn start(
     });
     let certificates_required =
         config.certificates.as_ref().is_some_and(|certificates| certificates.required());
-    let administrator = Account::administrator(&config.user, &config.password);
+    let mut administrator = Account::administrator(&config.user, &config.password);
+    administrator.credential = administrator.credential.for_plugin(variables.default_authentication_plugin());
     let instance = Arc::new(InstanceState::new(host.clone(), variables, administrator));
     let backend =
         Arc::new(SqlBackend::new(store.clone(), instance, certificates_required, config.token_keys.clone()));

@@ -212,7 +212,7 @@ impl Connection {
                 match client.handle_command(payload, shared, incoming, &mut self.writer) {
                     PostCommandAction::Command => self.phase = ConnectionPhase::Commands(client),
                     PostCommandAction::Close => {}
-                    PostCommandAction::ChangeUser(body) => self.change_user(client, &body)?,
+                    PostCommandAction::ChangeUser(body) => self.change_user(client, &body, shared)?,
                 }
             }
             ConnectionPhase::Closed => {}
@@ -220,10 +220,15 @@ impl Connection {
         Ok(())
     }
 
-    fn change_user(&mut self, client: Box<Client>, body: &[u8]) -> io::Result<()> {
+    fn change_user(&mut self, client: Box<Client>, body: &[u8], shared: &ServerContext) -> io::Result<()> {
         match HandshakeResponse::parse_change_user(body, client.capabilities) {
             Ok(identity) => {
-                let login = Login::change_user(identity, self.transport.entry.host(), &mut self.writer)?;
+                let login = Login::change_user(
+                    identity,
+                    self.transport.entry.host(),
+                    shared.backend.as_ref(),
+                    &mut self.writer,
+                )?;
                 self.phase = ConnectionPhase::Login(Box::new(login), Some(client));
             }
             Err(_) => write_error(&mut self.writer, &MysqlError::malformed()),
@@ -290,7 +295,8 @@ impl Connection {
             compression: identity.compression.or(self.writer.compression()).map(CompressionAlgorithm::name),
             attributes: identity.attributes,
         };
-        let client = match client {
+        let is_new = client.is_none();
+        let mut client = match client {
             None => Box::new(Client::new(shared.backend.open(info)?, identity.capabilities)),
             Some(mut client) => {
                 client.change_user(info)?;
@@ -299,6 +305,12 @@ impl Connection {
         };
         let encrypted = self.transport.encryption().is_some();
         self.transport.entry.record_login(&identity.user, encrypted, client.handler.as_ref());
+        if is_new {
+            self.transport.entry.begin_command("Connect", None);
+            let initialized = client.handler.initialize();
+            self.transport.entry.end_command(client.handler.as_ref());
+            initialized?;
+        }
         Ok(client)
     }
 }

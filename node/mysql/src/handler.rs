@@ -160,6 +160,12 @@ pub trait Interrupt: Send + Sync {
 /// thread between commands. Dropping the session rolls back any open transaction. The session's errors are
 /// sent to the client.
 pub trait Handler: Send {
+    /// Prepares the session of a new connection, before the login is acknowledged. Like a command, the call
+    /// can be interrupted. It is not repeated after COM_CHANGE_USER or COM_RESET_CONNECTION. An error is sent to
+    /// the client and closes the connection.
+    fn initialize(&mut self) -> Result<(), MysqlError> {
+        Ok(())
+    }
     /// Handles COM_QUERY: one statement, or several if multi-statements are enabled. Results written before
     /// an error remain valid.
     fn query(&mut self, sql: &[u8], out: &mut dyn ResultWriter) -> Result<(), MysqlError>;

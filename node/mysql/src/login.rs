@@ -78,10 +78,16 @@ impl Login {
     pub(crate) fn change_user(
         identity: HandshakeResponse,
         host: String,
+        backend: &dyn Backend,
         out: &mut PacketWriter,
     ) -> io::Result<Self> {
+        let account = backend.account(&identity.user, &host);
         let mut login = Self { salt: Salt::default(), host, server_address: None, pending: None };
-        let plugin = identity.plugin.unwrap_or(AuthPlugin::Native);
+        let preferred = identity.plugin.unwrap_or(AuthPlugin::Native);
+        let plugin = [preferred, AuthPlugin::CachingSha2, AuthPlugin::Native]
+            .into_iter()
+            .find(|plugin| account.as_ref().is_none_or(|account| account.supports_plugin(*plugin)))
+            .unwrap_or(preferred);
         login.request_auth_switch(identity, plugin, out)?;
         Ok(login)
     }

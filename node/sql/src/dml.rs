@@ -266,6 +266,9 @@ impl<'a> DmlExecutor<'a> {
             if column.nullable {
                 return Ok(Value::Null);
             }
+            if self.is_null_current_time(column) {
+                return Ok(self.now(&column.ty));
+            }
             return self.fail_or_warn(SqlError::not_null(&column.name), strict, null_replacement(column));
         }
         let mut warn = |level, error: SqlError| {
@@ -289,6 +292,14 @@ impl<'a> DmlExecutor<'a> {
         }
         let fitted = self.convert_value(value, &table.columns[column], row, strict);
         fitted.map_err(|error| error.qualify_json_column(&table.name))
+    }
+
+    /// Returns whether assigning NULL to a NOT NULL column stores the current time.
+    fn is_null_current_time(&self, column: &ColumnDef) -> bool {
+        matches!(column.ty, ColumnType::Timestamp(_))
+            && !column.nullable
+            && column.generated.is_none()
+            && !self.engine.context.session.lock().variables.is_enabled("explicit_defaults_for_timestamp")
     }
 
     /// Returns the statement's start time as a value of type `ty`.

@@ -14,7 +14,7 @@ use std::time::Instant;
 use node_sql_catalog::catalog::{Catalog, IndexDef, TableDef};
 use node_sql_catalog::schema::fulltext::{
     CachedRowCount, FulltextSearch, FulltextSearchMode, ROW_ENTRY_TAG, comparison, index_tokens,
-    indexed_strings, is_indexable_word, normalize_word, word_prefix, words,
+    indexed_strings, normalize_word, word_prefix, words,
 };
 use node_sql_catalog::storage::catalog_rows::key_after;
 use node_sql_catalog::storage::encoding::{decode_row, index_prefix, prefix_range};
@@ -64,12 +64,12 @@ pub(crate) fn run_search(
         narrowed: false,
         read: 0,
     };
-    let pair =
-        |pair: &str| (BooleanOperator::None, SearchTerm::Word { text: pair.to_owned(), is_prefix: false });
+    let term =
+        |ngram: &str| (BooleanOperator::None, SearchTerm::Word { text: ngram.to_owned(), is_prefix: false });
     let terms = match search.mode {
-        FulltextSearchMode::Boolean => parse_boolean_mode(text)?,
-        _ if searching.index.ngram => index_tokens(&searching.index, text).into_iter().map(pair).collect(),
-        _ => parse_natural_language(text),
+        FulltextSearchMode::Boolean => parse_boolean_mode(text, searching.index.tokenizer)?,
+        _ if searching.index.ngram => index_tokens(&searching.index, text).into_iter().map(term).collect(),
+        _ => parse_natural_language(text, searching.index.tokenizer),
     };
     searching.evaluate_terms(&terms)?;
     if search.mode == FulltextSearchMode::Expanded {
@@ -139,7 +139,9 @@ impl FulltextSearchExecutor<'_> {
 
     fn evaluate_term(&mut self, sign: BooleanOperator, part: &SearchTerm) -> SqlResult<()> {
         match part {
-            SearchTerm::Word { text, .. } if self.index.ngram && text.chars().count() > 2 => {
+            SearchTerm::Word { text, .. }
+                if self.index.ngram && text.chars().count() > self.index.tokenizer.ngram_token_size =>
+            {
                 self.evaluate_term(sign, &SearchTerm::Phrase { text: text.clone(), distance: 0 })?;
             }
             SearchTerm::Word { text, is_prefix } => {
@@ -250,8 +252,8 @@ impl FulltextSearchExecutor<'_> {
     /// words in the search's word list, and the keys of the rows that contain the phrase.
     fn find_phrase(&mut self, text: &str, distance: usize) -> SqlResult<(Vec<usize>, BTreeSet<Key>)> {
         let comparison = self.comparison;
-        let ngram = self.index.ngram;
-        let is_kept = |word: &&str| ngram || is_indexable_word(word);
+        let (ngram, tokenizer) = (self.index.ngram, self.index.tokenizer);
+        let is_kept = |word: &&str| ngram || tokenizer.is_indexable_word(word);
         let phrase_words: Vec<&str> =
             self.phrase_tokens(text).into_iter().skip_while(|word| !is_kept(word)).collect();
         let (mut positions, mut rows) = (Vec::new(), BTreeSet::new());

@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use mysql::prelude::Queryable;
-use mysql::{Conn, LocalInfileHandler, OptsBuilder, Row};
+use mysql::{ChangeUserOpts, Conn, LocalInfileHandler, OptsBuilder, Row};
 
 use crate::harness::{
     DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, instance, poll, port_of, query_value, run,
@@ -53,6 +53,13 @@ const SESSION_CASES: &[(&str, &str, &str, &str)] = &[
     ),
     ("default_week_format", "3", "SELECT WEEK('2021-01-01')", "53"),
     ("div_precision_increment", "1", "SELECT 1 / 3", "0.3"),
+    (
+        "innodb_ft_enable_stopword",
+        "0",
+        "DROP TABLE IF EXISTS page; CREATE TABLE page (body TEXT, FULLTEXT (body)); INSERT INTO page VALUES ('about'); \
+         SELECT COUNT(*) FROM page WHERE MATCH (body) AGAINST ('about')",
+        "1",
+    ),
     ("foreign_key_checks", "0", "INSERT INTO child VALUES (99); SELECT ROW_COUNT()", "1"),
     ("group_concat_max_len", "4", "SELECT GROUP_CONCAT('abcdef')", "abcd"),
     ("last_insert_id", "7", "SELECT LAST_INSERT_ID()", "7"),
@@ -87,6 +94,8 @@ const TWO_VALUE_CASES: &[(&str, [&str; 2], &str)] = &[
 const NEW_DATABASE: &str = "DROP DATABASE IF EXISTS other; CREATE DATABASE other; \
     SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = 'other'";
 
+const PARAMETER_TESTS: &str = include_str!("../../sql/src/tests/compatibility/parameters.rs");
+
 type Scenario = fn(&PlaygroundFixture);
 
 /// Variables whose effect cannot be shown with statements in a single session.
@@ -102,6 +111,9 @@ const SCENARIOS: &[(&[&str], Scenario)] = &[
     (&["general_log", "slow_query_log", "long_query_time", "log_output"], queries_are_logged),
     (&["event_scheduler", "server_id"], events_run),
     (&["borealis_max_transaction_bytes"], transactions_are_limited),
+    (&["aurora_read_replica_read_committed"], replicas_opt_in_to_read_committed),
+    (&["init_connect"], connections_are_initialized),
+    (&["character_set_results"], results_keep_their_own_bytes),
     (
         &[
             "aurora_replica_read_consistency",
@@ -144,6 +156,24 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
         &["max_allowed_packet"],
         include_str!("../../sql/src/tests/robustness/limits.rs"),
         "function_result_limit_follows_max_allowed_packet",
+    ),
+    (&["authentication_policy"], PARAMETER_TESTS, "authentication_policy_rejects_other_plugins"),
+    (
+        &["default_authentication_plugin"],
+        PARAMETER_TESTS,
+        "new_accounts_get_the_default_authentication_plugin",
+    ),
+    (&["explicit_defaults_for_timestamp"], PARAMETER_TESTS, "null_in_a_timestamp_column_is_the_current_time"),
+    (&["ngram_token_size"], PARAMETER_TESTS, "ngram_token_size_sets_the_length_of_tokens"),
+    (
+        &["innodb_ft_min_token_size", "innodb_ft_max_token_size"],
+        PARAMETER_TESTS,
+        "fulltext_index_keeps_its_token_sizes_until_it_is_rebuilt",
+    ),
+    (
+        &["character_set_client_handshake"],
+        PARAMETER_TESTS,
+        "server_character_set_replaces_the_clients_without_the_handshake",
     ),
     (&["performance_schema"], include_str!("variables.rs"), "parameters_without_effect_are_reported"),
 ];
@@ -361,6 +391,59 @@ fn transactions_are_limited(cluster: &PlaygroundFixture) {
     assert_eq!(result(&mut admin, insert), "no row");
     run(&mut admin, "SET GLOBAL borealis_max_transaction_bytes = 1048576");
     assert_eq!(result(&mut admin, insert), "1197");
+}
+
+fn replicas_opt_in_to_read_committed(cluster: &PlaygroundFixture) {
+    let mut writer = cluster.connect("cluster");
+    for (setting, expected) in [("OFF", "0"), ("ON", "1")] {
+        let mut reader = cluster.connect(&cluster.replica());
+        run(&mut writer, "UPDATE t SET n = 0");
+        run(&mut reader, &format!("SET aurora_read_replica_read_committed = {setting}"));
+        run(
+            &mut reader,
+            "SET transaction_isolation = 'READ-COMMITTED', aurora_replica_read_consistency = GLOBAL",
+        );
+        assert_eq!(result(&mut reader, "BEGIN; SELECT n FROM t WHERE id = 1"), "0");
+        run(&mut writer, "UPDATE t SET n = 1");
+        assert_eq!(result(&mut reader, "SELECT n FROM t WHERE id = 1"), expected, "{setting}");
+    }
+}
+
+/// `init_connect` runs once for a connection: not again on the writer for a forwarded statement, and not for
+/// COM_CHANGE_USER.
+fn connections_are_initialized(cluster: &PlaygroundFixture) {
+    let (mut admin, replica) = (cluster.connect("cluster"), cluster.replica());
+    run(&mut admin, "CREATE USER greeted IDENTIFIED WITH mysql_native_password BY 'secret'");
+    run(&mut admin, "GRANT ALL ON app.* TO greeted; TRUNCATE ids");
+    let mut replica_admin = cluster.connect(&replica);
+    run(&mut replica_admin, "SET aurora_replica_read_consistency = GLOBAL; SELECT * FROM ids");
+    let statements = "SET aurora_replica_read_consistency = SESSION, @greeted = 1; INSERT INTO ids VALUES ()";
+    for instance in [&mut admin, &mut replica_admin] {
+        run(instance, &format!("SET GLOBAL init_connect = '{statements}'"));
+    }
+    let address = cluster.address(&replica).user(Some("greeted")).pass(Some("secret"));
+    let mut client = Conn::new(address.clone()).expect("a session");
+    assert_eq!(result(&mut client, "UPDATE t SET n = 7; SELECT @greeted, COUNT(*) FROM ids"), "1,1");
+    client.change_user(ChangeUserOpts::DEFAULT).expect("the same user logs in again");
+    assert_eq!(result(&mut client, "SELECT @greeted"), "NULL");
+    run(&mut replica_admin, "SET GLOBAL init_connect = 'SELECT missing'");
+    assert_eq!(error_code(&Conn::new(address)), Some(1184));
+    for mut instance in [admin, cluster.connect(&replica)] {
+        run(&mut instance, "SET GLOBAL init_connect = DEFAULT");
+    }
+}
+
+fn results_keep_their_own_bytes(cluster: &PlaygroundFixture) {
+    let mut session = cluster.connect("cluster");
+    run(
+        &mut session,
+        "CREATE TABLE letters (l CHAR(1) CHARSET latin1, u CHAR(1)); INSERT INTO letters VALUES ('é', 'é')",
+    );
+    for setting in ["NULL", "binary"] {
+        run(&mut session, &format!("SET character_set_results = {setting}"));
+        let row: Option<(Vec<u8>, Vec<u8>)> = session.query_first("SELECT * FROM letters").expect("a row");
+        assert_eq!(row, Some((vec![0xe9], "é".into())), "{setting}");
+    }
 }
 
 fn writes_are_forwarded(cluster: &PlaygroundFixture) {

@@ -64,20 +64,23 @@ impl SqlBackend {
 
     /// Executes an internal statement in a new session.
     pub(super) fn execute_internal(&self, sql: &str) -> SqlResult<()> {
-        struct DiscardingResultSink;
-        impl ResultSink for DiscardingResultSink {
-            fn columns(&mut self, _columns: &[ColumnMeta]) -> SqlResult<()> {
-                Ok(())
-            }
-            fn row(&mut self, _values: &[Value]) -> SqlResult<()> {
-                Ok(())
-            }
-            fn done(&mut self, _completion: &StatementCompletion) -> SqlResult<()> {
-                Ok(())
-            }
-        }
         let mut session = self.sessions.open_internal()?;
         session.query(sql, false, &mut DiscardingResultSink)
+    }
+}
+
+/// Receives the results of statements that no client has sent.
+pub(super) struct DiscardingResultSink;
+
+impl ResultSink for DiscardingResultSink {
+    fn columns(&mut self, _columns: &[ColumnMeta]) -> SqlResult<()> {
+        Ok(())
+    }
+    fn row(&mut self, _values: &[Value]) -> SqlResult<()> {
+        Ok(())
+    }
+    fn done(&mut self, _completion: &StatementCompletion) -> SqlResult<()> {
+        Ok(())
     }
 }
 
@@ -111,7 +114,7 @@ impl Backend for SqlBackend {
         } else {
             None
         };
-        let Credential { native, sha2, salted, iam } = account.credential;
+        let Credential { native, sha2, salted, iam, .. } = account.credential;
         let sha2 = sha2.or_else(|| self.instance.login_cache.cached_digest(salted.as_ref()?));
         Some(Account {
             native,

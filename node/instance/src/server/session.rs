@@ -16,8 +16,8 @@ use node_sql::error::{SqlError, SqlResult};
 use node_sql::session::{ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion};
 use node_sql::types::{ColumnMeta, Value};
 
-use super::backend::to_mysql_error;
-use super::values::{column_definition, from_protocol_value, to_protocol_value};
+use super::backend::{DiscardingResultSink, to_mysql_error};
+use super::values::{column_charsets, column_definition, from_protocol_value, to_protocol_value};
 use crate::stats::StatementStats;
 
 pub(super) struct SqlHandler {
@@ -96,7 +96,7 @@ impl SqlHandler {
 fn open_session(sessions: &SessionManager, info: &ConnectionInfo) -> SqlResult<Session> {
     let mut session = sessions.open(info.id.into(), &info.user, &info.host, info.database.as_deref())?;
     session.set_found_rows(info.found_rows);
-    session.set_collation(info.collation);
+    session.negotiate_collation(info.collation);
     session.set_attributes(info.attributes.clone());
     let encryption = info.encryption.as_ref().map(|it| (it.version.to_owned(), it.cipher.clone()));
     session.set_transport(encryption, info.compression);
@@ -110,6 +110,8 @@ struct ClientResultSink<'a> {
     collation: (u16, u32),
     /// The character set for strings, if it is not UTF-8.
     charset: Option<Charset>,
+    /// The character sets of the current result set's columns; empty if no column needs a conversion.
+    column_charsets: Vec<Option<Charset>>,
     /// Whether a result set is being written.
     in_result_set: bool,
     /// The protocol error that stopped the output. It takes precedence over the resulting SQL error.
@@ -124,29 +126,11 @@ impl<'a> ClientResultSink<'a> {
             out,
             collation: session.results_collation(),
             charset: session.charsets().1,
+            column_charsets: Vec::new(),
             in_result_set: false,
             protocol_error: None,
             writable,
         }
-    }
-    /// Writes a row with its strings converted to `charset`.
-    fn write_row_in_charset(&mut self, charset: Charset, values: &[Value]) -> SqlResult<()> {
-        let texts: Vec<Option<Cow<'_, [u8]>>> = values
-            .iter()
-            .map(|value| match value {
-                Value::Text(text) => Some(charset.encode(text)),
-                _ => None,
-            })
-            .collect();
-        let mut all = Vec::with_capacity(values.len());
-        for (value, text) in values.iter().zip(&texts) {
-            all.push(match text {
-                Some(text) => node_mysql::Value::Bytes(text),
-                None => to_protocol_value(value),
-            });
-        }
-        let result = self.out.row(&all);
-        self.capture_protocol_error(result)
     }
     fn capture_protocol_error(&mut self, result: Result<(), MysqlError>) -> SqlResult<()> {
         result.map_err(|error| {
@@ -166,6 +150,27 @@ impl<'a> ClientResultSink<'a> {
             (None, result) => result.map_err(to_mysql_error),
         }
     }
+}
+
+/// Calls `write` with a row whose strings are converted to the character sets of their columns.
+fn with_encoded_strings<T>(
+    values: &[Value],
+    charsets: &[Option<Charset>],
+    write: impl FnOnce(&[node_mysql::Value<'_>]) -> T,
+) -> T {
+    let texts: Vec<Option<Cow<'_, [u8]>>> = values
+        .iter()
+        .enumerate()
+        .map(|(position, value)| match (value, charsets.get(position)) {
+            (Value::Text(text), Some(Some(charset))) => Some(charset.encode(text)),
+            _ => None,
+        })
+        .collect();
+    let encoded = values.iter().zip(&texts).map(|(value, text)| match text {
+        Some(text) => node_mysql::Value::Bytes(text),
+        None => to_protocol_value(value),
+    });
+    write(&encoded.collect::<Vec<_>>())
 }
 
 fn outcome(completion: &StatementCompletion) -> StatementOutcome {
@@ -189,13 +194,15 @@ impl ResultSink for ClientResultSink<'_> {
     fn columns(&mut self, columns: &[ColumnMeta]) -> SqlResult<()> {
         let described: Vec<Column<'_>> =
             columns.iter().map(|meta| column_definition(meta, self.collation)).collect();
+        self.column_charsets = column_charsets(columns, self.collation.0, self.charset);
         self.in_result_set = true;
         let result = self.out.columns(&described);
         self.capture_protocol_error(result)
     }
     fn row(&mut self, values: &[Value]) -> SqlResult<()> {
-        if let Some(charset) = self.charset {
-            return self.write_row_in_charset(charset, values);
+        if !self.column_charsets.is_empty() {
+            let result = with_encoded_strings(values, &self.column_charsets, |all| self.out.row(all));
+            return self.capture_protocol_error(result);
         }
         // Avoid a heap allocation for rows with at most this many columns, which is the common case.
         const NARROW: usize = 16;
@@ -219,19 +226,10 @@ impl ResultSink for ClientResultSink<'_> {
     ) -> SqlResult<()> {
         let described: Vec<Column<'_>> =
             columns.iter().map(|meta| column_definition(meta, self.collation)).collect();
-        let text = |value: &Value| match (value, self.charset) {
-            (Value::Text(text), Some(charset)) => Some(charset.encode(text).into_owned()),
-            _ => None,
-        };
-        let texts: Vec<Option<Vec<u8>>> = values.iter().map(text).collect();
-        let mut all = Vec::with_capacity(values.len());
-        for (value, text) in values.iter().zip(&texts) {
-            all.push(match text {
-                Some(text) => node_mysql::Value::Bytes(text),
-                None => to_protocol_value(value),
-            });
-        }
-        let result = self.out.out_parameters(&described, &all, &outcome(completion));
+        let charsets = column_charsets(columns, self.collation.0, self.charset);
+        let result = with_encoded_strings(values, &charsets, |all| {
+            self.out.out_parameters(&described, all, &outcome(completion))
+        });
         self.capture_protocol_error(result)
     }
     fn done(&mut self, completion: &StatementCompletion) -> SqlResult<()> {
@@ -252,6 +250,19 @@ impl ResultSink for ClientResultSink<'_> {
 }
 
 impl Handler for SqlHandler {
+    fn initialize(&mut self) -> Result<(), MysqlError> {
+        self.session.run_init_connect(&mut DiscardingResultSink).map_err(|error| {
+            let ConnectionInfo { id, user, host, database, .. } = &self.info;
+            // The client gets no details, because it did not write the statements.
+            tracing::warn!(connection = id, user, host, %error, "init_connect failed; closing the connection");
+            let database = database.as_deref().unwrap_or("unconnected");
+            let text = format!(
+                "Aborted connection {id} to db: '{database}' user: '{user}' host: '{host}' (init_connect command failed)"
+            );
+            MysqlError::new(1184, "08S01", text)
+        })
+    }
+
     fn query(&mut self, sql: &[u8], out: &mut dyn ResultWriter) -> Result<(), MysqlError> {
         let (client, _) = self.session.charsets();
         let sql = client.map_or_else(|| decode_statement(sql), |charset| charset.decode(sql));

@@ -3,6 +3,10 @@
 use node_mysql::{Column, Parameter};
 use node_sql::charset::Charset;
 use node_sql::types::{ColumnMeta, ColumnType, Value};
+use node_sql::variables::UNCONVERTED_RESULTS;
+
+/// The id of the collation `binary`.
+const BINARY_COLLATION: u16 = 63;
 
 /// Builds the protocol's definition of a result column. `results` is the collation id reported for result
 /// strings, and its maximum bytes per character.
@@ -10,7 +14,7 @@ pub(super) fn column_definition(meta: &ColumnMeta, results: (u16, u32)) -> Colum
     // MySQL reports 31 decimals for computed strings, meaning "not fixed".
     const NOT_FIXED_DECIMALS: u8 = 31;
     let stored = !meta.org_name.is_empty();
-    let binary = meta.ty.protocol_collation() == 63 || stored && meta.ty == ColumnType::Json;
+    let binary = meta.ty.protocol_collation() == BINARY_COLLATION || stored && meta.ty == ColumnType::Json;
     // A string of bounded length is reported as VARCHAR, not TEXT.
     let ty = match (&meta.stored_type, &meta.ty) {
         (
@@ -23,7 +27,13 @@ pub(super) fn column_definition(meta: &ColumnMeta, results: (u16, u32)) -> Colum
         (Some(length), ColumnType::Int { .. }) => length,
         _ => ty.protocol_length(),
     };
-    let (collation, character) = results;
+    let (collation, character) = match results {
+        (UNCONVERTED_RESULTS, _) => {
+            let own = meta.ty.collation().unwrap_or_default();
+            (own.info().id, own.max_char_bytes())
+        }
+        converted => converted,
+    };
     Column {
         schema: &meta.database,
         table: &meta.table,
@@ -31,10 +41,29 @@ pub(super) fn column_definition(meta: &ColumnMeta, results: (u16, u32)) -> Colum
         name: &meta.name,
         org_name: &meta.org_name,
         kind: ty.protocol_type(),
-        collation: if binary { 63 } else { collation },
+        collation: if binary { BINARY_COLLATION } else { collation },
         length: if binary || length == u32::MAX { length } else { length / 4 * character },
         flags: meta.flags,
         decimals: if binary || stored { meta.ty.decimals() } else { NOT_FIXED_DECIMALS },
+    }
+}
+
+/// Returns the character set in which each column's strings are sent, where `None` is UTF-8. The list is empty
+/// if all of them are sent in UTF-8. `collation` and `charset` describe `character_set_results`; if that is
+/// NULL or `binary`, each column keeps its own character set.
+pub(super) fn column_charsets(
+    columns: &[ColumnMeta],
+    collation: u16,
+    charset: Option<Charset>,
+) -> Vec<Option<Charset>> {
+    if !matches!(collation, UNCONVERTED_RESULTS | BINARY_COLLATION) {
+        return charset.map_or_else(Vec::new, |_| vec![charset; columns.len()]);
+    }
+    let own = |meta: &ColumnMeta| Charset::by_name(meta.ty.collation()?.info().charset);
+    if columns.iter().all(|meta| own(meta).is_none()) {
+        Vec::new()
+    } else {
+        columns.iter().map(own).collect()
     }
 }
 
@@ -81,6 +110,22 @@ mod tests {
             |results| (column_definition(&text, results).collation, column_definition(&text, results).length);
         assert_eq!(described((255, 4)), (255, 40));
         assert_eq!(described((8, 1)), (8, 10));
+    }
+
+    #[test]
+    fn unconverted_results_keep_the_character_set_of_each_column() {
+        let collation = node_sql::collation::Collation::by_name("latin1_bin").expect("a collation");
+        let columns =
+            [ColumnType::VarChar { length: 5, collation }, ColumnType::varchar(5), ColumnType::BIGINT]
+                .map(|ty| ColumnMeta::expression("c", ty));
+        let (latin1, koi8r) = (Charset::by_name("latin1"), Charset::by_name("koi8r"));
+        for results in [UNCONVERTED_RESULTS, BINARY_COLLATION] {
+            assert_eq!(column_charsets(&columns, results, None), [latin1, None, None]);
+        }
+        assert_eq!(column_charsets(&columns, 7, koi8r), [koi8r; 3]);
+        assert_eq!(column_charsets(&columns, 255, None), []);
+        let described = column_definition(&columns[0], (UNCONVERTED_RESULTS, 4));
+        assert_eq!((described.collation, described.length), (47, 5));
     }
 
     #[test]

@@ -107,6 +107,7 @@ privileges! {
     CONNECTION_ADMIN = "CONNECTION_ADMIN", XA_RECOVER_ADMIN = "XA_RECOVER_ADMIN", ROLE_ADMIN = "ROLE_ADMIN", SET_USER_ID = "SET_USER_ID",
     SYSTEM_VARIABLES_ADMIN = "SYSTEM_VARIABLES_ADMIN", SESSION_VARIABLES_ADMIN = "SESSION_VARIABLES_ADMIN",
     PERSIST_RO_VARIABLES_ADMIN = "PERSIST_RO_VARIABLES_ADMIN", FLUSH_OPTIMIZER_COSTS = "FLUSH_OPTIMIZER_COSTS",
+    AUTHENTICATION_POLICY_ADMIN = "AUTHENTICATION_POLICY_ADMIN",
     REPLICATION_CLIENT = "REPLICATION CLIENT", REPLICATION_SLAVE = "REPLICATION SLAVE",
     REPLICATION_APPLIER = "REPLICATION_APPLIER", REPLICATION_SLAVE_ADMIN = "REPLICATION_SLAVE_ADMIN",
     FILE = "FILE", SHOW_VIEW = "SHOW VIEW", SHOW_ROUTINE = "SHOW_ROUTINE", SYSTEM_USER = "SYSTEM_USER",
@@ -289,8 +290,16 @@ pub struct Credential {
     /// keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub iam: bool,
+    /// The account has no password and uses `mysql_native_password`. With a password, the hashes show the
+    /// plugin.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub empty_native: bool,
 }
 
+/// The name of the authentication plugin of MySQL 5.7.
+pub const NATIVE_PLUGIN: &str = "mysql_native_password";
+/// The name of the default authentication plugin.
+pub const CACHING_SHA2_PLUGIN: &str = "caching_sha2_password";
 /// The name of Aurora's IAM authentication plugin.
 pub const IAM_PLUGIN: &str = "AWSAuthenticationPlugin";
 
@@ -365,8 +374,18 @@ impl Credential {
     pub fn plugin(&self) -> &'static str {
         match (&self.native, &self.sha2, &self.salted) {
             _ if self.iam => IAM_PLUGIN,
-            (Some(_), None, None) => "mysql_native_password",
-            _ => "caching_sha2_password",
+            (Some(_), None, None) => NATIVE_PLUGIN,
+            _ if self.empty_native => NATIVE_PLUGIN,
+            _ => CACHING_SHA2_PLUGIN,
+        }
+    }
+    /// Adapts a newly hashed password to an account that uses `plugin`.
+    pub fn for_plugin(self, plugin: &str) -> Self {
+        match plugin {
+            NATIVE_PLUGIN => {
+                Self { native: self.native, empty_native: self.native.is_none(), ..Self::default() }
+            }
+            _ => self,
         }
     }
 }

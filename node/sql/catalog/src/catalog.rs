@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::accounts::{AccountName, Accounts, EffectivePrivileges};
 use crate::schema::event_schedule::EventDef;
+use crate::schema::fulltext::TokenizerOptions;
 use crate::schema::partitions::Partitioning;
 use crate::schema::statistics::TableStatistics;
 use crate::schema::stored_program::{CompiledRoutine, StoredProgram};
@@ -141,9 +142,12 @@ pub struct IndexDef {
     /// A SPATIAL index. It stores no entries; spatial queries scan the table.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub spatial: bool,
-    /// WITH PARSER ngram: indexes pairs of adjacent characters instead of words.
+    /// WITH PARSER ngram: indexes runs of adjacent characters instead of words.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ngram: bool,
+    /// The settings with which a FULLTEXT index was built.
+    #[serde(default, skip_serializing_if = "TokenizerOptions::is_default")]
+    pub tokenizer: TokenizerOptions,
     #[serde(default)]
     pub comment: String,
     /// INVISIBLE: the query planner ignores the index.
@@ -499,6 +503,9 @@ impl TableDef {
             None => matches!(ty, ColumnType::Geometry { .. }),
         };
         match self.state {
+            _ if self.indexes.iter().any(|index| !index.tokenizer.is_default()) => {
+                format_versions::TOKENIZER_OPTIONS
+            }
             _ if self.collation.info().needs_extended_format || types.any(is_extended_type) => {
                 format_versions::EXTENDED_TYPES
             }

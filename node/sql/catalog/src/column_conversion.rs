@@ -391,8 +391,7 @@ impl ColumnConverter<'_> {
             return Ok(shown(DateTime::default()));
         }
         let timestamp = matches!(column.ty, ColumnType::Timestamp(_));
-        let zero_dates =
-            AllowedZeroDates { zero_in_date: self.zero_dates.zero_in_date && !timestamp, ..self.zero_dates };
+        let zero_dates = if timestamp { self.zero_dates.for_timestamp() } else { self.zero_dates };
         if begin.is_none()
             && let Some(at) = parse_zero_date(&text, zero_dates)
         {

@@ -1,5 +1,6 @@
 //! Global and session system variables.
 
+mod authentication;
 mod definitions;
 mod ineffective_settings;
 mod stored_program_scope;
@@ -32,14 +33,18 @@ const PLAN_AFFECTING_VARIABLES: &[&str] = &[
     "character_set_connection",
     "collation_connection",
     "collation_server",
+    "explicit_defaults_for_timestamp",
     "group_concat_max_len",
     "max_join_size",
     "sql_big_selects",
-    "sql_require_primary_key",
     "sql_safe_updates",
     "sql_select_limit",
     "time_zone",
 ];
+
+/// The collation ID that [`SessionVariables::results_collation`] returns if `character_set_results` is NULL.
+/// Each result column then has its own collation.
+pub const UNCONVERTED_RESULTS: u16 = 0;
 
 /// The value assigned to a system variable.
 #[derive(Clone, Debug, PartialEq)]
@@ -161,6 +166,10 @@ impl GlobalVariables {
             self.put(name, read_only.into());
         }
     }
+    /// Sets `@@server_uuid`.
+    pub fn set_server_uuid(&self, uuid: &str) {
+        self.put("server_uuid", uuid.into());
+    }
     /// Returns the global value of a variable.
     ///
     /// # Errors
@@ -174,6 +183,10 @@ impl GlobalVariables {
         Ok(self.value(variable.name))
     }
     fn value(&self, name: &str) -> Value {
+        if name == "system_time_zone" {
+            // The abbreviation changes with daylight saving time.
+            return SqlTimeZone::system().current_abbreviation().into();
+        }
         let session_defaults = || self.session_defaults.read().get(name).cloned();
         self.global_only.read().get(name).cloned().or_else(session_defaults).unwrap_or(Value::Null)
     }
@@ -286,13 +299,15 @@ impl SessionVariables {
         self.collation_connection =
             Collation::by_name(&self.get_string("collation_connection")).unwrap_or_default();
         let results = self.get_string("character_set_results");
+        let is_unconverted = results.is_empty();
         let same = self.collation_connection.info().charset == results;
         let results = if same {
             self.collation_connection
         } else {
             charset_default_collation(&results).unwrap_or_default()
         };
-        self.results_encoding = (results.info().id, results.max_char_bytes());
+        let id = if is_unconverted { UNCONVERTED_RESULTS } else { results.info().id };
+        self.results_encoding = (id, results.max_char_bytes());
         self.max_execution_time = (limit > 0).then(|| Duration::from_millis(limit));
         self.max_allowed_packet = usize::try_from(self.get_int("max_allowed_packet")).unwrap_or(usize::MAX);
         let positive = |name| self.get_int(name).max(1).unsigned_abs();
@@ -434,6 +449,10 @@ impl SessionVariables {
             warning = Some(SqlError::new(NO_EFFECT_WARNING, ineffective.message));
             value = ineffective.stored;
         }
+        if variable.name == "explicit_defaults_for_timestamp" && value == Value::Int(0) {
+            let text = format!("'{}' is deprecated and will be removed in a future release.", variable.name);
+            warning = Some(SqlError::new(1287, text));
+        }
         self.plan_generation += u64::from(PLAN_AFFECTING_VARIABLES.contains(&variable.name));
         if scope == VariableScope::Global {
             self.globals.put_with_linked_variable(variable.name, value);
@@ -506,6 +525,7 @@ impl SessionVariables {
     pub fn connection_collation(&self) -> Collation {
         self.collation_connection
     }
+    /// Returns the collation ID reported for string results, and its maximum bytes per character.
     pub fn results_collation(&self) -> (u16, u32) {
         self.results_encoding
     }
@@ -542,6 +562,10 @@ impl SessionVariables {
             "SERIALIZABLE" => IsolationLevel::Serializable,
             _ => IsolationLevel::RepeatableRead,
         }
+    }
+    /// Returns whether this session may use a level below REPEATABLE READ on a read replica.
+    pub fn allows_read_committed_on_replica(&self) -> bool {
+        self.globals.multi_master || self.is_enabled("aurora_read_replica_read_committed")
     }
     /// Changes `@@transaction_isolation`, as SET TRANSACTION does.
     pub fn set_isolation(&mut self, scope: VariableScope, level: IsolationLevel) -> SqlResult<()> {

@@ -7,6 +7,7 @@ pub(crate) mod events;
 pub(crate) mod partition_expression;
 pub(crate) mod stored_programs;
 pub(crate) mod table_validation;
+mod timestamp_defaults;
 pub(crate) mod view_dependencies;
 pub(crate) mod views;
 
@@ -135,6 +136,7 @@ impl Binder<'_> {
                 TableElement::Check(check) => table.checks.push(check),
             }
         }
+        self.add_timestamp_defaults(&mut table.columns)?;
         let select = create
             .select
             .map(|(kind, query)| self.add_query_columns(&mut table, kind, &query))
@@ -158,9 +160,6 @@ impl Binder<'_> {
             if others.iter().any(|other| !other.eq_ignore_ascii_case(&column)) {
                 return Err(SqlError::column_check_constraint_references_other_column(&check.name));
             }
-        }
-        if table.indexes.iter().all(|index| !index.primary) {
-            self.reject_missing_primary_key()?;
         }
         check_table_definition(&table, self.ctx)?;
         self.check_constraint_names_unique(&table, None)?;
@@ -193,12 +192,6 @@ impl Binder<'_> {
         let duplicate = (1..keys.len())
             .find(|at| keys[..*at].iter().any(|key| key.name.eq_ignore_ascii_case(&keys[*at].name)));
         duplicate.map_or(Ok(()), |at| Err(SqlError::fk_dup_name(&keys[at].name)))
-    }
-
-    /// Rejects a table without a primary key if `sql_require_primary_key` is on.
-    fn reject_missing_primary_key(&self) -> SqlResult<()> {
-        let required = self.ctx.session.variables.is_enabled("sql_require_primary_key");
-        if required { Err(SqlError::table_without_pk()) } else { Ok(()) }
     }
 
     /// Appends the result columns of CREATE TABLE … SELECT after the columns that are only in the table's
@@ -415,6 +408,7 @@ impl Binder<'_> {
                 AlterItem::Action(action) => actions.push(action),
             }
         }
+        self.add_altered_timestamp_defaults(&table, &mut actions)?;
         check_modified_key_lengths(&table, &actions)?;
         check_primary_key(&table, &actions, &nulls)?;
         added.checks.extend(actions.iter().filter_map(|action| match action {
@@ -486,10 +480,6 @@ impl Binder<'_> {
         table: &TableDef,
         actions: Vec<AlterAction>,
     ) -> SqlResult<Vec<AlterAction>> {
-        let adds = |action: &AlterAction| matches!(action, AlterAction::AddIndex(index) if index.primary);
-        if drops_index(&actions, "PRIMARY") && !actions.iter().any(adds) {
-            self.reject_missing_primary_key()?;
-        }
         let mut all = Vec::with_capacity(actions.len());
         for action in actions {
             let mut dropped_columns = Vec::new();

@@ -7,10 +7,11 @@ use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::SqlError;
 use node_sql_types::interval::{Interval, add_interval, micros, parse_composite_interval, unit_components};
 use node_sql_types::numeric_order::parse_leading_double;
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::{
     AllowedZeroDates, DateTime, MAX_TIME_MICROS, ParsedPrefix, days_from_civil, deprecated_delimiter_warning,
-    format_time, pad_date_number, parse_datetime, parse_datetime_prefix, parse_time, parse_time_prefix,
-    parse_zero_date,
+    format_time, pad_date_number, parse_datetime, parse_datetime_prefix, parse_invalid_date, parse_time,
+    parse_time_prefix, parse_zero_date,
 };
 use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
 use node_sql_types::types::Value;
@@ -158,6 +159,17 @@ fn parse_datetime_with_time(text: &str) -> Option<DateTime> {
     parse_datetime(text).filter(|_| text.trim().len() > 10 && !is_canonical_time(text))
 }
 
+/// Like `parse_datetime_with_time`, but for an argument, which may be an allowed invalid date.
+fn datetime_with_time_arg(
+    args: &Args<'_>,
+    at: usize,
+    ctx: &SessionContext,
+) -> FunctionResult<Option<DateTime>> {
+    let text = args.text(at)?;
+    let invalid = || parse_allowed_invalid_date(args.get(at), &text, ctx).filter(|_| text.trim().len() > 10);
+    Ok(parse_datetime_with_time(&text).or_else(invalid))
+}
+
 /// Returns the parsed value, with a warning if trailing characters were ignored. If parsing failed, warns and
 /// returns NULL.
 fn value_or_warn<T>(
@@ -184,10 +196,26 @@ fn datetime_arg_text<'a>(args: &Args<'a>, at: usize, ctx: &SessionContext) -> Fu
     }
 }
 
+/// Parses an argument such as `1990-02-30`, if `ALLOW_INVALID_DATES` is on or the value comes from a date
+/// column. The translator passes the values of date columns as blobs, and all other strings as text.
+fn parse_allowed_invalid_date(arg: Cell<'_>, text: &str, ctx: &SessionContext) -> Option<DateTime> {
+    parse_invalid_date(text).filter(|_| {
+        matches!(arg, Cell::Bytes(_))
+            || ctx.session.lock().variables.sql_mode().contains(SqlMode::ALLOW_INVALID_DATES)
+    })
+}
+
+/// Parses the start of a date argument, whose text is `text`.
+fn parse_date_arg(arg: Cell<'_>, text: &str, ctx: &SessionContext) -> Option<ParsedPrefix<DateTime>> {
+    parse_datetime_prefix(text).or_else(|| {
+        parse_allowed_invalid_date(arg, text, ctx).map(|value| ParsedPrefix { value, has_trailing: false })
+    })
+}
+
 /// Reads an argument as a date, with or without a time of day.
 pub(super) fn read_datetime(args: &Args<'_>, at: usize, ctx: &SessionContext) -> FunctionResult<DateTime> {
     let text = datetime_arg_text(args, at, ctx)?;
-    let read = value_or_warn(parse_datetime_prefix(&text), "datetime", &args.text(at)?, ctx)?;
+    let read = value_or_warn(parse_date_arg(args.get(at), &text, ctx), "datetime", &args.text(at)?, ctx)?;
     if let Some(odd) =
         deprecated_delimiter_warning(&text, 1).filter(|_| matches!(args.get(at), Cell::Text(_)))
     {
@@ -203,7 +231,7 @@ pub(super) fn read_datetime_allow_zeros(
     at: usize,
     ctx: &SessionContext,
 ) -> FunctionResult<DateTime> {
-    match parse_zero_date(&args.text(at)?, AllowedZeroDates::ALL) {
+    match parse_zero_date(&args.text(at)?, AllowedZeroDates::ZEROS) {
         Some(zero) => Ok(zero),
         None => read_datetime(args, at, ctx),
     }
@@ -218,7 +246,7 @@ fn read_datetime_per_sql_mode(args: &Args<'_>, ctx: &SessionContext) -> Function
     };
     // The number 0 is the zero date, but the string '0' is invalid.
     let is_zero_string = matches!(args.get(0), Cell::Text(_)) && text.trim() == "0";
-    match parse_zero_date(&text, AllowedZeroDates::ALL) {
+    match parse_zero_date(&text, AllowedZeroDates::ZEROS) {
         Some(_) if is_zero_string => value_or_warn(None, "datetime", &text, ctx),
         Some(zero) => {
             let allowed = AllowedZeroDates::from_sql_mode(ctx.session.lock().variables.sql_mode());
@@ -238,7 +266,11 @@ pub(super) fn read_time(args: &Args<'_>, at: usize, ctx: &SessionContext) -> Fun
         Cell::Double(number) => Cow::Owned(number.to_string()),
         _ => apply_utc_offset(args.text(at)?, || session_zone(ctx)),
     };
-    let micros = value_or_warn(parse_time_prefix(&text), "time", &text, ctx)?;
+    let parsed = parse_time_prefix(&text).or_else(|| {
+        let value = parse_allowed_invalid_date(args.get(at), &text, ctx)?.time_micros();
+        Some(ParsedPrefix { value, has_trailing: false })
+    });
+    let micros = value_or_warn(parsed, "time", &text, ctx)?;
     if micros.abs() > MAX_TIME_MICROS && matches!(args.get(at), Cell::Int(_) | Cell::Double(_)) {
         return Err(NullOrError::Null);
     }
@@ -262,7 +294,8 @@ fn date_comparison_operand(
     show: impl Fn(DateTime) -> String,
 ) -> FunctionResult {
     let text = apply_utc_offset(args.text(0)?, || session_zone(ctx));
-    match parse_datetime(&text).or_else(|| parse_zero_date(&text, AllowedZeroDates::ALL)) {
+    let parsed = parse_datetime(&text).or_else(|| parse_zero_date(&text, AllowedZeroDates::ZEROS));
+    match parsed.or_else(|| parse_allowed_invalid_date(args.get(0), &text, ctx)) {
         Some(parsed) => Ok(show(parsed).into()),
         None => Err(SqlError::new(1525, format!("Incorrect {kind} value: '{text}'")).into()),
     }
@@ -333,7 +366,8 @@ fn date_add(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let at = match &*kind {
         // A string that holds only a time is not combined with today's date.
         "s" | "S" => {
-            value_or_warn(parse_datetime_prefix(&datetime_arg_text(args, 0, ctx)?), "datetime", &base, ctx)?
+            let parsed = parse_date_arg(args.get(0), &datetime_arg_text(args, 0, ctx)?, ctx);
+            value_or_warn(parsed, "datetime", &base, ctx)?
         }
         _ => read_datetime(args, 0, ctx)?,
     };
@@ -363,11 +397,11 @@ fn normalize_zero_parts(zero: DateTime) -> Option<DateTime> {
 fn add_time(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let (text, sign) = (args.text(0)?, args.int(2)?);
     // Parse `a` before `b`, so that an invalid `a` is reported whatever the value of `b`.
-    let at = match parse_zero_date(&text, AllowedZeroDates::ALL)
+    let at = match parse_zero_date(&text, AllowedZeroDates::ZEROS)
         .filter(|_| text.len() > 10 && !is_canonical_time(&text))
     {
         Some(zero) => Some(normalize_zero_parts(zero).ok_or(NullOrError::Null)?),
-        None => parse_datetime_with_time(&text),
+        None => datetime_with_time_arg(args, 0, ctx)?,
     };
     let from = if at.is_none() { read_time(args, 0, ctx)? } else { 0 };
     if parse_datetime_with_time(&args.text(1)?).is_some() {
@@ -391,15 +425,14 @@ fn add_time(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
 
 /// `time_diff(a, b, digits)`: the difference between two times or two datetimes.
 fn time_diff(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
-    let difference =
-        match (parse_datetime_with_time(&args.text(0)?), parse_datetime_with_time(&args.text(1)?)) {
-            (Some(a), Some(b)) => a.to_micros() - b.to_micros(),
-            (None, None) => {
-                let (a, b) = (read_time(args, 0, ctx), read_time(args, 1, ctx));
-                a? - b?
-            }
-            _ => return Err(NullOrError::Null),
-        };
+    let difference = match (datetime_with_time_arg(args, 0, ctx)?, datetime_with_time_arg(args, 1, ctx)?) {
+        (Some(a), Some(b)) => a.to_micros() - b.to_micros(),
+        (None, None) => {
+            let (a, b) = (read_time(args, 0, ctx), read_time(args, 1, ctx));
+            a? - b?
+        }
+        _ => return Err(NullOrError::Null),
+    };
     time_value(difference, precision_arg(args, 2))
 }
 
@@ -431,7 +464,9 @@ fn unix_timestamp(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         return Ok(Value::Int(ctx.session.lock().statement_micros.div_euclid(MICROS_PER_SECOND)));
     }
     let text = datetime_arg_text(args, 0, ctx)?;
-    let Ok(at) = read_datetime(args, 0, ctx) else { return Ok(Value::Int(0)) };
+    let Some(at) = read_datetime(args, 0, ctx).ok().filter(|at| at.is_valid()) else {
+        return Ok(Value::Int(0));
+    };
     let micros = session_zone(ctx).local_to_utc(at).to_micros().max(0);
     match text.rsplit_once('.') {
         Some((integer_part, fraction))
@@ -485,8 +520,8 @@ fn greatest_least_operands<'a>(args: &Args<'a>) -> FunctionResult<Vec<Cow<'a, st
 fn greatest_or_least_date(texts: &[Cow<'_, str>], args: &Args<'_>, ctx: &SessionContext) -> Option<String> {
     let kind = if args.get(1) == Cell::Null { "date" } else { "datetime" };
     let dates = texts.iter().map(|text| {
-        let integer_part = parse_datetime_prefix(text).map(|begin| begin.value);
-        let at = integer_part.or_else(|| parse_zero_date(text, AllowedZeroDates::ALL));
+        let integer_part = parse_date_arg(Cell::Null, text, ctx).map(|begin| begin.value);
+        let at = integer_part.or_else(|| parse_zero_date(text, AllowedZeroDates::ZEROS));
         if at.is_none() {
             ctx.session.lock().warn(WarningLevel::Warning, 1292, format!("Incorrect {kind} value: '{text}'"));
         }

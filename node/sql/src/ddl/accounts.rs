@@ -1,7 +1,7 @@
 //! Account management statements such as CREATE USER and GRANT. Each account is a catalog row.
 
 use node_sql_catalog::accounts::builtin::builtin_accounts;
-use node_sql_catalog::accounts::{Account, AccountName, Accounts, Grant, GrantLevel, Privileges};
+use node_sql_catalog::accounts::{Account, AccountName, Accounts, Credential, Grant, GrantLevel, Privileges};
 use node_sql_catalog::plan::{AccountChange, AccountPolicyOption, AccountSpec, RoleSelection};
 use node_sql_catalog::storage::catalog_rows::{account_key, accounts_range, decode, encode, scan_all};
 use node_sql_catalog::storage::row_store::{ReadMode, StoreTxn};
@@ -89,6 +89,9 @@ impl DdlExecutor<'_> {
                     match self.lock_account(txn, &spec.name)? {
                         Some(mut account) => {
                             apply_account_spec(&mut account, spec, self.now_seconds())?;
+                            if spec.credential.is_some() && !sets_password {
+                                self.check_authentication_policy(&account)?;
+                            }
                             self.put_account(txn, account)?;
                         }
                         None => missing.push(spec.name.clone()),
@@ -184,13 +187,38 @@ impl DdlExecutor<'_> {
                 existing.push(spec.name.clone());
                 continue;
             }
-            let mut account = Account { name: spec.name.clone(), ..Account::default() };
+            let plugin = self.engine.context.instance.variables.default_authentication_plugin();
+            let credential = Credential::default().for_plugin(plugin);
+            let mut account = Account { name: spec.name.clone(), credential, ..Account::default() };
             apply_account_spec(&mut account, spec, self.now_seconds())?;
+            self.check_authentication_policy(&account)?;
             account.roles = spec.default_roles.iter().map(|role| (role.clone(), false)).collect();
             account.default_roles.clone_from(&spec.default_roles);
             self.put_account(txn, account)?;
         }
         Ok(existing)
+    }
+
+    /// Fails with error 4058 if `authentication_policy` requires another plugin than the account's. A user with
+    /// AUTHENTICATION_POLICY_ADMIN only gets a warning.
+    fn check_authentication_policy(&self, account: &Account) -> SqlResult<()> {
+        let context = &self.engine.context;
+        let required = context.instance.variables.required_authentication_plugin();
+        if required.is_none_or(|plugin| plugin == account.credential.plugin()) {
+            return Ok(());
+        }
+        let text = "1 factor authentication method does not match against authentication policy. Please refer \
+                    @@authentication_policy system variable.";
+        let (user, roles) = {
+            let session = context.session.lock();
+            (session.account.clone(), session.roles.clone())
+        };
+        let privileges = self.catalog.effective_privileges(&user, &roles)?.global();
+        if !privileges.contains(Privileges::AUTHENTICATION_POLICY_ADMIN) {
+            return Err(SqlError::new(4058, text));
+        }
+        self.warnings.borrow_mut().push(SqlError::new(4058, text));
+        Ok(())
     }
 
     /// Drops accounts and returns the names of those that did not exist.
@@ -290,7 +318,10 @@ fn apply_account_spec(account: &mut Account, spec: &AccountSpec, now: u64) -> Sq
         return Err(SqlError::new(3892, text));
     }
     if let Some(credential) = &spec.credential {
-        account.credential.clone_from(credential);
+        account.credential = match spec.explicit_plugin {
+            true => credential.clone(),
+            false => credential.clone().for_plugin(account.credential.plugin()),
+        };
         (account.expired, account.password_changed) = (false, now);
     }
     for rule in &spec.policy_options {

@@ -4,8 +4,10 @@ use node_sql_catalog::catalog::{
     COLLATION_VERSION, CheckConstraint, ColumnDef, ColumnDefault, ForeignKey, IndexDef, TableDef, TableState,
 };
 use node_sql_catalog::plan::{AlterAction, PartitionChange, TableName};
+use node_sql_catalog::schema::fulltext::TokenizerOptions;
 use node_sql_catalog::storage::catalog_rows::{KeysPendingDeletion, database_key, key_after, table_key};
 use node_sql_catalog::storage::encoding::{IndexEntry, ROW_INDEX, decode_row, index_entries, index_range};
+use node_sql_catalog::storage::format_versions::TOKENIZER_OPTIONS;
 use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreTxn};
 use node_sql_frontend::check_table_definition;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -72,6 +74,9 @@ impl DdlExecutor<'_> {
         let request = AlterRequest::from_actions(actions);
         let draft = apply_alter_actions(&table, &request.parts)?;
         self.validate_request(&table, &draft, &request)?;
+        if !request.parts.is_empty() || !request.keys.is_empty() || request.partitions.is_some() {
+            self.check_required_primary_key(&draft)?;
+        }
         let replaced = table.columns.iter().any(|column| is_column_replaced(&column.name, &request.parts));
         let needs_rebuild = replaced || request.parts.iter().any(|action| requires_rebuild(&table, action));
         let algorithm = AlterAlgorithm::for_actions(&table, &draft, actions, self.foreign_key_checks);
@@ -137,8 +142,27 @@ impl DdlExecutor<'_> {
             new.partitioning = self.apply_partition_change(&new, change)?;
         }
         self.normalize_partitions(&mut new)?;
-        self.require_format_support(new.format_version())?;
         Ok(new)
+    }
+
+    /// Applies the session's settings to the definition of a new table.
+    pub(super) fn apply_session_settings(&self, table: &mut TableDef) -> SqlResult<()> {
+        self.record_tokenizer_options(table, |_| true);
+        self.check_required_primary_key(table)
+    }
+
+    /// Records the session's full-text settings in the indexes that the statement builds.
+    fn record_tokenizer_options(&self, table: &mut TableDef, is_built: impl Fn(&IndexDef) -> bool) {
+        let session = self.engine.context.session.lock();
+        for index in table.indexes.iter_mut().filter(|index| is_built(index)) {
+            index.tokenizer = TokenizerOptions::for_index(index, &session.variables);
+        }
+    }
+
+    /// Rejects a table without a primary key if `sql_require_primary_key` is on.
+    fn check_required_primary_key(&self, table: &TableDef) -> SqlResult<()> {
+        let is_required = self.engine.context.session.lock().variables.is_enabled("sql_require_primary_key");
+        if is_required && table.primary().is_none() { Err(SqlError::table_without_pk()) } else { Ok(()) }
     }
 
     /// Starts an ALTER TABLE. If the change is valid whatever rows the table has, stores the new definition
@@ -154,6 +178,12 @@ impl DdlExecutor<'_> {
         let mut old = self.lock_table(txn, name)?;
         self.wait_if_schema_change_pending(&old)?;
         let mut new = self.target_definition(txn, &old, request)?;
+        // A rebuild must not fail during an upgrade, so it keeps the old options until the upgrade has ended.
+        let rebuilds_all = copies && self.host.all_instances_support_format(TOKENIZER_OPTIONS);
+        self.record_tokenizer_options(&mut new, |index| {
+            rebuilds_all || old.indexes.iter().all(|other| other.id != index.id)
+        });
+        self.require_format_support(new.format_version())?;
         let mut unfinished = Vec::new();
         if copies {
             new.id = self.next_table_id(txn)?;

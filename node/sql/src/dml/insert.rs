@@ -189,6 +189,7 @@ impl DmlExecutor<'_> {
                 continue;
             }
             row.push(match value {
+                Some(Value::Null) if self.is_null_current_time(column) => self.now(&column.ty),
                 // A single-row INSERT of NULL fails outside strict mode too, as in MySQL.
                 Some(Value::Null)
                     if !column.nullable && is_single_row(insert) && insert.kind != InsertKind::Ignore =>

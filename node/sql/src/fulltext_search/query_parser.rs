@@ -1,6 +1,6 @@
 //! Parses the search string of MATCH ... AGAINST.
 
-use node_sql_catalog::schema::fulltext::{WORD_MAX_CHARACTERS, WORD_MIN_CHARACTERS, is_word_char, words};
+use node_sql_catalog::schema::fulltext::{TokenizerOptions, is_word_char, words};
 use node_sql_types::error::{SqlError, SqlResult};
 
 /// The operator before a term IN BOOLEAN MODE.
@@ -35,11 +35,11 @@ pub(super) type SearchTerms = Vec<(BooleanOperator, SearchTerm)>;
 const DEPTH_MAX: usize = 100;
 
 /// Parses a search IN NATURAL LANGUAGE MODE: words and quoted phrases.
-pub(super) fn parse_natural_language(text: &str) -> SearchTerms {
+pub(super) fn parse_natural_language(text: &str, tokenizer: TokenizerOptions) -> SearchTerms {
     let mut terms = SearchTerms::new();
     let mut rest = text;
     while let Some((before, behind)) = rest.split_once('"') {
-        push_words(before, BooleanOperator::None, false, &mut terms);
+        push_words(before, tokenizer, BooleanOperator::None, false, &mut terms);
         rest = match behind.split_once('"') {
             Some((phrase, after)) => {
                 terms.push((
@@ -51,18 +51,24 @@ pub(super) fn parse_natural_language(text: &str) -> SearchTerms {
             None => behind,
         };
     }
-    push_words(rest, BooleanOperator::None, false, &mut terms);
+    push_words(rest, tokenizer, BooleanOperator::None, false, &mut terms);
     terms
 }
 
 /// Appends the words of `text` as search terms. In a compound such as `o'clock`, the first word is kept even
 /// if it is below the minimum word length.
-fn push_words(text: &str, sign: BooleanOperator, is_prefix: bool, terms: &mut SearchTerms) {
+fn push_words(
+    text: &str,
+    tokenizer: TokenizerOptions,
+    sign: BooleanOperator,
+    is_prefix: bool,
+    terms: &mut SearchTerms,
+) {
     let first = terms.len();
     for one in text.split_whitespace() {
         for (position, word) in words(one).enumerate() {
             let length = word.chars().count();
-            if length <= WORD_MAX_CHARACTERS && (position == 0 || length >= WORD_MIN_CHARACTERS) {
+            if length <= tokenizer.max_token_size && (position == 0 || length >= tokenizer.min_token_size) {
                 terms.push((sign, SearchTerm::Word { text: word.to_owned(), is_prefix: false }));
             }
         }
@@ -77,8 +83,8 @@ fn push_words(text: &str, sign: BooleanOperator, is_prefix: bool, terms: &mut Se
 /// # Errors
 ///
 /// Fails with 1064 for an operator without a term, or for unbalanced parentheses.
-pub(super) fn parse_boolean_mode(text: &str) -> SqlResult<SearchTerms> {
-    let mut reader = BooleanModeParser { chars: text.chars().collect(), at: 0, depth: 0 };
+pub(super) fn parse_boolean_mode(text: &str, tokenizer: TokenizerOptions) -> SqlResult<SearchTerms> {
+    let mut reader = BooleanModeParser { chars: text.chars().collect(), at: 0, depth: 0, tokenizer };
     reader.split_hyphenated_words();
     let terms = reader.parse_terms()?;
     match reader.peek() {
@@ -91,6 +97,7 @@ struct BooleanModeParser {
     chars: Vec<char>,
     at: usize,
     depth: usize,
+    tokenizer: TokenizerOptions,
 }
 
 impl BooleanModeParser {
@@ -187,7 +194,7 @@ impl BooleanModeParser {
             return Err(self.unexpected());
         }
         let is_prefix = self.skip('*');
-        push_words(&text, sign, is_prefix, terms);
+        push_words(&text, self.tokenizer, sign, is_prefix, terms);
         Ok(())
     }
 }
@@ -202,9 +209,10 @@ mod tests {
 
     #[test]
     fn operators_apply_to_words_phrases_and_groups() {
+        let tokenizer = TokenizerOptions::default();
         let phrase = |text: &str, distance| SearchTerm::Phrase { text: text.to_owned(), distance };
         assert_eq!(
-            parse_boolean_mode("+well-known -(~a* \"b c\" @4) o'clock").expect("a search"),
+            parse_boolean_mode("+well-known -(~a* \"b c\" @4) o'clock", tokenizer).expect("a search"),
             [
                 word(BooleanOperator::Must, "well", false),
                 word(BooleanOperator::None, "known", false),
@@ -219,10 +227,10 @@ mod tests {
                 word(BooleanOperator::None, "clock", false),
             ]
         );
-        assert_eq!(parse_natural_language("a \"b c\" d*").len(), 3);
+        assert_eq!(parse_natural_language("a \"b c\" d*", tokenizer).len(), 3);
         for (text, found) in [("a +", "$end"), ("(a", "$end"), ("+-a", "'-'"), ("a@b", "'@'"), ("a)", "')'")]
         {
-            let error = parse_boolean_mode(text).expect_err(text);
+            let error = parse_boolean_mode(text, tokenizer).expect_err(text);
             assert_eq!((error.code, error.message), (1064, format!("syntax error, unexpected {found}")));
         }
     }

@@ -16,6 +16,13 @@ impl Session {
             self.context.session.lock().add_warnings(&[SqlError::not_serializable()]);
             isolation = IsolationLevel::RepeatableRead;
         }
+        // As in Aurora, a read replica ignores the weaker levels unless the session opts in.
+        if matches!(isolation, IsolationLevel::ReadUncommitted | IsolationLevel::ReadCommitted)
+            && !self.store.is_writable()
+            && !self.context.session.lock().variables.allows_read_committed_on_replica()
+        {
+            isolation = IsolationLevel::RepeatableRead;
+        }
         let txn_options = self.txn_options_with_isolation(isolation);
         self.catalog_at_begin = self.store.catalog_version();
         let txn = self.store.begin(txn_options);

@@ -1,14 +1,46 @@
-//! The SET statement: system variables, user variables, character sets and transaction characteristics.
+//! The SET statement: system variables, user variables, character sets and transaction characteristics. Also
+//! the settings that apply when a client connects.
 
+use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::plan::{IsolationLevel, Query, SetItem, SetValue, VariableScope};
 use node_sql_catalog::variables::AssignedValue;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 
-use super::Session;
+use super::{ResultSink, Session};
 use crate::connection::BindValues;
 
 impl Session {
+    /// Applies the collation that the client requested at login, or the server's collation if
+    /// `character_set_client_handshake` is OFF.
+    pub fn negotiate_collation(&mut self, requested: u16) {
+        let id = {
+            let variables = &self.context.session.lock().variables;
+            let follows_client = variables.is_enabled("character_set_client_handshake");
+            if follows_client { requested } else { variables.server_collation().info().id }
+        };
+        self.set_collation(id);
+    }
+
+    /// Runs the statements of `init_connect`. Administrators skip them, so that they can repair a value that
+    /// fails.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of the first statement that fails.
+    pub fn run_init_connect(&mut self, sink: &mut dyn ResultSink) -> SqlResult<()> {
+        let statements = self.context.instance.variables.get("init_connect")?;
+        let statements = statements.text();
+        if statements.trim().is_empty() {
+            return Ok(());
+        }
+        let privileges = self.privileges()?.global();
+        if privileges.contains(Privileges::SUPER) || privileges.contains(Privileges::CONNECTION_ADMIN) {
+            return Ok(());
+        }
+        self.query(&statements, true, sink)
+    }
+
     pub(super) fn set(&mut self, items: &[SetItem], values: BindValues<'_>) -> SqlResult<()> {
         let mut has_side_effects = false;
         for item in items {

@@ -3,6 +3,7 @@
 mod applications;
 mod edge_cases;
 mod introspection;
+mod parameters;
 mod regressions;
 mod rejected_statements;
 mod sqllogictest;

@@ -82,20 +82,25 @@ impl TestServer {
     }
     /// Creates a server whose peers read format versions up to `form`.
     pub(crate) fn with_peer_format(form: u8) -> Self {
-        let server = Self::start(&MemoryStore::default(), form);
+        let server = Self::start(&MemoryStore::default(), form, &[]);
         let mut session = server.sessions.open(1, "root", "localhost", None).expect("a session");
         run(&mut session, "CREATE DATABASE test").expect("a new database");
         server
     }
     /// Starts another instance on the same store.
     pub(crate) fn with_store(store: &MemoryStore) -> Self {
-        Self::start(store, MAX_SUPPORTED)
+        Self::start(store, MAX_SUPPORTED, &[])
     }
-    fn start(store: &MemoryStore, form: u8) -> Self {
+    /// Starts another instance with these cluster parameters on this server's store.
+    pub(crate) fn with_parameters(&self, parameters: &[(&str, &str)]) -> Self {
+        Self::start(&self.store, MAX_SUPPORTED, parameters)
+    }
+    fn start(store: &MemoryStore, form: u8, parameters: &[(&str, &str)]) -> Self {
         static REIGNS: AtomicU64 = AtomicU64::new(1);
         let reign = REIGNS.fetch_add(1, Ordering::SeqCst);
-        let info = InstanceInfo { server_id: "shop-0".to_owned(), ..InstanceInfo::default() };
-        let variables = GlobalVariables::new(&info).expect("defaults");
+        let parameters = parameters.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
+        let info = InstanceInfo { server_id: "shop-0".to_owned(), parameters, ..InstanceInfo::default() };
+        let variables = GlobalVariables::new(&info).expect("valid parameters");
         let instance = Arc::new(InstanceState::new(
             Arc::new(SingleWriterHost(reign, form)),
             variables,

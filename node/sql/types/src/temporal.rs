@@ -104,8 +104,14 @@ impl DateTime {
     /// Rounds to `fsp` fractional digits.
     pub fn round(self, fsp: u8) -> Self {
         let unit = 10_i64.pow(6 - u32::from(fsp.min(6)));
-        if unit == 1 || i64::from(self.micros) % unit == 0 || !self.is_valid() {
+        if unit == 1 || i64::from(self.micros) % unit == 0 {
             return self;
+        }
+        if !self.is_valid() {
+            // A date that does not exist has no next day, so the time is rounded only within the day.
+            let time = Self::from_micros((self.time_micros() + unit / 2) / unit * unit);
+            let Self { year, month, day, .. } = self;
+            return if time.day == 1 { Self { year, month, day, ..time } } else { self };
         }
         Self::from_micros((self.to_micros() + unit / 2).div_euclid(unit) * unit)
     }
@@ -151,22 +157,34 @@ fn leading_digit_count(text: &[u8]) -> usize {
     text.iter().take_while(|c| c.is_ascii_digit()).count()
 }
 
-/// Which zero dates are allowed, as controlled by `NO_ZERO_DATE` and `NO_ZERO_IN_DATE`.
+/// Which dates outside the calendar are allowed, as controlled by `NO_ZERO_DATE`, `NO_ZERO_IN_DATE` and
+/// `ALLOW_INVALID_DATES`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AllowedZeroDates {
     /// Allows `0000-00-00`.
     pub zero_date: bool,
     /// Allows dates with a zero month or day.
     pub zero_in_date: bool,
+    /// Allows a day up to 31 that the month does not have.
+    pub invalid_day: bool,
 }
 
 impl AllowedZeroDates {
-    pub const ALL: Self = Self { zero_date: true, zero_in_date: true };
+    /// Every date that a column can hold.
+    pub const ALL: Self = Self { zero_date: true, zero_in_date: true, invalid_day: true };
+    /// Zeros in any part of a date, but no day that the month does not have.
+    pub const ZEROS: Self = Self { invalid_day: false, ..Self::ALL };
+
+    /// Returns what remains allowed in a TIMESTAMP, which is either a point in time or the zero date.
+    pub fn for_timestamp(self) -> Self {
+        Self { zero_date: self.zero_date, ..Self::default() }
+    }
 
     pub fn from_sql_mode(sql_mode: SqlMode) -> Self {
         Self {
             zero_date: !sql_mode.contains(SqlMode::NO_ZERO_DATE),
             zero_in_date: !sql_mode.contains(SqlMode::NO_ZERO_IN_DATE),
+            invalid_day: sql_mode.contains(SqlMode::ALLOW_INVALID_DATES),
         }
     }
 }
@@ -195,7 +213,13 @@ pub fn pad_date_number(number: i64) -> String {
     format!("{number:0width$}")
 }
 
-/// Parses the zero date, or a date with a zero month or day, if `allowed` permits it.
+/// Parses only a date whose month does not have its day, such as `1990-02-30`.
+pub fn parse_invalid_date(text: &str) -> Option<DateTime> {
+    parse_zero_date(text, AllowedZeroDates { invalid_day: true, ..AllowedZeroDates::default() })
+}
+
+/// Parses the zero date, a date with a zero month or day, or a date whose month does not have its day, if
+/// `allowed` permits it.
 pub fn parse_zero_date(text: &str, allowed: AllowedZeroDates) -> Option<DateTime> {
     if text.trim() == "0" {
         return allowed.zero_date.then(DateTime::default);
@@ -205,6 +229,7 @@ pub fn parse_zero_date(text: &str, allowed: AllowedZeroDates) -> Option<DateTime
     let is_allowed = match (year, month, day) {
         (0, 0, 0) => allowed.zero_date,
         (_, 0, _) | (_, _, 0) => allowed.zero_in_date && month <= 12 && day <= 31,
+        (..=9999, ..=12, ..=31) => allowed.invalid_day && day > days_in_month(year, month),
         _ => false,
     };
     (is_allowed && parsed.has_valid_time()).then_some(parsed)

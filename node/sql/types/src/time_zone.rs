@@ -2,11 +2,11 @@
 
 use std::borrow::Cow;
 use std::collections::HashMap;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use jiff::Timestamp;
 use jiff::civil;
-use jiff::tz::{AmbiguousOffset, TimeZone, TimeZoneDatabase};
+use jiff::tz::{AmbiguousOffset, Offset, TimeZone, TimeZoneDatabase};
 use node_locks::RwLock;
 
 use crate::temporal::{DateTime, parse_datetime};
@@ -16,6 +16,35 @@ use crate::temporal::{DateTime, parse_datetime};
 static ZONE_CACHE: LazyLock<RwLock<HashMap<String, &'static TimeZone>>> = LazyLock::new(RwLock::default);
 /// The bundled time zone database, so that results do not depend on the host.
 static TZ_DATABASE: LazyLock<TimeZoneDatabase> = LazyLock::new(TimeZoneDatabase::bundled);
+
+/// The zone that `SYSTEM` stands for in this process, if it is not UTC.
+static SYSTEM_ZONE: OnceLock<TimeZone> = OnceLock::new();
+
+/// Makes `SYSTEM` stand for the zone that a value of the `TZ` environment variable describes. Only the first
+/// zone other than UTC that a process sets takes effect. Returns false if the value describes no zone.
+pub fn set_system_zone(tz: &str) -> bool {
+    let Some(zone) = parse_tz_variable(tz) else { return false };
+    // UTC keeps the representation with which TIMESTAMP values need no conversion.
+    if zone != TimeZone::UTC {
+        SYSTEM_ZONE.get_or_init(|| zone);
+    }
+    true
+}
+
+/// Parses a zone name, the path of a zone file, or a POSIX rule such as `JST-9`.
+fn parse_tz_variable(tz: &str) -> Option<TimeZone> {
+    let tz = tz.strip_prefix(':').unwrap_or(tz);
+    let name = tz.rsplit_once("/zoneinfo/").map_or(tz, |(_, name)| name);
+    if ["", "UTC", "UTC0", "Etc/UTC"].contains(&name) {
+        return Some(TimeZone::UTC);
+    }
+    let from_file = || {
+        let path = std::path::Path::new(tz);
+        let data = (path.is_absolute() && path.is_file()).then(|| std::fs::read(path).ok())??;
+        TimeZone::tzif(tz, &data).ok()
+    };
+    TZ_DATABASE.get(name).ok().or_else(from_file).or_else(|| TimeZone::posix(tz).ok())
+}
 
 /// A value of `@@time_zone`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,10 +63,27 @@ impl Default for SqlTimeZone {
 impl SqlTimeZone {
     pub const UTC: Self = Self::Fixed(0);
 
-    /// Parses `SYSTEM` (which is UTC), an offset such as `+02:00`, or a name such as `Europe/Berlin`. Returns
+    /// Returns the zone that `SYSTEM` stands for: UTC, unless [`set_system_zone`] has chosen another.
+    pub fn system() -> Self {
+        SYSTEM_ZONE.get().map_or(Self::UTC, Self::Named)
+    }
+
+    /// Returns the abbreviation that is in use now, such as `CEST`.
+    pub fn current_abbreviation(self) -> String {
+        match self {
+            Self::Fixed(0) => "UTC".to_owned(),
+            Self::Fixed(seconds) => Offset::from_seconds(seconds).unwrap_or(Offset::UTC).to_string(),
+            Self::Named(zone) => zone.to_offset_info(Timestamp::now()).abbreviation().to_owned(),
+        }
+    }
+
+    /// Parses `SYSTEM`, an offset such as `+02:00`, or a name such as `Europe/Berlin`. Returns
     /// `None` if it is unknown.
     pub fn by_name(name: &str) -> Option<Self> {
-        if ["SYSTEM", "UTC", "Etc/UTC"].iter().any(|utc| name.eq_ignore_ascii_case(utc)) {
+        if name.eq_ignore_ascii_case("SYSTEM") {
+            return Some(Self::system());
+        }
+        if ["UTC", "Etc/UTC"].iter().any(|utc| name.eq_ignore_ascii_case(utc)) {
             return Some(Self::UTC);
         }
         let (sign, rest) = match name.split_at_checked(1)? {
@@ -141,6 +187,17 @@ fn parse_with_offset(text: &str) -> Option<(DateTime, u8)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn tz_variable_is_a_name_a_path_or_a_posix_rule() {
+        let hours =
+            |tz| parse_tz_variable(tz).map(|zone| zone.to_offset(Timestamp::UNIX_EPOCH).seconds() / 3600);
+        for tz in ["Asia/Tokyo", ":Asia/Tokyo", "/usr/share/zoneinfo/Asia/Tokyo", "JST-9"] {
+            assert_eq!(hours(tz), Some(9), "{tz}");
+        }
+        assert_eq!([hours(""), hours("UTC"), hours("UTC+3")], [Some(0), Some(0), Some(-3)]);
+        assert_eq!([hours("Mars/Olympus"), hours("/")], [None, None]);
+    }
 
     #[test]
     fn named_zones_apply_daylight_saving_rules() {

@@ -21,7 +21,10 @@ impl Administrator {
     pub fn is_current(&self, previous: &Arc<Account>) -> bool {
         Arc::ptr_eq(&self.0.read(), previous)
     }
+    /// Replaces the account, but keeps the authentication plugin with which the instance started.
     pub fn set(&self, account: Account) {
-        *self.0.write() = Arc::new(account);
+        let mut current = self.0.write();
+        let credential = account.credential.for_plugin(current.credential.plugin());
+        *current = Arc::new(Account { credential, ..account });
     }
 }

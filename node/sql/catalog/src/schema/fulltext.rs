@@ -15,13 +15,69 @@ use serde::{Deserialize, Serialize};
 use crate::catalog::{IndexDef, TableDef};
 use crate::storage::encoding::{IndexEntry, KEY_PREFIX_LEN, index_prefix, push_escaped};
 use crate::storage::row_store::Key;
+use crate::variables::SessionVariables;
 
-/// Words outside these length limits are not indexed (`innodb_ft_min_token_size`,
-/// `innodb_ft_max_token_size`).
-pub const WORD_MIN_CHARACTERS: usize = 3;
-pub const WORD_MAX_CHARACTERS: usize = 84;
+/// The settings that decide which tokens a FULLTEXT index stores. An index keeps the settings with which it was
+/// built, so that all instances compute the same entries whatever their parameters are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenizerOptions {
+    /// `innodb_ft_min_token_size`, in characters.
+    pub min_token_size: usize,
+    /// `innodb_ft_max_token_size`, in characters.
+    pub max_token_size: usize,
+    /// `ngram_token_size`, in characters.
+    pub ngram_token_size: usize,
+    /// `innodb_ft_enable_stopword`.
+    pub skips_stop_words: bool,
+}
 
-/// Words that are never indexed, as listed in `information_schema.INNODB_FT_DEFAULT_STOPWORD`.
+impl Default for TokenizerOptions {
+    /// Returns the options of an index whose definition records none. Stored data depends on these values.
+    fn default() -> Self {
+        Self { min_token_size: 3, max_token_size: 84, ngram_token_size: 2, skips_stop_words: true }
+    }
+}
+
+impl TokenizerOptions {
+    /// Returns the options with which a session builds an index. Options that do not apply to the index's
+    /// parser keep their defaults.
+    pub fn for_index(index: &IndexDef, variables: &SessionVariables) -> Self {
+        let size = |name| usize::try_from(variables.get_int(name)).unwrap_or(0);
+        let common =
+            Self { skips_stop_words: variables.is_enabled("innodb_ft_enable_stopword"), ..Self::default() };
+        match (index.fulltext, index.ngram) {
+            (false, _) => Self::default(),
+            (true, true) => Self { ngram_token_size: size("ngram_token_size"), ..common },
+            (true, false) => Self {
+                min_token_size: size("innodb_ft_min_token_size"),
+                max_token_size: size("innodb_ft_max_token_size"),
+                ..common
+            },
+        }
+    }
+
+    /// Returns whether every release tokenizes with these options.
+    pub fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Returns whether the default parser indexes a word.
+    pub fn is_indexable_word(&self, word: &str) -> bool {
+        let stops = || self.skips_stop_words && STOP_WORDS.iter().any(|stop| stop.eq_ignore_ascii_case(word));
+        (self.min_token_size..=self.max_token_size).contains(&word.chars().count()) && !stops()
+    }
+
+    /// Returns the tokens of the ngram parser: each run of adjacent characters that contains no stop word.
+    fn ngrams<'t>(&self, word: &'t str) -> Vec<&'t str> {
+        let ends: Vec<usize> = word.char_indices().map(|(at, _)| at).chain([word.len()]).collect();
+        let size = self.ngram_token_size;
+        let ngrams = ends.windows(size + 1).map(|ends| &word[ends[0]..ends[size]]);
+        let stops = |ngram: &str| STOP_WORDS.iter().any(|stop| ngram.to_ascii_lowercase().contains(stop));
+        ngrams.filter(|ngram| !(self.skips_stop_words && stops(ngram))).collect()
+    }
+}
+
+/// Words that are not indexed by default, as listed in `information_schema.INNODB_FT_DEFAULT_STOPWORD`.
 pub const STOP_WORDS: [&str; 36] = [
     "a", "about", "an", "are", "as", "at", "be", "by", "com", "de", "en", "for", "from", "how", "i", "in",
     "is", "it", "la", "of", "on", "or", "that", "the", "this", "to", "was", "what", "when", "where", "who",
@@ -41,25 +97,11 @@ pub fn is_word_char(ch: char) -> bool {
     ch.is_alphanumeric() || ch == '_'
 }
 
-pub fn is_indexable_word(word: &str) -> bool {
-    let length = word.chars().count();
-    let stops = || STOP_WORDS.iter().any(|stop| stop.eq_ignore_ascii_case(word));
-    (WORD_MIN_CHARACTERS..=WORD_MAX_CHARACTERS).contains(&length) && !stops()
-}
-
-/// Returns the tokens of the ngram parser: each pair of adjacent characters that contains no stop word.
-pub fn bigrams(word: &str) -> Vec<&str> {
-    let ends: Vec<usize> = word.char_indices().map(|(at, _)| at).chain([word.len()]).collect();
-    let bigrams = ends.windows(3).map(|ends| &word[ends[0]..ends[2]]);
-    let stops = |pair: &str| STOP_WORDS.iter().any(|stop| pair.to_ascii_lowercase().contains(stop));
-    bigrams.filter(|pair| !stops(pair)).collect()
-}
-
 /// Returns the tokens under which an index stores a string.
 pub fn index_tokens<'t>(index: &IndexDef, text: &'t str) -> Vec<&'t str> {
     match index.ngram {
-        true => words(text).flat_map(bigrams).collect(),
-        false => words(text).filter(|word| is_indexable_word(word)).collect(),
+        true => words(text).flat_map(|word| index.tokenizer.ngrams(word)).collect(),
+        false => words(text).filter(|word| index.tokenizer.is_indexable_word(word)).collect(),
     }
 }
 

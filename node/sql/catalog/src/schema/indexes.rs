@@ -6,6 +6,7 @@ use node_sql_types::types::{ColumnType, LobKind};
 
 use crate::catalog::{ColumnDef, IndexDef, TableDef, check_identifier_length};
 use crate::plan::IndexSpec;
+use crate::schema::fulltext::TokenizerOptions;
 
 pub fn duplicate_key_name_error(name: &str) -> SqlError {
     SqlError::new(1061, format!("Duplicate key name '{name}'"))
@@ -199,6 +200,7 @@ pub fn build_index_def(table: &TableDef, spec: &IndexSpec) -> SqlResult<IndexDef
         fulltext: spec.fulltext,
         spatial,
         ngram: spec.ngram,
+        tokenizer: TokenizerOptions::default(),
         comment: spec.comment.clone(),
         invisible: spec.invisible,
         generated: spec.generated,

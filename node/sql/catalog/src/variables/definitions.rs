@@ -9,6 +9,8 @@ use node_sql_types::sql_mode::{SqlMode, UnknownSqlMode};
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
 
+use super::authentication::AuthenticationPolicy;
+
 /// The values that a system variable accepts.
 #[derive(Debug)]
 pub(super) enum VariableType {
@@ -32,6 +34,8 @@ pub(super) enum VariableType {
     TimeZone,
     /// A locale for month and day names.
     Locale,
+    /// Up to three authentication factors, as in `authentication_policy`.
+    AuthenticationPolicy,
 }
 
 /// Whether a variable has global scope, session scope or both.
@@ -155,6 +159,7 @@ fn parse_variable_type(text: &'static str) -> Option<VariableType> {
         "flags" => VariableType::Flags,
         "time_zone" => VariableType::TimeZone,
         "locale" => VariableType::Locale,
+        "policy" => VariableType::AuthenticationPolicy,
         _ => return None,
     })
 }
@@ -252,6 +257,10 @@ pub(super) fn validate_value(variable: &VariableDef, value: &Value) -> SqlResult
         VariableType::Locale => match node_sql_types::locales::find_locale(&shown) {
             Some((name, _)) => Ok(name.into()),
             None => Err(SqlError::new(1649, format!("Unknown locale: '{shown}'"))),
+        },
+        VariableType::AuthenticationPolicy => match AuthenticationPolicy::parse(&shown) {
+            Some(_) => Ok(Value::Text(shown)),
+            None => Err(refuse()),
         },
         VariableType::TimeZone => match SqlTimeZone::by_name(&shown) {
             Some(_) => Ok(Value::Text(shown)),

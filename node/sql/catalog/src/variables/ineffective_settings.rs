@@ -6,16 +6,16 @@ use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::Value;
 
 use super::GlobalVariables;
+use super::authentication::AuthenticationPolicy;
 use super::definitions::{
-    VariableAssignmentEffect, VariableDef, VariableScopes, definition, display_value, validate_value,
+    VariableAssignmentEffect, VariableDef, VariableScopes, VariableType, definition, display_value,
+    validate_value,
 };
 
 /// The warning code for a value that has no effect.
 pub const NO_EFFECT_WARNING: u16 = 1235;
 
-const UNSUPPORTED_MODES: SqlMode = SqlMode::ALLOW_INVALID_DATES
-    .union(SqlMode::PAD_CHAR_TO_FULL_LENGTH)
-    .union(SqlMode::TIME_TRUNCATE_FRACTIONAL);
+const UNSUPPORTED_MODES: SqlMode = SqlMode::PAD_CHAR_TO_FULL_LENGTH.union(SqlMode::TIME_TRUNCATE_FRACTIONAL);
 
 /// Variables that configure failovers and replicas, which a multi-master cluster does not have.
 const SINGLE_MASTER_VARIABLES: &[&str] = &[
@@ -25,6 +25,13 @@ const SINGLE_MASTER_VARIABLES: &[&str] = &[
     "borealis_stale_endpoint_seconds",
 ];
 
+/// Parts of the names of variables that configure the binary log.
+const BINARY_LOG_NAME_PARTS: &[&str] = &["binlog", "log_bin", "gtid", "relay_log", "expire_logs"];
+
+/// The server option whose value is the opposite of `character_set_client_handshake`.
+const SKIP_HANDSHAKE: &str = "skip_character_set_client_handshake";
+
+const NO_SUCH_COMPONENT: &str = "it tunes a part of MySQL that Borealis does not have";
 const NOT_IMPLEMENTED: &str = "Borealis does not implement it";
 const SINGLE_MASTER_ONLY: &str = "it applies only in single-master mode";
 
@@ -78,10 +85,12 @@ impl GlobalVariables {
         let unsupported =
             |mode| SqlError::unsupported(format!("{name} = {}{mode}", display_value(variable, value)));
         Ok(match variable.effect {
+            VariableAssignmentEffect::AtStartup if value.text() == "sha256_password" => {
+                Some(reverted("Borealis does not have the plugin sha256_password"))
+            }
             VariableAssignmentEffect::AtStartup | VariableAssignmentEffect::PermissionOnly => None,
             VariableAssignmentEffect::StoredOnly => {
-                let reason = "it tunes a part of MySQL that Borealis does not have";
-                Some(IneffectiveSetting::stored(variable, reason, value))
+                Some(IneffectiveSetting::stored(variable, NO_SUCH_COMPONENT, value))
             }
             VariableAssignmentEffect::Ignored => Some(reverted(NOT_IMPLEMENTED)),
             VariableAssignmentEffect::Refused => {
@@ -96,6 +105,9 @@ impl GlobalVariables {
             }
             VariableAssignmentEffect::Applied => match (name, self.multi_master) {
                 ("sql_mode", _) => check_unsupported_sql_modes(SqlMode::from_stored(&value.text())),
+                ("authentication_policy", _) => AuthenticationPolicy::parse(&value.text())
+                    .filter(|policy| policy.requires_more_factors)
+                    .map(|_| reverted("accounts have only one factor").refused_with(unsupported(""))),
                 ("auto_increment_increment", true) if value.text() != "1" => {
                     Some(reverted("in multi-master mode the step must be 1 or 16"))
                 }
@@ -107,6 +119,8 @@ impl GlobalVariables {
                 }
                 (
                     "aurora_replica_read_consistency"
+                    | "aurora_read_replica_read_committed"
+                    | "borealis_local_write_forwarding"
                     | "aurora_fwd_writer_idle_timeout"
                     | "aurora_fwd_writer_max_connections_pct",
                     true,
@@ -128,19 +142,17 @@ impl GlobalVariables {
     ///
     /// # Errors
     ///
-    /// Error 1193 for an unknown name; 1231 and others for an invalid value.
+    /// Error 1193 for an unknown name; 1231 and others for an invalid value. A parameter that only tunes
+    /// InnoDB or configures the binary log accepts any value.
     pub fn set_parameter(&self, name: &str, value: Option<&str>) -> SqlResult<()> {
-        let variable = definition(name)?;
-        let value = match value {
-            None => self.default_value(variable)?,
-            // MySQL's `--log-bin=NAME` takes a file name.
-            Some(text) if variable.name == "log_bin" => {
-                validate_value(variable, &text.into()).unwrap_or(Value::Int(1))
-            }
-            Some(text) => validate_value(variable, &text.into())?,
-        };
+        let variable = parameter_definition(name)?;
         let default = self.default_value(variable)?;
+        let parsed = value.map_or_else(|| Ok(default.clone()), |text| parse_parameter(name, variable, text));
+        // Server options have more forms than variables, such as `log_bin=NAME` and `binlog_format=OFF`.
+        let is_unparsed = parsed.is_err() && configures_missing_component(variable);
+        let value = if is_unparsed { default.clone() } else { parsed? };
         let no_effect = match variable.scopes {
+            _ if is_unparsed => Some(IneffectiveSetting::reverted(variable, NO_SUCH_COMPONENT, default)),
             VariableScopes::Session if value != default => {
                 Some(IneffectiveSetting::reverted(variable, "only a session can set it", default))
             }
@@ -173,7 +185,40 @@ impl GlobalVariables {
 
 /// Returns whether changing this parameter requires an instance restart.
 pub fn needs_restart(name: &str) -> bool {
-    definition(name).is_ok_and(|variable| variable.effect == VariableAssignmentEffect::AtStartup)
+    parameter_definition(name).is_ok_and(|variable| variable.effect == VariableAssignmentEffect::AtStartup)
+}
+
+/// As in MySQL's server options, `-` and `_` are interchangeable in a parameter's name.
+fn normalize_parameter_name(name: &str) -> String {
+    name.to_ascii_lowercase().replace('-', "_")
+}
+
+/// Returns the variable that a parameter sets. Some server options are not named after their variable.
+fn parameter_definition(name: &str) -> SqlResult<&'static VariableDef> {
+    definition(match normalize_parameter_name(name).as_str() {
+        "default_time_zone" => "time_zone",
+        SKIP_HANDSHAKE => "character_set_client_handshake",
+        name => name,
+    })
+}
+
+/// Converts the text of the parameter `name` to a value of its variable.
+fn parse_parameter(name: &str, variable: &VariableDef, text: &str) -> SqlResult<Value> {
+    let value = match (&variable.kind, text.parse()) {
+        // A choice can be given by its position, as in `innodb_doublewrite=0`.
+        (VariableType::Enum(_), Ok(position)) => validate_value(variable, &text.into())
+            .or_else(|_| validate_value(variable, &Value::Int(position)))?,
+        _ => validate_value(variable, &text.into())?,
+    };
+    let is_negated = normalize_parameter_name(name) == SKIP_HANDSHAKE;
+    Ok(if is_negated { Value::from(value == Value::Int(0)) } else { value })
+}
+
+/// Returns whether a variable has no effect because it belongs to InnoDB's internals or to the binary log.
+fn configures_missing_component(variable: &VariableDef) -> bool {
+    let name = variable.name;
+    !matches!(variable.effect, VariableAssignmentEffect::Applied | VariableAssignmentEffect::AtStartup)
+        && (name.starts_with("innodb_") || BINARY_LOG_NAME_PARTS.iter().any(|part| name.contains(part)))
 }
 
 /// Reports unsupported modes in a `sql_mode` value. The remaining modes still take effect.

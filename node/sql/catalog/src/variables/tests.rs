@@ -180,7 +180,7 @@ fn parameters_report_effective_values() {
             ("log_bin", "changes"),
             ("lower_case_table_names", "1"),
             ("skip_name_resolve", "ON"),
-            ("sql_mode", "ALLOW_INVALID_DATES,ANSI_QUOTES"),
+            ("sql_mode", "PAD_CHAR_TO_FULL_LENGTH,ANSI_QUOTES"),
         ],
     );
     let shown = ["collation_server", "log_bin", "lower_case_table_names", "sql_mode"]
@@ -191,6 +191,36 @@ fn parameters_report_effective_values() {
     assert!(reported["log_bin"].ends_with("The value in force is 'OFF'"), "{reported:?}");
     let globals = started_with(false, &[("character_set_server", "latin1")]);
     assert_eq!(globals.value("collation_server"), "latin1_swedish_ci".into());
+}
+
+#[test]
+fn options_of_innodb_and_the_binary_log_never_stop_a_start() {
+    let parameters = [
+        ("aurora_parallel_query", "1"),
+        ("aws_default_s3_role", "arn:aws:iam::123456789012:role/load"),
+        ("binlog_format", "OFF"),
+        ("default_authentication_plugin", "sha256_password"),
+        ("enforce-gtid-consistency", "true"),
+        ("gtid-mode", "ON"),
+        ("innodb_buffer_pool_size", "64M"),
+        ("innodb_doublewrite", "0"),
+        ("log_bin", "mysql-bin"),
+        ("server_audit_events", "CONNECT,QUERY"),
+    ];
+    let reported = started_with(false, &parameters).ineffective_parameters();
+    assert_eq!(reported.keys().collect::<Vec<_>>(), parameters.map(|(name, _)| name));
+    let globals = started_with(false, &[]);
+    let code = |name| globals.set_parameter(name, Some("soon")).map_err(|error| error.code);
+    assert_eq!([code("innodb_lock_wait_timeout"), code("innodb_nonesuch")], [Err(1232), Err(1193)]);
+}
+
+#[test]
+fn default_time_zone_is_a_parameter_but_not_a_variable() {
+    let globals = started_with(false, &[("default-time-zone", "+09:00")]);
+    assert_eq!(SessionVariables::new(&globals).zone(), SqlTimeZone::Fixed(9 * 3600));
+    assert_eq!(globals.get("default_time_zone").map_err(|error| error.code), Err(1193));
+    globals.set_parameter("default-time-zone", None).expect("removed");
+    assert_eq!(globals.value("time_zone"), "SYSTEM".into());
 }
 
 #[test]

@@ -130,6 +130,9 @@ impl Binder<'_> {
             });
         }
         column.nullable &= !column.auto_increment;
+        if matches!(column.ty, ColumnType::Timestamp(_)) && self.has_implicit_timestamp_defaults() {
+            column.nullable &= spec.has_null_attribute;
+        }
         let default = self.normalize_default(&column)?.or(column.nullable.then_some(ColumnDefault::Null));
         column.default = default.filter(|_| !column.auto_increment && column.generated.is_none());
         Ok(column)
@@ -157,10 +160,9 @@ impl Binder<'_> {
             return Ok(Some(ColumnDefault::Literal(label.clone())));
         }
         let variables = &self.ctx.session.variables;
-        let zeros = if variables.is_strict() {
-            AllowedZeroDates::from_sql_mode(variables.sql_mode())
-        } else {
-            AllowedZeroDates::ALL
+        let zeros = match self.zero_dates() {
+            allowed if variables.is_strict() => allowed,
+            allowed => AllowedZeroDates { invalid_day: allowed.invalid_day, ..AllowedZeroDates::ZEROS },
         };
         let mut conversion = ColumnConverter {
             strict: true,

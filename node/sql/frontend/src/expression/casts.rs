@@ -86,9 +86,9 @@ impl TypedExpr {
             }
             ColumnType::Date => match from {
                 TypeClass::Date if is_typed => sql,
-                _ => sql!("my_date({})", sql),
+                _ => sql!("my_date({})", self.mark_date_source(sql)),
             },
-            ColumnType::DateTime(digits) => sql!("to_datetime({},{})", sql, *digits),
+            ColumnType::DateTime(digits) => sql!("to_datetime({},{})", self.mark_date_source(sql), *digits),
             ColumnType::Time(digits) => sql!("to_time({},{})", self.as_time(), *digits),
             ColumnType::VarChar { length, .. } => sql!("cast_char({},{})", sql, *length),
             ColumnType::Binary(length) => sql!("cast_binary({},{})", sql, *length),

@@ -261,7 +261,18 @@ impl TypedExpr {
     pub(crate) fn as_date(&self) -> Sql {
         match type_class(&self.ty) {
             TypeClass::Decimal | TypeClass::Double => sql!("date_number({})", self.sql()),
-            _ => self.as_datetime(),
+            _ => self.mark_date_source(self.as_datetime()),
+        }
+    }
+
+    /// Tells a date function whether `sql`, the SQL of this value, comes from a date column. Such a value may
+    /// have been stored under `ALLOW_INVALID_DATES`, and stays readable without that mode. The value of a
+    /// column is passed as a blob, and a binary string is therefore passed as text.
+    pub(crate) fn mark_date_source(&self, sql: Sql) -> Sql {
+        match self.ty {
+            ColumnType::Date | ColumnType::DateTime(_) if self.is_column() => sql!("CAST({} AS BLOB)", sql),
+            _ if type_class(&self.ty) == TypeClass::Blob => sql!("CAST({} AS TEXT)", sql),
+            _ => sql,
         }
     }
 
@@ -272,8 +283,10 @@ impl TypedExpr {
             TypedExprKind::Conditional(choice) if choice.has_temporal_value() => choice.as_time(self),
             // When a subquery's result is used as a time, MySQL reads it as a string.
             TypedExprKind::Subquery { reads_tables: true, .. } => self.sql(),
-            _ if type_class(&self.ty) == TypeClass::Date => self.coerce_to(&ColumnType::DateTime(0)),
-            _ => self.sql(),
+            _ if type_class(&self.ty) == TypeClass::Date => {
+                self.mark_date_source(self.coerce_to(&ColumnType::DateTime(0)))
+            }
+            _ => self.mark_date_source(self.sql()),
         }
     }
 
@@ -302,10 +315,10 @@ impl TypedExpr {
             (TypeClass::Blob, TypeClass::Text) => sql!("my_text({})", self.sql()),
             (from, TypeClass::Blob) if from != TypeClass::Blob => sql!("my_bytes({})", self.as_bytes()),
             (TypeClass::Date | TypeClass::Time, TypeClass::DateTime) => {
-                sql!("to_datetime({},{})", self.as_datetime(), fsp(ty))
+                sql!("to_datetime({},{})", self.as_date(), fsp(ty))
             }
             (TypeClass::DateTime, TypeClass::DateTime) if fsp(&self.ty) != fsp(ty) => {
-                sql!("to_datetime({},{})", self.sql(), fsp(ty))
+                sql!("to_datetime({},{})", self.mark_date_source(self.sql()), fsp(ty))
             }
             (TypeClass::Time, TypeClass::Time) if fsp(&self.ty) != fsp(ty) => {
                 sql!("to_time({},{})", self.sql(), fsp(ty))

@@ -239,8 +239,8 @@ fn coerce_argument(arg_type: ArgType, value: &TypedExpr, written: Option<&Expr>)
         ArgType::Date if matches!(type_class(&value.ty), TypeClass::Decimal | TypeClass::Double) => {
             value.as_date()
         }
-        ArgType::Date if value.has_temporal_value() => value.as_datetime(),
-        ArgType::Date => value.as_string(),
+        ArgType::Date if value.has_temporal_value() => value.mark_date_source(value.as_datetime()),
+        ArgType::Date => value.mark_date_source(value.as_string()),
         ArgType::Time => value.as_time(),
         ArgType::Document if value.ty == ColumnType::Json => sql!("as_json({})", value.sql()),
         ArgType::Document => value.as_string(),

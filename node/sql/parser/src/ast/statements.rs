@@ -87,8 +87,10 @@ pub struct ColumnSpec {
     pub collation: CollationSpec,
     pub primary: bool,
     pub unique: bool,
-    /// Whether the column was explicitly declared NULL.
+    /// Whether the column was explicitly declared NULL or DEFAULT NULL.
     pub explicit_null: bool,
+    /// Whether the column has the NULL attribute.
+    pub has_null_attribute: bool,
     pub checks: Vec<CheckConstraint>,
 }
 

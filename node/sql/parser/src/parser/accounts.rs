@@ -161,7 +161,7 @@ impl Parser<'_> {
             self.reject_if(plugin.is_none())?;
             Credential::default()
         };
-        Ok(if native { Credential { sha2: None, salted: None, ..credential } } else { credential })
+        Ok(credential.for_plugin(plugin.as_deref().unwrap_or_default()))
     }
 
     fn parse_account_option(&mut self, spec: &mut AccountSpec) -> SqlResult<()> {

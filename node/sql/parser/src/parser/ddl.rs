@@ -438,9 +438,15 @@ impl Parser<'_> {
         self.current_column.clone_from(&name);
         let (ty, collation) = self.parse_column_type()?;
         let column = ColumnDef { default: None, auto_increment: serial, ..ColumnDef::new(name, ty) };
-        let (null, checks) = (false, Vec::new());
-        let mut spec =
-            ColumnSpec { column, collation, primary: false, unique: serial, explicit_null: null, checks };
+        let mut spec = ColumnSpec {
+            column,
+            collation,
+            primary: false,
+            unique: serial,
+            explicit_null: false,
+            has_null_attribute: false,
+            checks: Vec::new(),
+        };
         while self.parse_column_attribute(&mut spec)? {}
         self.current_column.clear();
         spec.column.nullable &= !serial && !spec.primary;
@@ -458,7 +464,7 @@ impl Parser<'_> {
             spec.column.nullable = false;
         } else if self.skip_word("NULL") {
             spec.column.nullable = true;
-            spec.explicit_null = true;
+            (spec.explicit_null, spec.has_null_attribute) = (true, true);
         } else if self.skip_word("DEFAULT") {
             let default = self.parse_typed_default(&spec.column)?;
             spec.explicit_null |= default == ColumnDefault::Null;

@@ -95,7 +95,7 @@ fn dropping_all_locked_tables_unlocks() {
     assert!(client.rows("SHOW CREATE TABLE t").contains("KEY `i` (`a`,`b`) USING BTREE"));
     client.run("SET sql_mode = 'ANSI'");
     assert!(client.rows("SHOW CREATE TABLE t").ends_with(')'));
-    assert_eq!(client.error("SET sql_mode = 'ALLOW_INVALID_DATES'").0, 1235);
+    assert_eq!(client.error("SET sql_mode = 'PAD_CHAR_TO_FULL_LENGTH'").0, 1235);
     client.run("SET sql_mode = 'REAL_AS_FLOAT'; CREATE TABLE reals (r REAL)");
     assert!(client.rows("SHOW CREATE TABLE reals").contains("`r` float DEFAULT NULL"));
     client.run("SET sql_mode = 'HIGH_NOT_PRECEDENCE'");

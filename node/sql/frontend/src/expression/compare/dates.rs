@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use node_sql_parser::ast::Expr;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::temporal;
+use node_sql_types::temporal::{self, AllowedZeroDates};
 use node_sql_types::time_zone::apply_utc_offset;
 use node_sql_types::types::{ColumnType, Value};
 
@@ -29,7 +29,11 @@ fn is_time_literal(value: &TypedExpr) -> bool {
 
 /// Replaces an invalid date literal by `0000-00-00` when it is one of several strings compared with a date,
 /// as in an IN list. In a comparison of only two operands, the invalid literal is an error instead.
-pub(crate) fn invalid_date_as_zero(text: &TypedExpr, date: &TypedExpr) -> TypedExpr {
+pub(crate) fn invalid_date_as_zero(
+    text: &TypedExpr,
+    date: &TypedExpr,
+    allowed: AllowedZeroDates,
+) -> TypedExpr {
     let zero = match date.ty {
         ColumnType::Date => temporal::DateTime::default().format_date(),
         ColumnType::DateTime(digits) | ColumnType::Timestamp(digits) => {
@@ -37,11 +41,12 @@ pub(crate) fn invalid_date_as_zero(text: &TypedExpr, date: &TypedExpr) -> TypedE
         }
         _ => return text.clone(),
     };
+    let allowed = AllowedZeroDates { invalid_day: allowed.invalid_day, ..AllowedZeroDates::ZEROS };
     match text.string_literal() {
         Some(written)
             if type_class(&text.ty) == TypeClass::Text
                 && temporal::parse_datetime_prefix(written).is_none()
-                && temporal::parse_zero_date(written, temporal::AllowedZeroDates::ALL).is_none() =>
+                && temporal::parse_zero_date(written, allowed).is_none() =>
         {
             TypedExpr::literal(Value::Text(zero), date.ty.clone())
         }
@@ -116,8 +121,12 @@ impl Binder<'_> {
             TypeClass::Text => self.compare_date_with_string(left, right),
             TypeClass::Date | TypeClass::DateTime | TypeClass::Time => Ok(compare_dates(left, right)),
             _ => {
-                match right.integer_literal().and_then(|digits| temporal::parse_datetime(&digits.to_string()))
-                {
+                let allows_invalid = self.zero_dates().invalid_day;
+                let parse = |digits: String| {
+                    let invalid = || temporal::parse_invalid_date(&digits).filter(|_| allows_invalid);
+                    temporal::parse_datetime(&digits).or_else(invalid)
+                };
+                match right.integer_literal().and_then(|digits| parse(digits.to_string())) {
                     Some(parsed) => {
                         let text = TypedExpr::literal(Value::Text(parsed.format(0)), ColumnType::varchar(19));
                         self.compare_date_with_string(left, &text)

@@ -97,7 +97,7 @@ impl Binder<'_> {
         let value = all[0].clone();
         if several {
             self.unify_temporal_operands(&mut all);
-            all = all.iter().map(|item| invalid_date_as_zero(item, &all[0])).collect();
+            all = all.iter().map(|item| invalid_date_as_zero(item, &all[0], self.zero_dates())).collect();
         }
         let (left, items) = (all.remove(0), all);
         let pairs = self.coerce_in_list_pairs(&value, &left, &items)?;
@@ -146,7 +146,8 @@ impl Binder<'_> {
             for part in std::iter::once(value).chain(others) {
                 column.push(self.bind_operand(part)?);
             }
-            column = column.iter().map(|item| invalid_date_as_zero(item, &column[0])).collect();
+            column =
+                column.iter().map(|item| invalid_date_as_zero(item, &column[0], self.zero_dates())).collect();
             columns.push(column);
         }
         let mut parts = Vec::new();

@@ -65,7 +65,7 @@ impl Binder<'_> {
         self.unify_operand_collations(&mut all, "between")?;
         self.unify_temporal_operands(&mut all);
         let [value, low, high] = all;
-        let (low, high) = (invalid_date_as_zero(&low, &value), invalid_date_as_zero(&high, &value));
+        let [low, high] = [&low, &high].map(|bound| invalid_date_as_zero(bound, &value, self.zero_dates()));
         let (l1, least) = self.coerce_for_comparison(&value, &low)?;
         let (l2, most) = self.coerce_for_comparison(&value, &high)?;
         let prefix = if not { "NOT " } else { "" };

@@ -138,7 +138,7 @@ impl Binder<'_> {
             // If the operand is a string, a date in WHEN is compared as a string.
             let when = match is_text(operand) && type_class(&when.ty).is_temporal() {
                 true => self.as_connection_string(when),
-                false => invalid_date_as_zero(when, operand),
+                false => invalid_date_as_zero(when, operand, self.zero_dates()),
             };
             tests.push(self.compare_without_collation_check(BinaryOp::Equal, operand, &when)?.sql());
         }

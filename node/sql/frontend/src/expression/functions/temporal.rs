@@ -132,7 +132,11 @@ fn is_fractional(value: &TypedExpr) -> bool {
 
 /// Converts a value for a function that takes a datetime. A DATE is read as midnight.
 fn datetime_argument(value: &TypedExpr) -> Sql {
-    if type_class(&value.ty) == TypeClass::Date { value.as_time() } else { value.as_datetime() }
+    if type_class(&value.ty) == TypeClass::Date {
+        value.as_time()
+    } else {
+        value.mark_date_source(value.as_datetime())
+    }
 }
 
 /// Converts a value for a function that takes either a TIME or a datetime. A DATE, even from a subquery,
