@@ -69,7 +69,8 @@ impl Connection {
         });
         let entry = &connection.transport.entry;
         let client = (entry.host(), entry.socket.local_addr().ok());
-        let login = Login::start_with_greeting(&shared.config, entry.id, client, &mut connection.writer)?;
+        let mut login = Login::start_with_greeting(&shared.config, entry.id, client, &mut connection.writer)?;
+        login.unix_socket = entry.is_unix_socket();
         connection.phase = ConnectionPhase::Login(Box::new(login), None);
         connection.send()?;
         Ok(connection)
@@ -223,12 +224,13 @@ impl Connection {
     fn change_user(&mut self, client: Box<Client>, body: &[u8], shared: &ServerContext) -> io::Result<()> {
         match HandshakeResponse::parse_change_user(body, client.capabilities) {
             Ok(identity) => {
-                let login = Login::change_user(
+                let mut login = Login::change_user(
                     identity,
                     self.transport.entry.host(),
                     shared.backend.as_ref(),
                     &mut self.writer,
                 )?;
+                login.unix_socket = self.transport.entry.is_unix_socket();
                 self.phase = ConnectionPhase::Login(Box::new(login), Some(client));
             }
             Err(_) => write_error(&mut self.writer, &MysqlError::malformed()),

@@ -42,6 +42,8 @@ pub(crate) struct Login {
     host: String,
     /// The server address that the client connected to.
     server_address: Option<SocketAddr>,
+    /// Whether the client uses a Unix socket. MySQL treats that as a secure transport, but not as TLS.
+    pub(crate) unix_socket: bool,
     pending: Option<(HandshakeResponse, AuthChallenge)>,
 }
 
@@ -69,7 +71,7 @@ impl Login {
     ) -> io::Result<Self> {
         let salt = new_salt()?;
         write_greeting(out, &config.server_version, connection, &salt, config.tls.is_some());
-        Ok(Self { salt, host, server_address, pending: None })
+        Ok(Self { salt, host, server_address, unix_socket: false, pending: None })
     }
 
     /// Starts a login for COM_CHANGE_USER. The client's response belongs to an old challenge, so a new
@@ -82,7 +84,8 @@ impl Login {
         out: &mut PacketWriter,
     ) -> io::Result<Self> {
         let account = backend.account(&identity.user, &host);
-        let mut login = Self { salt: Salt::default(), host, server_address: None, pending: None };
+        let mut login =
+            Self { salt: Salt::default(), host, server_address: None, unix_socket: false, pending: None };
         let preferred = identity.plugin.unwrap_or(AuthPlugin::Native);
         let plugin = [preferred, AuthPlugin::CachingSha2, AuthPlugin::Native]
             .into_iter()
@@ -203,7 +206,7 @@ impl Login {
         out: &mut PacketWriter,
     ) -> LoginStep {
         let backend = shared.backend.as_ref();
-        let password = if encrypted {
+        let password = if encrypted || (self.unix_socket && payload != REQUEST_PUBLIC_KEY) {
             Some(payload.to_vec())
         } else {
             let Ok(key) = shared.rsa_key.get_or_init(RsaKeyPair::generate) else {
@@ -265,7 +268,7 @@ impl Login {
         if let Some(error) = account.login_error {
             return LoginStep::Refused(error);
         }
-        if !encrypted && !account.is_cluster_peer && backend.requires_tls() {
+        if !encrypted && !self.unix_socket && !account.is_cluster_peer && backend.requires_tls() {
             let text =
                 "Connections using insecure transport are prohibited while --require_secure_transport=ON.";
             return LoginStep::Refused(MysqlError::new(3159, "HY000", text));
