@@ -46,7 +46,7 @@ pub use tls::TlsError;
 
 use crate::engine::{Engine, EngineStore, STORAGE_OUTDATED_WARNING};
 use crate::lock_server_link::LockServerLink;
-use crate::role::InstanceConfig;
+use crate::role::{ClientActivity, InstanceConfig};
 use crate::simulated_delays::SimulatedDelays;
 use crate::stats::StatementStats;
 use crate::volume::VolumeHandle;
@@ -196,6 +196,9 @@ pub(crate) fn integer_variable(variables: &GlobalVariables, name: &str, default:
 impl MysqlServer {
     pub(crate) fn local_addr(&self) -> SocketAddr {
         self.server.local_addr()
+    }
+    pub(crate) fn activity(&self) -> &ClientActivity {
+        &self.backend.activity
     }
     pub(crate) fn connections(&self) -> usize {
         self.server.registry().len()

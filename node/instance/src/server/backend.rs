@@ -19,6 +19,7 @@ use super::forward::{FORWARDING_USER, ForwardedSessionHandler};
 use super::iam_tokens::IamAccessKeys;
 use super::integer_variable;
 use super::session::SqlHandler;
+use crate::role::ClientActivity;
 use crate::stats::StatementStats;
 
 /// Authenticates connections and opens a SQL session for each.
@@ -28,6 +29,7 @@ pub(super) struct SqlBackend {
     /// The password that replicas use to forward writes to this instance.
     pub(super) forwarding_secret: Mutex<Option<String>>,
     pub(super) statement_stats: Arc<StatementStats>,
+    pub(super) activity: Arc<ClientActivity>,
     token_keys: IamAccessKeys,
     forwarded: Arc<AtomicUsize>,
     /// Whether forwarding connections from replicas must use TLS.
@@ -46,6 +48,7 @@ impl SqlBackend {
             instance,
             forwarding_secret: Mutex::default(),
             statement_stats: Arc::default(),
+            activity: Arc::default(),
             token_keys,
             forwarded: Arc::default(),
             certificates_required,
@@ -148,7 +151,9 @@ impl Backend for SqlBackend {
         if info.user == FORWARDING_USER {
             return Ok(Box::new(self.open_forwarded_session(&info)?));
         }
-        let handler = SqlHandler::open(Arc::clone(&self.sessions), Arc::clone(&self.statement_stats), info);
+        let guard = self.activity.admit(&info.attributes)?;
+        let handler =
+            SqlHandler::open(Arc::clone(&self.sessions), Arc::clone(&self.statement_stats), info, guard);
         Ok(Box::new(handler.map_err(to_mysql_error)?))
     }
     fn requires_tls(&self) -> bool {

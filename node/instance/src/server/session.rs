@@ -18,6 +18,7 @@ use node_sql::types::{ColumnMeta, Value};
 
 use super::backend::{DiscardingResultSink, to_mysql_error};
 use super::values::{column_charsets, column_definition, from_protocol_value, to_protocol_value};
+use crate::role::ClientSessionGuard;
 use crate::stats::StatementStats;
 
 pub(super) struct SqlHandler {
@@ -31,6 +32,8 @@ pub(super) struct SqlHandler {
     multi_statements: bool,
     /// Prepared statements, by protocol statement id.
     statements: HashMap<u32, PreparedStatementHandle>,
+    /// Keeps the cluster from pausing while the session is open.
+    _activity: Option<ClientSessionGuard>,
 }
 
 struct PreparedStatementHandle {
@@ -55,6 +58,7 @@ impl SqlHandler {
         sessions: Arc<SessionManager>,
         stats: Arc<StatementStats>,
         info: ConnectionInfo,
+        activity: Option<ClientSessionGuard>,
     ) -> SqlResult<Self> {
         let session = open_session(&sessions, &info)?;
         let interrupt = Arc::new(CurrentSessionInterrupt(node_locks::Mutex::new(session.interrupt())));
@@ -67,6 +71,7 @@ impl SqlHandler {
             info,
             multi_statements: false,
             statements: HashMap::new(),
+            _activity: activity,
         })
     }
 
