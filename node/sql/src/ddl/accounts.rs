@@ -42,6 +42,12 @@ impl DdlExecutor<'_> {
         Ok(Accounts::new(stored, self.administrator).get(who).cloned())
     }
 
+    /// Returns whether the account is built in. A catalog row with the same name replaces a built-in account.
+    fn is_builtin_account(&self, txn: &mut dyn StoreTxn, who: &AccountName) -> SqlResult<bool> {
+        Ok(builtin_accounts().iter().any(|account| account.name == *who)
+            && txn.lock(&account_key(who), self.wait)?.is_none())
+    }
+
     fn put_account(&self, txn: &mut dyn StoreTxn, mut account: Account) -> SqlResult<()> {
         if account.name == self.administrator.name {
             account.configured_credential.clone_from(&self.administrator.configured_credential);
@@ -113,7 +119,8 @@ impl DdlExecutor<'_> {
                 for (from, to) in pairs {
                     let account = self.lock_account(txn, from)?;
                     let taken = self.lock_account(txn, to)?.is_some() || *from == self.administrator.name;
-                    let Some(account) = account.filter(|_| !taken) else {
+                    let is_builtin = self.is_builtin_account(txn, from)?;
+                    let Some(account) = account.filter(|_| !taken && !is_builtin) else {
                         return Err(operation_failed_error("RENAME USER", std::slice::from_ref(from)));
                     };
                     txn.delete(account_key(from))?;
@@ -233,12 +240,12 @@ impl DdlExecutor<'_> {
             let error = operation_failed_error(operation, std::slice::from_ref(&self.administrator.name));
             return Err(SqlError::new(error.code, format!("{}: {why}", error.message)));
         }
-        if let Some(own) = builtin_accounts().iter().find(|own| accounts.contains(&own.name)) {
-            return Err(operation_failed_error(operation, std::slice::from_ref(&own.name)));
-        }
         let mut missing = Vec::new();
         for who in accounts {
             match self.lock_account(txn, who)? {
+                Some(_) if self.is_builtin_account(txn, who)? => {
+                    return Err(operation_failed_error(operation, std::slice::from_ref(who)));
+                }
                 Some(_) => txn.delete(account_key(who))?,
                 None => missing.push(who.clone()),
             }

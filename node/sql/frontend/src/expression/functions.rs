@@ -157,6 +157,14 @@ const MISC_FUNCTIONS: &[SpecialCaseFunction] = &[
 const UNSUPPORTED_FUNCTIONS: &str = "distance gtid_subset gtid_subtract json_schema_valid json_schema_validation_report \
     json_storage_free master_pos_wait source_pos_wait validate_password_strength wait_for_executed_gtid_set";
 
+/// Aurora's functions that call other AWS services. They also fail with error 1235.
+const AWS_SERVICE_FUNCTIONS: &[&str] = &[
+    "aws_comprehend_detect_sentiment",
+    "aws_comprehend_detect_sentiment_confidence",
+    "lambda_async",
+    "lambda_sync",
+];
+
 /// Returns the rules for the length and nullability of a function's result.
 pub(crate) fn result_properties(name: &str) -> ResultMetadata {
     let known = signatures().get(name).map(|signature| signature.metadata);
@@ -428,6 +436,7 @@ impl Binder<'_> {
         let database = call.database.clone().filter(|named| !named.is_empty());
         let known = |name: &str| {
             UNSUPPORTED_FUNCTIONS.split(' ').any(|missing| missing == name)
+                || AWS_SERVICE_FUNCTIONS.contains(&name)
                 || name.starts_with("st_")
                 || name.starts_with("mbr")
         };
