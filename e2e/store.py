@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 BUCKET, STORE = "backups", "http://127.0.0.1:8333"
-KEYS = {"AWS_ACCESS_KEY_ID": "for-this-test", "AWS_SECRET_ACCESS_KEY": "only-this-one"}
+KEYS = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test"}
 MANIFEST = f"""
 apiVersion: borealis.dev/v1alpha1
 kind: AuroraCluster
@@ -30,6 +30,8 @@ spec:
 """
 # A mark may have what came while it was asked for, and says only when that began.
 ANSWERED = 2.0
+# A value of this size needs a multipart upload.
+LARGE_BYTES = 9 << 20
 
 
 def expect(what: object, text: str) -> None:
@@ -75,8 +77,15 @@ class Store:
         self.process.wait()
 
     def ask(self, method: str, path: str) -> str:
+        return self.request(method, path, "--output", "/dev/null", "--write-out", "%{http_code}")
+
+    def largest_object_bytes(self) -> int:
+        sizes = re.findall(r"<Size>(\d+)</Size>", self.request("GET", f"/{BUCKET}?list-type=2"))
+        return max(map(int, sizes), default=0)
+
+    def request(self, method: str, path: str, *options: str) -> str:
         user = ":".join(KEYS.values())
-        command = ["curl", "--silent", "--max-time", "5", "--output", "/dev/null", "--write-out", "%{http_code}"]
+        command = ["curl", "--silent", "--max-time", "5", *options]
         command += ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", user, "--request", method, STORE + path]
         return subprocess.run(command, check=False, capture_output=True, text=True).stdout
 
@@ -170,6 +179,7 @@ def play(work: Path, store: Store) -> None:
     manifest = work / "shop.yaml"
     manifest.write_text(MANIFEST)
     cluster = Cluster(work / "first", manifest)
+    cluster.ask(f"CREATE TABLE large (body LONGBLOB); INSERT INTO large VALUES (REPEAT('x', {LARGE_BYTES}))")
     application = Application(cluster)
 
     def reaches(moment: float) -> bool:
@@ -187,7 +197,10 @@ def play(work: Path, store: Store) -> None:
     store.start()
     late = time.time()
     until("the store has caught up", 45, lambda: reaches(late) and not cluster.stored()["trouble"])
-    verified = cluster.play("verify")
+    expect(store.largest_object_bytes() > LARGE_BYTES, "no object needed a multipart upload")
+    profiles = work / "credentials"
+    profiles.write_text("[backup]\n" + "".join(f"{name.lower()} = {value}\n" for name, value in KEYS.items()))
+    verified = cluster.play("verify", keys={"AWS_SHARED_CREDENTIALS_FILE": str(profiles), "AWS_PROFILE": "backup"})
     print(verified, end="", flush=True)
     expect(f"ok     store s3://{BUCKET}/tests/one/shop: restored" in verified, "the store was not verified")
     application.end()
@@ -196,6 +209,7 @@ def play(work: Path, store: Store) -> None:
     begun = time.monotonic()
     second = Cluster(work / "second", manifest, "--from-store")
     expect(application.judge(second) > late, "the last moment there is older than that")
+    expect(second.ask("SELECT LENGTH(body) FROM large") == [str(LARGE_BYTES)], "the large value was not restored")
     print(f"a new cluster after {time.monotonic() - begun:.1f} s", flush=True)
     then = datetime.fromtimestamp((early + away) / 2).astimezone().isoformat()
     third = Cluster(work / "third", manifest, "--from-store", "--drill", "--at", then)

@@ -8,8 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use node_archive::RestorePoint;
 use node_object_store::{
-    Bucket, BucketLocation, ObjectStoreError, PrefixAccess, S3Credentials, UploadStatus, Uploader, fetch,
-    fetch_snapshot,
+    Bucket, BucketLocation, ObjectStoreError, PrefixAccess, UploadStatus, Uploader, fetch, fetch_snapshot,
 };
 use node_storage::{UploaderChannels, base_backup_time};
 use tokio::sync::watch;
@@ -35,7 +34,7 @@ pub(crate) struct ObjectStoreArgs {
     #[arg(long, value_name = "NAME", requires = "store_bucket", help_heading = "Object store options")]
     store_region: Option<String>,
     /// File that sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, one per line, or a directory with one file
-    /// for each. Default: read them from the environment.
+    /// for each. Default: the standard AWS credential chain.
     #[arg(long, value_name = "FILE", requires = "store_bucket", help_heading = "Object store options")]
     store_keys: Option<PathBuf>,
     /// How long every point in time stays restorable from the object store, at least, in seconds. Default:
@@ -100,7 +99,7 @@ impl ObjectStoreArgs {
     /// Opens the cluster's prefix in the bucket. Returns `None` if no object store is configured.
     pub(crate) fn bucket(&self, cluster: &str) -> Result<Option<Bucket>, ObjectStoreError> {
         let Some(location) = self.location() else { return Ok(None) };
-        Bucket::open(&location, &S3Credentials::load(self.store_keys.as_deref())?, cluster).map(Some)
+        Bucket::open(&location, self.store_keys.as_deref(), cluster).map(Some)
     }
 
     /// Returns a future that uploads the archive until `stop` is cancelled, the channels that connect it to

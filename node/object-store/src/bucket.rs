@@ -1,31 +1,35 @@
 //! Access to one cluster's prefix in an S3 bucket: listing, uploading, downloading and deleting objects.
 
-use std::collections::BTreeMap;
-use std::env;
+mod put;
+#[cfg(test)]
+mod tests;
+
 use std::fmt;
-use std::fs::File;
-use std::io::{self, Read, Write};
+use std::fs::{self, File};
+use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use node_archive::{FileProblem, RestorePoint, UnusableFile, is_volume_id};
 use node_base_backup::{BackupManifest, MANIFEST_FILE};
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, Checksum};
+use object_store::multipart::MultipartStore;
 use object_store::path::Path as Key;
-use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, RetryConfig};
+use object_store::{ObjectStore, ObjectStoreExt, RetryConfig};
 use tokio::time;
-use xxhash_rust::xxh3::Xxh3Default;
 
-use crate::http::S3HttpClient;
+pub(crate) use self::put::PART_BYTES_MIN;
+use crate::credentials::CredentialSource;
+use crate::environment::Environment;
+use crate::http::{ProxySettings, S3HttpClient};
 use crate::object_names::{LatestUploadsManifest, ManifestSummary, ObjectName, VolumeFolderListing};
 use crate::ownership::PrefixOwner;
-use crate::{ObjectStoreError, RootCause, file_error};
+use crate::{CredentialsRequestError, ObjectStoreError, RootCause, causes, file_error};
 
-/// Part size for multipart uploads. S3 rejects parts that are too small.
-const UPLOAD_PART_BYTES: usize = 8 << 20;
 /// Maximum wait for the next bytes of a response body.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// A request is not retried after this time. The caller may try again later.
@@ -44,63 +48,10 @@ pub struct BucketLocation {
     pub region: Option<String>,
 }
 
-/// Static credentials for the object store.
-#[derive(Clone)]
-pub struct S3Credentials {
-    id: String,
-    secret: String,
-    token: Option<String>,
-    /// PEM CA certificates to trust in addition to the system's.
-    ca_certificates: Option<Vec<u8>>,
-}
+/// The S3 operations that a [`Bucket`] uses.
+pub(crate) trait S3Client: ObjectStore + MultipartStore {}
 
-impl fmt::Debug for S3Credentials {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Keys({})", self.id)
-    }
-}
-
-impl S3Credentials {
-    /// Loads credentials from `path`, or from the environment if there is no path. `path` is either a file
-    /// with lines such as `AWS_ACCESS_KEY_ID=…` or a directory with one file per key (a mounted Kubernetes
-    /// Secret). No other credential provider is used.
-    pub fn load(path: Option<&Path>) -> Result<S3Credentials, ObjectStoreError> {
-        if let Some(dir) = path.filter(|path| path.is_dir()) {
-            let file = |name: &str| std::fs::read(dir.join(name)).ok().filter(|bytes| !bytes.is_empty());
-            let value = |name: &str| Some(String::from_utf8(file(name)?).ok()?.trim().to_owned());
-            let (id, secret) = value("AWS_ACCESS_KEY_ID")
-                .zip(value("AWS_SECRET_ACCESS_KEY"))
-                .ok_or(ObjectStoreError::IncompleteSecret)?;
-            return Ok(S3Credentials {
-                id,
-                secret,
-                token: value("AWS_SESSION_TOKEN"),
-                ca_certificates: file("ca.crt"),
-            });
-        }
-        let text = path.map(|path| {
-            std::fs::read_to_string(path)
-                .map_err(|error| ObjectStoreError::ReadCredentials(path.into(), error))
-        });
-        let lines = text.transpose()?.map(|text| {
-            let pairs = text.lines().filter_map(|line| line.trim().split_once('='));
-            pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect::<BTreeMap<_, _>>()
-        });
-        let value = |name: &str| {
-            let value = match &lines {
-                Some(lines) => lines.get(name).cloned(),
-                None => env::var(name).ok(),
-            };
-            value.filter(|value| !value.is_empty())
-        };
-        match (value("AWS_ACCESS_KEY_ID"), value("AWS_SECRET_ACCESS_KEY")) {
-            (Some(id), Some(secret)) => {
-                Ok(S3Credentials { id, secret, token: value("AWS_SESSION_TOKEN"), ca_certificates: None })
-            }
-            _ => Err(ObjectStoreError::NoCredentials),
-        }
-    }
-}
+impl<T: ObjectStore + MultipartStore> S3Client for T {}
 
 /// A client for one cluster's objects in a bucket.
 #[derive(Clone, Debug)]
@@ -108,45 +59,67 @@ pub struct Bucket {
     name: String,
     /// The key prefix of all the cluster's objects.
     root: Key,
-    store: Arc<dyn ObjectStore>,
+    store: Arc<dyn S3Client>,
+    /// The client for uploads once the object store has rejected checksums. Amazon S3 needs none.
+    without_checksums: Option<Arc<dyn S3Client>>,
+    rejects_checksums: Arc<AtomicBool>,
 }
 
 impl Bucket {
+    /// Creates a client without sending a request. `keys` is a file with lines such as `AWS_ACCESS_KEY_ID=…`,
+    /// or a directory with one file per variable and optionally `ca.crt` (a mounted Kubernetes Secret).
+    /// Without `keys`, the credentials come from the standard AWS chain.
     pub fn open(
         location: &BucketLocation,
-        credentials: &S3Credentials,
+        keys: Option<&Path>,
         cluster: &str,
     ) -> Result<Bucket, ObjectStoreError> {
-        let retry =
-            RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() };
-        // Always pass credentials explicitly. Otherwise the `object_store` crate would look for some over the
-        // network.
-        let mut builder = AmazonS3Builder::new()
-            .with_http_connector(S3HttpClient::new(credentials.ca_certificates.as_deref()))
-            .with_retry(retry)
-            .with_bucket_name(&location.bucket)
-            .with_access_key_id(&credentials.id)
-            .with_secret_access_key(&credentials.secret)
-            .with_region(location.region.as_deref().unwrap_or("us-east-1"));
-        if let Some(token) = &credentials.token {
-            builder = builder.with_token(token);
-        }
-        if let Some(endpoint) = &location.endpoint {
-            builder = builder.with_endpoint(endpoint).with_allow_http(endpoint.starts_with("http://"));
-        }
-        let store = Arc::new(
-            builder.build().map_err(|error| ObjectStoreError::InvalidConfig(RootCause::from(&error)))?,
-        );
-        Ok(Bucket::with_store(
-            store,
-            &location.bucket,
-            location.prefix.as_deref().unwrap_or_default(),
-            cluster,
-        ))
+        Bucket::open_with_environment(location, keys, cluster, &Environment::from_process())
     }
 
-    pub(crate) fn with_store(store: Arc<dyn ObjectStore>, name: &str, prefix: &str, cluster: &str) -> Bucket {
-        Bucket { name: name.to_owned(), root: Key::from(prefix).join(cluster), store }
+    fn open_with_environment(
+        location: &BucketLocation,
+        keys: Option<&Path>,
+        cluster: &str,
+        environment: &Environment,
+    ) -> Result<Bucket, ObjectStoreError> {
+        let invalid = |error: object_store::Error| ObjectStoreError::InvalidConfig(RootCause::from(&error));
+        let (url, region) = (location.base_url()?, location.region_or_default());
+        let source = CredentialSource::select(keys, environment, region)?;
+        let extra_cas = keys.and_then(|dir| fs::read(dir.join("ca.crt")).ok());
+        let http = S3HttpClient::new(extra_cas.as_deref(), ProxySettings::from_environment(environment));
+        let retry =
+            RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() };
+        let builder = AmazonS3Builder::new()
+            .with_credentials(source.into_provider(&http, &retry).map_err(invalid)?)
+            .with_http_connector(http)
+            .with_retry(retry)
+            .with_bucket_name(&location.bucket)
+            .with_region(region)
+            // The URL already names the bucket, in its host or in its path.
+            .with_endpoint(url)
+            .with_virtual_hosted_style_request(true)
+            // Objects are deleted one at a time, and not every service implements `DeleteObjects`.
+            .with_disable_bulk_delete(true);
+        let plain: Arc<dyn S3Client> = Arc::new(builder.clone().build().map_err(invalid)?);
+        let prefix = location.prefix.as_deref().unwrap_or_default();
+        if !sends_checksums(environment)? {
+            return Ok(Bucket::with_store(plain, &location.bucket, prefix, cluster));
+        }
+        let store = Arc::new(builder.with_checksum_algorithm(Checksum::SHA256).build().map_err(invalid)?);
+        let without_checksums = location.endpoint.is_some().then_some(plain);
+        Ok(Bucket { without_checksums, ..Bucket::with_store(store, &location.bucket, prefix, cluster) })
+    }
+
+    pub(crate) fn with_store(store: Arc<dyn S3Client>, name: &str, prefix: &str, cluster: &str) -> Bucket {
+        let root = Key::from(prefix).join(cluster);
+        Bucket {
+            name: name.to_owned(),
+            root,
+            store,
+            without_checksums: None,
+            rejects_checksums: Arc::default(),
+        }
     }
 
     fn object_key(&self, volume: &str, object: &ObjectName) -> Key {
@@ -177,11 +150,7 @@ impl Bucket {
 
     pub(crate) async fn set_owner(&self, owner: &PrefixOwner) -> Result<(), ObjectStoreError> {
         let bytes = serde_json::to_vec(owner).expect("the owner record serializes to JSON");
-        self.store
-            .put(&self.root.clone().join(OWNER_OBJECT), bytes.into())
-            .await
-            .map(drop)
-            .map_err(self.error_mapper())
+        self.put(&self.root.clone().join(OWNER_OBJECT), bytes.into()).await
     }
 
     pub(crate) async fn write_head_object(
@@ -189,16 +158,17 @@ impl Bucket {
         volume: &str,
         head: &LatestUploadsManifest,
     ) -> Result<(), ObjectStoreError> {
-        self.store
-            .put(&self.object_key(volume, &ObjectName::Head), head.encode().into())
-            .await
-            .map(drop)
-            .map_err(self.error_mapper())
+        self.put(&self.object_key(volume, &ObjectName::Head), head.encode().into()).await
     }
 
     fn error_mapper(&self) -> impl Fn(object_store::Error) -> ObjectStoreError {
         use object_store::Error;
         |error| {
+            if let Some(failure) =
+                causes(&error).find_map(|cause| cause.downcast_ref::<CredentialsRequestError>())
+            {
+                return ObjectStoreError::CredentialsRequest(failure.clone());
+            }
             let reason = RootCause::from(&error);
             // For list requests, the HTTP status is available only in the error text.
             let code = |code: &str| reason.to_string().contains(&format!("status code: {code}"));
@@ -286,51 +256,6 @@ impl Bucket {
         Ok(())
     }
 
-    /// Uploads a file. A base backup file is rejected unless its content matches the checksum in its object
-    /// name.
-    pub(crate) async fn upload(
-        &self,
-        volume: &str,
-        object: &ObjectName,
-        from: &Path,
-    ) -> Result<(), ObjectStoreError> {
-        let key = self.object_key(volume, object);
-        let mut from_file = File::open(from).map_err(file_error("open", from))?;
-        let mut hasher = Xxh3Default::new();
-        let mut next = || {
-            let bytes = read_part(&mut from_file).map_err(file_error("read", from))?;
-            hasher.update(&bytes);
-            match object {
-                ObjectName::File(checksum)
-                    if bytes.len() < UPLOAD_PART_BYTES && hasher.digest128() != *checksum =>
-                {
-                    Err(ObjectStoreError::Damaged(UnusableFile::for_file(from)))
-                }
-                _ => Ok(bytes),
-            }
-        };
-        let first = next()?;
-        if first.len() < UPLOAD_PART_BYTES {
-            return self.store.put(&key, first.into()).await.map(drop).map_err(self.error_mapper());
-        }
-        let mut upload = self.store.put_multipart(&key).await.map_err(self.error_mapper())?;
-        let sent = async {
-            let mut bytes = first;
-            while !bytes.is_empty() {
-                upload.put_part(bytes.into()).await.map_err(self.error_mapper())?;
-                bytes = next()?;
-            }
-            upload.complete().await.map(drop).map_err(self.error_mapper())
-        };
-        let sent = sent.await;
-        if sent.is_err() {
-            // Uploaded parts are billed until the upload is aborted. If the abort fails, the bucket's
-            // lifecycle rules must remove them.
-            let _ = upload.abort().await;
-        }
-        sent
-    }
-
     /// Reads a whole object into memory. Returns `None` if it does not exist.
     pub(crate) async fn read(
         &self,
@@ -361,7 +286,7 @@ impl Bucket {
             .stream(volume, object, |block| to.write_all(block).map_err(file_error("write", into)))
             .await?;
         if !found {
-            std::fs::remove_file(into).map_err(file_error("remove", into))?;
+            fs::remove_file(into).map_err(file_error("remove", into))?;
         }
         Ok(found)
     }
@@ -403,11 +328,15 @@ impl Bucket {
     }
 }
 
-/// Reads the next upload part from a file. The last part may be shorter.
-fn read_part(from: &mut File) -> io::Result<Bytes> {
-    let mut bytes = Vec::new();
-    from.take(UPLOAD_PART_BYTES as u64).read_to_end(&mut bytes)?;
-    Ok(bytes.into())
+fn sends_checksums(environment: &Environment) -> Result<bool, ObjectStoreError> {
+    let name = "AWS_REQUEST_CHECKSUM_CALCULATION";
+    match environment.get(name).map(str::to_ascii_lowercase).as_deref() {
+        None | Some("when_supported") => Ok(true),
+        Some("when_required") => Ok(false),
+        Some(other) => Err(ObjectStoreError::InvalidConfig(RootCause(format!(
+            "{name} must be when_supported or when_required, not {other:?}"
+        )))),
+    }
 }
 
 fn read_timeout_error() -> object_store::Error {

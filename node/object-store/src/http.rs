@@ -1,9 +1,10 @@
 //! HTTP client for the object store: hyper's connection pool, with the workspace's rustls.
 
+mod proxy;
 #[cfg(test)]
 mod tests;
+mod transport;
 
-use std::error::Error;
 use std::io;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -12,9 +13,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use http::Uri;
+use http::header::PROXY_AUTHORIZATION;
 use http_body_util::BodyExt;
 use hyper_rustls::HttpsConnector;
-use hyper_util::client::legacy::connect::HttpConnector as TcpConnector;
 use hyper_util::client::legacy::{self, Client};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use node_locks::Mutex;
@@ -29,10 +30,14 @@ use rustls::{ClientConfig, RootCertStore};
 use tokio::{runtime, time};
 use tower::{BoxError, Service};
 
-const TCP_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum time for name resolution, the TCP connection and the TLS handshake together.
+pub(crate) use self::proxy::ProxySettings;
+use self::transport::TransportConnector;
+use crate::bucket::PART_BYTES_MIN;
+use crate::causes;
+
+/// Maximum time for name resolution, the TCP connection, a proxy's tunnel and the TLS handshake together.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum time until the response headers arrive. The largest request uploads a few megabytes.
+/// Maximum time until the response headers arrive, for each [`PART_BYTES_MIN`] of the request's body.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Amazon S3 closes a connection that is idle for about 20 seconds, so the pool closes it first.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -42,6 +47,7 @@ type PooledClient = Client<TimeoutConnector, HttpRequestBody>;
 #[derive(Clone, Debug)]
 pub(crate) struct S3HttpClient {
     connector: TimeoutConnector,
+    proxies: Arc<ProxySettings>,
     /// The connection pool, and the runtime whose tasks drive its connections.
     pool: Arc<Mutex<Option<(runtime::Id, PooledClient)>>>,
 }
@@ -49,7 +55,7 @@ pub(crate) struct S3HttpClient {
 impl S3HttpClient {
     /// Creates a client that trusts the system's CAs (or those in `SSL_CERT_FILE`) plus the PEM certificates
     /// in `extra_cas`.
-    pub(crate) fn new(extra_cas: Option<&[u8]>) -> S3HttpClient {
+    pub(crate) fn new(extra_cas: Option<&[u8]>, proxies: ProxySettings) -> S3HttpClient {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         let extra_cas = extra_cas.into_iter().flat_map(CertificateDer::pem_slice_iter);
@@ -60,11 +66,9 @@ impl S3HttpClient {
             .expect("the crypto provider supports the default TLS versions")
             .with_root_certificates(roots)
             .with_no_client_auth();
-        let mut tcp = TcpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(TCP_CONNECT_TIMEOUT));
-        S3HttpClient { connector: TimeoutConnector(HttpsConnector::from((tcp, tls))), pool: Arc::default() }
+        let proxies = Arc::new(proxies);
+        let connector = HttpsConnector::from((TransportConnector(Arc::clone(&proxies)), tls));
+        S3HttpClient { connector: TimeoutConnector(connector), proxies, pool: Arc::default() }
     }
 
     /// Returns the pool of the calling runtime. A connection makes progress only while the runtime that
@@ -86,8 +90,17 @@ impl S3HttpClient {
 
 #[async_trait]
 impl HttpService for S3HttpClient {
-    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let response = time::timeout(RESPONSE_TIMEOUT, self.pool().request(request))
+    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let selected = self.proxies.select(request.uri());
+        let selected = selected.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
+        // A request inside a tunnel reaches the server unchanged, so it must not carry the proxy's password.
+        let forwarding_proxy = selected.filter(|_| !proxy::is_https(request.uri()));
+        if let Some(authorization) = forwarding_proxy.and_then(|proxy| proxy.authorization.clone()) {
+            request.headers_mut().insert(PROXY_AUTHORIZATION, authorization);
+        }
+        let multiple = request.body().content_length().div_ceil(PART_BYTES_MIN).max(1);
+        let timeout = RESPONSE_TIMEOUT.saturating_mul(u32::try_from(multiple).unwrap_or(u32::MAX));
+        let response = time::timeout(timeout, self.pool().request(request))
             .await
             .map_err(|elapsed| HttpError::new(HttpErrorKind::Timeout, elapsed))?
             .map_err(|error| HttpError::new(error_kind(&error), error))?;
@@ -108,7 +121,7 @@ fn error_kind(error: &legacy::Error) -> HttpErrorKind {
     if !error.is_connect() {
         return HttpErrorKind::Request;
     }
-    let timed_out = std::iter::successors(error.source(), |cause| (*cause).source())
+    let timed_out = causes(error)
         .filter_map(|cause| cause.downcast_ref::<io::Error>())
         .any(|cause| cause.kind() == io::ErrorKind::TimedOut);
     if timed_out { HttpErrorKind::Timeout } else { HttpErrorKind::Connect }
@@ -116,10 +129,10 @@ fn error_kind(error: &legacy::Error) -> HttpErrorKind {
 
 /// Applies [`CONNECT_TIMEOUT`] to a connector, which has no time limit of its own for the TLS handshake.
 #[derive(Clone, Debug)]
-struct TimeoutConnector(HttpsConnector<TcpConnector>);
+struct TimeoutConnector(HttpsConnector<TransportConnector>);
 
 impl Service<Uri> for TimeoutConnector {
-    type Response = <HttpsConnector<TcpConnector> as Service<Uri>>::Response;
+    type Response = <HttpsConnector<TransportConnector> as Service<Uri>>::Response;
     type Error = BoxError;
     type Future = BoxFuture<'static, Result<Self::Response, BoxError>>;
 

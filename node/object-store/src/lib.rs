@@ -19,9 +19,14 @@
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
 mod bucket;
+mod credentials;
 mod download;
+mod endpoint;
+mod environment;
 mod http;
 mod integrity_check;
+#[cfg(test)]
+mod mock_server;
 mod object_names;
 mod ownership;
 mod snapshots;
@@ -31,9 +36,11 @@ mod upload;
 mod upload_planner;
 mod uploader;
 
+use std::error::Error;
 use std::path::PathBuf;
 
-pub use bucket::{Bucket, BucketLocation, S3Credentials};
+pub use bucket::{Bucket, BucketLocation};
+pub use credentials::{CredentialsError, CredentialsRequestError};
 pub use download::{FetchedRestorePoint, fetch, fetch_snapshot};
 pub use integrity_check::{IntegrityReport, audit};
 pub use ownership::OwnershipConflict;
@@ -43,16 +50,10 @@ use node_archive::{ArchiveError, RestorePoint, UnusableFile, describe_fallback};
 
 #[derive(Debug, thiserror::Error)]
 pub enum ObjectStoreError {
-    #[error(
-        "no credentials for the object store: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or specify a file that contains them"
-    )]
-    NoCredentials,
-    #[error(
-        "no credentials for the object store: the Secret must contain AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
-    )]
-    IncompleteSecret,
-    #[error("cannot read the object store credentials from {0:?}")]
-    ReadCredentials(PathBuf, #[source] std::io::Error),
+    #[error("no credentials for the object store")]
+    NoCredentials(#[from] CredentialsError),
+    #[error("no credentials for the object store")]
+    CredentialsRequest(#[source] CredentialsRequestError),
     #[error("invalid object store configuration")]
     InvalidConfig(#[source] RootCause),
     #[error("the object store denied access: check the credentials and their permissions")]
@@ -101,16 +102,26 @@ pub enum ObjectStoreError {
 #[error("{0}")]
 pub struct RootCause(String);
 
-impl From<&object_store::Error> for RootCause {
-    fn from(error: &object_store::Error) -> RootCause {
+impl RootCause {
+    pub(crate) fn of(error: &(dyn Error + 'static)) -> RootCause {
         const CHARS_MAX: usize = 300;
-        let mut innermost: &dyn std::error::Error = error;
-        while let Some(source) = innermost.source() {
-            innermost = source;
-        }
+        let innermost = causes(error).last().unwrap_or(error);
         let words = innermost.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
         RootCause(words.chars().take(CHARS_MAX).collect())
     }
+}
+
+impl From<&object_store::Error> for RootCause {
+    fn from(error: &object_store::Error) -> RootCause {
+        RootCause::of(error)
+    }
+}
+
+/// Returns an error and its sources, outermost first.
+pub(crate) fn causes<'a>(
+    error: &'a (dyn Error + 'static),
+) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(Some(error), |cause| (*cause).source())
 }
 
 /// Returns a `map_err` adapter that records the failed action and the local file.

@@ -111,7 +111,8 @@ impl TestArchive {
     fn uploader(&self) -> Uploader {
         Uploader {
             location: BucketLocation::default(),
-            credentials_path: None,
+            // The file does not exist, so a session without a test bucket fails instead of using the AWS chain.
+            credentials_path: Some(self.dir.path().join("keys")),
             cluster: "shop".into(),
             archive: self.dir.path().to_owned(),
             snapshots: self.dir.path().join("snapshots"),

@@ -44,7 +44,8 @@ impl UploadSession<'_> {
         object: ObjectName,
         from: &Path,
     ) -> Result<(), ObjectStoreError> {
-        self.bucket().upload(&self.state.folder(volume), &object, from).await?;
+        let record = self.uploader.pending_upload_file();
+        self.bucket().upload(&self.state.folder(volume), &object, from, &record).await?;
         self.listing_mut(volume).sizes.remove(&object);
         self.listing_mut(volume).add(object);
         Ok(())

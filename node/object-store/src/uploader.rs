@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use crate::object_names::{ObjectName, VolumeFolderListing};
 use crate::ownership::{PrefixOwner, PrefixOwnershipState, random_id};
 use crate::upload_planner;
-use crate::{Bucket, BucketLocation, ObjectStoreError, S3Credentials, file_error};
+use crate::{Bucket, BucketLocation, ObjectStoreError, file_error};
 
 /// How often the archive directory is checked for new files.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -34,6 +34,8 @@ const BACKUP_REQUEST_INTERVAL: Duration = Duration::from_secs(300);
 const FINAL_UPLOAD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Directory with one marker file for each volume whose change log this archive has uploaded.
 const VOLUME_MARKER_DIR: &str = "stored";
+/// The file that identifies the multipart upload in progress. Files are uploaded one at a time.
+const PENDING_UPLOAD_FILE: &str = "multipart-upload.json";
 
 /// The state of the backup in the object store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,7 +60,7 @@ pub enum PrefixAccess {
 
 pub struct Uploader {
     pub location: BucketLocation,
-    /// Path to the credentials. If unset, they are read from the environment.
+    /// Path to an access key. If unset, the credentials come from the standard AWS chain.
     pub credentials_path: Option<PathBuf>,
     pub cluster: String,
     /// The archive's directory.
@@ -139,6 +141,9 @@ impl Uploader {
     }
     pub(crate) fn volume_marker_dir(&self) -> PathBuf {
         self.archive.join(VOLUME_MARKER_DIR)
+    }
+    pub(crate) fn pending_upload_file(&self) -> PathBuf {
+        self.archive.join(PENDING_UPLOAD_FILE)
     }
 }
 
@@ -231,13 +236,14 @@ impl<'a> UploadSession<'a> {
         }
         if self.bucket.is_none() {
             let Uploader { location, credentials_path, cluster, .. } = self.uploader;
-            self.bucket =
-                Some(Bucket::open(location, &S3Credentials::load(credentials_path.as_deref())?, cluster)?);
+            self.bucket = Some(Bucket::open(location, credentials_path.as_deref(), cluster)?);
         }
         self.recording = recording.map(|volume| format!("{volume:016x}"));
         if self.owner.is_none() {
             self.claim_prefix().await?;
         }
+        // Only the owner aborts, because a copy of the archive's disk may name an upload of the original.
+        self.bucket().abort_interrupted_upload(&self.uploader.pending_upload_file()).await;
         let local = self.local_volumes()?;
         self.indexes.retain(|volume, _| local.contains(volume));
         self.damaged.retain(|path| path.exists());

@@ -48,7 +48,7 @@ pub(crate) struct RestoreFromStoreArgs {
     #[arg(long, conflicts_with = "drill")]
     pub(crate) take_over_store: bool,
     /// File that sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for the object store, one per line.
-    /// Default: read them from the environment.
+    /// Default: the standard AWS credential chain.
     #[arg(long, value_name = "FILE", env = "BOREALIS_STORE_KEYS")]
     pub(crate) store_keys: Option<PathBuf>,
 }

@@ -26,8 +26,8 @@ pub(crate) struct VerifyArgs {
     /// ID of the cluster volume to verify, if several clusters of the same name have used the object store.
     #[arg(long, value_name = "ID")]
     volume: Option<String>,
-    /// File that sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, one per line. Default: read them from the
-    /// environment.
+    /// File that sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, one per line. Default: the standard AWS
+    /// credential chain.
     #[arg(long, value_name = "FILE", env = "BOREALIS_STORE_KEYS")]
     store_keys: Option<PathBuf>,
 }

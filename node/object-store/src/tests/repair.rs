@@ -4,9 +4,10 @@ use std::fmt;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use object_store::multipart::{MultipartStore, PartId};
 use object_store::{
-    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, PutMultipartOptions,
-    PutOptions, PutPayload, PutResult, Result as Answer,
+    CopyOptions, GetOptions, GetResult, ListResult, MultipartId, MultipartUpload, ObjectMeta,
+    PutMultipartOptions, PutOptions, PutPayload, PutResult, Result as Answer,
 };
 
 use super::*;
@@ -167,6 +168,19 @@ async fn history_beyond_the_retention_is_not_uploaded_again() {
     );
 }
 
+#[tokio::test]
+async fn multipart_upload_of_a_killed_process_is_aborted_after_the_restart() {
+    let store = Arc::new(InMemory::new());
+    let recorded = TestArchive::with_base_backup(7, now() - 20_000);
+    let key = Key::from("some/where/shop/0000000000000007/files/large");
+    let id = store.create_multipart(&key).await.expect("started");
+    let record = serde_json::json!({ "bucket_url": bucket(&store).url(), "key": key.as_ref(), "id": id });
+    let path = recorded.uploader().pending_upload_file();
+    std::fs::write(&path, record.to_string()).expect("written");
+    recorded.upload(&store).await.expect("copied");
+    assert!(store.put_part(&key, &id, 0, "late".into()).await.is_err() && !path.exists());
+}
+
 /// An object store that denies deletions and allows everything else.
 #[derive(Debug)]
 struct NoDeleteStore(Arc<InMemory>);
@@ -209,5 +223,21 @@ impl ObjectStore for NoDeleteStore {
     }
     async fn copy_opts(&self, from: &Key, to: &Key, options: CopyOptions) -> Answer<()> {
         self.0.copy_opts(from, to, options).await
+    }
+}
+
+#[async_trait::async_trait]
+impl MultipartStore for NoDeleteStore {
+    async fn create_multipart(&self, key: &Key) -> Answer<MultipartId> {
+        self.0.create_multipart(key).await
+    }
+    async fn put_part(&self, key: &Key, id: &MultipartId, index: usize, data: PutPayload) -> Answer<PartId> {
+        self.0.put_part(key, id, index, data).await
+    }
+    async fn complete_multipart(&self, key: &Key, id: &MultipartId, parts: Vec<PartId>) -> Answer<PutResult> {
+        self.0.complete_multipart(key, id, parts).await
+    }
+    async fn abort_multipart(&self, key: &Key, id: &MultipartId) -> Answer<()> {
+        self.0.abort_multipart(key, id).await
     }
 }
