@@ -2,7 +2,8 @@
 #
 # On Kubernetes, store the access key in a Secret:
 #   kubectl create secret generic store-keys --from-literal=AWS_ACCESS_KEY_ID=... --from-literal=AWS_SECRET_ACCESS_KEY=...
-# In the playground, export the same two variables before you run `up`.
+# To use an IAM role on EKS instead, replace secretName with serviceAccountName.
+# The playground uses the standard AWS credential chain: export the same two variables, or AWS_PROFILE, before `up`.
 apiVersion: borealis.dev/v1alpha1
 kind: AuroraCluster
 metadata:

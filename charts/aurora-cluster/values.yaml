@@ -17,7 +17,8 @@ hibernated: false
 deletionProtection: false
 # Retention period for backtrack and point-in-time recovery, such as 90m or 24h. The maximum is 72h.
 backtrackWindow: ""
-# Scheduled snapshots, continuous backup to an S3 bucket, and VolumeSnapshots.
+# Scheduled snapshots, continuous backup to an S3 bucket, and VolumeSnapshots. For an IAM role instead of an access key,
+# replace secretName with serviceAccountName, the name of an existing ServiceAccount.
 # Example: {snapshots: {schedule: "0 3 * * *", keep: 7}, store: {s3: {bucket: backups, secretName: keys}}, retention: 7d}
 backup: {}
 # Source of a new cluster's initial data: pointInTime or snapshot (another cluster), store (an S3 backup), volumeSnapshot

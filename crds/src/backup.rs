@@ -79,10 +79,15 @@ pub struct S3Spec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
     /// Name of a Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally ca.crt if
-    /// the service uses a private CA. Required on Kubernetes; the playground reads the credentials from its
-    /// environment or from a file.
+    /// the service uses a private CA. If unset, the credentials come from the standard AWS chain, such as the
+    /// IAM role of serviceAccountName. The playground ignores this field and uses the standard chain.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_name: Option<String>,
+    /// Name of the ServiceAccount for the archive pod, the only pod that accesses the bucket. Use it for an
+    /// IAM role with IRSA or EKS Pod Identity. Defaults to storageTemplate.serviceAccountName. The playground
+    /// ignores this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service_account_name: Option<String>,
 }
 
 /// The fields that a manifest may set in `spec.backup`.
@@ -98,6 +103,7 @@ pub(crate) const S3_SHAPE: FieldShape = FieldShape::Object(&[
     ("endpoint", FieldShape::Any),
     ("region", FieldShape::Any),
     ("secretName", FieldShape::Any),
+    ("serviceAccountName", FieldShape::Any),
 ]);
 
 /// The validated configuration of a backup to object storage.
@@ -169,7 +175,7 @@ impl S3Spec {
     /// Validates the bucket settings, calling `require` with the result of each rule. `at` is the path of
     /// these settings in the manifest.
     pub(crate) fn validate(&self, at: &str, require: &mut impl FnMut(bool, &str, &str)) {
-        let S3Spec { bucket, prefix, endpoint, region: _, secret_name: _ } = self;
+        let S3Spec { bucket, prefix, endpoint, region: _, secret_name: _, service_account_name } = self;
         require(is_bucket_name(bucket), &format!("{at}.bucket"), rules::BUCKET);
         let is_allowed = |char: char| char.is_ascii_alphanumeric() || "-_./".contains(char);
         let prefixed = prefix.as_deref().is_none_or(|prefix| prefix.chars().all(is_allowed));
@@ -179,6 +185,11 @@ impl S3Spec {
             schemes.iter().any(|scheme| text.strip_prefix(scheme).is_some_and(|host| !host.is_empty()))
         };
         require(endpoint.as_deref().is_none_or(address), &format!("{at}.endpoint"), rules::ENDPOINT);
+        require(
+            service_account_name.as_deref().is_none_or(is_subdomain),
+            &format!("{at}.serviceAccountName"),
+            rules::S3_SERVICE_ACCOUNT,
+        );
     }
 
     /// Returns the node's command-line options for this bucket, without the credentials.
@@ -189,7 +200,8 @@ impl S3Spec {
     /// Returns the `borealis-node` command-line options that select this bucket. `credentials` is the path of
     /// the access key.
     pub fn bucket_options(&self, credentials: Option<PathBuf>) -> BucketOptions {
-        let S3Spec { bucket, prefix, endpoint, region, secret_name: _ } = self.clone();
+        let S3Spec { bucket, prefix, endpoint, region, secret_name: _, service_account_name: _ } =
+            self.clone();
         BucketOptions { bucket, prefix, endpoint, region, credentials }
     }
 }
@@ -213,3 +225,23 @@ fn parse_retention_days(text: &str) -> Option<u64> {
 // Aliases that keep the names from earlier releases available.
 #[doc(hidden)]
 pub use self::{BackupLocation as BackupPart, ObjectStoreBackup as Backup, ObjectStoreSpec as StoreSpec};
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn service_account_needs_a_valid_name_and_no_secret() {
+        for (name, expected) in [("shop-backup", None), ("Shop", Some("s3.serviceAccountName"))] {
+            let s3 = serde_json::json!({ "bucket": "backups", "serviceAccountName": name });
+            let s3: S3Spec = serde_json::from_value(s3).expect("a bucket");
+            let mut rejected = None;
+            s3.validate("s3", &mut |holds, field: &str, _: &str| {
+                if !holds {
+                    rejected = Some(field.to_owned());
+                }
+            });
+            assert_eq!(rejected.as_deref(), expected);
+        }
+    }
+}

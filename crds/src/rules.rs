@@ -41,6 +41,7 @@ pub const BOUNDS: &[(&[&str], &str, u64)] = &[
     (&["spec", "bootstrap", "store", "s3", "endpoint"], "maxLength", 512),
     (&["spec", "bootstrap", "store", "s3", "region"], "maxLength", 64),
     (&["spec", "bootstrap", "store", "s3", "secretName"], "maxLength", 253),
+    (&["spec", "bootstrap", "store", "s3", "serviceAccountName"], "maxLength", 253),
     (&["spec", "bootstrap", "volumeSnapshot"], "maxLength", 253),
     (&["spec", "backup", "retention"], "maxLength", 4),
     (&["spec", "backup", "snapshots", "schedule"], "maxLength", 64),
@@ -48,6 +49,7 @@ pub const BOUNDS: &[(&[&str], &str, u64)] = &[
     (&["spec", "backup", "store", "s3", "bucket"], "maxLength", 63),
     (&["spec", "backup", "store", "s3", "prefix"], "maxLength", 512),
     (&["spec", "backup", "store", "s3", "endpoint"], "maxLength", 512),
+    (&["spec", "backup", "store", "s3", "serviceAccountName"], "maxLength", 253),
     (&["spec", "maintenance", "window"], "maxLength", 19),
     (&["spec", "realism", "instanceClass"], "maxLength", 64),
     (&["spec", "endpoints"], "maxProperties", ENDPOINTS_MAX as u64),
@@ -143,6 +145,7 @@ pub(crate) const RETENTION: &str = "backup.retention must be a number of days fr
 pub(crate) const BUCKET: &str = "s3.bucket must be 3 to 63 lowercase letters, digits, '-' or '.', and start and end with a letter or digit";
 pub(crate) const PREFIX: &str = "s3.prefix must contain only letters, digits, '-', '_', '.' and '/'";
 pub(crate) const ENDPOINT: &str = "s3.endpoint must start with https:// or http://";
+pub(crate) const S3_SERVICE_ACCOUNT: &str = "s3.serviceAccountName must be 1 to 253 lowercase letters, digits, '-' or '.', and start and end with a letter or digit";
 pub(crate) const WINDOW: &str =
     "maintenance.window must be a weekly time range in UTC, such as sun:03:00-sun:04:00";
 pub(crate) const AUTO_UPGRADE: &str = "maintenance.autoUpgrade requires maintenance.window";
@@ -358,6 +361,11 @@ pub const RULES: &[Rule] = &[
     Rule { at: &["spec", "bootstrap", "store", "s3", "bucket"], expression: IS_BUCKET, message: BUCKET },
     Rule { at: &["spec", "bootstrap", "store", "s3", "prefix"], expression: IS_PREFIX, message: PREFIX },
     Rule {
+        at: &["spec", "bootstrap", "store", "s3", "serviceAccountName"],
+        expression: IS_SUBDOMAIN,
+        message: S3_SERVICE_ACCOUNT,
+    },
+    Rule {
         at: &["spec", "bootstrap", "store", "s3", "endpoint"],
         expression: IS_ENDPOINT,
         message: ENDPOINT,
@@ -423,6 +431,11 @@ pub const RULES: &[Rule] = &[
     },
     Rule { at: &["spec", "backup", "store", "s3", "bucket"], expression: IS_BUCKET, message: BUCKET },
     Rule { at: &["spec", "backup", "store", "s3", "prefix"], expression: IS_PREFIX, message: PREFIX },
+    Rule {
+        at: &["spec", "backup", "store", "s3", "serviceAccountName"],
+        expression: IS_SUBDOMAIN,
+        message: S3_SERVICE_ACCOUNT,
+    },
     Rule { at: &["spec", "backup", "store", "s3", "endpoint"], expression: IS_ENDPOINT, message: ENDPOINT },
     Rule {
         at: &["spec", "maintenance", "window"],

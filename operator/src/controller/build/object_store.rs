@@ -48,8 +48,17 @@ pub(super) fn backup_options(backup: &ObjectStoreBackup) -> BackupOptions {
     BackupOptions { bucket, retention: backup.retention, ownership: BackupTakeoverPolicy::WhenFree }
 }
 
-/// Mounts the credentials that [`backup_options`] refers to into the archive container.
+/// Runs the pod under the bucket's ServiceAccount, if it names one. EKS adds a token of its own to the pod, so
+/// the token for the Kubernetes API stays unmounted.
+fn set_service_account(pod: &mut Value, s3: &S3Spec) {
+    if let Some(name) = &s3.service_account_name {
+        pod["serviceAccountName"] = json!(name);
+    }
+}
+
+/// Gives the archive container the credentials for the bucket of [`backup_options`].
 pub(super) fn mount_backup_credentials(pod: &mut Value, backup: &ObjectStoreBackup) {
+    set_service_account(pod, &backup.s3);
     let BucketContainerConfig { mounts, volumes, .. } = bucket_access(&backup.s3, BACKUP_CREDENTIALS_VOLUME);
     let container = &mut pod["containers"][0];
     extend_json_array(&mut container["volumeMounts"], mounts);
@@ -61,6 +70,8 @@ pub(super) fn mount_backup_credentials(pod: &mut Value, backup: &ObjectStoreBack
 pub(super) fn add_restore_container(pod: &mut Value, recovery: &ObjectStoreRestore, restore_id: &str) {
     let ObjectStoreRestore { cluster, moment: target_time, snapshot, volume, s3 } = recovery;
     let Some(s3) = s3 else { return };
+    // A pod has one ServiceAccount, so the restore's replaces the backup's until the restore has finished.
+    set_service_account(pod, s3);
     let BucketContainerConfig { options, mut mounts, volumes } = bucket_access(s3, "origin-store");
     let command = RecoverFromBackupCommand {
         cluster: cluster.clone(),
@@ -78,6 +89,7 @@ pub(super) fn add_restore_container(pod: &mut Value, recovery: &ObjectStoreResto
 mod tests {
     use crds::backup::BackupSpec;
     use k8s_openapi::api::core::v1::PodSpec;
+    use serde_json::json;
 
     use crate::controller::build::tests::{owner, settings, shop};
     use crate::controller::build::{self, ObservedBuildInputs};
@@ -107,7 +119,7 @@ mod tests {
     #[test]
     fn archive_uses_bucket_with_credentials_from_secret() {
         let pod = pod(&ObservedBuildInputs::default());
-        assert!(pod.init_containers.is_none());
+        assert!(pod.init_containers.is_none() && pod.service_account_name.is_none());
         let command = pod.containers[0].command.clone().unwrap_or_default().join(" ");
         let expected = "--store-bucket own --store-prefix eu --store-keys /etc/borealis/store --store-retention-seconds 172800";
         assert!(command.contains(expected) && command.contains("--window-seconds 86400"), "{command}");
@@ -115,6 +127,32 @@ mod tests {
         let secret =
             volumes.iter().filter_map(|volume| volume.secret.as_ref()).nth(1).expect("it is mounted");
         assert_eq!((secret.secret_name.as_deref(), secret.optional), (Some("keys"), Some(true)));
+    }
+
+    #[test]
+    fn only_the_archive_pod_runs_under_the_service_account_of_a_bucket() {
+        let desired = shop(|spec| {
+            let store = |account: &str| json!({ "store": { "s3": { "bucket": "own", "serviceAccountName": account } } });
+            spec.backup = serde_json::from_value(store("writer")).expect("a backup");
+            spec.bootstrap = serde_json::from_value(store("reader")).expect("a source");
+            spec.storage_template.service_account_name = Some("storage".to_owned());
+        });
+        for (restoring, expected) in [(true, "reader"), (false, "writer")] {
+            let pinned = ObservedBuildInputs { restoring, ..ObservedBuildInputs::default() };
+            let all = build::desired_objects(&desired, &owner(), &settings(), &pinned);
+            let pod = |name: &str| {
+                let set = all
+                    .iter()
+                    .find(|object| object.child.name == name && object.body["kind"] == "StatefulSet");
+                set.expect("a StatefulSet").body["spec"]["template"]["spec"].clone()
+            };
+            let archive = pod("shop-storage-log");
+            assert_eq!(archive["serviceAccountName"], expected);
+            assert_eq!(archive["automountServiceAccountToken"], false);
+            assert!(!archive.to_string().contains("--store-keys"), "{archive}");
+            assert_eq!(pod("shop-storage")["serviceAccountName"], "storage");
+            assert!(pod("shop")["serviceAccountName"].is_null());
+        }
     }
 
     #[test]

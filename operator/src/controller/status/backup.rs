@@ -17,17 +17,18 @@ fn backup_status(observed: &ObservedCluster) -> Option<&ObjectStoreStatus> {
 pub(super) fn condition(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<ConditionDraft> {
     let backup = desired.backup.as_ref()?;
     let (reason, message) = match backup_status(observed) {
-        _ if backup.s3.secret_name.is_none() => (
-            ConditionReason::StoreTrouble,
-            "no credentials for object storage: set spec.backup.store.s3.secretName to a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
-                .to_owned(),
-        ),
         None => {
             let pod = observed.archive.as_ref().and_then(|archive| archive.pod.failure.clone());
-            let cause = pod.unwrap_or_else(|| "the backup archive is not responding yet".to_owned());
+            let cause = pod.unwrap_or_else(|| match &backup.s3.service_account_name {
+                // Kubernetes creates no pod whose ServiceAccount is missing.
+                Some(name) => format!("the backup archive is not responding yet; if this persists, check that the ServiceAccount {name} exists"),
+                None => "the backup archive is not responding yet".to_owned(),
+            });
             (ConditionReason::StoreTrouble, format!("the backup to object storage is not running: {cause}"))
         }
-        Some(ObjectStoreStatus { trouble: Some(cause), .. }) => (ConditionReason::StoreTrouble, cause.clone()),
+        Some(ObjectStoreStatus { trouble: Some(cause), .. }) => {
+            (ConditionReason::StoreTrouble, cause.clone())
+        }
         Some(ObjectStoreStatus { latest_restorable_time: None, .. }) => {
             (ConditionReason::StoringStarts, "uploading the first base backup to object storage".to_owned())
         }
@@ -98,7 +99,7 @@ mod tests {
         let unavailable = ObjectStoreStatus { trouble: Some("it is away".to_owned()), ..stored.clone() };
         let steps = [
             (None, None, ""),
-            (Some(backup(None)), Some(stored.clone()), "False StoreTrouble 1970-01-01T00:01:00Z"),
+            (Some(backup(None)), Some(stored.clone()), "True Stored 1970-01-01T00:01:00Z"),
             (keys(), None, "False StoreTrouble "),
             (keys(), Some(empty), "False StoringStarts "),
             (keys(), Some(stored), "True Stored 1970-01-01T00:01:00Z"),
