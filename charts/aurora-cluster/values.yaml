@@ -13,6 +13,8 @@ image: ""
 maintenance: {}
 # Stop all pods of the cluster and keep its volumes. Set this value to false to start the cluster again.
 hibernated: false
+# Pause the cluster when it is idle, such as {after: 5m}. Cannot be combined with networkPolicy.enabled.
+autoPause: {}
 # Reject attempts to delete the cluster or to uninstall this release. Requires Kubernetes 1.30 or later.
 deletionProtection: false
 # Retention period for backtrack and point-in-time recovery, such as 90m or 24h. The maximum is 72h.

@@ -26,6 +26,7 @@ pub const BOUNDS: &[(&[&str], &str, u64)] = &[
     (&["spec", "parameters"], "maxProperties", 128),
     (&["spec", "database"], "maxLength", 256),
     (&["spec", "image"], "maxLength", 512),
+    (&["spec", "autoPause", "after"], "maxLength", 6),
     (&["spec", "backtrackWindow"], "maxLength", 4),
     (&["spec", "bootstrap", "pointInTime", "cluster"], "maxLength", 40),
     (&["spec", "bootstrap", "pointInTime", "time"], "maxLength", 30),
@@ -299,6 +300,11 @@ pub const RULES: &[Rule] = &[
         at: &["spec", "image"],
         expression: "self.matches('^[A-Za-z0-9][-A-Za-z0-9._:/@]*$')",
         message: IMAGE,
+    },
+    Rule {
+        at: &["spec", "autoPause", "after"],
+        expression: "self.matches('^[1-9][0-9]{0,4}[smh]$') && duration(self) <= duration('24h')",
+        message: crate::auto_pause::AFTER_MESSAGE,
     },
     Rule {
         at: &["spec", "backtrackWindow"],
