@@ -1,6 +1,6 @@
 //! Backtrack actions, which rewind a cluster in place to another point in time.
 
-use crate::call_context::ApiCall;
+use crate::call_context::{ApiCall, chronological_key};
 use crate::clusters::require_available;
 use crate::error::ApiError;
 use crate::metadata::{BacktrackRecord, BacktrackStatus};
@@ -12,11 +12,27 @@ use crate::xml::Xml;
 const WINDOW_SECONDS_MAX: u32 = 259_200;
 /// Number of backtrack records kept per cluster.
 const BACKTRACKS_MAX: usize = 100;
-const WINDOW_FIELD: &str = "BacktrackWindow";
+pub(crate) const WINDOW_FIELD: &str = "BacktrackWindow";
 
 /// Returns the backtrack window requested for a new cluster, in seconds. 0 disables backtracking.
 pub(crate) fn requested_window_seconds(call: &ApiCall<'_>) -> Result<u32, ApiError> {
     Ok(call.fields.number(WINDOW_FIELD, 0, WINDOW_SECONDS_MAX)?.unwrap_or(0))
+}
+
+/// Returns the window that a `ModifyDBCluster` request changes the cluster to. As on Aurora, backtracking can be
+/// enabled only for a new cluster.
+pub(crate) fn changed_window(call: &ApiCall<'_>, cluster: &DbCluster) -> Result<Option<u32>, ApiError> {
+    let Some(seconds) = call.fields.number(WINDOW_FIELD, 0, WINDOW_SECONDS_MAX)? else { return Ok(None) };
+    let stored = call.metadata.clusters.get(&cluster.name);
+    let current: Option<u32> = stored.and_then(|stored| stored.attributes.get(WINDOW_FIELD)?.parse().ok());
+    match (current.map_or(cluster.restorable_range.is_some(), |current| current > 0), seconds) {
+        (true, _) => Ok(Some(seconds).filter(|_| current != Some(seconds))),
+        (false, 0) => Ok(None),
+        (false, _) => Err(ApiError::invalid_value(format!(
+            "Backtrack is not enabled for the DB cluster {}. It can be enabled only when a cluster is created or restored.",
+            cluster.name
+        ))),
+    }
 }
 
 /// Renders a cluster's backtrack window and its earliest and latest restorable times.
@@ -106,6 +122,9 @@ pub(crate) fn describe_backtracks(call: &mut ApiCall<'_>) -> Result<Xml, ApiErro
             ("db-cluster-backtrack-status", |one| one.status.as_str().to_owned()),
         ],
     )?;
-    let all = all.iter().map(|one| (one.id.clone(), render_backtrack(&cluster.name, one))).collect();
+    let all = all
+        .iter()
+        .map(|one| (chronological_key(one.requested_at, &one.id), render_backtrack(&cluster.name, one)))
+        .collect();
     call.paginate("DBClusterBacktracks", "DBClusterBacktrack", all)
 }

@@ -1,14 +1,12 @@
 //! The context of one API call: the request's fields and the state needed to handle it.
 
-use std::collections::BTreeMap;
-
 use jiff::Timestamp;
 
 use crate::error::ApiError;
 use crate::events::EventTracker;
 use crate::metadata::ApiMetadata;
 use crate::platform::{DbCluster, DbInstance, Platform};
-use crate::query_fields::RequestFields;
+use crate::query_fields::{RequestFields, bare_name};
 use crate::xml::Xml;
 
 /// The AWS account ID. Emulators conventionally use all zeros.
@@ -68,14 +66,7 @@ impl ApiCall<'_> {
     /// Stores the request's tags as the tags of a new resource.
     pub(crate) fn store_request_tags(&mut self, kind: &str, name: &str) {
         // Form requests use `Tags.Tag`; JSON requests use `Tags`.
-        let tag_lists = ["Tags.Tag", "Tags"].map(|list| self.fields.members(list));
-        let tags: BTreeMap<_, _> = tag_lists
-            .iter()
-            .flatten()
-            .filter_map(|tag| {
-                Some((tag.get("Key")?.to_owned(), tag.get("Value").unwrap_or_default().to_owned()))
-            })
-            .collect();
+        let tags = ["Tags.Tag", "Tags"].into_iter().flat_map(|list| self.fields.tags(list)).collect();
         self.metadata.tags.insert(format!("{kind}:{name}"), tags);
     }
 
@@ -94,34 +85,43 @@ impl ApiCall<'_> {
                 return Err(ApiError::invalid_value(format!("Unrecognized filter name: {name}")));
             };
             // A filter value may also be an ARN.
-            let normalize = |value: &String| value.rsplit(':').next().unwrap_or(value).to_ascii_lowercase();
             let accepted_values: Vec<String> =
-                filter.string_list("Values.Value").iter().map(normalize).collect();
+                filter.string_list("Values.Value").iter().map(|value| bare_name(value)).collect();
             left.retain(|one| accepted_values.contains(&get_value(one).to_ascii_lowercase()));
         }
         Ok(left)
     }
 
     /// Renders one page of a list, using the request's `Marker` and `MaxRecords`. Each list member is passed
-    /// together with its sort key.
+    /// together with its unique sort key.
     pub(crate) fn paginate(
         &self,
         name: &str,
         member_name: &str,
-        mut all: Vec<(String, Xml)>,
+        all: Vec<(String, Xml)>,
     ) -> Result<Xml, ApiError> {
         let size = self.fields.number("MaxRecords", PAGE_MIN, PAGE_MAX)?.unwrap_or(PAGE_MAX) as usize;
-        if let Some(marker) = self.fields.get("Marker") {
-            let before = all.iter().position(|(key, _)| key == marker);
-            all.drain(..=before.ok_or_else(|| ApiError::invalid_value(format!("Invalid marker: {marker}")))?);
-        }
-        let more = all.len() > size;
-        all.truncate(size);
-        let marker = all.last().filter(|_| more).map(|(key, _)| key.clone());
-        Ok(Xml::default().optional_element("Marker", marker).list(
-            name,
-            member_name,
-            all.into_iter().map(|(_, member)| member),
-        ))
+        let (members, marker) = page(all, self.fields.get("Marker"), size);
+        Ok(Xml::default().optional_element("Marker", marker).list(name, member_name, members))
     }
+}
+
+/// Returns up to `size` members whose sort keys follow `marker`, and the marker of the next page. The member that
+/// the marker came from need not exist any more.
+pub(crate) fn page(
+    mut all: Vec<(String, Xml)>,
+    marker: Option<&str>,
+    size: usize,
+) -> (Vec<Xml>, Option<String>) {
+    all.retain(|(key, _)| marker.is_none_or(|marker| key.as_str() > marker));
+    all.sort_by(|(one, _), (other, _)| one.cmp(other));
+    let more = all.len() > size;
+    all.truncate(size);
+    let next = all.last().filter(|_| more).map(|(key, _)| key.clone());
+    (all.into_iter().map(|(_, member)| member).collect(), next)
+}
+
+/// Returns a sort key that orders by time first.
+pub(crate) fn chronological_key(time: Timestamp, unique_suffix: &str) -> String {
+    format!("{:020}-{unique_suffix}", time.as_nanosecond())
 }

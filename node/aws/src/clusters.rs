@@ -1,63 +1,41 @@
 //! RDS actions on DB clusters.
 
-use crate::backtrack;
 use crate::call_context::ApiCall;
-use crate::deletion_protection;
+use crate::cluster_settings::{self, HTTP_ENDPOINT_FIELD};
+use crate::engine::{self, ENGINE};
 use crate::error::ApiError;
+use crate::field_policy::Resource;
 use crate::instances::require_instance_available;
 use crate::metadata::ResourceMetadata;
-use crate::parameter_and_subnet_groups::subnet_group_not_found;
+use crate::parameter_groups::GroupKind;
 use crate::platform::{DbCluster, NewCluster, ResourceState, RestoreSource};
-use crate::secrets;
+use crate::query_fields::RequestFields;
 use crate::xml::Xml;
+use crate::{backtrack, deletion_protection, secrets, server_parameters, subnet_groups};
 
-/// Cluster attributes that are stored and reported back but have no effect. Each entry has the request
-/// field's name, the response element's name and the default value.
-const ECHOED_FIELDS: [(&str, &str, Option<&str>); 14] = [
-    ("EngineVersion", "EngineVersion", Some(ENGINE_VERSION)),
-    ("DatabaseName", "DatabaseName", None),
-    ("BackupRetentionPeriod", "BackupRetentionPeriod", Some("1")),
-    ("PreferredBackupWindow", "PreferredBackupWindow", Some("03:00-03:30")),
-    ("PreferredMaintenanceWindow", "PreferredMaintenanceWindow", Some("sun:04:00-sun:04:30")),
-    ("StorageEncrypted", "StorageEncrypted", Some("false")),
-    ("KmsKeyId", "KmsKeyId", None),
-    ("StorageType", "StorageType", None),
-    ("NetworkType", "NetworkType", Some("IPV4")),
-    ("CopyTagsToSnapshot", "CopyTagsToSnapshot", Some("false")),
-    ("AutoMinorVersionUpgrade", "AutoMinorVersionUpgrade", Some("true")),
-    ("CharacterSetName", "CharacterSetName", None),
-    ("DBSubnetGroupName", "DBSubnetGroup", Some("default")),
-    ("EnableIAMDatabaseAuthentication", "IAMDatabaseAuthenticationEnabled", Some("false")),
-];
-/// Cluster attributes that are stored but cannot simply be copied into a response, such as lists and the
-/// parameter group's name.
-const OTHER_STORED_FIELDS: [&str; 8] = [
-    "AvailabilityZones",
-    "BacktrackWindow",
-    "DBClusterParameterGroupName",
-    "EnableCloudwatchLogsExports",
-    HTTP_ENDPOINT_FIELD,
-    "MasterUserSecretKmsKeyId",
-    "ServerlessV2ScalingConfiguration",
-    "VpcSecurityGroupIds",
+/// Values that a cluster and its instances report for fields that no request has set.
+pub(crate) const DEFAULTS: [(&str, &str); 5] = [
+    ("BackupRetentionPeriod", "1"),
+    ("DBSubnetGroupName", "default"),
+    ("EnableIAMDatabaseAuthentication", "false"),
+    ("NetworkType", "IPV4"),
+    ("StorageEncrypted", "false"),
 ];
 /// Request field that makes the API generate the master password and store it as a secret.
 pub(crate) const MANAGE_PASSWORD_FIELD: &str = "ManageMasterUserPassword";
-/// Request field that enables the Data API.
-const HTTP_ENDPOINT_FIELD: &str = "EnableHttpEndpoint";
+/// Name of the stored attribute and response element that a cluster shares with its clones.
+pub(crate) const CLONE_GROUP: &str = "CloneGroupId";
+/// Request field that assigns a DB parameter group to all instances of a cluster.
+const INSTANCE_GROUP_FIELD: &str = "DBInstanceParameterGroupName";
+const SECRET_KEY_FIELD: &str = "MasterUserSecretKmsKeyId";
 /// Attributes that a restored or cloned cluster inherits from its source.
 const INHERITED_FIELDS: [&str; 5] =
     ["EngineVersion", "DatabaseName", "StorageEncrypted", "KmsKeyId", "BackupRetentionPeriod"];
-/// The only supported engine.
-pub(crate) const ENGINE: &str = "aurora-mysql";
-pub(crate) const ENGINE_VERSION: &str = "8.0.mysql_aurora.3.08.0";
-/// The parameter group of clusters that do not name one.
-pub(crate) const DEFAULT_GROUP: &str = "default.aurora-mysql8.0";
-/// User names reserved by the server.
-const RESERVED_USERS: [&str; 2] = ["rdsadmin", "root"];
+/// The user name that RDS reserves for itself.
+const RESERVED_USER: &str = "rdsadmin";
 
-fn stored_field_names() -> Vec<&'static str> {
-    ECHOED_FIELDS.iter().map(|(field, ..)| *field).chain(OTHER_STORED_FIELDS).collect()
+pub(crate) fn resource_id(call: &mut ApiCall<'_>, cluster: &str) -> String {
+    call.metadata.clusters.entry(cluster.to_owned()).or_default().resource_id("cluster", cluster)
 }
 
 pub(crate) fn describe_clusters(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
@@ -65,12 +43,27 @@ pub(crate) fn describe_clusters(call: &mut ApiCall<'_>) -> Result<Xml, ApiError>
         Some(_) => vec![call.requested_cluster()?],
         None => call.platform.clusters(),
     };
+    let with_metadata =
+        |one: DbCluster| (call.metadata.clusters.entry(one.name.clone()).or_default().clone(), one);
+    let clusters: Vec<_> = clusters.into_iter().map(with_metadata).collect();
     let clusters = call.apply_filters(
         clusters,
-        &[("db-cluster-id", |one| one.name.clone()), ("engine", |_| ENGINE.to_owned())],
+        &[
+            ("clone-group-id", |(stored, _)| {
+                stored.attributes.get(CLONE_GROUP).unwrap_or_default().to_owned()
+            }),
+            ("db-cluster-id", |(_, one)| one.name.clone()),
+            ("db-cluster-resource-id", |(stored, one)| stored.resource_id("cluster", &one.name)),
+            ("domain", |_| String::new()),
+            ("engine", |_| ENGINE.to_owned()),
+        ],
     )?;
-    let all = clusters.iter().map(|one| (one.name.clone(), render_cluster(call, one))).collect();
+    let all = clusters.iter().map(|(_, one)| (one.name.clone(), render_cluster(call, one))).collect();
     call.paginate("DBClusters", "DBCluster", all)
+}
+
+fn engine_mode(cluster: &DbCluster) -> &'static str {
+    if cluster.multi_master { "multimaster" } else { "provisioned" }
 }
 
 /// Builds the response of an action that changed a cluster.
@@ -84,34 +77,33 @@ pub(crate) fn render_cluster(call: &mut ApiCall<'_>, cluster: &DbCluster) -> Xml
     let stored = call.metadata.clusters.entry(name.clone()).or_default().clone();
     let failing =
         cluster.state == ResourceState::Available && call.event_tracker.is_failing_over(call.now, name);
-    let mut xml = Xml::default()
+    let xml = Xml::default()
         .text_element("DBClusterIdentifier", name)
         .text_element("DBClusterArn", call.arn("cluster", name))
         .text_element("DbClusterResourceId", stored.resource_id("cluster", name))
         .text_element("Status", if failing { "failing-over" } else { cluster.state.as_str() })
         .text_element("Engine", ENGINE)
-        .text_element("EngineMode", if cluster.multi_master { "multimaster" } else { "provisioned" })
+        .text_element("EngineMode", engine_mode(cluster))
         .text_element("MasterUsername", &cluster.user)
         .text_element("Port", cluster.port)
         .optional_element("Endpoint", cluster.endpoint.as_ref().map(|host| call.host(host)))
         .optional_element("ReaderEndpoint", cluster.reader.as_ref().map(|host| call.host(host)))
         .text_element("MultiAZ", cluster.instances.len() > 1)
         .text_element("ClusterCreateTime", stored.created)
-        .text_element("AllocatedStorage", 1)
+        .optional_element(CLONE_GROUP, stored.attributes.get(CLONE_GROUP))
         .text_element("HttpEndpointEnabled", is_data_api_enabled(&stored))
         .text_element(deletion_protection::FIELD, deletion_protection::is_enabled(call.metadata, cluster))
-        .text_element("DBClusterParameterGroup", parameter_group_name(&stored))
+        .text_element("DBClusterParameterGroup", GroupKind::Cluster.group_of(&stored))
         .string_list("CustomEndpoints", "member", cluster.custom_endpoints.values().cloned());
-    for (field, element, default_value) in ECHOED_FIELDS {
-        xml = xml.optional_element(element, stored.attributes.get(field).or(default_value));
-    }
     let zones = stored.attributes.string_list("AvailabilityZones.AvailabilityZone");
     let zones = if zones.is_empty() { (0..3).map(|zone| zone_name(call, zone)).collect() } else { zones };
-    let logs = stored.attributes.string_list("EnableCloudwatchLogsExports.member");
+    let mut echoed = stored.attributes.clone();
+    echoed.set("EngineVersion", engine::cluster_version(&stored.attributes));
+    // The key is part of `MasterUserSecret`.
+    echoed.remove(SECRET_KEY_FIELD);
     xml.string_list("AvailabilityZones", "AvailabilityZone", zones)
-        .string_list("EnabledCloudwatchLogsExports", "member", logs)
-        .append(&render_security_groups(&stored))
-        .append(&render_scaling_configuration(&stored))
+        .append(&Resource::Cluster.render(&echoed, &DEFAULTS))
+        .append(&cluster_settings::render(&stored.attributes))
         .append(&secret(call, name, &stored))
         .append(&backtrack::render_backtrack_window(call, cluster))
         .list("DBClusterMembers", "DBClusterMember", render_members(call, cluster))
@@ -134,26 +126,10 @@ pub(crate) fn zone_name(call: &ApiCall<'_>, zone: u8) -> String {
     format!("{}{}", call.region, char::from(b'a' + zone))
 }
 
-pub(crate) fn render_security_groups(stored: &ResourceMetadata) -> Xml {
-    let groups = stored.attributes.string_list("VpcSecurityGroupIds.VpcSecurityGroupId").into_iter();
-    let group = |id| Xml::default().text_element("VpcSecurityGroupId", id).text_element("Status", "active");
-    Xml::default().list("VpcSecurityGroups", "VpcSecurityGroupMembership", groups.map(group))
-}
-
-fn render_scaling_configuration(stored: &ResourceMetadata) -> Xml {
-    let words = ["MinCapacity", "MaxCapacity", "SecondsUntilAutoPause"];
-    let field = |word: &str| stored.attributes.get(&format!("ServerlessV2ScalingConfiguration.{word}"));
-    let inner = words.iter().fold(Xml::default(), |xml, word| xml.optional_element(word, field(word)));
-    match inner == Xml::default() {
-        true => inner,
-        false => Xml::default().element("ServerlessV2ScalingConfiguration", &inner),
-    }
-}
-
 /// Renders `MasterUserSecret` if the cluster's password is managed as a secret.
 fn secret(call: &ApiCall<'_>, cluster: &str, stored: &ResourceMetadata) -> Xml {
     let Some(arn) = secrets::managed_secret_arn(call, cluster) else { return Xml::default() };
-    let key = stored.attributes.get("MasterUserSecretKmsKeyId").unwrap_or("alias/aws/secretsmanager");
+    let key = stored.attributes.get(SECRET_KEY_FIELD).unwrap_or("alias/aws/secretsmanager");
     let inner = Xml::default()
         .text_element("SecretArn", arn)
         .text_element("SecretStatus", "active")
@@ -187,13 +163,17 @@ fn set_data_api_enabled(call: &mut ApiCall<'_>, on: bool) -> Result<Xml, ApiErro
     Ok(Xml::default().text_element("ResourceArn", arn).text_element("HttpEndpointEnabled", on))
 }
 
-pub(crate) fn parameter_group_name(stored: &ResourceMetadata) -> String {
-    stored.attributes.get("DBClusterParameterGroupName").unwrap_or(DEFAULT_GROUP).to_ascii_lowercase()
+/// Checks the engine and the groups that a request names.
+fn check_references(call: &ApiCall<'_>) -> Result<(), ApiError> {
+    engine::check_request(call.fields)?;
+    subnet_groups::check_reference(call)?;
+    GroupKind::Cluster.check_reference(call, GroupKind::Cluster.name_field())
 }
 
 pub(crate) fn create_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let fields = call.fields;
-    check_engine(call)?;
+    fields.required("Engine")?;
+    engine::check_request(fields)?;
     let multi_master = match fields.get("EngineMode") {
         None | Some("provisioned") => false,
         Some("multimaster") => true,
@@ -204,7 +184,7 @@ pub(crate) fn create_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
         }
     };
     let user = fields.required("MasterUsername")?.to_owned();
-    if RESERVED_USERS.contains(&user.as_str()) {
+    if user == RESERVED_USER {
         return Err(ApiError::invalid_value(format!(
             "MasterUsername {user} cannot be used as it is a reserved word used by the engine"
         )));
@@ -215,20 +195,11 @@ pub(crate) fn create_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
         None if managed => secrets::password(),
         _ => validate_password(fields.required("MasterUserPassword")?)?,
     };
-    let new = NewCluster {
-        name: validate_new_name(call)?,
-        multi_master,
-        user: user.clone(),
-        password: Some(password.clone()),
-        database: fields.get("DatabaseName").map(str::to_owned),
-        parameters: call.metadata.parameters(&validate_groups(call)?).values,
-        port: port(call)?,
-        backtrack_window: backtrack::requested_window_seconds(call)?,
-        deletion_protection: fields.flag(deletion_protection::FIELD)?,
-        auto_pause: None,
-        from: None,
-    };
-    let stored = ResourceMetadata { created: call.now, ..ResourceMetadata::default() };
+    let mut attributes = RequestFields::default();
+    attributes.merge_from(fields, &["DatabaseName"]);
+    let (requested, stored) = prepare_cluster(call, &attributes, user.clone())?;
+    let database = fields.get("DatabaseName").map(str::to_owned);
+    let new = NewCluster { multi_master, password: Some(password.clone()), database, ..requested };
     let name = create_cluster_and_metadata(call, new, stored)?;
     if managed {
         secrets::store_managed_password(call, &name, &user, &password);
@@ -236,30 +207,52 @@ pub(crate) fn create_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     cluster_response(call, &name)
 }
 
-/// Creates a cluster from a snapshot or another cluster. `stored` is the source's metadata.
+/// Creates a cluster from a snapshot or another cluster.
 pub(crate) fn create_cluster_from_source(
     call: &mut ApiCall<'_>,
     from: RestoreSource,
-    stored: ResourceMetadata,
+    source_metadata: &ResourceMetadata,
     user: String,
+    clone_group: Option<&str>,
 ) -> Result<Xml, ApiError> {
+    require_value(call, "EngineMode", "provisioned", "a restored cluster has a single writer")?;
+    let mut attributes = RequestFields::default();
+    attributes.merge_from(&source_metadata.attributes, &INHERITED_FIELDS);
+    if let Some(group) = clone_group {
+        attributes.set(CLONE_GROUP, group);
+    }
+    let (requested, stored) = prepare_cluster(call, &attributes, user)?;
+    let name = create_cluster_and_metadata(call, NewCluster { from: Some(from), ..requested }, stored)?;
+    cluster_response(call, &name)
+}
+
+/// Validates the settings that all requests for a new cluster have. Returns the cluster and its metadata, in which
+/// the request overrides `attributes`.
+fn prepare_cluster(
+    call: &ApiCall<'_>,
+    attributes: &RequestFields,
+    user: String,
+) -> Result<(NewCluster, ResourceMetadata), ApiError> {
+    let name = validate_new_name(call)?;
+    check_references(call)?;
+    let mut attributes = cluster_settings::merge_request(attributes, call.fields)?;
+    attributes.merge_from(call.fields, &[backtrack::WINDOW_FIELD]);
+    let mut stored = ResourceMetadata { created: call.now, attributes, ..ResourceMetadata::default() };
+    stored.applied_variables = server_parameters::derive(call.metadata, &stored, &[])?.values;
     let new = NewCluster {
-        name: validate_new_name(call)?,
+        name,
         multi_master: false,
         user,
         password: None,
         database: None,
-        parameters: call.metadata.parameters(&validate_groups(call)?).values,
+        parameters: stored.applied_variables.clone(),
         port: port(call)?,
         backtrack_window: backtrack::requested_window_seconds(call)?,
         deletion_protection: call.fields.flag(deletion_protection::FIELD)?,
-        auto_pause: None,
-        from: Some(from),
+        auto_pause: cluster_settings::auto_pause(&stored.attributes),
+        from: None,
     };
-    let mut copied = ResourceMetadata { created: call.now, ..ResourceMetadata::default() };
-    copied.attributes.merge_from(&stored.attributes, &INHERITED_FIELDS);
-    let name = create_cluster_and_metadata(call, new, copied)?;
-    cluster_response(call, &name)
+    Ok((new, stored))
 }
 
 /// Creates the cluster on Kubernetes or in the playground, and stores its metadata and tags. Returns the
@@ -267,17 +260,35 @@ pub(crate) fn create_cluster_from_source(
 fn create_cluster_and_metadata(
     call: &mut ApiCall<'_>,
     new: NewCluster,
-    mut stored: ResourceMetadata,
+    stored: ResourceMetadata,
 ) -> Result<String, ApiError> {
     let name = new.name.clone();
     call.platform.create(new).map_err(ApiError::invalid_value)?;
-    stored.attributes.merge_from(call.fields, &stored_field_names());
     call.metadata.clusters.insert(name.clone(), stored);
     call.store_request_tags("cluster", &name);
     if let Ok(created) = call.cluster(&name) {
         deletion_protection::apply_request(call, &created)?;
     }
     Ok(name)
+}
+
+/// Fails if the request gives a field any other value than the only possible one.
+pub(crate) fn require_value(
+    call: &ApiCall<'_>,
+    field: &str,
+    value: &str,
+    reason: &str,
+) -> Result<(), ApiError> {
+    match call
+        .fields
+        .get(field)
+        .filter(|requested| *requested != "0" && !requested.eq_ignore_ascii_case(value))
+    {
+        Some(requested) => {
+            Err(ApiError::invalid_combination(format!("{field} must be {value}, not {requested}: {reason}.")))
+        }
+        None => Ok(()),
+    }
 }
 
 fn validate_new_name(call: &ApiCall<'_>) -> Result<String, ApiError> {
@@ -293,28 +304,6 @@ fn validate_new_name(call: &ApiCall<'_>) -> Result<String, ApiError> {
 fn port(call: &ApiCall<'_>) -> Result<Option<u16>, ApiError> {
     let port = call.fields.number("Port", 1150, 65_535)?;
     Ok(port.map(|port| u16::try_from(port).expect("the port was range-checked")))
-}
-
-fn check_engine(call: &ApiCall<'_>) -> Result<(), ApiError> {
-    match call.fields.required("Engine")? {
-        ENGINE => {}
-        other => {
-            return Err(ApiError::invalid_value(format!(
-                "Invalid DB engine: {other}. Only {ENGINE} is supported."
-            )));
-        }
-    }
-    check_version(call)
-}
-
-fn check_version(call: &ApiCall<'_>) -> Result<(), ApiError> {
-    let is_supported = |version: &str| version == "8.0" || version.starts_with("8.0.mysql_aurora.3.");
-    match call.fields.get("EngineVersion").filter(|version| !is_supported(version)) {
-        Some(version) => {
-            Err(ApiError::invalid_combination(format!("Cannot find version {version} for {ENGINE}")))
-        }
-        None => Ok(()),
-    }
 }
 
 fn managed_password_error() -> ApiError {
@@ -337,24 +326,6 @@ fn validate_password(password: &str) -> Result<String, ApiError> {
     )))
 }
 
-/// Checks that the requested parameter group and subnet group exist. Returns the parameter group's name.
-fn validate_groups(call: &ApiCall<'_>) -> Result<String, ApiError> {
-    if let Some(subnets) = call.fields.get("DBSubnetGroupName").map(str::to_ascii_lowercase)
-        && subnets != "default"
-        && !call.metadata.subnet_groups.contains_key(&subnets)
-    {
-        return Err(subnet_group_not_found(&subnets));
-    }
-    let group = call.fields.get("DBClusterParameterGroupName").unwrap_or(DEFAULT_GROUP).to_ascii_lowercase();
-    if group == DEFAULT_GROUP || call.metadata.parameter_groups.contains_key(&group) {
-        return Ok(group);
-    }
-    Err(ApiError::new(
-        "DBClusterParameterGroupNotFound",
-        format!("DBClusterParameterGroup not found: {group}"),
-    ))
-}
-
 /// Fails unless the cluster is in the `available` state.
 pub(crate) fn require_available(cluster: &DbCluster) -> Result<(), ApiError> {
     let state = cluster.state.as_str();
@@ -369,20 +340,61 @@ pub(crate) fn require_available(cluster: &DbCluster) -> Result<(), ApiError> {
 
 pub(crate) fn modify_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let cluster = call.requested_cluster()?;
-    check_version(call)?;
-    let group = validate_groups(call)?;
+    let rename =
+        "a cluster cannot be renamed, because its endpoints and volumes have its name; clone it instead";
+    require_value(call, "NewDBClusterIdentifier", &cluster.name, rename)?;
+    require_value(call, "Port", &cluster.port.to_string(), "the port is fixed when the cluster is created")?;
+    require_value(
+        call,
+        "EngineMode",
+        engine_mode(&cluster),
+        "the mode is fixed when the cluster is created",
+    )?;
+    check_references(call)?;
+    GroupKind::Instance.check_reference(call, INSTANCE_GROUP_FIELD)?;
+    let before = attributes_mut(call, &cluster).clone();
+    let attributes = cluster_settings::merge_request(&before, call.fields)?;
+    let window = backtrack::changed_window(call, &cluster)?;
+
+    // Each step stores its own setting, so that the metadata stays true if a later step fails.
     change_password(call, &cluster)?;
-    if call.fields.get("DBClusterParameterGroupName").is_some() {
-        apply_parameters(call, &cluster, &group)?;
-    }
     deletion_protection::apply_request(call, &cluster)?;
-    call.metadata
-        .clusters
-        .entry(cluster.name.clone())
-        .or_default()
-        .attributes
-        .merge_from(call.fields, &stored_field_names());
+    if let Some(seconds) = window {
+        call.platform.set_backtrack_window(&cluster.name, seconds).map_err(ApiError::not_applied)?;
+        attributes_mut(call, &cluster).set(backtrack::WINDOW_FIELD, &seconds.to_string());
+    }
+    let auto_pause = cluster_settings::auto_pause(&attributes);
+    if cluster_settings::has_scaling(call.fields)
+        && auto_pause.or(cluster_settings::auto_pause(&before)).is_some()
+    {
+        call.platform.set_auto_pause(&cluster.name, auto_pause).map_err(ApiError::not_applied)?;
+        attributes_mut(call, &cluster).merge_from(&attributes, &["ServerlessV2ScalingConfiguration"]);
+    }
+    store_settings_and_apply_parameters(call, &cluster)?;
     cluster_response(call, &cluster.name)
+}
+
+fn attributes_mut<'a>(call: &'a mut ApiCall<'_>, cluster: &DbCluster) -> &'a mut RequestFields {
+    &mut call.metadata.clusters.entry(cluster.name.clone()).or_default().attributes
+}
+
+/// Stores the settings of a `ModifyDBCluster` request, unless the cluster rejects the resulting server variables.
+fn store_settings_and_apply_parameters(call: &mut ApiCall<'_>, cluster: &DbCluster) -> Result<(), ApiError> {
+    let (request, members) = (call.fields, server_parameters::members(cluster));
+    let before = (call.metadata.clusters.clone(), call.metadata.instances.clone());
+    let attributes = attributes_mut(call, cluster);
+    *attributes = cluster_settings::merge_request(attributes, request)?;
+    if let Some(group) = request.get(INSTANCE_GROUP_FIELD) {
+        for instance in &members {
+            let stored = call.metadata.instances.entry(instance.clone()).or_default();
+            stored.attributes.set(GroupKind::Instance.name_field(), group);
+        }
+    }
+    let applied = match request.get(GroupKind::Cluster.name_field()) {
+        Some(_) => server_parameters::apply(call, cluster, &members),
+        None => server_parameters::apply_if_changed(call, cluster, &members),
+    };
+    applied.inspect_err(|_| (call.metadata.clusters, call.metadata.instances) = before)
 }
 
 /// Changes the master password if the request sets, generates or rotates one.
@@ -412,24 +424,6 @@ fn change_password(call: &mut ApiCall<'_>, cluster: &DbCluster) -> Result<(), Ap
     match managed {
         true => secrets::store_managed_password(call, name, &cluster.user, &password),
         false => call.metadata.secrets.retain(|_, secret| secret.cluster.as_ref() != Some(name)),
-    }
-    Ok(())
-}
-
-/// Applies a parameter group to a cluster and records whether its instances need a reboot.
-pub(crate) fn apply_parameters(
-    call: &mut ApiCall<'_>,
-    cluster: &DbCluster,
-    group: &str,
-) -> Result<(), ApiError> {
-    let parameters = call.metadata.parameters(group);
-    let waiting = call
-        .platform
-        .apply_parameters(&cluster.name, Some(&parameters), &<_>::default())
-        .map_err(ApiError::parameters_not_applied)?;
-    for instance in &cluster.instances {
-        call.metadata.instances.entry(instance.name.clone()).or_default().pending_reboot =
-            !waiting.is_empty();
     }
     Ok(())
 }

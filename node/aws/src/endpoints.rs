@@ -8,19 +8,32 @@ use crate::metadata::CustomEndpointRecord;
 use crate::platform::{self, DbCluster, ResourceState};
 use crate::xml::Xml;
 
+/// An endpoint and the properties by which filters select it. Only a custom endpoint has a name and a custom type.
+#[derive(Default)]
+struct ListedEndpoint {
+    sort_key: String,
+    name: String,
+    kind: &'static str,
+    custom_kind: String,
+    status: &'static str,
+    xml: Xml,
+}
+
+fn status(custom_endpoint: &str, cluster: &DbCluster) -> &'static str {
+    match cluster.state {
+        _ if cluster.custom_endpoints.contains_key(custom_endpoint) => "available",
+        ResourceState::Available => "creating",
+        ResourceState::Deleting => "deleting",
+        _ => "inactive",
+    }
+}
+
 fn render_endpoint(
     call: &ApiCall<'_>,
     name: &str,
     endpoint: &CustomEndpointRecord,
     cluster: &DbCluster,
 ) -> Xml {
-    let listens = cluster.custom_endpoints.get(name);
-    let status = match (listens, cluster.state) {
-        (Some(_), _) => "available",
-        (None, ResourceState::Available) => "creating",
-        (None, ResourceState::Deleting) => "deleting",
-        (None, _) => "inactive",
-    };
     Xml::default()
         .text_element("DBClusterEndpointIdentifier", name)
         .text_element("DBClusterIdentifier", &endpoint.cluster)
@@ -28,8 +41,8 @@ fn render_endpoint(
         .text_element("DBClusterEndpointResourceIdentifier", format!("cluster-endpoint-{name}"))
         .text_element("EndpointType", "CUSTOM")
         .text_element("CustomEndpointType", &endpoint.kind)
-        .text_element("Status", status)
-        .optional_element("Endpoint", listens)
+        .text_element("Status", status(name, cluster))
+        .optional_element("Endpoint", cluster.custom_endpoints.get(name))
         .string_list("StaticMembers", "member", endpoint.members.iter().cloned())
         .string_list("ExcludedMembers", "member", endpoint.excluded.iter().cloned())
 }
@@ -56,34 +69,50 @@ pub(crate) fn describe_endpoints(call: &mut ApiCall<'_>) -> Result<Xml, ApiError
         Some(_) => vec![call.requested_cluster()?],
         None => call.platform.clusters(),
     };
-    let mut all: Vec<(String, String, Xml)> = Vec::new();
+    let mut all = Vec::new();
     for cluster in &clusters {
-        for (kind, host) in [("WRITER", &cluster.endpoint), ("READER", &cluster.reader)] {
+        for (position, kind, host) in [(0, "WRITER", &cluster.endpoint), (1, "READER", &cluster.reader)] {
             let Some(host) = host else { continue };
             let xml = Xml::default()
                 .text_element("DBClusterIdentifier", &cluster.name)
                 .text_element("Endpoint", call.host(host))
                 .text_element("Status", "available")
                 .text_element("EndpointType", kind);
-            all.push((kind.to_owned(), format!("{}:{kind}", cluster.name), xml));
+            let sort_key = format!("{}/{position}", cluster.name);
+            all.push(ListedEndpoint {
+                sort_key,
+                kind,
+                status: "available",
+                xml,
+                ..ListedEndpoint::default()
+            });
         }
         for (name, endpoint) in call.metadata.endpoints.iter().filter(|(_, one)| one.cluster == cluster.name)
         {
-            all.push(("CUSTOM".to_owned(), name.clone(), render_endpoint(call, name, endpoint, cluster)));
+            all.push(ListedEndpoint {
+                sort_key: format!("{}/2/{name}", cluster.name),
+                name: name.clone(),
+                kind: "CUSTOM",
+                custom_kind: endpoint.kind.clone(),
+                status: status(name, cluster),
+                xml: render_endpoint(call, name, endpoint, cluster),
+            });
         }
     }
     if call.fields.get("DBClusterEndpointIdentifier").is_some() {
         let requested = call.fields.identifier("DBClusterEndpointIdentifier")?;
-        all.retain(|(_, name, _)| *name == requested);
+        all.retain(|one| one.name == requested);
     }
     let all = call.apply_filters(
         all,
         &[
-            ("db-cluster-endpoint-type", |(kind, ..)| kind.clone()),
-            ("db-cluster-endpoint-id", |(_, name, _)| name.clone()),
+            ("db-cluster-endpoint-type", |one| one.kind.to_owned()),
+            ("db-cluster-endpoint-custom-type", |one| one.custom_kind.clone()),
+            ("db-cluster-endpoint-id", |one| one.name.clone()),
+            ("db-cluster-endpoint-status", |one| one.status.to_owned()),
         ],
     )?;
-    let all = all.into_iter().map(|(_, key, xml)| (key, xml)).collect();
+    let all = all.into_iter().map(|one| (one.sort_key, one.xml)).collect();
     call.paginate("DBClusterEndpoints", "DBClusterEndpointList", all)
 }
 

@@ -24,9 +24,11 @@ impl ApiError {
             | "DBClusterParameterGroupNotFound"
             | "DBClusterSnapshotNotFoundFault"
             | "DBClusterBacktrackNotFoundFault"
+            | "DBClusterRoleNotFound"
             | "GlobalClusterNotFoundFault"
             | "ResourceNotFoundFault" => 404,
             "DatabaseNotFoundException" | "NotFoundException" | "TransactionNotFoundException" => 404,
+            "DryRunOperation" => 412,
             "DatabaseUnavailableException" => 504,
             "MissingAuthenticationToken" | "IncompleteSignature" | "DBClusterQuotaExceededFault" => 403,
             "InvalidClientTokenId" | "SignatureDoesNotMatch" => 403,
@@ -44,11 +46,11 @@ impl ApiError {
         ApiError::new("InvalidParameterCombination", message)
     }
 
-    /// Converts a failure to apply a cluster's parameters ([`crate::platform::Platform::apply_parameters`])
-    /// into an API error.
-    pub(crate) fn parameters_not_applied(error: PlatformError) -> ApiError {
+    /// Converts the platform's failure to change a cluster's settings into an API error.
+    pub(crate) fn not_applied(error: PlatformError) -> ApiError {
         match error {
             PlatformError::InvalidValue(_) => ApiError::invalid_value(error),
+            PlatformError::Unsupported(_) => ApiError::invalid_combination(error),
             _ => ApiError::invalid_cluster_state(error),
         }
     }

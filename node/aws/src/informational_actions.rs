@@ -1,57 +1,91 @@
 //! Read-only actions that describe engine versions, instance classes, events and the caller's identity.
 
+use std::collections::BTreeMap;
+
 use jiff::{SignedDuration, Timestamp};
 
-use crate::call_context::{ACCOUNT_ID, ApiCall};
-use crate::clusters::{ENGINE, ENGINE_VERSION};
-
+use crate::call_context::{ACCOUNT_ID, ApiCall, chronological_key};
+use crate::clusters::zone_name;
+use crate::engine::{self, DEFAULT_VERSION, ENGINE, FAMILY, MAJOR_VERSION, SERVERLESS_CLASS};
 use crate::error::ApiError;
 use crate::events::RdsEvent;
 use crate::xml::Xml;
 
-/// The instance classes on offer. The class has no effect on how an instance runs.
-const INSTANCE_CLASSES: [&str; 6] =
-    ["db.r5.large", "db.r6g.large", "db.r6g.xlarge", "db.serverless", "db.t3.medium", "db.t4g.medium"];
+const ENGINE_MODES: [&str; 2] = ["provisioned", "multimaster"];
+const LICENSE_MODEL: &str = "general-public-license";
 /// `DescribeEvents` covers one hour by default and at most 14 days.
 const DEFAULT_EVENT_DURATION_MINUTES: u32 = 60;
 const MAX_EVENT_DURATION_MINUTES: u32 = 14 * 24 * 60;
 
-pub(crate) fn describe_engine_versions(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
-    let is_match = |field, is: &str| call.fields.get(field).is_none_or(|value| is.starts_with(value));
-    let family = "aurora-mysql8.0";
-    let fits = is_match("Engine", ENGINE)
-        && is_match("EngineVersion", ENGINE_VERSION)
-        && is_match("DBParameterGroupFamily", family);
-    let version = Xml::default()
-        .text_element("Engine", ENGINE)
-        .text_element("EngineVersion", ENGINE_VERSION)
-        .text_element("DBParameterGroupFamily", family)
-        .text_element("DBEngineDescription", "Aurora MySQL")
-        .text_element(
-            "DBEngineVersionDescription",
-            "Aurora MySQL 3.08.0 (compatible with MySQL 8.0), on Borealis",
-        )
-        .text_element("Status", "available")
-        .string_list("SupportedEngineModes", "member", ["provisioned".to_owned(), "multimaster".to_owned()]);
-    let all = fits.then(|| (ENGINE_VERSION.to_owned(), version)).into_iter().collect();
-    call.paginate("DBEngineVersions", "DBEngineVersion", all)
+/// Returns whether the request omits each of these fields or gives it the stated value.
+fn selects(call: &ApiCall<'_>, offered: &[(&str, &str)]) -> bool {
+    offered.iter().all(|(field, value)| call.fields.get(field).is_none_or(|requested| requested == *value))
 }
 
-pub(crate) fn describe_orderable_options(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
-    let engine = call.fields.required("Engine")? == ENGINE;
-    let class = call.fields.get("DBInstanceClass");
-    let offered = INSTANCE_CLASSES.iter().filter(|one| engine && class.is_none_or(|class| class == **one));
-    let option = |class: &&str| {
-        let zone = |zone| Xml::default().text_element("Name", crate::clusters::zone_name(call, zone));
+pub(crate) fn describe_engine_versions(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let requested = call.fields.get("EngineVersion");
+    let only_default =
+        call.fields.flag("DefaultOnly")? == Some(true) && requested.is_none_or(|one| one == MAJOR_VERSION);
+    let mut versions = engine::versions(if only_default { Some(DEFAULT_VERSION) } else { requested });
+    versions.retain(|_| selects(call, &[("Engine", ENGINE), ("DBParameterGroupFamily", FAMILY)]));
+    // A filter compares one value, so each version is offered once for each mode.
+    let offers =
+        versions.iter().flat_map(|version| ENGINE_MODES.map(|mode| (version.clone(), mode))).collect();
+    let mut offers: Vec<(String, &str)> = call.apply_filters(
+        offers,
+        &[
+            ("db-parameter-group-family", |_| FAMILY.to_owned()),
+            ("engine", |_| ENGINE.to_owned()),
+            ("engine-mode", |(_, mode)| (*mode).to_owned()),
+            ("engine-version", |(version, _)| version.clone()),
+            ("status", |_| "available".to_owned()),
+        ],
+    )?;
+    offers.dedup_by(|one, other| one.0 == other.0);
+    let render = |(version, _): (String, &str)| {
+        let release = version.split_once("aurora.").unwrap_or_default().1;
         let xml = Xml::default()
             .text_element("Engine", ENGINE)
-            .text_element("EngineVersion", ENGINE_VERSION)
-            .text_element("DBInstanceClass", class)
-            .text_element("LicenseModel", "general-public-license")
+            .text_element("EngineVersion", &version)
+            .text_element("MajorEngineVersion", MAJOR_VERSION)
+            .text_element("DBParameterGroupFamily", FAMILY)
+            .text_element("DBEngineDescription", "Aurora MySQL")
+            .text_element(
+                "DBEngineVersionDescription",
+                format!("Aurora MySQL {release} (compatible with MySQL 8.0), on Borealis"),
+            )
+            .text_element("Status", "available")
+            .text_element("SupportsLocalWriteForwarding", true)
+            .string_list("SupportedEngineModes", "member", ENGINE_MODES.map(str::to_owned));
+        (version, xml)
+    };
+    call.paginate("DBEngineVersions", "DBEngineVersion", offers.into_iter().map(render).collect())
+}
+
+/// Handles `DescribeOrderableDBInstanceOptions`. Unless the request names a version, it lists the default one.
+pub(crate) fn describe_orderable_options(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    call.fields.required("Engine")?;
+    let version = engine::cluster_version(call.fields);
+    let is_offered = selects(call, &[("Engine", ENGINE), ("LicenseModel", LICENSE_MODEL), ("Vpc", "true")])
+        && !engine::versions(Some(version)).is_empty();
+    let classes = engine::provisioned_classes()
+        .into_iter()
+        .map(|(class, _)| class)
+        .chain([SERVERLESS_CLASS.to_owned()]);
+    let offered = classes.filter(|class| is_offered && selects(call, &[("DBInstanceClass", class)]));
+    let option = |class: String| {
+        let zone = |zone| Xml::default().text_element("Name", zone_name(call, zone));
+        let xml = Xml::default()
+            .text_element("Engine", ENGINE)
+            .text_element("EngineVersion", version)
+            .text_element("DBInstanceClass", &class)
+            .text_element("LicenseModel", LICENSE_MODEL)
             .list("AvailabilityZones", "AvailabilityZone", (0..3).map(zone))
+            .string_list("SupportedEngineModes", "member", ENGINE_MODES.map(str::to_owned))
+            .text_element("SupportsClusters", true)
             .text_element("StorageType", "aurora")
             .text_element("Vpc", true);
-        ((*class).to_owned(), xml)
+        (class, xml)
     };
     call.paginate("OrderableDBInstanceOptions", "OrderableDBInstanceOption", offered.map(option).collect())
 }
@@ -82,10 +116,11 @@ pub(crate) fn describe_events(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
             && name.as_ref().is_none_or(|name| *name == event.name)
             && (categories.is_empty() || categories.contains(&event.category))
     };
-    let mut found: Vec<_> =
-        call.metadata.events.iter().enumerate().filter(|(_, event)| is_match(event)).collect();
-    found.sort_by_key(|(_, event)| event.at);
-    let render_event = |(number, event): (usize, &RdsEvent)| {
+    // Events with the same time are numbered, so that their keys do not change when older events are dropped.
+    let mut count_by_time = BTreeMap::<Timestamp, u32>::new();
+    let render_event = |event: &RdsEvent| {
+        let number = count_by_time.entry(event.at).or_default();
+        *number += 1;
         let xml = Xml::default()
             .text_element("SourceIdentifier", &event.name)
             .text_element("SourceType", event.source.source_type())
@@ -93,9 +128,13 @@ pub(crate) fn describe_events(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
             .text_element("Date", event.at)
             .text_element("Message", &event.message)
             .string_list("EventCategories", "EventCategory", [event.category.clone()]);
-        (format!("{}-{number}", event.at.as_millisecond()), xml)
+        (chronological_key(event.at, &format!("{number:04}")), xml)
     };
-    call.paginate("Events", "Event", found.into_iter().map(render_event).collect())
+    call.paginate(
+        "Events",
+        "Event",
+        call.metadata.events.iter().filter(|event| is_match(event)).map(render_event).collect(),
+    )
 }
 
 pub(crate) fn get_caller_identity(_: &mut ApiCall<'_>) -> Result<Xml, ApiError> {

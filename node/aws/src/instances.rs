@@ -3,34 +3,35 @@
 use std::collections::BTreeMap;
 
 use crate::call_context::ApiCall;
-use crate::clusters::{
-    DEFAULT_GROUP, ENGINE, ENGINE_VERSION, render_security_groups, require_available, zone_name,
-};
+use crate::clusters::{self, require_available, require_value, zone_name};
+use crate::engine::{self, DEFAULT_CLASS, ENGINE};
 use crate::error::ApiError;
+use crate::field_policy::Resource;
 use crate::metadata::ResourceMetadata;
+use crate::parameter_groups::GroupKind;
 use crate::platform::{DbCluster, DbInstance, ResourceState};
 use crate::xml::Xml;
+use crate::{cluster_settings, server_parameters, subnet_groups};
 
-/// Instance attributes that are stored and reported back but have no effect. Each entry has the request
-/// field's name, the response element's name and the default value.
-const ECHOED_FIELDS: [(&str, &str, Option<&str>); 12] = [
-    ("DBInstanceClass", "DBInstanceClass", Some("db.r6g.large")),
-    ("EngineVersion", "EngineVersion", Some(ENGINE_VERSION)),
-    ("AutoMinorVersionUpgrade", "AutoMinorVersionUpgrade", Some("true")),
-    ("PubliclyAccessible", "PubliclyAccessible", Some("false")),
-    ("CopyTagsToSnapshot", "CopyTagsToSnapshot", Some("false")),
-    ("PreferredMaintenanceWindow", "PreferredMaintenanceWindow", Some("sun:04:00-sun:04:30")),
-    ("PreferredBackupWindow", "PreferredBackupWindow", Some("03:00-03:30")),
-    ("MonitoringInterval", "MonitoringInterval", Some("0")),
-    ("MonitoringRoleArn", "MonitoringRoleArn", None),
-    ("EnablePerformanceInsights", "PerformanceInsightsEnabled", Some("false")),
-    ("PerformanceInsightsRetentionPeriod", "PerformanceInsightsRetentionPeriod", None),
-    ("CACertificateIdentifier", "CACertificateIdentifier", Some("rds-ca-rsa2048-g1")),
+/// Values that an instance reports for fields that no request has set.
+const DEFAULTS: [(&str, &str); 5] = [
+    ("CACertificateIdentifier", "rds-ca-rsa2048-g1"),
+    ("DBInstanceClass", DEFAULT_CLASS),
+    ("EnablePerformanceInsights", "false"),
+    ("MonitoringInterval", "0"),
+    ("PubliclyAccessible", "false"),
 ];
-
-fn stored_field_names() -> Vec<&'static str> {
-    ECHOED_FIELDS.iter().map(|(field, ..)| *field).chain(["AvailabilityZone"]).collect()
-}
+/// Attributes of the cluster that its instances report, and the paths of their response elements.
+const CLUSTER_ATTRIBUTES: [(&str, &str); 8] = [
+    ("BackupRetentionPeriod", "BackupRetentionPeriod"),
+    ("CharacterSetName", "CharacterSetName"),
+    ("DBSubnetGroupName", "DBSubnetGroup/DBSubnetGroupName"),
+    ("DatabaseName", "DBName"),
+    ("EnableIAMDatabaseAuthentication", "IAMDatabaseAuthenticationEnabled"),
+    ("KmsKeyId", "KmsKeyId"),
+    ("NetworkType", "NetworkType"),
+    ("StorageEncrypted", "StorageEncrypted"),
+];
 
 pub(crate) fn describe_instances(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let all = match call.fields.get("DBInstanceIdentifier") {
@@ -50,16 +51,16 @@ pub(crate) fn describe_instances(call: &mut ApiCall<'_>) -> Result<Xml, ApiError
         .into_iter()
         .map(|(cluster, instance)| (resource(call, &instance.name), cluster, instance))
         .collect();
-    let mut all = call.apply_filters(
+    let all = call.apply_filters(
         all,
         &[
             ("db-cluster-id", |(_, cluster, _)| cluster.name.clone()),
             ("db-instance-id", |(.., instance)| instance.name.clone()),
             ("dbi-resource-id", |(resource, ..)| resource.clone()),
+            ("domain", |_| String::new()),
             ("engine", |_| ENGINE.to_owned()),
         ],
     )?;
-    all.sort_by(|(.., one), (.., other)| one.name.cmp(&other.name));
     let all = all
         .iter()
         .map(|(_, cluster, instance)| (instance.name.clone(), render_instance(call, cluster, instance)));
@@ -80,11 +81,6 @@ fn render_instance(call: &mut ApiCall<'_>, cluster: &DbCluster, instance: &DbIns
         .text_element("Address", call.host(&instance.host))
         .text_element("Port", instance.port)
         .text_element("HostedZoneId", "Z00000000000000000000");
-    let subnets = cluster_metadata.attributes.get("DBSubnetGroupName").unwrap_or("default");
-    let zone = stored
-        .attributes
-        .get("AvailabilityZone")
-        .map_or_else(|| zone_name(call, instance.zone), str::to_owned);
     let mut xml = Xml::default()
         .text_element("DBInstanceIdentifier", name)
         .text_element("DBInstanceArn", call.arn("db", name))
@@ -94,42 +90,80 @@ fn render_instance(call: &mut ApiCall<'_>, cluster: &DbCluster, instance: &DbIns
         .text_element("Engine", ENGINE)
         .text_element("MasterUsername", &cluster.user)
         .text_element("PromotionTier", instance.tier)
-        .text_element("AvailabilityZone", zone)
         .text_element("InstanceCreateTime", stored.created)
-        .text_element("StorageType", "aurora")
-        .text_element(
-            "StorageEncrypted",
-            cluster_metadata.attributes.get("StorageEncrypted").unwrap_or("false"),
-        )
-        .text_element("AllocatedStorage", 1)
+        .text_element("EngineVersion", engine::cluster_version(&cluster_metadata.attributes))
+        .text_element("StorageType", cluster_metadata.attributes.get("StorageType").unwrap_or("aurora"))
         .text_element("MultiAZ", false)
-        .text_element("DbInstancePort", 0)
-        .text_element(
-            "BackupRetentionPeriod",
-            cluster_metadata.attributes.get("BackupRetentionPeriod").unwrap_or("1"),
-        )
-        .element("DBSubnetGroup", &Xml::default().text_element("DBSubnetGroupName", subnets));
+        .text_element("DbInstancePort", 0);
     if instance.state != ResourceState::Creating {
         xml = xml.element("Endpoint", &endpoint);
     }
-    for (field, element, default_value) in ECHOED_FIELDS {
-        let version = (field == "EngineVersion").then(|| cluster_metadata.attributes.get(field)).flatten();
-        xml = xml.optional_element(element, version.or(stored.attributes.get(field)).or(default_value));
+    for (field, path) in CLUSTER_ATTRIBUTES {
+        if let Some(value) = cluster_attribute(&cluster_metadata, field) {
+            xml = xml.nested_element(path, value);
+        }
     }
+    let zone = zone_name(call, instance.zone);
+    let defaults = [&DEFAULTS[..], &[("AvailabilityZone", zone.as_str())]].concat();
     let group = Xml::default()
-        .text_element("DBParameterGroupName", DEFAULT_GROUP)
-        .text_element("ParameterApplyStatus", "in-sync");
+        .text_element("DBParameterGroupName", GroupKind::Instance.group_of(&stored))
+        .text_element("ParameterApplyStatus", server_parameters::apply_status(call.metadata, cluster, name));
     xml.list("DBParameterGroups", "DBParameterGroup", [group])
-        .append(&render_security_groups(&cluster_metadata))
+        .append(&Resource::Instance.render(&stored.attributes, &defaults))
+        .append(&cluster_settings::render_shared(&cluster_metadata.attributes))
         .append(&call.render_tags("db", name))
+}
+
+fn cluster_attribute<'a>(cluster: &'a ResourceMetadata, field: &str) -> Option<&'a str> {
+    let default = clusters::DEFAULTS.into_iter().find(|(name, _)| *name == field);
+    cluster.attributes.get(field).or(default.map(|(_, value)| value))
+}
+
+/// Checks the groups that a request names, and that it agrees with the cluster on the settings of the cluster.
+fn check_against_cluster(call: &ApiCall<'_>, cluster: &DbCluster) -> Result<(), ApiError> {
+    subnet_groups::check_reference(call)?;
+    GroupKind::Instance.check_reference(call, GroupKind::Instance.name_field())?;
+    let (stored, port) =
+        (call.metadata.clusters.get(&cluster.name).cloned().unwrap_or_default(), cluster.port.to_string());
+    for (field, value) in [
+        ("DBSubnetGroupName", cluster_attribute(&stored, "DBSubnetGroupName")),
+        ("DBName", cluster_attribute(&stored, "DatabaseName")),
+        ("MasterUsername", Some(cluster.user.as_str())),
+        ("Port", Some(port.as_str())),
+        ("DBPortNumber", Some(port.as_str())),
+    ] {
+        require_value(call, field, value.unwrap_or("omitted"), "an instance has the setting of its cluster")?;
+    }
+    Ok(())
+}
+
+/// Stores the settings in a request as those of an instance, and applies the server variables that the cluster then
+/// needs. If that fails, the instance keeps its metadata.
+fn store_settings(
+    call: &mut ApiCall<'_>,
+    cluster: &DbCluster,
+    name: &str,
+    mut stored: ResourceMetadata,
+) -> Result<(), ApiError> {
+    Resource::Instance.store(&mut stored.attributes, call.fields);
+    stored.attributes.merge_from(call.fields, &[GroupKind::Instance.name_field()]);
+    let before = call.metadata.instances.insert(name.to_owned(), stored);
+    let members = [other_members(cluster, name), vec![name.to_owned()]].concat();
+    server_parameters::apply_if_changed(call, cluster, &members).inspect_err(|_| {
+        call.metadata.instances.remove(name);
+        call.metadata.instances.extend(before.map(|before| (name.to_owned(), before)));
+    })
+}
+
+fn other_members(cluster: &DbCluster, instance: &str) -> Vec<String> {
+    server_parameters::members(cluster).into_iter().filter(|member| member != instance).collect()
 }
 
 pub(crate) fn create_instance(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let name = call.fields.new_identifier("DBInstanceIdentifier")?;
     call.fields.required("DBInstanceClass")?;
-    if call.fields.required("Engine")? != ENGINE {
-        return Err(ApiError::invalid_value(format!("Invalid DB engine. Only {ENGINE} is supported.")));
-    }
+    call.fields.required("Engine")?;
+    engine::check_request(call.fields)?;
     if call.fields.get("DBClusterIdentifier").is_none() {
         return Err(ApiError::invalid_combination(format!(
             "An instance of {ENGINE} needs a DBClusterIdentifier."
@@ -140,14 +174,23 @@ pub(crate) fn create_instance(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     if call.instance(&name).is_ok() {
         return Err(ApiError::new("DBInstanceAlreadyExists", format!("DB instance already exists: {name}")));
     }
+    check_against_cluster(call, &cluster)?;
     if !matches!(cluster.state, ResourceState::Available | ResourceState::Creating | ResourceState::Starting)
     {
         require_available(&cluster)?;
     }
-    call.platform.add_instance(&cluster.name, &name, tier).map_err(ApiError::invalid_value)?;
-    let mut stored = ResourceMetadata { created: call.now, ..ResourceMetadata::default() };
-    stored.attributes.merge_from(call.fields, &stored_field_names());
-    call.metadata.instances.insert(name.clone(), stored);
+    // The variables change first, so that the instance starts with them.
+    store_settings(
+        call,
+        &cluster,
+        &name,
+        ResourceMetadata { created: call.now, ..ResourceMetadata::default() },
+    )?;
+    if let Err(error) = call.platform.add_instance(&cluster.name, &name, tier) {
+        call.metadata.instances.remove(&name);
+        server_parameters::apply_or_warn(call, &cluster, &server_parameters::members(&cluster));
+        return Err(ApiError::invalid_value(error));
+    }
     call.store_request_tags("db", &name);
     instance_response(call, &name)
 }
@@ -170,18 +213,16 @@ pub(crate) fn require_instance_available(instance: &DbInstance) -> Result<(), Ap
 
 pub(crate) fn modify_instance(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let (cluster, instance) = call.requested_instance()?;
+    engine::check_request(call.fields)?;
+    let rename = "an instance cannot be renamed; add another instance and delete this one";
+    require_value(call, "NewDBInstanceIdentifier", &instance.name, rename)?;
+    check_against_cluster(call, &cluster)?;
     if let Some(tier) = tier(call)?.filter(|tier| *tier != instance.tier) {
         let tiers = BTreeMap::from([(instance.name.clone(), tier)]);
-        call.platform
-            .apply_parameters(&cluster.name, None, &tiers)
-            .map_err(ApiError::parameters_not_applied)?;
+        call.platform.apply_parameters(&cluster.name, None, &tiers).map_err(ApiError::not_applied)?;
     }
-    call.metadata
-        .instances
-        .entry(instance.name.clone())
-        .or_default()
-        .attributes
-        .merge_from(call.fields, &stored_field_names());
+    let stored = call.metadata.instances.get(&instance.name).cloned().unwrap_or_default();
+    store_settings(call, &cluster, &instance.name, stored)?;
     instance_response(call, &instance.name)
 }
 
@@ -194,6 +235,10 @@ pub(crate) fn delete_instance(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     call.platform
         .remove_instance(&cluster.name, &instance.name)
         .map_err(|reason| ApiError::new("InvalidDBInstanceState", reason))?;
+    let remaining = other_members(&cluster, &instance.name);
+    if !remaining.is_empty() {
+        server_parameters::apply_or_warn(call, &cluster, &remaining);
+    }
     let rendered =
         render_instance(call, &cluster, &DbInstance { state: ResourceState::Deleting, ..instance });
     Ok(Xml::default().element("DBInstance", &rendered))

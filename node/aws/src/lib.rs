@@ -1,13 +1,14 @@
 //! An implementation of the Amazon RDS API, as used by `aws rds`, the AWS SDKs and Terraform, backed by real
 //! clusters.
 //!
-//! A request is a form (`fields`), a response is XML (`xml`), and an error has a code that clients act on
+//! A request is a form (`query_fields`), a response is XML (`xml`), and an error has a code that clients act on
 //! (`error`). `actions` lists the supported actions. A [`platform`] runs the clusters. Data that the platform
 //! does not know about, such as tags, is persisted separately (`metadata`), for example in a file. `events`
 //! derives RDS events from changes to the clusters.
 //!
 //! Invariants:
-//! - A field that an action does not support is rejected, never ignored.
+//! - Each field in AWS's service model (`model`) takes effect, is refused with a reason, or is listed in the manual
+//!   as having no effect (`field_policy`).
 //! - Actions on the same resource run one at a time, and all others run concurrently (`service`).
 //! - An action's changes are saved before the response is sent (`persistence`).
 //! - A retried request is executed once and gets the same response.
@@ -21,25 +22,33 @@
 mod actions;
 mod backtrack;
 mod call_context;
+mod cluster_settings;
 mod clusters;
 mod data_api;
 mod deletion_protection;
+mod ec2;
 mod endpoints;
+mod engine;
 mod error;
 mod events;
+mod field_policy;
+mod formulas;
 mod http;
 mod informational_actions;
 mod instances;
 pub mod metadata;
-mod parameter_and_subnet_groups;
+mod model;
+mod parameter_groups;
 mod persistence;
 pub mod platform;
 mod query_fields;
 mod random;
 mod secrets;
+mod server_parameters;
 mod service;
 mod signature;
 mod snapshots;
+mod subnet_groups;
 mod tags;
 #[cfg(test)]
 mod tests;

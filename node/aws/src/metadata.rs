@@ -12,8 +12,9 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::ec2::SecurityGroup;
+use crate::ec2::rules::Rule;
 use crate::events::RdsEvent;
-use crate::platform::ClusterParameters;
 use crate::query_fields::RequestFields;
 
 /// Number of events kept. Aurora keeps events for 14 days.
@@ -83,7 +84,13 @@ pub(crate) type Tags = BTreeMap<String, String>;
 pub(crate) struct ApiMetadata {
     pub(crate) clusters: BTreeMap<String, ResourceMetadata>,
     pub(crate) instances: BTreeMap<String, ResourceMetadata>,
+    /// Cluster parameter groups.
     pub(crate) parameter_groups: BTreeMap<String, ParameterGroup>,
+    pub(crate) db_parameter_groups: BTreeMap<String, ParameterGroup>,
+    /// EC2 security groups by ID.
+    pub(crate) security_groups: BTreeMap<String, SecurityGroup>,
+    /// The rules of all security groups, by rule ID.
+    pub(crate) security_group_rules: BTreeMap<String, Rule>,
     pub(crate) subnet_groups: BTreeMap<String, SubnetGroup>,
     pub(crate) endpoints: BTreeMap<String, CustomEndpointRecord>,
     pub(crate) snapshots: BTreeMap<String, SnapshotRecord>,
@@ -105,6 +112,9 @@ pub(crate) struct ResourceMetadata {
     #[serde(default)]
     #[serde(rename = "waits_for_reboot")]
     pub(crate) pending_reboot: bool,
+    /// For a cluster: the server variables that this API applied last.
+    #[serde(default)]
+    pub(crate) applied_variables: BTreeMap<String, String>,
 }
 
 impl Default for ResourceMetadata {
@@ -115,6 +125,7 @@ impl Default for ResourceMetadata {
             created: Timestamp::now(),
             attributes: RequestFields::default(),
             pending_reboot: false,
+            applied_variables: BTreeMap::new(),
         }
     }
 }
@@ -203,26 +214,6 @@ impl BacktrackStatus {
     }
 }
 
-/// A Secrets Manager secret. Only the newest version is kept.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct SecretRecord {
-    /// The random suffix of the secret's ARN.
-    pub(crate) suffix: String,
-    pub(crate) created: Timestamp,
-    /// When the value last changed.
-    pub(crate) changed: Timestamp,
-    pub(crate) description: String,
-    pub(crate) version: String,
-    pub(crate) text: Option<String>,
-    /// Base64-encoded binary value.
-    pub(crate) binary: Option<String>,
-    /// For a secret scheduled for deletion: the time until which it can be restored.
-    #[serde(rename = "goes")]
-    pub(crate) deletion_time: Option<Timestamp>,
-    /// The cluster whose managed password this secret holds.
-    pub(crate) cluster: Option<String>,
-}
-
 impl ApiMetadata {
     pub(crate) fn load(metadata_store: &dyn MetadataStore) -> io::Result<ApiMetadata> {
         serde_json::from_value(Value::Object(metadata_store.load()?)).map_err(io::Error::from)
@@ -239,18 +230,5 @@ impl ApiMetadata {
         self.events.extend(events);
         let surplus = self.events.len().saturating_sub(EVENTS_MAX);
         self.events.drain(..surplus);
-    }
-
-    /// Returns the parameters of a group. A default group has none.
-    pub(crate) fn parameters(&self, group: &str) -> ClusterParameters {
-        let mut all = ClusterParameters::default();
-        let group = self.parameter_groups.get(group);
-        for (name, parameter) in group.into_iter().flat_map(|group| &group.parameters) {
-            all.values.insert(name.clone(), parameter.value.clone());
-            if parameter.method == "pending-reboot" {
-                all.pending_reboot.insert(name.clone());
-            }
-        }
-        all
     }
 }

@@ -12,6 +12,12 @@ use crate::error::ApiError;
 /// Maximum length of a cluster or instance identifier.
 const MAX_IDENTIFIER_LENGTH: usize = 63;
 
+/// Returns the resource name in an ARN, or the identifier itself, in lower case.
+pub(crate) fn bare_name(identifier: &str) -> String {
+    let name = identifier.strip_prefix("arn:").and_then(|arn| arn.splitn(6, ':').last());
+    name.unwrap_or(identifier).to_ascii_lowercase()
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct RequestFields(BTreeMap<String, String>);
@@ -94,16 +100,19 @@ impl RequestFields {
 
     /// Returns a required identifier in lower case. The field may also hold an ARN.
     pub(crate) fn identifier(&self, name: &str) -> Result<String, ApiError> {
-        let raw = self.required(name)?;
-        let bare_name = raw.strip_prefix("arn:").and_then(|arn| arn.splitn(6, ':').last()).unwrap_or(raw);
-        Ok(bare_name.to_ascii_lowercase())
+        self.required(name).map(bare_name)
     }
 
     /// Returns the identifier for a new resource, after checking it against the RDS naming rules.
     pub(crate) fn new_identifier(&self, name: &str) -> Result<String, ApiError> {
+        self.new_name(name, MAX_IDENTIFIER_LENGTH)
+    }
+
+    /// Like [`RequestFields::new_identifier`], for a resource whose name has another maximum length.
+    pub(crate) fn new_name(&self, name: &str, max_length: usize) -> Result<String, ApiError> {
         let raw = self.required(name)?.to_ascii_lowercase();
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
-        let is_valid = raw.len() <= MAX_IDENTIFIER_LENGTH
+        let is_valid = raw.len() <= max_length
             && raw.bytes().all(allowed)
             && raw.starts_with(|first: char| first.is_ascii_lowercase())
             && !raw.ends_with('-')
@@ -134,6 +143,45 @@ impl RequestFields {
     /// Returns the members of a list of strings.
     pub(crate) fn string_list(&self, list: &str) -> Vec<String> {
         self.members(list).iter().filter_map(|member| member.get("").map(str::to_owned)).collect()
+    }
+
+    /// Returns the keys and values in a list of tags.
+    pub(crate) fn tags(&self, list: &str) -> BTreeMap<String, String> {
+        let pair = |tag: &RequestFields| {
+            Some((tag.get("Key")?.to_owned(), tag.get("Value").unwrap_or_default().to_owned()))
+        };
+        self.members(list).iter().filter_map(pair).collect()
+    }
+
+    /// Returns the fields of a structure.
+    pub(crate) fn structure(&self, name: &str) -> RequestFields {
+        let prefix = format!("{name}.");
+        let inner = |(field, value): (&String, &String)| {
+            Some((field.strip_prefix(&prefix)?.to_owned(), value.clone()))
+        };
+        RequestFields(self.0.iter().filter_map(inner).collect())
+    }
+
+    /// Removes a field, including all its members.
+    pub(crate) fn remove(&mut self, name: &str) {
+        let prefix = format!("{name}.");
+        self.0.retain(|field, _| field != name && !field.starts_with(&prefix));
+    }
+
+    /// Replaces a list of structures.
+    pub(crate) fn set_members(&mut self, list: &str, members: Vec<RequestFields>) {
+        self.remove(list);
+        for (number, member) in (1..).zip(members) {
+            self.0.extend(
+                member.0.into_iter().map(|(field, value)| (format!("{list}.{number}.{field}"), value)),
+            );
+        }
+    }
+
+    /// Replaces a list of strings.
+    pub(crate) fn set_string_list(&mut self, list: &str, members: impl IntoIterator<Item = String>) {
+        self.remove(list);
+        self.0.extend((1..).zip(members).map(|(number, member)| (format!("{list}.{number}"), member)));
     }
 
     /// Returns the top-level names of the request's fields, such as `Tags` for `Tags.Tag.1.Key`. Fields whose

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::call_context::ApiCall;
-use crate::clusters::{ENGINE, ENGINE_VERSION, create_cluster_from_source, require_available};
+use crate::clusters::{CLONE_GROUP, create_cluster_from_source, require_available, resource_id};
+use crate::engine::{self, ENGINE};
 use crate::error::ApiError;
 use crate::metadata::SnapshotRecord;
 use crate::platform::{
@@ -91,9 +92,10 @@ fn render_snapshot(
         .text_element("SnapshotType", snapshot_type(name))
         .text_element("Engine", ENGINE)
         .text_element("EngineMode", "provisioned")
+        .text_element("EngineVersion", engine::cluster_version(&snapshot.cluster_metadata.attributes))
         .text_element(
-            "EngineVersion",
-            snapshot.cluster_metadata.attributes.get("EngineVersion").unwrap_or(ENGINE_VERSION),
+            "DbClusterResourceId",
+            snapshot.cluster_metadata.resource_id("cluster", &snapshot.cluster),
         )
         .text_element("MasterUsername", &snapshot.user)
         .text_element("SnapshotCreateTime", snapshot.created)
@@ -170,6 +172,9 @@ pub(crate) fn describe(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
         let cluster = call.fields.identifier("DBClusterIdentifier")?;
         all.retain(|(_, snapshot)| snapshot.cluster == cluster);
     }
+    if let Some(id) = call.fields.get("DbClusterResourceId") {
+        all.retain(|(_, snapshot)| snapshot.cluster_metadata.resource_id("cluster", &snapshot.cluster) == id);
+    }
     if let Some(requested_type) = call.fields.get("SnapshotType") {
         all.retain(|(name, _)| snapshot_type(name) == requested_type);
     }
@@ -221,18 +226,29 @@ pub(crate) fn restore(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
         let text = format!("DBClusterSnapshot {name} is not in the available state.");
         return Err(ApiError::new("InvalidDBClusterSnapshotStateFault", text));
     }
-    create_cluster_from_source(
-        call,
-        RestoreSource::DbSnapshot(name),
-        snapshot.cluster_metadata,
-        snapshot.user,
-    )
+    let source = RestoreSource::DbSnapshot(name);
+    create_cluster_from_source(call, source, &snapshot.cluster_metadata, snapshot.user, None)
+}
+
+/// Returns the cluster that a request names by `SourceDBClusterIdentifier` or `SourceDbClusterResourceId`.
+fn source_cluster(call: &mut ApiCall<'_>) -> Result<DbCluster, ApiError> {
+    match (call.fields.get("SourceDbClusterResourceId"), call.fields.get("SourceDBClusterIdentifier")) {
+        (None, _) => call.cluster(&call.fields.identifier("SourceDBClusterIdentifier")?),
+        (Some(id), None) => {
+            let found =
+                call.platform.clusters().into_iter().find(|cluster| resource_id(call, &cluster.name) == id);
+            found.ok_or_else(|| ApiError::cluster_not_found(id))
+        }
+        (Some(_), Some(_)) => Err(ApiError::invalid_combination(
+            "SourceDBClusterIdentifier and SourceDbClusterResourceId cannot both be specified",
+        )),
+    }
 }
 
 /// Handles `RestoreDBClusterToPointInTime`. With either restore type (`full-copy` or `copy-on-write`), the
 /// new cluster shares files with its source until one of them writes.
 pub(crate) fn restore_to_point_in_time(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
-    let source = call.cluster(&call.fields.identifier("SourceDBClusterIdentifier")?)?;
+    let source = source_cluster(call)?;
     match call.fields.get("RestoreType") {
         None | Some("full-copy" | "copy-on-write") => {}
         Some(other) => return Err(ApiError::invalid_value(format!("Invalid restore type: {other}"))),
@@ -257,5 +273,20 @@ pub(crate) fn restore_to_point_in_time(call: &mut ApiCall<'_>) -> Result<Xml, Ap
     };
     require_available(&source)?;
     let source_metadata = call.metadata.clusters.get(&source.name).cloned().unwrap_or_default();
-    create_cluster_from_source(call, origin, source_metadata, source.user)
+    // A clone joins the group of its source. Concurrent first clones derive the same group ID.
+    let clone_group = (call.fields.get("RestoreType") == Some("copy-on-write")).then(|| {
+        let existing = source_metadata.attributes.get(CLONE_GROUP);
+        existing.map_or_else(|| source_metadata.resource_id("clones", &source.name), str::to_owned)
+    });
+    let response =
+        create_cluster_from_source(call, origin, &source_metadata, source.user, clone_group.as_deref())?;
+    if let Some(group) = clone_group {
+        call.metadata
+            .clusters
+            .entry(source.name)
+            .or_insert(source_metadata)
+            .attributes
+            .set(CLONE_GROUP, &group);
+    }
+    Ok(response)
 }

@@ -1,8 +1,8 @@
 //! RDS actions on resource tags.
 
 use crate::call_context::ApiCall;
-use crate::clusters::DEFAULT_GROUP;
 use crate::error::ApiError;
+use crate::parameter_groups::GroupKind;
 use crate::xml::Xml;
 
 /// Returns the type and name of the resource that the request's ARN names. Fails if it does not exist.
@@ -16,14 +16,14 @@ fn requested_resource(call: &ApiCall<'_>) -> Result<(String, String), ApiError> 
     let exists = match kind {
         "cluster" => call.cluster(name).map(|_| true)?,
         "db" => call.instance(name).map(|_| true)?,
-        "cluster-pg" => name == DEFAULT_GROUP || metadata.parameter_groups.contains_key(name),
+        "cluster-pg" => GroupKind::Cluster.find(metadata, name).map(|_| true)?,
+        "pg" => GroupKind::Instance.find(metadata, name).map(|_| true)?,
         "subgrp" => metadata.subnet_groups.contains_key(name),
         "cluster-endpoint" => metadata.endpoints.contains_key(name),
         "cluster-snapshot" => metadata.snapshots.contains_key(name),
         _ => return Err(ApiError::invalid_value(format!("Invalid resource name: {arn}"))),
     };
     let code = match kind {
-        "cluster-pg" => "DBParameterGroupNotFound",
         "subgrp" => "DBSubnetGroupNotFoundFault",
         "cluster-endpoint" => "DBClusterEndpointNotFoundFault",
         _ => "DBClusterSnapshotNotFoundFault",

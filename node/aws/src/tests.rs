@@ -50,7 +50,7 @@ type ExternalResources = (Vec<DbSnapshot>, Vec<(String, CustomEndpoint)>);
 
 /// An in-memory platform that applies every request immediately.
 #[derive(Default)]
-struct FakePlatform {
+pub(crate) struct FakePlatform {
     clusters: Mutex<Vec<DbCluster>>,
     parameters: Mutex<BTreeMap<String, String>>,
     snapshots: Mutex<Vec<String>>,

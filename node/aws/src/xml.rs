@@ -21,6 +21,14 @@ impl Xml {
         }
     }
 
+    /// Appends a text element inside its ancestors. `path` has their names and its own, separated by slashes.
+    pub(crate) fn nested_element(self, path: &str, value: &str) -> Xml {
+        match path.split_once('/') {
+            Some((outer, rest)) => self.element(outer, &Xml::default().nested_element(rest, value)),
+            None => self.text_element(path, value),
+        }
+    }
+
     pub(crate) fn element(mut self, name: &str, inner: &Xml) -> Xml {
         write!(self.0, "<{name}>{}</{name}>", inner.0).expect("writing to a string cannot fail");
         self
