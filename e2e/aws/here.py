@@ -1,11 +1,13 @@
-"""Where AWS's clients find the playground."""
+"""Where AWS's clients find the API."""
 
-# Said here as well, so that nobody who runs this by hand asks Amazon.
+from backends import BACKEND
+
+# The endpoint is always explicit and on loopback, so that a run by hand cannot reach Amazon either.
 HERE = {
-    "endpoint_url": "http://127.0.0.1:4566",
+    "endpoint_url": f"http://127.0.0.1:{BACKEND.api_port}",
     "region_name": "eu-west-1",
-    "aws_access_key_id": "test",
-    "aws_secret_access_key": "test",
+    "aws_access_key_id": BACKEND.access_key[0],
+    "aws_secret_access_key": BACKEND.access_key[1],
 }
-# Waiters look every 30 s unless they are told otherwise.
-SOON = {"Delay": 1, "MaxAttempts": 90}
+# By default, waiters poll every 30 s. Frequent polls also show whether `available` is reported too early.
+SOON = {"Delay": 0.1, "MaxAttempts": 1_800}

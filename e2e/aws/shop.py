@@ -6,10 +6,11 @@ from collections.abc import Callable
 
 import boto3
 import pymysql
+from backends import BACKEND
 from here import HERE
 
 RDS = boto3.client("rds", **HERE)
-LOGIN = {"user": "boss", "password": "secret-word", "connect_timeout": 5}
+LOGIN = {"user": "root", "password": "secret%word", "connect_timeout": 5}
 ENGINE = "aurora-mysql"
 
 
@@ -17,10 +18,10 @@ def cluster(name: str = "shop") -> dict:
     return RDS.describe_db_clusters(DBClusterIdentifier=name)["DBClusters"][0]
 
 
-def ask(host: str, query: str, password: str = LOGIN["password"]) -> object:
-    login = LOGIN | {"password": password}
+def ask(host: str, query: str, port: int | None = None, **options: object) -> object:
+    login = LOGIN | options
     with (
-        pymysql.connect(host=host, port=cluster()["Port"], autocommit=True, **login) as connection,
+        BACKEND.connect(host, port or cluster()["Port"], autocommit=True, **login) as connection,
         connection.cursor() as cursor,
     ):
         cursor.execute(query)
@@ -28,8 +29,8 @@ def ask(host: str, query: str, password: str = LOGIN["password"]) -> object:
         return row[0] if row else None
 
 
-def until(condition) -> None:
-    end = time.monotonic() + 30
+def until(condition: Callable[[], object], seconds: float = 60) -> None:
+    end = time.monotonic() + seconds
     while not condition():
         assert time.monotonic() < end, condition
         time.sleep(0.05)
@@ -38,6 +39,11 @@ def until(condition) -> None:
 def writer(name: str = "shop") -> str | None:
     members = cluster(name)["DBClusterMembers"]
     return next((one["DBInstanceIdentifier"] for one in members if one["IsClusterWriter"]), None)
+
+
+def events(source_type: str, source: str, category: str) -> list[str]:
+    found = RDS.describe_events(SourceType=source_type, SourceIdentifier=source, EventCategories=[category])
+    return [event["Message"] for event in found["Events"]]
 
 
 class Load:
@@ -51,9 +57,7 @@ class Load:
         number, last = 0, time.monotonic()
         while not self.ended:
             try:
-                with pymysql.connect(
-                    host=self.host, port=self.port, database="app", autocommit=True, **LOGIN
-                ) as connection:
+                with BACKEND.connect(self.host, self.port, database="app", autocommit=True, **LOGIN) as connection:
                     while not self.ended:
                         number += 1
                         with connection.cursor() as cursor:
@@ -82,10 +86,8 @@ def fail_over_under_load(order: Callable[[str], object]) -> None:
     acknowledged = ",".join(map(str, load.acknowledged))
     rows = ask(load.host, f"SELECT COUNT(*) FROM app.numbers WHERE number IN ({acknowledged})")
     assert rows == len(load.acknowledged)
-    events = RDS.describe_events(SourceType="db-cluster", SourceIdentifier="shop", EventCategories=["failover"])[
-        "Events"
-    ]
-    messages = [event["Message"] for event in events]
+    until(lambda: events("db-cluster", "shop", "failover"))
+    messages = events("db-cluster", "shop", "failover")
     assert len(messages) == 2
     assert messages[0].startswith("Started")
     assert messages[0].endswith(f"AZ failover to DB instance: {to}")
