@@ -5,6 +5,7 @@
 //! gives no access to the operator. The server communicates with the operator only through the resources
 //! ([`clusters`]) and keeps all its state in Kubernetes ([`metadata_store`]).
 
+mod auto_pause;
 mod cluster_descriptions;
 mod clusters;
 mod endpoints;

@@ -191,7 +191,7 @@ impl TrackedClusters {
         }
         if is_pause_involved(before, after) {
             // Any instance may become the writer when the cluster resumes.
-            self.failovers.remove(name);
+            self.failovers.retain(|cluster, failover| cluster != name || failover.requested);
             return;
         }
         let (old, new) = (writer(before), writer(after));
@@ -222,25 +222,23 @@ fn is_pause_involved(before: &DbCluster, after: &DbCluster) -> bool {
     before.pause != PauseState::Running || after.pause != PauseState::Running
 }
 
-/// Generates Aurora's events RDS-EVENT-0370 and 0372 to 0374 for each instance.
+/// Generates Aurora's events RDS-EVENT-0370 to 0374 for each instance, including those of stages that were not observed.
 fn detect_pause(now: Timestamp, before: &DbCluster, after: &DbCluster, events: &mut Vec<RdsEvent>) {
+    /// The event with which each [`PauseState`] ends.
     const CYCLE: [&str; 4] = [
         "Initiated pause for the DB instance.",
         "Successfully paused the DB instance.",
         "Initiated resume for the DB instance.",
         "Successfully resumed the DB instance.",
     ];
-    if after.state != ResourceState::Available {
+    let messages: Vec<&str> = match (before.pause, after.pause) {
         // A paused cluster that is stopped does not resume.
-        return;
-    }
-    let messages = match (before.pause, after.pause) {
-        (PauseState::Running | PauseState::Resuming, PauseState::Paused) => &CYCLE[..2],
-        (PauseState::Running, PauseState::Resuming) => &CYCLE[..3],
-        (PauseState::Paused, PauseState::Resuming) => &CYCLE[2..3],
-        (PauseState::Paused, PauseState::Running) => &CYCLE[2..],
-        (PauseState::Resuming, PauseState::Running) => &CYCLE[3..],
-        _ => return,
+        _ if after.state != ResourceState::Available => return,
+        (PauseState::Pausing, PauseState::Running) => vec!["Pause was canceled for the DB instance."],
+        (from, to) => {
+            let steps = (to as usize + CYCLE.len() - from as usize) % CYCLE.len();
+            CYCLE.into_iter().cycle().skip(from as usize).take(steps).collect()
+        }
     };
     for instance in &after.instances {
         let to_event = |message: &&str| {

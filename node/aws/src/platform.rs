@@ -226,11 +226,12 @@ pub struct DbCluster {
     pub pause: PauseState,
 }
 
-/// Whether a cluster has paused automatically. As on AWS, a paused cluster and its instances stay
+/// The stages of auto-pause, in order. As on AWS, a paused cluster and its instances stay
 /// [`ResourceState::Available`], and the writer keeps its role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PauseState {
     Running,
+    Pausing,
     Paused,
     Resuming,
 }

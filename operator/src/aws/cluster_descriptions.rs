@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::Instant;
 
 use crds::cluster::{AuroraCluster, ClusterMode};
 use crds::names::{ANNOTATION_BACKTRACK_TO, ClusterName};
@@ -9,8 +10,9 @@ use crds::status::{AuroraClusterStatus, BacktrackStage};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use node_api::MYSQL_PORT;
-use node_aws::platform::{DbCluster, DbInstance, PauseState, ResourceState};
+use node_aws::platform::{DbCluster, DbInstance, ResourceState};
 
+use super::auto_pause::{PauseView, pause_state};
 use super::final_snapshots::{awaits_final_snapshot, source_of_holder};
 use super::instance_map::{InstanceMap, RdsInstance};
 use crate::child_cache::ObservedPod;
@@ -25,6 +27,7 @@ pub(super) struct RdsDescribeState {
     /// rebooting rather than being created.
     served: BTreeMap<String, String>,
     backtracks: BTreeMap<String, BacktrackProgress>,
+    pauses: BTreeMap<String, PauseView>,
     /// Names of the custom endpoint Services that the operator has created.
     endpoints: BTreeSet<String>,
     /// The administrator's user name, by resource UID.
@@ -55,11 +58,19 @@ pub(super) fn describe_clusters(
     let existing: BTreeSet<String> =
         valid.iter().flat_map(|(_, instance_map)| instance_map.pods()).map(|(pod, _)| pod).collect();
     view_state.served.retain(|pod, _| existing.contains(pod));
-    view_state.backtracks.retain(|name, _| resources.iter().any(|resource| resource.name_any() == *name));
-    valid
-        .iter()
-        .map(|(resource, instance_map)| describe_cluster(resource, instance_map, pods, host, view_state))
-        .collect()
+    let exists = |name: &String| resources.iter().any(|resource| resource.name_any() == *name);
+    view_state.backtracks.retain(|name, _| exists(name));
+    view_state.pauses.retain(|name, _| exists(name));
+    let describe = |(resource, instance_map): (&AuroraCluster, InstanceMap)| {
+        let mut cluster = describe_cluster(resource, &instance_map, pods, host, view_state);
+        view_state.pauses.entry(cluster.name.clone()).or_default().apply(
+            resource,
+            &mut cluster,
+            Instant::now(),
+        );
+        cluster
+    };
+    valid.into_iter().map(describe).collect()
 }
 
 fn is_serving(pod: &ObservedPod) -> bool {
@@ -148,7 +159,7 @@ fn describe_cluster(
         restorable_range: time(&status.earliest_restorable_time).zip(time(&status.latest_restorable_time)),
         backtrack_failed: backtrack == Some(BacktrackProgress::Rejected),
         deletion_protection: Some(resource.spec.deletion_protection),
-        pause: PauseState::Running,
+        pause: pause_state(resource),
         name,
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use crds::AutoPause;
 use crds::bootstrap::{BootstrapSpec, PointInTime, SnapshotSource};
 use crds::cluster::{AuroraCluster, AuroraClusterSpec, ClusterMode};
 use crds::names::{
@@ -20,14 +21,15 @@ use kube::{Api, Client, Resource, ResourceExt};
 use node_api::client::NodeClient;
 use node_api::{MYSQL_PORT, NodeStatus};
 use node_aws::platform::{
-    ClusterParameters, CustomEndpoint, DbCluster, NewCluster, Platform, PlatformError, PlatformResult,
-    ResourceState, RestoreSource, SnapshotListing, backtrack_window_spec,
+    ClusterParameters, CustomEndpoint, DbCluster, NewCluster, PauseState, Platform, PlatformError,
+    PlatformResult, ResourceState, RestoreSource, SnapshotListing, backtrack_window_spec,
 };
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 use tracing::warn;
 
+use super::auto_pause::pause_state;
 use super::cluster_descriptions::{self, RdsDescribeState};
 use super::instance_map::{ANNOTATION_INSTANCES, InstanceMap};
 use super::snapshots::{backtrack_window_patch, check_deletable, enable_archive_patch};
@@ -428,6 +430,8 @@ impl Platform for KubernetesPlatform {
         (spec.instances, spec.hibernated) = (1, true);
         spec.database = new.database.clone().unwrap_or(spec.database);
         spec.backtrack_window = backtrack_window_spec(new.backtrack_window).or(spec.backtrack_window);
+        spec.auto_pause =
+            new.auto_pause.map(|after| AutoPause::from_seconds(after.as_secs())).or(spec.auto_pause);
         spec.parameters.extend(parameters::to_spec_parameters(&new.parameters));
         spec.deletion_protection = new.deletion_protection.unwrap_or(spec.deletion_protection);
         let mut resource = AuroraCluster::new(&new.name, spec);
@@ -451,6 +455,15 @@ impl Platform for KubernetesPlatform {
     fn set_backtrack_window(&self, cluster: &str, seconds: u32) -> PlatformResult {
         let all = self.list_resources()?;
         self.patch_with_retry(cluster, |current| backtrack_window_patch(&all, current, seconds)).map(drop)
+    }
+
+    fn set_auto_pause(&self, cluster: &str, after: Option<Duration>) -> PlatformResult {
+        let auto_pause = after.map(|after| AutoPause::from_seconds(after.as_secs()));
+        self.patch_with_retry(cluster, |_| Ok(json!({ "spec": { "autoPause": auto_pause } }))).map(drop)
+    }
+
+    fn resume_if_paused(&self, cluster: &str) -> PlatformResult<bool> {
+        self.request_resume(cluster)
     }
 
     fn clusters_with_operations(&self) -> BTreeSet<String> {
@@ -493,6 +506,11 @@ impl Platform for KubernetesPlatform {
 
     fn restart_instance(&self, cluster: &str, name: &str) -> PlatformResult {
         let pod = self.get_instance_map(cluster)?.pod_of_instance(name)?;
+        if self.request_resume(cluster)? {
+            self.wait_until(cluster, |current| pause_state(current) == PauseState::Running)?;
+            // Observe the resumed instance, so that it is then reported as rebooting.
+            self.clusters();
+        }
         if parameters::pending_restart_patch(&self.get_resource(cluster)?).is_some() {
             self.patch_with_retry(cluster, |current| {
                 Ok(parameters::pending_restart_patch(current).unwrap_or_else(|| json!({})))

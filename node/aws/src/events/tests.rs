@@ -74,4 +74,6 @@ fn pause_and_resume_are_neither_restarts_nor_failovers() {
     assert_eq!(observe(PauseState::Resuming, None, 2), ["Initiated resume for the DB instance."]);
     assert!(!tracker.is_failing_over(at(1), "shop"));
     assert_eq!(observe(PauseState::Running, Some("b"), 2), ["Successfully resumed the DB instance."]);
+    assert_eq!(observe(PauseState::Pausing, Some("b"), 2), paused[..1]);
+    assert_eq!(observe(PauseState::Running, Some("b"), 2), ["Pause was canceled for the DB instance."]);
 }

@@ -155,3 +155,30 @@ fn backtrack_that_never_stops_the_cluster_has_failed() {
     let states = states(&describe(&resource, &BTreeMap::new(), &mut view_state));
     assert_eq!(states, [ResourceState::Starting, ResourceState::Rebooting, ResourceState::Rebooting]);
 }
+
+#[test]
+fn paused_cluster_and_its_instances_stay_available() {
+    use ResourceState::{Available, Creating, Rebooting};
+    use crds::auto_pause::{AutoPauseStage, AutoPauseStatus};
+    use node_aws::platform::PauseState;
+    let mut view_state = RdsDescribeState::default();
+    describe(&resource(), &pods(|_| {}), &mut view_state);
+    let mut paused = resource();
+    let status = paused.status.as_mut().expect("it has one");
+    let stage = AutoPauseStage::Paused;
+    status.auto_pause = Some(AutoPauseStatus { stage, generation: 1, ..AutoPauseStatus::default() });
+    (status.phase, status.instances) = ("AutoPaused".to_owned(), vec![]);
+    let cluster = describe(&paused, &BTreeMap::new(), &mut view_state);
+    assert_eq!((cluster.pause, states(&cluster)), (PauseState::Paused, vec![Available; 3]));
+    assert_eq!(cluster.instances.iter().map(|one| one.writer).collect::<Vec<_>>(), [false, true]);
+
+    (paused.spec.instances, paused.metadata.generation) = (3, Some(2));
+    paused.metadata.annotations = Some([(NAMES.to_owned(), "a b c".to_owned())].into());
+    let cluster = describe(&paused, &BTreeMap::new(), &mut view_state);
+    assert_eq!(states(&cluster), [Available, Available, Available, Creating]);
+
+    let late_replica = pods(|pod| pod.ready = pod.name == "shop-1");
+    let mut observed = |pods| states(&describe(&resource(), &pods, &mut view_state))[1];
+    let replica = [late_replica.clone(), pods(|_| {}), late_replica].map(&mut observed);
+    assert_eq!(replica, [Available, Available, Rebooting]);
+}

@@ -484,3 +484,39 @@ fn cluster_that_is_protected_during_its_final_snapshot_is_kept() {
     assert!(server.object("auroraclusters", "shop").is_some());
     assert!(server.object("persistentvolumeclaims", "data-shop-storage-0").is_some());
 }
+
+#[test]
+fn auto_pause_is_set_in_the_spec_and_only_a_paused_cluster_is_resumed() {
+    let (_runtime, server, clusters) = clusters();
+    let auto_pause = Some(Duration::from_secs(300));
+    clusters.create(NewCluster { auto_pause, ..new_cluster("shop") }).expect("it is valid");
+    clusters.add_instance("shop", "a", 1).expect("the cluster exists");
+    let resource = || server.object("auroraclusters", "shop").expect("it exists");
+    assert_eq!(resource()["spec"]["autoPause"], json!({ "after": "300s" }));
+    for (stage, is_paused, is_requested) in
+        [("Active", false, false), ("Resuming", true, false), ("Paused", true, true)]
+    {
+        server.set_status("shop", json!({ "autoPause": { "stage": stage } }));
+        assert_eq!(clusters.resume_if_paused("shop").expect("the cluster exists"), is_paused, "{stage}");
+        let annotation = &resource()["metadata"]["annotations"][crds::names::ANNOTATION_RESUME];
+        assert_eq!(annotation.is_string(), is_requested, "{stage}");
+    }
+    clusters.set_auto_pause("shop", None).expect("the cluster exists");
+    assert_eq!(resource()["spec"].get("autoPause"), None);
+}
+
+#[test]
+fn backtrack_window_changes_but_is_not_removed_from_under_snapshots() {
+    let (_runtime, server, clusters) = clusters();
+    clusters.create(new_cluster("shop")).expect("it is valid");
+    let window =
+        || server.object("auroraclusters", "shop").expect("it exists")["spec"]["backtrackWindow"].clone();
+    server.set_status("shop", json!({ "snapshots": [{ "name": "monday", "time": "2026-12-24T08:30:00Z" }] }));
+    clusters.set_backtrack_window("shop", 3_600).expect("the archive stays");
+    let refusal = clusters.set_backtrack_window("shop", 0).expect_err("the snapshot needs the archive");
+    assert!(refusal.to_string().contains("delete monday first"), "{refusal}");
+    assert_eq!(window(), "60m");
+    server.set_status("shop", json!({ "snapshots": [] }));
+    clusters.set_backtrack_window("shop", 0).expect("nothing needs the archive");
+    assert_eq!(window(), Value::Null);
+}
