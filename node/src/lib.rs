@@ -60,9 +60,12 @@ pub fn main() -> ExitCode {
             node_playground::run(&args, role::check_parameter, export::export_live_rows)
                 .map_err(NodeRoleError::Playground)
         }
-        NodeCommand::Container(args) => {
-            node_playground::run_container(&args, role::check_parameter).map_err(NodeRoleError::Playground)
-        }
+        NodeCommand::Container(args) => node_playground::run_container(
+            &args,
+            role::check_parameter,
+            node_instance::variable_list::list_variables,
+        )
+        .map_err(NodeRoleError::Playground),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -12,6 +12,7 @@ pub mod role;
 pub mod server;
 mod simulated_delays;
 pub mod stats;
+pub mod variable_list;
 pub mod volume;
 pub mod volume_api;
 

@@ -396,13 +396,26 @@ pub(crate) struct UpArgs {
     /// Container options and manifest fields that have no effect, each with a warning to show in the status.
     #[arg(skip)]
     pub(crate) ignored_options: Vec<(String, String)>,
+    /// Set if this is the cluster of the container image.
+    #[arg(skip)]
+    pub(crate) container: Option<ContainerDatabase>,
+}
+
+/// How a container treats the manifest's `spec.database`. The MySQL image creates a database only on request,
+/// and only at the first start.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ContainerDatabase {
+    /// Whether the user has asked for the database, so that the console and `connect` can select it.
+    pub(crate) exists: bool,
+    /// Whether the instances create the database whenever it is missing.
+    pub(crate) created_by_instances: bool,
 }
 
 impl UpArgs {
-    /// Returns whether a user started the cluster directly. Clusters started by a container or by the RDS API
+    /// Returns whether a user started the cluster directly or in a container. Clusters started by the RDS API
     /// keep running after any failure.
     pub(crate) fn is_started_by_user(&self) -> bool {
-        !self.supervise || self.accepted_manifest.is_some()
+        !self.supervise || self.accepted_manifest.is_some() || self.container.is_some()
     }
     /// Returns whether each endpoint has its own address and all share one port.
     pub(crate) fn uses_shared_port(&self) -> bool {

@@ -7,12 +7,15 @@
 
 mod datadir;
 mod first_start;
+mod help;
+mod option_files;
 mod options;
+mod scripts;
 mod settings;
+mod socket;
 
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::os::unix::fs::{MetadataExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -23,15 +26,18 @@ use clap::Args;
 use crds::cluster::{ClusterMode, IntOrString};
 use crds::manifest::AuroraClusterManifest;
 
-use self::first_start::ContainerInitializer;
-use self::options::ServerOptions;
+use self::first_start::{ContainerInitializer, FirstStart};
+use self::help::VariableLister;
+use self::option_files::OptionFiles;
 pub use self::options::{ParameterError, ParameterValidator};
+use self::options::{RawOption, RawOptions, ServerOptions};
 use self::settings::{ContainerInitSettings, EnvLookup, SettingError, value};
+use self::socket::ClientSocket;
 use crate::PlaygroundError;
-use crate::args::UpArgs;
+use crate::args::{ContainerDatabase, UpArgs};
 use crate::aws;
-use crate::commands::system_error;
-use crate::data_dir::{DataDir, DataDirError, PlaygroundMetadata};
+use crate::commands::{print_line, system_error};
+use crate::data_dir::{DataDir, DataDirError, MYSQL_SOCKET, PlaygroundMetadata};
 use crate::manifest;
 use crate::object_store::RestoreFromStoreArgs;
 use crate::process;
@@ -44,6 +50,8 @@ const INTERNAL_USER: &str = "rdsadmin";
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(4);
 /// A start that takes longer than this logs a warning.
 const SLOW_START_SECONDS: u64 = 30;
+const SYSTEM_DATABASES: [&str; 4] = ["information_schema", "mysql", "performance_schema", "sys"];
+const DEFAULT_PORT: u16 = 3306;
 const EXPECTED_MODE: &str = "single-master or multi-master";
 const EXPECTED_PORT: &str = "a port, such as 4566";
 const EXPECTED_INSTANCES: &str = "a number from 1 to 16";
@@ -54,7 +62,7 @@ pub struct ContainerArgs {
     /// Data directory, unless the MySQL option datadir names another one.
     #[arg(long, value_name = "DIR", default_value = "/var/lib/mysql")]
     data_dir: PathBuf,
-    /// Directory of initialization scripts (.sql, .sql.gz and .sh), which run at the first start.
+    /// Directory of initialization scripts (.sh, .sql and compressed .sql files), which run at the first start.
     #[arg(long, value_name = "DIR", default_value = "/docker-entrypoint-initdb.d")]
     scripts: PathBuf,
     /// MySQL option files, or directories of .cnf files.
@@ -64,9 +72,12 @@ pub struct ContainerArgs {
     #[arg(long, value_name = "ADDRESS", default_value_t = IpAddr::V4(Ipv4Addr::UNSPECIFIED))]
     bind: IpAddr,
     /// Port of the cluster endpoint. The reader endpoint and the instances use the following ports. Use 0 for
-    /// any free ports.
-    #[arg(long, value_name = "PORT", default_value_t = 3306)]
-    port: u16,
+    /// any free ports. The default is the MySQL option port, or 3306.
+    #[arg(long, value_name = "PORT")]
+    port: Option<u16>,
+    /// Path at which clients expect the Unix socket. The socket is also mysql.sock in the data directory.
+    #[arg(long, value_name = "PATH")]
+    default_socket: Option<PathBuf>,
     /// Port of the web console. Use 0 for any free port.
     #[arg(long, value_name = "PORT", default_value_t = 8080)]
     console: u16,
@@ -84,9 +95,15 @@ pub enum ContainerError {
     Setting(#[from] SettingError),
     #[error("invalid option {name}: {reason}")]
     InvalidOption { name: String, reason: String },
+    #[error("invalid options: {0}")]
+    Parameters(String),
+    #[error(
+        "the data directory {path:?} contains files that Borealis did not create: use an empty directory, and import MySQL's data from a dump"
+    )]
+    ForeignFiles { path: PathBuf },
     #[error("cannot run {program}")]
     Command { program: String, source: std::io::Error },
-    #[error("cannot change the owner of {path:?} to user {user}")]
+    #[error("cannot create {path:?} or change its owner to user {user}")]
     ChangeOwner { path: PathBuf, user: u32, source: std::io::Error },
     #[error("initialization statement failed: {statement}")]
     Statement { statement: String, source: Box<mysql::Error> },
@@ -98,48 +115,159 @@ pub enum ContainerError {
     ScriptIo { path: PathBuf, source: std::io::Error },
 }
 
+impl ContainerError {
+    fn unreadable_option(name: &str, path: &Path, error: &std::io::Error) -> ContainerError {
+        ContainerError::InvalidOption {
+            name: name.to_owned(),
+            reason: format!("cannot read {path:?}: {error}"),
+        }
+    }
+}
+
+/// The configuration from the container's flags, the option files and the `mysqld` command line.
+struct Configuration<'a> {
+    args: &'a ContainerArgs,
+    command_line: RawOptions,
+    options: ServerOptions,
+    layout: DataDir,
+    bind: IpAddr,
+    port: u16,
+    /// Paths of the Unix socket, in order of preference.
+    sockets: Vec<PathBuf>,
+}
+
 /// Runs the container's cluster until it receives a signal. Must be called on the main thread.
-pub fn run(args: &ContainerArgs, check: ParameterValidator) -> Result<(), PlaygroundError> {
-    let options = match args.command.first().map(String::as_str) {
+pub fn run(
+    args: &ContainerArgs,
+    check: ParameterValidator,
+    list_variables: VariableLister,
+) -> Result<(), PlaygroundError> {
+    let arguments = match args.command.first().map(String::as_str) {
         Some("mysqld") => &args.command[1..],
         Some(option) if !option.starts_with('-') => return Err(exec_command(&args.command).into()),
         Some(_) | None => &args.command[..],
     };
-    let raw_options =
-        [options::read_option_files(&args.option_files), options::parse_command_line(options)].concat();
-    let (layout, warning) =
-        datadir::choose_data_dir(&args.data_dir, options::last_value(&raw_options, "datadir"))?;
-    if let Some(user) = args.run_as.filter(|_| rustix::process::geteuid().is_root()) {
-        return Err(reexec_as_user(user, layout.root()).into());
+    let environment = |name: &str| std::env::var(name).ok();
+    let command_line = RawOptions::from_command_line(arguments);
+    let files = OptionFiles::read(&args.option_files, &command_line)?;
+    let mut all = files.options.clone();
+    all.0.extend(args.port.map(|port| RawOption::new("port", Some(port.to_string()))));
+    all.0.extend(command_line.0.iter().cloned());
+    let options = ServerOptions::from_raw(&all, check)?;
+    let (layout, datadir_warning) = datadir::choose_data_dir(&args.data_dir, options.datadir.as_deref())?;
+    let port = options.port.or_else(|| environment("MYSQL_TCP_PORT")?.parse().ok()).unwrap_or(DEFAULT_PORT);
+    let bind = match options.skip_networking {
+        true => Ipv4Addr::LOCALHOST.into(),
+        false => options.bind_address.unwrap_or(args.bind),
+    };
+    let sockets = socket_paths(args, &options, &layout);
+
+    let mut variables = list_variables(&options.parameters).map_err(ContainerError::Parameters)?;
+    variables.insert("datadir".to_owned(), layout.root().display().to_string());
+    variables.insert("port".to_owned(), port.to_string());
+    variables.extend(sockets.first().map(|path| ("socket".to_owned(), path.display().to_string())));
+    if let Some(text) = help::requested_text(&command_line, &files.options, &variables) {
+        print_line(&text);
+        return Ok(());
     }
-    if let Some(warning) = warning {
+    let only_validate = command_line.contains("validate_config");
+    if let Some(user) = args.run_as.filter(|_| !only_validate && rustix::process::geteuid().is_root()) {
+        return Err(reexec_as_user(user, layout.root(), &sockets).into());
+    }
+    for warning in files.warnings.iter().chain(&datadir_warning) {
         tracing::warn!("{warning}");
     }
-    let port = options::port(&raw_options).unwrap_or(args.port);
-    let options = ServerOptions::from_raw(raw_options, check)?;
     if !options.ignored.is_empty() {
-        tracing::warn!(options = options.ignored.join(", "), "ignoring options that have no effect");
+        let names = Vec::from_iter(options.ignored.iter().cloned()).join(", ");
+        tracing::warn!(options = names, "ignoring options that have no effect");
     }
-    let environment = |name: &str| std::env::var(name).ok();
-    if let Some(zone) = environment("TZ").filter(|zone| !["", "UTC", "Etc/UTC"].contains(&zone.as_str())) {
-        tracing::warn!(zone, "TZ has no effect on the server, which uses UTC: set the option --time-zone");
+    if let Some(path) = &options.init_file {
+        std::fs::File::open(path)
+            .map_err(|error| ContainerError::unreadable_option("init_file", path, &error))?;
     }
-    start(args, &layout, port, (options, check), &environment)
+    if only_validate {
+        return Ok(());
+    }
+    start(&Configuration { args, command_line, options, layout, bind, port, sockets }, check, &environment)
+}
+
+/// Returns the paths of the Unix socket. The later ones also work on a read-only root file system, and with a
+/// data directory whose path is too long for a socket.
+fn socket_paths(args: &ContainerArgs, options: &ServerOptions, layout: &DataDir) -> Vec<PathBuf> {
+    // As in MySQL, a relative path is relative to the data directory.
+    let requested = options.socket.iter().chain(&args.default_socket).map(|path| layout.root().join(path));
+    let mut paths: Vec<PathBuf> = requested.collect();
+    let dir = if args.default_socket.is_some() { args.data_dir.as_path() } else { layout.root() };
+    let in_data_dir = std::path::absolute(dir).unwrap_or_else(|_| layout.root().into()).join(MYSQL_SOCKET);
+    paths.push(match std::os::unix::net::SocketAddr::from_pathname(&in_data_dir) {
+        Ok(_) => in_data_dir,
+        Err(_) => std::env::temp_dir().join(format!("borealis-{}.sock", std::process::id())),
+    });
+    paths
+}
+
+impl Configuration<'_> {
+    /// Returns the work of the first start, or `None` if the cluster exists.
+    fn first_start(
+        &self,
+        exists: bool,
+        environment: EnvLookup<'_>,
+    ) -> Result<Option<FirstStart>, PlaygroundError> {
+        let insecure = self.command_line.contains("initialize_insecure");
+        let then_stop = insecure || self.command_line.contains("initialize");
+        let (settings, scripts) = match (exists, then_stop) {
+            (true, false) => return Ok(None),
+            (true, true) => {
+                let reason = format!("{:?} already contains a cluster", self.layout.root());
+                return Err(ContainerError::InvalidOption { name: "initialize".to_owned(), reason }.into());
+            }
+            (false, true) => (ContainerInitSettings::local_root_only(insecure), Vec::new()),
+            (false, false) => (
+                ContainerInitSettings::from_env(environment).map_err(ContainerError::from)?,
+                scripts::list(&self.args.scripts).map_err(DataDirError::io("read", &self.args.scripts))?,
+            ),
+        };
+        Ok(Some(FirstStart { settings, scripts, then_stop }))
+    }
+
+    fn up_args(&self, iam: bool, database: ContainerDatabase) -> UpArgs {
+        UpArgs {
+            file: None,
+            from_snapshot: None,
+            store: RestoreFromStoreArgs::default(),
+            skip_verification: false,
+            bind: Some(self.bind),
+            port: Some(self.port),
+            domain: None,
+            one_port: false,
+            aws: None,
+            iam,
+            no_instances: false,
+            user: None,
+            console: Some(self.args.console).filter(|port| *port != 0),
+            read_only: false,
+            detach: false,
+            cache_bytes: None,
+            partitionable: false,
+            wait: SLOW_START_SECONDS,
+            supervise: true,
+            accepted_manifest: None,
+            ignored_options: self.options.warnings(),
+            container: Some(database),
+        }
+    }
 }
 
 fn start(
-    args: &ContainerArgs,
-    layout: &DataDir,
-    port: u16,
-    (options, check): (ServerOptions, ParameterValidator),
+    configuration: &Configuration<'_>,
+    check: ParameterValidator,
     environment: EnvLookup<'_>,
 ) -> Result<(), PlaygroundError> {
-    let aws = match value("BOREALIS_AWS", environment).map_err(ContainerError::from)? {
-        Some(text) => {
-            Some(text.parse::<u16>().map_err(|_| invalid_setting("BOREALIS_AWS", EXPECTED_PORT, text))?)
-        }
-        None => None,
-    };
+    let Configuration { args, options, layout, bind, sockets, .. } = configuration;
+    let get = |name| value(name, environment).map_err(ContainerError::from);
+    let parse_port =
+        |text: String| text.parse::<u16>().map_err(|_| invalid_setting("BOREALIS_AWS", EXPECTED_PORT, text));
+    let aws = get("BOREALIS_AWS")?.map(parse_port).transpose()?;
     let unfinished = layout.root().join("first-start");
     if unfinished.exists() {
         tracing::warn!("the previous initialization did not finish; initializing from scratch");
@@ -148,53 +276,42 @@ fn start(
         std::fs::remove_file(&unfinished).map_err(DataDirError::io("remove", &unfinished))?;
     }
     let last = layout.record()?;
-    let first = match &last {
-        Some(_) => None,
-        None => Some(ContainerInitSettings::from_env(environment).map_err(ContainerError::from)?),
-    };
-    let ignored_options = options.warnings();
-    let (manifest, origin) = build_manifest(last.as_ref(), first.as_ref(), options, environment)?;
+    let first = configuration.first_start(last.is_some(), environment)?;
+    let first_settings = first.as_ref().map(|first| &first.settings);
+    let (manifest, origin) = build_manifest(last.as_ref(), first_settings, options, environment)?;
     let accepted_cluster = manifest::validate_for_playground(manifest, origin)?;
-    let up = UpArgs {
-        file: None,
-        from_snapshot: None,
-        store: RestoreFromStoreArgs::default(),
-        skip_verification: false,
-        bind: Some(args.bind),
-        port: Some(port),
-        domain: None,
-        one_port: false,
-        aws: None,
-        iam: aws.is_some(),
-        no_instances: false,
-        user: None,
-        console: Some(args.console).filter(|port| *port != 0),
-        read_only: false,
-        detach: false,
-        cache_bytes: None,
-        partitionable: false,
-        wait: SLOW_START_SECONDS,
-        supervise: true,
-        accepted_manifest: None,
-        ignored_options,
-    };
-    let cluster = accepted_cluster.cluster.name.as_str().to_owned();
-    let reserved = ReservedCluster::reserve(&up, layout, accepted_cluster)?;
+    let (cluster, mode) = (accepted_cluster.cluster.name.as_str().to_owned(), accepted_cluster.cluster.mode);
+    let has_manifest = get("BOREALIS_MANIFEST")?.is_some();
+    let has_database = has_manifest
+        || get("MYSQL_DATABASE").ok().flatten().as_ref() == Some(&accepted_cluster.cluster.database);
+    let up = configuration.up_args(
+        aws.is_some(),
+        ContainerDatabase { exists: has_database, created_by_instances: has_manifest },
+    );
+    let reserved = ReservedCluster::reserve(&up, layout, accepted_cluster).map_err(|error| match error {
+        PlaygroundError::Layout(DataDirError::NotADataDir { path }) => {
+            ContainerError::ForeignFiles { path }.into()
+        }
+        other => other,
+    })?;
     if first.is_some() {
         std::fs::write(&unfinished, "").map_err(DataDirError::io("write", &unfinished))?;
     }
     let ready = reserved.prepare(up, layout.clone(), INTERNAL_USER)?.with_grace_period(SHUTDOWN_GRACE_PERIOD);
+    let socket = ClientSocket::start(sockets, mode, ready.routes());
     let initializer = ContainerInitializer {
-        socket: layout.control_socket(),
+        layout: layout.clone(),
+        socket: socket.map_err(system_error("create the Unix socket"))?,
+        // Outside the image, the clients' default socket is not this cluster's.
+        script_host: if args.default_socket.is_some() { "localhost" } else { "127.0.0.1" },
         password: layout.password()?,
         instances: ready.instance_addresses(),
-        scripts: args.scripts.clone(),
+        init_file: options.init_file.clone(),
         in_progress_marker: unfinished,
     };
     let (api_shutdown_sender, api_shutdown) = tokio::sync::oneshot::channel();
-    let serve = |port| {
-        aws::serve_for_container(layout, &cluster, SocketAddr::new(args.bind, port), check, api_shutdown)
-    };
+    let serve =
+        |port| aws::serve_for_container(layout, &cluster, SocketAddr::new(*bind, port), check, api_shutdown);
     let api_thread = aws.map(serve).transpose()?;
     let pending_endpoints = ready.pending_endpoints();
     let opening = std::thread::Builder::new().name("first-start".into());
@@ -222,7 +339,7 @@ fn start(
 fn build_manifest(
     last: Option<&PlaygroundMetadata>,
     first: Option<&ContainerInitSettings>,
-    options: ServerOptions,
+    options: &ServerOptions,
     environment: EnvLookup<'_>,
 ) -> Result<(AuroraClusterManifest, PathBuf), PlaygroundError> {
     let get = |name| value(name, environment).map_err(ContainerError::from);
@@ -247,13 +364,15 @@ fn build_manifest(
             allowed.ok_or_else(|| invalid_setting("BOREALIS_INSTANCES", EXPECTED_INSTANCES, number))?;
     }
     if let Some(name) = first.and_then(|first| first.database.as_ref()) {
-        // If the manifest would reject the database's name, the database is created with SQL instead.
-        let plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-        if path.is_none() && plain && name != "mysql" && name != "sys" {
+        // The manifest rejects some names. Such a database is created, but the console does not select it.
+        let plain = name.len() <= 64 && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let is_system = SYSTEM_DATABASES.iter().any(|system| name.eq_ignore_ascii_case(system));
+        if path.is_none() && plain && !is_system {
             spec.database.clone_from(name);
         }
     }
-    let overrides = options.parameters.into_iter().map(|(name, value)| (name, IntOrString::Text(value)));
+    let overrides =
+        options.parameters.clone().into_iter().map(|(name, value)| (name, IntOrString::Text(value)));
     spec.parameters.extend(overrides);
     Ok((manifest, path.unwrap_or(origin)))
 }
@@ -268,32 +387,19 @@ fn exec_command(command: &[String]) -> ContainerError {
     ContainerError::Command { program: command[0].clone(), source }
 }
 
-/// Makes `user` the owner of the data and re-executes this binary as that user.
-fn reexec_as_user(user: u32, data: &Path) -> ContainerError {
-    if let Err(source) = chown_recursively(data, user) {
+/// Prepares the directories for `user` and re-executes this binary as that user.
+fn reexec_as_user(user: u32, data: &Path, sockets: &[PathBuf]) -> ContainerError {
+    if let Err(source) = datadir::create_for_user(data, user) {
         return ContainerError::ChangeOwner { path: data.to_path_buf(), user, source };
+    }
+    for socket in sockets {
+        // A path that stays unusable is reported when the socket is created.
+        let _ = datadir::prepare_socket_dir(socket, user);
     }
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     let program = process::current_binary().unwrap_or_else(|_| "/proc/self/exe".into());
     let source = Command::new(&program).args(arguments).uid(user).gid(user).exec();
     ContainerError::Command { program: program.display().to_string(), source }
-}
-
-fn chown_recursively(path: &Path, user: u32) -> std::io::Result<()> {
-    let metadata = std::fs::symlink_metadata(path)?;
-    if metadata.uid() != user {
-        match chown(path, Some(user), Some(user)) {
-            // Some mounted file systems have no owners and are writable by all users.
-            Err(error) if error.kind() != std::io::ErrorKind::PermissionDenied => return Err(error),
-            _ => {}
-        }
-    }
-    if metadata.is_dir() {
-        for entry in std::fs::read_dir(path)? {
-            chown_recursively(&entry?.path(), user)?;
-        }
-    }
-    Ok(())
 }
 
 /// An instance's name and its local address.

@@ -4,6 +4,7 @@
 //! DATA_DIR/playground.json    the cluster's spec and the ports of the last run (written by the supervisor)
 //! DATA_DIR/lock               locked by the supervisor while it runs
 //! DATA_DIR/control.sock       the supervisor's control socket
+//! DATA_DIR/mysql.sock         a container's socket for MySQL clients
 //! DATA_DIR/password           the database administrator's password, readable only by the owner
 //! DATA_DIR/tls/               TLS certificates; clients trust ca.crt
 //! DATA_DIR/storage/NAME/      a storage node's disk
@@ -46,6 +47,8 @@ const CLONES: &str = "clones";
 /// The directory into which a snapshot file is unpacked before it is installed on the disks.
 pub(crate) const UNPACKED: &str = "unpacked";
 const CONTROL_SOCKET: &str = "control.sock";
+/// The Unix socket for MySQL clients in a container, or a link to it.
+pub(crate) const MYSQL_SOCKET: &str = "mysql.sock";
 /// Length of a generated password. 24 characters from an alphabet of 62 give 142 bits.
 const PASSWORD_CHARS: usize = 24;
 /// A log larger than this is rotated before its process starts again.
@@ -210,10 +213,13 @@ impl DataDir {
 
     /// Creates the directory structure for `up` and locks the directory.
     pub(crate) fn create_and_lock(&self) -> Result<DataDirLock, DataDirError> {
-        // A new file system already has `lost+found`, and snapshots remain after a cluster is deleted.
+        // A new file system already has `lost+found`, and snapshots remain after a cluster is deleted. Hidden
+        // files such as `.gitkeep` are allowed, as in MySQL.
         let foreign = |entry: io::Result<fs::DirEntry>| {
             entry.is_ok_and(|entry| {
-                ![SNAPSHOTS, AWS, CLUSTERS, CLONES, "lost+found"].map(Into::into).contains(&entry.file_name())
+                let name = entry.file_name();
+                let expected = [SNAPSHOTS, AWS, CLUSTERS, CLONES, MYSQL_SOCKET, "lost+found"];
+                !name.as_encoded_bytes().starts_with(b".") && !expected.map(Into::into).contains(&name)
             })
         };
         let used = fs::read_dir(&self.root).is_ok_and(|mut entries| entries.any(foreign));

@@ -33,6 +33,12 @@ use crate::web_console::ConsoleListener;
 /// Environment variable with the AWS access keys whose IAM tokens the instances accept.
 const IAM_KEYS_VARIABLE: &str = "BOREALIS_IAM_KEYS";
 
+/// Environment variable with the fraction of the container's memory limit that a process may use.
+const MEMORY_SHARE_VARIABLE: &str = "BOREALIS_MEMORY_SHARE";
+/// An instance caches rows and holds open transactions, so it gets this many times the memory of any other
+/// process.
+const INSTANCE_MEMORY_WEIGHT: usize = 4;
+
 /// The configuration and resources that the supervisor starts with.
 pub(crate) struct ClusterSetup {
     pub(crate) args: UpArgs,
@@ -155,6 +161,9 @@ impl ClusterSetup {
         };
         let NodeProcess { name, number, tier, address, client_address, .. } = node_process;
         let mut command = Command::new(&self.binary);
+        if args.container.is_some() {
+            command.env(MEMORY_SHARE_VARIABLE, self.memory_share(node_process.component));
+        }
         match node_process.component {
             Component::Storage => {
                 let storage = StorageCommand {
@@ -180,7 +189,10 @@ impl ClusterSetup {
                     user: AdminUser::Name(credentials.user.clone()),
                     password_file: layout.password_file(),
                     tls_dir: layout.tls_dir(),
-                    database: credentials.database.clone(),
+                    database: match args.container {
+                        Some(database) if !database.created_by_instances => String::new(),
+                        Some(_) | None => credentials.database.clone(),
+                    },
                     linger: None,
                     parameters: cluster.parameters.clone(),
                 };
@@ -202,6 +214,14 @@ impl ClusterSetup {
             }
         }
         command
+    }
+
+    /// Returns a process's fraction of the container's memory limit, such as `4/19`.
+    fn memory_share(&self, component: Component) -> String {
+        let weight = |component| if component == Component::Instance { INSTANCE_MEMORY_WEIGHT } else { 1 };
+        let nodes: usize = self.processes.iter().map(|node_process| weight(node_process.component)).sum();
+        let supervisor_and_archive = 1 + usize::from(self.archive_port.is_some());
+        format!("{}/{}", weight(component), nodes + supervisor_and_archive)
     }
 
     /// Returns a component's options for mutual TLS between nodes, if the cluster uses it.

@@ -141,7 +141,9 @@ impl ReservedCluster {
             from_snapshot,
             archive_port,
         } = self;
-        let (user, password, database) = (user.to_owned(), layout.password()?, cluster.database.clone());
+        let has_database = args.container.is_none_or(|database| database.exists);
+        let database = if has_database { cluster.database.clone() } else { String::new() };
+        let (user, password) = (user.to_owned(), layout.password()?);
         let domain = args.domain.as_ref().map(|domain| domain.as_str().to_owned());
         let mut names =
             args.domain.as_ref().map(|domain| domain.certificate_names(&cluster.name)).unwrap_or_default();
@@ -231,6 +233,10 @@ impl UnopenedEndpoints {
 impl PreparedCluster {
     pub(crate) fn pending_endpoints(&self) -> UnopenedEndpoints {
         UnopenedEndpoints { addresses: self.setup.endpoint_addresses(), routes: self.routes.clone() }
+    }
+
+    pub(crate) fn routes(&self) -> watch::Receiver<EndpointRoutes> {
+        self.routes.clone()
     }
 
     /// Returns each instance's name and its direct local address, which bypasses the endpoints.

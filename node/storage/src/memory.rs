@@ -4,6 +4,9 @@
 const CONTAINER_LIMITS: [&str; 2] =
     ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
 
+/// Environment variable that is set if several nodes run in one container.
+const SHARE_VARIABLE: &str = "BOREALIS_MEMORY_SHARE";
+
 /// Minimum memory that an instance needs for everything other than rows.
 const OVERHEAD_BYTES_MIN: usize = 96 << 20;
 
@@ -34,9 +37,17 @@ fn read(path: &str) -> String {
     std::fs::read_to_string(path).unwrap_or_default()
 }
 
-/// Returns the container's memory limit, if there is one.
+/// Returns this process's share of the container's memory limit, if there is a limit.
 fn container_limit() -> Option<usize> {
-    CONTAINER_LIMITS.iter().filter_map(|path| read(path).trim().parse::<usize>().ok()).min()
+    let limit = CONTAINER_LIMITS.iter().filter_map(|path| read(path).trim().parse::<usize>().ok()).min()?;
+    Some(std::env::var(SHARE_VARIABLE).ok().and_then(|share| apply_share(limit, &share)).unwrap_or(limit))
+}
+
+/// Multiplies a limit by a fraction such as `4/19`. Returns `None` unless the fraction is above 0 and at most 1.
+fn apply_share(limit: usize, share: &str) -> Option<usize> {
+    let (part, whole) = share.split_once('/')?;
+    let (part, whole): (usize, usize) = (part.parse().ok()?, whole.parse().ok()?);
+    (1..=whole).contains(&part).then(|| limit / whole * part)
 }
 
 /// Parses the host's total memory, in bytes, from the contents of `/proc/meminfo`.
@@ -54,6 +65,12 @@ mod tests {
     fn small_container_reserves_a_larger_share_for_overhead() {
         let rests = [100, 256, 1024, 4096].map(|mebibytes| subtract_overhead(mebibytes << 20) >> 20);
         assert_eq!(rests, [50, 160, 768, 3072]);
+    }
+
+    #[test]
+    fn share_divides_the_container_limit() {
+        let shares = ["4/20", "1/1", "0/4", "5/4", "1/0", "half"].map(|share| apply_share(1000, share));
+        assert_eq!(shares, [Some(200), Some(1000), None, None, None, None]);
     }
 
     #[test]

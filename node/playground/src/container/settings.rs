@@ -40,7 +40,8 @@ pub(crate) struct ContainerInitSettings {
     pub(crate) expire_root_password: bool,
     pub(crate) database: Option<String>,
     /// Name and password of an additional user.
-    pub(crate) user: Option<(String, String)>,
+    pub(crate) user: Option<String>,
+    pub(crate) password: Option<String>,
 }
 
 /// Reads an environment variable, or the file named by its `_FILE` variant. An empty value counts as unset.
@@ -74,14 +75,45 @@ impl ContainerInitSettings {
         if user.as_deref() == Some("root") {
             return Err(SettingError::UserIsRoot);
         }
+        let password = get("MYSQL_PASSWORD")?;
+        if user.is_some() != password.is_some() {
+            tracing::warn!("no user is created, because only one of MYSQL_USER and MYSQL_PASSWORD is set");
+        }
         Ok(ContainerInitSettings {
             root_password,
             root_host: get("MYSQL_ROOT_HOST")?.unwrap_or_else(|| "%".to_owned()),
             expire_root_password: get("MYSQL_ONETIME_PASSWORD")?.is_some(),
             database: get("MYSQL_DATABASE")?,
-            // The MySQL image creates the user only if both the name and the password are set.
-            user: user.zip(get("MYSQL_PASSWORD")?),
+            user,
+            password,
         })
+    }
+
+    /// Returns the settings of `mysqld --initialize`, or of `--initialize-insecure`.
+    pub(crate) fn local_root_only(insecure: bool) -> ContainerInitSettings {
+        ContainerInitSettings {
+            root_password: if insecure {
+                RootPassword::Explicit(String::new())
+            } else {
+                RootPassword::Random
+            },
+            root_host: "localhost".to_owned(),
+            expire_root_password: !insecure,
+            database: None,
+            user: None,
+            password: None,
+        }
+    }
+
+    /// Returns the environment variables for scripts, with the values that `_FILE` variables have supplied.
+    pub(crate) fn script_variables(&self, root_password: &str) -> Vec<(&'static str, String)> {
+        vec![
+            ("MYSQL_ROOT_PASSWORD", root_password.to_owned()),
+            ("MYSQL_ROOT_HOST", self.root_host.clone()),
+            ("MYSQL_DATABASE", self.database.clone().unwrap_or_default()),
+            ("MYSQL_USER", self.user.clone().unwrap_or_default()),
+            ("MYSQL_PASSWORD", self.password.clone().unwrap_or_default()),
+        ]
     }
 
     /// Returns the SQL statements that create the accounts and the database.
@@ -96,7 +128,7 @@ impl ContainerInitSettings {
         }
         let database = self.database.as_ref().map(|name| name.replace('`', "``"));
         all.extend(database.iter().map(|name| format!("CREATE DATABASE IF NOT EXISTS `{name}`")));
-        if let Some((user, password)) = &self.user {
+        if let (Some(user), Some(password)) = (&self.user, &self.password) {
             let user = format!("{}@'%'", quote_string(user));
             all.push(format!("CREATE USER {user} IDENTIFIED BY {}", quote_string(password)));
             // In GRANT, an unescaped underscore is a wildcard.
