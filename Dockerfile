@@ -1,6 +1,6 @@
 # One image serves as a replacement for the MySQL image and, on Kubernetes, runs the operator and the nodes.
 FROM rust:1.95-bookworm AS build
-RUN apt-get update && apt-get install -y --no-install-recommends python3 mariadb-client busybox-static ca-certificates && rm -rf /var/lib/apt/lists/*
+RUN apt-get update && apt-get install -y --no-install-recommends python3 mariadb-client busybox-static zstd ca-certificates && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
@@ -10,8 +10,9 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,targe
 # packages/archive.py also reads this stage, to build the image without Docker.
 FROM scratch
 COPY --from=build /out/ /
-ENV PATH=/usr/bin BOREALIS_PLAYGROUND_DIR=/var/lib/mysql
+ENV PATH=/usr/local/bin:/usr/bin MYSQL_MAJOR=8.0 BOREALIS_PLAYGROUND_DIR=/var/lib/mysql
 EXPOSE 3306 3307 3308 3309 3310 7400 8080
 VOLUME ["/var/lib/mysql"]
-HEALTHCHECK --interval=5s --timeout=5s --start-period=60s CMD ["mysqladmin", "ping", "--silent"]
-ENTRYPOINT ["borealis-node", "container", "--run-as=999"]
+HEALTHCHECK --interval=5s --timeout=5s --start-period=60s CMD ["mysqladmin", "--no-defaults", "--host=localhost", "--socket=/var/run/mysqld/mysqld.sock", "ping", "--silent"]
+ENTRYPOINT ["docker-entrypoint.sh"]
+CMD ["mysqld"]

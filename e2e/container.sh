@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
+# usage: e2e/container.sh [--no-libraries]
 # The image in the place of mysql:8.0, by clients that were written for that. Ends with `N passed, N failed`.
 #
 # IMAGE names one that is there; otherwise one is made of the programs in ${CARGO_TARGET_DIR:-target}/debug, without Docker.
+# --no-libraries leaves out Compose and Testcontainers, which must be downloaded.
 # It runs on Docker, or as root on podman, which is installed where neither is there.
 set -uo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -12,6 +14,8 @@ image=${IMAGE:-localhost/borealis:container-test} passed=0 failed=0 service='' h
 name=borealis-container-test-$$
 # shellcheck source=e2e/skip.sh
 . "$root/e2e/skip.sh"
+# shellcheck source=e2e/containers/mysql_image.sh
+. "$tests/mysql_image.sh"
 
 cleanup() {
   [ -z "$heart" ] || kill "$heart" 2>/dev/null
@@ -37,9 +41,10 @@ expect() { # WHAT COMMAND...
 if docker info >/dev/null 2>&1; then
   engine() { docker "$@"; }
 elif [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
-  if [ ! -x "$(command -v podman)" ] || [ ! -x "$(command -v runc)" ] || [ ! -x /usr/lib/podman/aardvark-dns ]; then
+  if [ ! -x "$(command -v podman)" ] || [ ! -x "$(command -v runc)" ] || [ ! -x /usr/lib/podman/aardvark-dns ] \
+    || [ ! -x /usr/sbin/iptables ]; then
     apt-get update -qq
-    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends podman runc netavark aardvark-dns >/dev/null
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends podman runc netavark aardvark-dns iptables >/dev/null
   fi
   # No more than this shell may have itself, nothing that only systemd gives, and names for containers as Docker has them.
   cat >"$work/containers.conf" <<X
@@ -104,6 +109,9 @@ first_answer() {
 clients_inside() {
   engine exec "$name" mysqladmin ping && engine exec "$name" mysql -uroot -psecret -h localhost -e 'CREATE DATABASE d; CREATE TABLE d.t SELECT 7 AS a' \
     && [[ $(engine exec "$name" mysql -uroot -psecret -e 'system mysqladmin -psecret ping') == *alive* ]] \
+    && same "$(socket_says 'SHOW DATABASES')" 'd information_schema mysql performance_schema sys' \
+    && same "$(engine exec "$name" mysql -uroot -psecret -P 3307 -Ne 'SELECT @@innodb_read_only')" 1 \
+    && engine exec "$name" borealis-node playground connect -- -e 'DO 1' \
     && engine exec "$name" borealis-node playground status
 }
 # One program is all of them, by the name that it is called by.
@@ -123,7 +131,8 @@ stop_and_start() {
 }
 hardened() { # read-only, without rights, as whoever
   remove
-  run --read-only --user 12345:12345 --cap-drop ALL --env MYSQL_ROOT_PASSWORD=secret && answered "$(date +%s%3N)"
+  run --read-only --user 12345:12345 --cap-drop ALL --env MYSQL_ROOT_PASSWORD=secret && answered "$(date +%s%3N)" \
+    && same "$(socket_says 'SELECT 1')" 1
 }
 # As GitHub Actions begins the services of a job, with their `options:`.
 service_of_a_job() {
@@ -181,6 +190,7 @@ failed_to_get() { cat "$work/$1.log" && false; }
 # written_for_mysql NAME WHAT PROGRAM...: unless one of the programs is not here.
 written_for_mysql() {
   local program
+  [ -n "${getting[$1]:-}" ] || return 0
   for program in "${@:3}"; do
     command -v "$program" >/dev/null || {
       skipped "$2, because $program is not installed" || failed=$((failed + 1))
@@ -197,7 +207,9 @@ written_for_mysql() {
 expect "the first query is answered" first_answer
 mkdir -p "$libraries"
 declare -A getting
-for who in compose python node go java; do
+users=(compose python node go java)
+[ "${1:-}" != --no-libraries ] || users=()
+for who in "${users[@]}"; do
   "get_$who" >"$work/$who.log" 2>&1 &
   getting[$who]=$!
 done
@@ -206,6 +218,7 @@ expect "the operator and kubectl's plugin are in it" operator_inside
 expect "it stops in time, and its volume keeps the rows" stop_and_start
 expect "a read-only container of another user" hardened
 expect "a service of a job in GitHub Actions" service_of_a_job
+check_mysql_image_behavior
 written_for_mysql compose "a compose file with a writer's URL and a reader's"
 written_for_mysql python "Testcontainers for Python"
 written_for_mysql node "Testcontainers for Node.js" node npm

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
 # usage: packages/files.sh FOLDER PROGRAM...
 # Lays out the image's files in FOLDER: the programs and their shared libraries, the MySQL clients, a shell for
-# initialization scripts, and the licence texts of all of them. The host must be a Debian with mariadb-client, bash and
-# busybox. `borealis` is installed as borealis-node, with links for its other names.
+# initialization scripts, and the licence texts of all of them. The host must be a Debian with mariadb-client, bash, zstd
+# and busybox. `borealis` is installed as borealis-node, with links for its other names.
 set -euo pipefail
 root=$1
 shift
 source=$(cd "$(dirname "$0")/.." && pwd)
 from_host=()
 rm -rf "$root"
-mkdir -p "$root"/{usr/{bin,lib,lib64},etc/mysql/conf.d,docker-entrypoint-initdb.d,var/lib/mysql,data,tmp,run,root}
+mkdir -p "$root"/{usr/{bin,lib,lib64,local/bin},etc/mysql/conf.d,docker-entrypoint-initdb.d,var/lib/mysql,data,tmp,run/mysqld,root}
 for name in bin lib lib64; do ln -s "usr/$name" "$root/$name"; done
 for name in sbin usr/sbin; do ln -s /usr/bin "$root/$name"; done
 root=$(readlink -f "$root")
@@ -41,16 +41,26 @@ here() {
   local name
   for name; do
     program "$(command -v "$name" || {
-      echo "$name is missing: install mariadb-client, bash and busybox-static" >&2
+      echo "$name is missing: install mariadb-client, bash, zstd and busybox-static" >&2
       exit 1
     })"
   done
 }
-here bash busybox mysql mysqladmin mysqldump
+here bash busybox mysql mysqladmin mysqldump zstd
 for name in $(busybox --list); do
   [ -e "$root/usr/bin/$name" ] || ln -s busybox "$root/usr/bin/$name"
 done
 [ ! -e "$root/usr/bin/borealis-operator" ] || ln -s borealis-operator "$root/usr/bin/kubectl-aurora"
+install -m 755 "$source/packages/docker-entrypoint.sh" "$root/usr/local/bin/"
+ln -s usr/local/bin/docker-entrypoint.sh "$root/entrypoint.sh"
+# This is a copy, because users replace the entry point with a script that runs mysqld.
+install -m 755 "$source/packages/docker-entrypoint.sh" "$root/usr/bin/mysqld"
+install -m 755 "$source/packages/mysql_tzinfo_to_sql.sh" "$root/usr/bin/mysql_tzinfo_to_sql"
+# The server replaces the first link with its socket. On a read-only file system, it listens at the link's target.
+ln -s /var/lib/mysql/mysql.sock "$root/run/mysqld/mysqld.sock"
+ln -s /run/mysqld/mysqld.sock "$root/tmp/mysql.sock"
+ln -s ../run "$root/var/run"
+chmod 777 "$root/run/mysqld"
 authorities=/etc/ssl/certs/ca-certificates.crt
 [ ! -e "$authorities" ] || install -D -m 644 "$authorities" "$root$authorities"
 for terminal in /{lib,usr/share}/terminfo/{l/linux,s/screen,t/tmux*,x/xterm,x/xterm-256color}; do
@@ -84,7 +94,4 @@ printf '%s\n' 'root:x:0:0:root:/root:/bin/bash' 'mysql:x:999:999::/var/lib/mysql
   'nonroot:x:65532:65532::/tmp:/bin/bash' >"$root/etc/passwd"
 printf '%s\n' 'root:x:0:' 'mysql:x:999:' 'nonroot:x:65532:' >"$root/etc/group"
 echo 'hosts: files dns' >"$root/etc/nsswitch.conf"
-# Somebody may put a file of his own in the place of one of them.
-for file in my.cnf mysql/my.cnf; do
-  printf '%s\n' '# Clients connect to the cluster over TCP.' '[client]' 'protocol=tcp' >"$root/etc/$file"
-done
+printf '%s\n' '[client]' 'socket=/var/run/mysqld/mysqld.sock' '' '!includedir /etc/mysql/conf.d/' >"$root/etc/my.cnf"

@@ -79,7 +79,8 @@ pub struct ContainerArgs {
     #[arg(long, value_name = "PATH")]
     default_socket: Option<PathBuf>,
     /// Port of the web console. Use 0 for any free port.
-    #[arg(long, value_name = "PORT", default_value_t = 8080)]
+    // The value is optional, because `--console` is also a MySQL option.
+    #[arg(long, value_name = "PORT", default_value_t = 8080, num_args = 0..=1, default_missing_value = "8080")]
     console: u16,
     /// When started as root, switch to this user and group ID and make it the owner of the data directory.
     #[arg(long, value_name = "ID")]

@@ -141,6 +141,9 @@ fn failed_init_script_exits_and_next_start_initializes_again() {
     let container = Container::start(dir.path(), &variables, &[]);
     let mut root = container.connect("root", "").expect("an empty password is allowed");
     assert_eq!(query_value(&mut root, "SELECT a FROM half.t"), 5);
+    let socket = dir.path().join("data/mysql.sock").display().to_string();
+    let login = mysql::OptsBuilder::new().socket(Some(socket)).user(Some("root"));
+    run(&mut Conn::new(login).expect("the socket reaches a writer"), "CREATE DATABASE app");
     container.stop();
 }
 
@@ -149,12 +152,14 @@ fn datadir_takes_effect_and_ignored_options_are_logged() {
     let _turn = ClusterPermit::acquire(1);
     let dir = create_container_dir();
     let datadir = format!("--datadir={}", dir.path().join("volume").display());
-    let variables = [("MYSQL_ALLOW_EMPTY_PASSWORD", "1"), ("BOREALIS_INSTANCES", "1")];
-    let container =
-        Container::start(dir.path(), &variables, &["mysqld", &datadir, "--socket=/tmp/mysql.sock"]);
+    let variables = [("BOREALIS_INSTANCES", "1")];
+    let output = command(dir.path(), &variables, &[&datadir, "--initialize-insecure"]).output();
+    assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{output:?}");
+    let container = Container::start(dir.path(), &variables, &["mysqld", &datadir, "--unheard-of"]);
     let warnings: Vec<&str> = container.log.lines().filter(|line| line.contains("no effect")).collect();
-    assert!(warnings.iter().any(|line| line.contains("socket")), "{}", container.log);
+    assert!(warnings.iter().any(|line| line.contains("unheard_of")), "{}", container.log);
     assert!(warnings.iter().all(|line| !line.contains("datadir")), "{}", container.log);
+    container.connect("root", "").expect("root has no password");
     container.stop();
     assert!(dir.path().join("volume/storage/shop-storage-0").exists() && !dir.path().join("data").exists());
 }
