@@ -351,6 +351,7 @@ fn build_manifest(
         manifest.metadata.name.clone_from(&last.cluster);
         (spec.mode, spec.instances) = (last.spec.mode, last.spec.instances);
         (spec.storage, spec.database) = (last.spec.storage.clone(), last.spec.database.clone());
+        spec.auto_pause.clone_from(&last.spec.auto_pause);
     }
     if let Some(mode) = get("BOREALIS_MODE")? {
         spec.mode = match mode.to_ascii_lowercase().replace(['-', '_'], "").as_str() {
@@ -363,6 +364,9 @@ fn build_manifest(
         let allowed = number.parse().ok().filter(|number| (1..=16).contains(number));
         spec.instances =
             allowed.ok_or_else(|| invalid_setting("BOREALIS_INSTANCES", EXPECTED_INSTANCES, number))?;
+    }
+    if let Some(after) = get("BOREALIS_AUTO_PAUSE")? {
+        spec.auto_pause = (!after.eq_ignore_ascii_case("off")).then_some(crds::AutoPause { after });
     }
     if let Some(name) = first.and_then(|first| first.database.as_ref()) {
         // The manifest rejects some names. Such a database is created, but the console does not select it.

@@ -197,8 +197,11 @@ impl DataDir {
     pub(crate) fn log_file(&self, name: &str) -> PathBuf {
         self.logs_dir().join(format!("{name}.log"))
     }
+    pub(crate) fn run_dir(&self) -> PathBuf {
+        self.root.join("run")
+    }
     pub(crate) fn pid_file(&self, name: &str) -> PathBuf {
-        self.root.join("run").join(format!("{name}.pid"))
+        self.run_dir().join(format!("{name}.pid"))
     }
     /// Returns the path at which `up --detach` leaves the manifest for its background process.
     pub(crate) fn validated_manifest_path(&self) -> PathBuf {

@@ -136,7 +136,7 @@ impl ContainerInitializer {
             ("DATADIR", self.layout.root().display().to_string()),
             ("SOCKET", self.socket.path.display().to_string()),
         ]);
-        scripts::run(scripts, &variables, &self.in_progress_marker)?;
+        scripts::run(scripts, &variables, &self.layout.run_dir())?;
         settings.final_statement().into_iter().try_for_each(&mut run)?;
         std::fs::remove_file(&self.in_progress_marker)
             .map_err(DataDirError::io("remove", &self.in_progress_marker))?;

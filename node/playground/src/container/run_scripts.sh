@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# usage: bash -c "$(<run_scripts.sh)" NAME PROGRESS_FILE SCRIPT...
+# usage: bash run_scripts.sh PROGRESS_FILE SCRIPT...
 # Runs initialization scripts in one shell, so that a sourced script sees the variables of earlier ones. The names of
 # the functions and variables are those that scripts written for the MySQL image use.
 set -e -o pipefail
@@ -44,6 +44,8 @@ mysql=(docker_process_sql)
 docker_process_init_files() {
   local _script _reader
   for _script; do
+    # A call from a script does not count as progress.
+    [ ${#FUNCNAME[@]} -gt 1 ] || printf %s "$_script" >|"$_progress_file"
     case $_script in
       *.sh) _reader= ;;
       *.sql) _reader='cat' ;;
@@ -71,7 +73,4 @@ docker_process_init_files() {
 
 _progress_file=$1
 shift
-for _next_script; do
-  printf %s "$_next_script" >|"$_progress_file"
-  docker_process_init_files "$_next_script"
-done
+docker_process_init_files "$@"

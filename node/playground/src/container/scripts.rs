@@ -23,22 +23,24 @@ pub(super) fn list(dir: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Runs scripts with the given environment variables. The shell writes the path of the current script to
-/// `progress_file`.
+/// Runs scripts with the given environment variables. Temporary files go into `work_dir`.
 pub(super) fn run(
     mut scripts: &[PathBuf],
     variables: &[(&str, String)],
-    progress_file: &Path,
+    work_dir: &Path,
 ) -> Result<(), ContainerError> {
+    // The shell writes the path of the current script to the progress file.
+    let (runner, progress_file) = (work_dir.join("run_scripts.sh"), work_dir.join("current-script"));
     while let Some(first) = scripts.first() {
         let io_error = |source| ContainerError::ScriptIo { path: first.clone(), source };
+        fs::write(&runner, RUN_SCRIPTS).map_err(io_error)?;
         let mut shell = Command::new("bash");
-        shell.args(["-c", RUN_SCRIPTS, "docker-entrypoint.sh"]).arg(progress_file).args(scripts);
+        shell.args([&runner, &progress_file]).args(scripts);
         for (name, value) in variables {
             shell.env(name, value).env_remove(format!("{name}_FILE"));
         }
         let status = shell.stdin(Stdio::null()).status().map_err(io_error)?;
-        let last = fs::read(progress_file).map_err(io_error)?;
+        let last = fs::read(&progress_file).map_err(io_error)?;
         let last = scripts.iter().position(|path| path.as_os_str().as_bytes() == last).unwrap_or(0);
         if !status.success() {
             return Err(ContainerError::ScriptFailed {
@@ -80,7 +82,7 @@ mod tests {
         }
         let out = dir.path().join(".out");
         let variables = [("OUT", out.display().to_string())];
-        let result = run(&list(dir.path()).expect("listed"), &variables, &dir.path().join(".progress"));
+        let result = run(&list(dir.path()).expect("listed"), &variables, dir.path());
         (result, fs::read_to_string(out).unwrap_or_default())
     }
 
@@ -88,7 +90,7 @@ mod tests {
     fn sourced_scripts_share_variables_and_exit_ends_only_one_script() {
         let (result, out) = run_sourced(&[
             ("._1.sh", "false"),
-            ("1.sh", "set -u; shared=1; echo a >$OUT; A_FILE=$OUT; file_env A; file_env B b"),
+            ("1.sh", "set -u; declare shared=1; echo a >$OUT; A_FILE=$OUT; file_env A; file_env B b"),
             ("2.sh", "echo $shared $A $B ${A_FILE:-unset} >>$OUT; exit 0"),
             ("3.txt", "false"),
             ("4.sh", "echo last >>$OUT"),
