@@ -92,6 +92,8 @@ struct VolumeSharedState {
     /// When the multi-master read lease expires, in milliseconds since `started`. Until then, local reads are
     /// linearizable.
     read_lease_until: AtomicU64,
+    /// The random ID that the storage nodes chose when they formed the volume. Set by the first connection.
+    volume_id: AtomicU64,
     /// The promotion tier.
     tier: AtomicU8,
     realism: SharedSimulatedDelays,
@@ -121,6 +123,12 @@ impl VolumeHandle {
     }
     pub fn counters(&self) -> &VolumeCounters {
         &self.shared.counters
+    }
+    /// Returns `@@server_uuid`: the volume's ID as a version 8 UUID. A clone or a restored cluster has its own
+    /// volume, and so its own UUID. The ID is known once a storage node is connected.
+    pub fn server_uuid(&self) -> String {
+        let id = self.shared.volume_id.load(Ordering::Acquire);
+        format!("{:08x}-{:04x}-8000-8000-{:012x}", id >> 32, (id >> 16) & 0xffff, id & 0xffff)
     }
     /// Traces the votes and the decision of this instance's next write.
     pub fn trace_next_write(&self) -> oneshot::Receiver<WriteTrace> {

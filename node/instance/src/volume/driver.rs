@@ -100,6 +100,7 @@ pub fn start(
         started: Instant::now(),
         reads_until: AtomicU64::new(u64::MAX),
         read_lease_until: AtomicU64::new(0),
+        volume_id: AtomicU64::new(0),
         tier: AtomicU8::new(config.tier),
         realism: SharedSimulatedDelays::default(),
     });
@@ -307,7 +308,8 @@ impl VolumeDriver {
 
     fn handle_link_event(&mut self, event: StorageLinkEvent) {
         match event {
-            StorageLinkEvent::Up { node, generation, sender, zone } => {
+            StorageLinkEvent::Up { node, generation, sender, zone, volume_id } => {
+                self.shared.volume_id.store(volume_id, Ordering::Release);
                 let near = self.zone.as_ref() == Some(&zone);
                 self.connections[usize::from(node.0)] = Some(StorageConnection {
                     generation,

@@ -17,7 +17,7 @@ use super::faults::{DiskFaultEffect, DiskFaults};
 /// node.
 pub(super) enum StorageLinkEvent {
     /// The node is connected, is a voting member, and accepts requests.
-    Up { node: StorageId, generation: u64, sender: Sender<Request>, zone: String },
+    Up { node: StorageId, generation: u64, sender: Sender<Request>, zone: String, volume_id: u64 },
     /// The node has sent a frame of replies.
     Replies { node: StorageId, generation: u64, replies: Vec<Reply> },
     /// The connection was lost. The local side is closed when `connection` is dropped.
@@ -149,13 +149,13 @@ async fn run_connection(
             None => {}
         }
         if !welcomed {
-            let zone = check_handshake_reply(node, replies.first())?;
+            let (zone, volume_id) = check_handshake_reply(node, replies.first())?;
             replies.remove(0);
             welcomed = true;
             debug!(node = node.0, "storage node connected");
             let sender = sender.clone();
             events
-                .send(StorageLinkEvent::Up { node, generation, sender, zone })
+                .send(StorageLinkEvent::Up { node, generation, sender, zone, volume_id })
                 .await
                 .map_err(|_| StorageLinkError::Stopping)?;
         }
@@ -176,12 +176,18 @@ async fn run_connection(
     Err(StorageLinkError::ClosedDuringHandshake)
 }
 
-fn check_handshake_reply(expected: StorageId, reply: Option<&Reply>) -> Result<String, StorageLinkError> {
+/// Returns the node's zone and the ID of its volume.
+fn check_handshake_reply(
+    expected: StorageId,
+    reply: Option<&Reply>,
+) -> Result<(String, u64), StorageLinkError> {
     match reply {
         Some(Reply::Welcome { id, .. }) if *id != expected => {
             Err(StorageLinkError::WrongNode { found: *id, expected })
         }
-        Some(Reply::Welcome { membership: Membership::Member(_), zone, .. }) => Ok(zone.clone()),
+        Some(Reply::Welcome { membership: Membership::Member(volume_id), zone, .. }) => {
+            Ok((zone.clone(), *volume_id))
+        }
         Some(Reply::Welcome { membership: Membership::Lost(_), .. }) => Err(StorageLinkError::DiskLost),
         Some(Reply::Welcome { membership: Membership::Empty | Membership::Forming(_), .. }) => {
             Err(StorageLinkError::VolumeNotFormed)
