@@ -52,6 +52,7 @@ use node_sql_types::time_zone::SqlTimeZone;
 
 use crate::connection::QueryEngine;
 use crate::events::last_run_key;
+use crate::session::store::{FIRST_LOCAL_TABLE_ID, SessionStore};
 
 pub(crate) use accounts::resolve_roles;
 
@@ -95,6 +96,8 @@ pub(crate) struct DdlExecutor<'a> {
     pub(crate) catalog: &'a dyn Catalog,
     /// When creating a temporary table: its internal name in the catalog.
     pub(crate) temporary: Option<String>,
+    /// Whether the statement changes a temporary table that the session keeps in memory.
+    pub(crate) is_local: bool,
     /// Whether the statement has left keys of a dropped table or index for garbage collection.
     pub(crate) has_garbage: bool,
     /// Ids of the tables on which this statement is running a multi-transaction schema change.
@@ -303,6 +306,7 @@ impl DdlExecutor<'_> {
             for key in table.foreign_keys.clone() {
                 executor.register_with_parent_table(txn, &table, &key)?;
             }
+            executor.apply_session_settings(&mut table)?;
             executor.require_format_support(table.format_version())?;
             assign_column_and_index_ids(&mut table);
             table.id = executor.next_table_id(txn)?;
@@ -360,6 +364,9 @@ impl DdlExecutor<'_> {
     }
 
     fn next_table_id(&mut self, txn: &mut dyn StoreTxn) -> SqlResult<u32> {
+        if self.is_local {
+            return Ok(SessionStore::allocate_table_id());
+        }
         let key = next_table_id_key();
         let row = txn.lock(&key, self.wait)?;
         let next = match row.as_deref().map(<[u8; 4]>::try_from) {
@@ -367,6 +374,9 @@ impl DdlExecutor<'_> {
             Some(Ok(bytes)) => u32::from_be_bytes(bytes),
             Some(Err(_)) => return Err(SqlError::internal("a catalog row is corrupt")),
         };
+        if next >= FIRST_LOCAL_TABLE_ID {
+            return Err(SqlError::new(1005, "Can't create table: the cluster has used all of its table IDs"));
+        }
         txn.put(key, Bytes::copy_from_slice(&(next + 1).to_be_bytes()))?;
         Ok(next)
     }

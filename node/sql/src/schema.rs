@@ -1,6 +1,7 @@
 //! The catalog as statements see it, backed by a cache that all sessions of an instance share.
 
 mod builtin_routines;
+pub(crate) mod rds_configuration;
 mod table_cache;
 
 use std::collections::HashMap;
@@ -33,7 +34,9 @@ use serde::Deserialize;
 
 use crate::auto_increment::largest_used_value;
 use crate::events::{decode_last_run, last_run_key};
+use crate::session::store::is_local_name;
 
+pub(crate) use builtin_routines::is_unsupported_procedure;
 use table_cache::TableDefinitionCache;
 
 /// Returns the definition of a system database, if `name` is one.
@@ -92,6 +95,7 @@ impl SchemaCache {
             freshness,
             killed: Arc::default(),
             temporary_table_name: HashMap::new(),
+            local_store: None,
             account: self.instance.administrator.current().name.clone(),
             roles: Vec::new(),
             cluster_row_locks: false,
@@ -105,6 +109,7 @@ impl SchemaCache {
             freshness: session.variables.required_read_freshness(false),
             killed: session.kill.flag(),
             temporary_table_name: session.temporary_tables.clone(),
+            local_store: session.local_store.clone(),
             account: session.account.clone(),
             roles: session.roles.clone(),
             cluster_row_locks: context.instance.variables.has_cluster_row_locks(),
@@ -132,6 +137,8 @@ pub(crate) struct SchemaView {
     killed: Arc<AtomicBool>,
     /// The session's temporary tables.
     temporary_table_name: HashMap<(String, String), String>,
+    /// The session's own row store, if the session keeps temporary tables in memory.
+    local_store: Option<Arc<dyn RowStore>>,
     /// The session's account and active roles.
     account: AccountName,
     roles: Vec<AccountName>,
@@ -145,8 +152,17 @@ impl SchemaView {
         Self { temporary_table_name: HashMap::new(), ..self }
     }
 
+    /// Reads a catalog row, bypassing the cache.
+    pub(crate) fn load_current<T: for<'a> Deserialize<'a>>(&self, key: &Key) -> SqlResult<Option<T>> {
+        self.begin(self.freshness)?.get(key, ReadMode::Snapshot)?.as_deref().map(decode).transpose()
+    }
+
+    fn store(&self) -> &Arc<dyn RowStore> {
+        self.local_store.as_ref().unwrap_or(&self.cache.store)
+    }
+
     fn begin(&self, freshness: ReadFreshness) -> SqlResult<Box<dyn StoreTxn>> {
-        let mut txn = self.cache.store.begin(TxnOptions {
+        let mut txn = self.store().begin(TxnOptions {
             isolation: Isolation::ReadCommitted,
             freshness,
             read_only: true,
@@ -197,6 +213,10 @@ impl SchemaView {
     fn stored_table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>> {
         let version = self.cache.refresh();
         let key = table_key(database, table);
+        if is_local_name(table) {
+            // Other sessions use the same name, so the definition must stay out of the shared cache.
+            return Ok(self.load(&key)?.map(Arc::new));
+        }
         if let Some(found) = self.cache.tables.get(&key, version) {
             return Ok(Some(found));
         }
@@ -226,6 +246,11 @@ impl SchemaView {
             return Ok(computed.iter().filter(visible).cloned().collect());
         }
         let mut all = self.load_table_definitions(&tables_range(database))?;
+        for (_, stored) in self.temporary_table_name.iter().filter(|(name, _)| name.0 == database) {
+            if is_local_name(stored) {
+                all.extend(self.stored_table(database, stored)?);
+            }
+        }
         // This session's temporary tables shadow permanent ones; those of other sessions are hidden.
         let own = |stored: &String| self.temporary_table_name.values().any(|own| own == stored);
         all.retain(|table| match &table.temporary {
@@ -290,7 +315,7 @@ impl Catalog for SchemaView {
         if table.id == 0 || table.view.is_some() {
             return Ok(TableStats::default());
         }
-        let store = &self.cache.store;
+        let store = self.store();
         let rows = store.estimate_rows(&index_range(table.id, ROW_INDEX));
         let statistics = self.cache.instance.statistics.get(table, &**store).with_rows(rows);
         let changed_micros = self.cache.instance.performance.table_io.lock().last_modified(table.id);
@@ -447,6 +472,9 @@ impl Catalog for SchemaView {
     }
 
     fn triggers(&self, table: &TableDef) -> SqlResult<Arc<Vec<StoredProgram>>> {
+        if table.temporary.is_some() {
+            return Ok(Arc::default());
+        }
         let version = self.cache.refresh();
         let stamp = table_version_stamp(table);
         if let Some(found) = self.cache.cached.read().triggers.get(&stamp) {

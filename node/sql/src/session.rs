@@ -21,6 +21,7 @@ mod handler_statement;
 mod histograms;
 mod instrumentation;
 mod isolation;
+mod key_descriptions;
 mod kill;
 mod locks;
 mod plan_cache;
@@ -28,6 +29,7 @@ mod privileges;
 mod promotion_cleanup;
 mod settings;
 mod statement_lifecycle;
+pub(crate) mod store;
 mod temporary;
 mod time_limit;
 mod transactions;
@@ -38,11 +40,10 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use bytes::Bytes;
 use node_locks::Mutex;
 use node_locks::memory_budget::MemoryReservation;
 use node_sql_catalog::accounts::{Account, AccountName, AccountPolicy, Accounts};
-use node_sql_catalog::catalog::{Catalog, ColumnDef, IndexDef, TableDef};
+use node_sql_catalog::catalog::{Catalog, ColumnDef};
 use node_sql_catalog::context::{InstanceState, KillSignal, SessionContext, SessionState};
 use node_sql_catalog::performance_schema::InstrumentedThread;
 use node_sql_catalog::plan::{InsertSource, IsolationLevel, Statement, TableName};
@@ -51,9 +52,8 @@ use node_sql_catalog::session::profiling::Profiles;
 use node_sql_catalog::session::retry::UserVariableUndo;
 use node_sql_catalog::session::xa::{XaBranch, XaState};
 use node_sql_catalog::status::StatusCounter;
-use node_sql_catalog::storage::encoding::{decode_row, index_prefix};
 use node_sql_catalog::storage::row_store::{
-    Isolation, Key, LockWait, ReadFreshness, RowStore, Savepoint, TxnOptions,
+    Isolation, LockWait, ReadFreshness, RowStore, Savepoint, TxnOptions,
 };
 use node_sql_catalog::variables::SessionVariables;
 use node_sql_parser::lexer::split_first_statement;
@@ -73,6 +73,7 @@ use background_tasks::BackgroundTasks;
 pub use forward::ForwardedStatementHandler;
 use locks::ExplicitLocks;
 use plan_cache::{CachedPlan, PlanCache, PlanCacheDependencies};
+use store::SessionStore;
 
 /// The status reported to the client when a statement completes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -189,19 +190,6 @@ impl SessionManager {
     pub fn publish_forwarding_address(&self, address: &WriteForwardingEndpoint) -> SqlResult<()> {
         self.open_internal()?.with_ddl_executor(|executor| executor.publish_forwarding_address(address))
     }
-    /// Returns the name of the table that a key belongs to, and a description of its row.
-    pub fn describe_key(&self, key: &Key, value: Option<&Bytes>) -> SqlResult<Option<(String, String)>> {
-        let view = self.schema.catalog_view_for_login(ReadFreshness::Local);
-        for database in view.databases()? {
-            for table in view.tables(&database.name)? {
-                if key.starts_with(&table.id.to_be_bytes()) {
-                    let name = format!("{}.{}", database.name, table.name);
-                    return Ok(Some((name, describe_row(&table, key, value)?)));
-                }
-            }
-        }
-        Ok(None)
-    }
     /// Marks a table as having a schema change in progress on this instance.
     #[cfg(test)]
     pub(crate) fn simulate_schema_change(&self, table: u32) {
@@ -262,6 +250,7 @@ impl SessionManager {
             variable_undo: UserVariableUndo::default(),
             bound_values: Arc::default(),
             temporary_tables: HashMap::new(),
+            local_store: None,
             saved_values: Vec::new(),
             profiles: Profiles::default(),
             locked_tables: None,
@@ -270,7 +259,8 @@ impl SessionManager {
         let context =
             SessionContext { session: Arc::new(Mutex::new(state)), instance: self.instance.clone() };
         let computed = SystemTableProvider { schema: self.schema.clone(), context: context.clone() };
-        let engine = QueryEngine::open(self.store.clone(), computed)?;
+        let store = Arc::new(SessionStore::new(self.store.clone()));
+        let engine = QueryEngine::open(store.clone(), computed)?;
         let interrupt = Arc::new(SessionInterrupt { kill, sqlite: engine.interrupt_handle() });
         let performance = &self.instance.performance;
         // Internal sessions are not instrumented.
@@ -278,7 +268,8 @@ impl SessionManager {
         let thread =
             is_client.then(|| performance.statements.register_thread(connection_id, user, client_host));
         Ok(Session {
-            store: self.store.clone(),
+            store: store.clone(),
+            own_store: store,
             schema: self.schema.clone(),
             context,
             slot: engine.slot.clone(),
@@ -341,6 +332,8 @@ struct PreparedStatementText {
 /// A client session. Only one thread uses it at a time.
 pub struct Session {
     store: Arc<dyn RowStore>,
+    /// `store` with its concrete type, which manages the local temporary tables.
+    own_store: Arc<SessionStore>,
     schema: Arc<SchemaCache>,
     context: SessionContext,
     pub(crate) engine: QueryEngine,
@@ -672,6 +665,7 @@ impl Session {
         {
             let mut slot = self.slot.lock();
             (slot.zone, slot.read_only) = (zone, read_only);
+            slot.is_local_only = self.own_store.has_used_local_tables() && !self.store.is_writable();
         }
         let begun = with_txn(&self.slot, |txn| txn.begin_statement());
         begun.map_err(|error| self.abort_statement(error))?;
@@ -707,6 +701,9 @@ impl Session {
     /// Completes a successful statement, and commits it unless it is part of a longer transaction.
     fn end_statement(&mut self) -> SqlResult<()> {
         self.report_lock_warning();
+        if self.explicit_locks.snapshot && !self.explicit_transaction && self.autocommit() {
+            self.commit_local_changes();
+        }
         if self.keeps_transaction_open() { Ok(()) } else { self.commit() }
     }
 
@@ -715,10 +712,11 @@ impl Session {
             return Err(branch.state_error());
         }
         if self.explicit_locks.snapshot {
+            self.commit_local_changes();
             return Ok(());
         }
         if self.transaction_forwarded {
-            let ended = self.end_forwarded_transaction("COMMIT");
+            let ended = self.end_forwarded_transaction("COMMIT").map(|()| self.commit_local_changes());
             self.reset_transaction();
             return ended;
         }
@@ -775,20 +773,6 @@ impl Drop for Session {
         }
         self.context.release_all_named_locks();
     }
-}
-
-/// Describes a row by its primary key, or an index entry by its index.
-fn describe_row(table: &TableDef, key: &Key, value: Option<&Bytes>) -> SqlResult<String> {
-    let of = |index: &&IndexDef| key.starts_with(&index_prefix(table.id, index.id));
-    if let Some(index) = table.indexes.iter().filter(|index| !index.primary).find(of) {
-        return Ok(format!("an entry of the key {}", index.name));
-    }
-    let (Some(value), Some(primary)) = (value, table.indexes.iter().find(|index| index.primary)) else {
-        return Ok("a row".to_owned());
-    };
-    let row = decode_row(table, value)?;
-    let column = |at: &usize| format!("{} = {}", table.columns[*at].name, row[*at].text());
-    Ok(primary.columns.iter().map(column).collect::<Vec<_>>().join(", "))
 }
 
 fn now_micros() -> i64 {

@@ -18,7 +18,7 @@ use crate::definer_context::DefinerContext;
 use crate::dml::DmlExecutor;
 use crate::interpreter::{StatementRunner, recursion_depth, run};
 use crate::rows::with_txn;
-use crate::schema::SchemaView;
+use crate::schema::{SchemaView, is_unsupported_procedure};
 
 /// Executes the SQL statements of stored functions and triggers.
 pub(crate) struct FunctionOrTriggerRunner<'a> {
@@ -226,8 +226,11 @@ impl StatementRunner for FunctionOrTriggerRunner<'_> {
     }
 }
 
-/// Looks up a procedure. Fails with 1305 if it does not exist.
+/// Looks up a procedure. Fails with 1305 if it does not exist, and with 1235 if only Aurora has it.
 pub(crate) fn procedure(view: &SchemaView, database: &str, name: &str) -> SqlResult<Arc<CompiledRoutine>> {
     let found = view.routine(database, name, false)?;
-    found.ok_or_else(|| SqlError::does_not_exist("PROCEDURE", format!("{database}.{name}")))
+    found.ok_or_else(|| match is_unsupported_procedure(database, name) {
+        true => SqlError::unsupported(format!("{database}.{name}")),
+        false => SqlError::does_not_exist("PROCEDURE", format!("{database}.{name}")),
+    })
 }

@@ -31,6 +31,7 @@ use crate::access_path::{
 use crate::cursor::TableScan;
 use crate::information_schema::{self, SchemaObjectFilter};
 use crate::schema::SchemaCache;
+use crate::schema::rds_configuration;
 
 /// The open transaction and related state, shared between a session and its virtual tables.
 #[derive(Default)]
@@ -52,6 +53,9 @@ pub(crate) struct SessionTxnState {
     pub(crate) searched: Vec<u32>,
     /// The transaction is READ ONLY, which also applies to stored functions.
     pub(crate) read_only: bool,
+    /// The statement can change only local temporary tables, because it runs on a replica. It reads the other
+    /// tables without locks.
+    pub(crate) is_local_only: bool,
     /// The transaction is an XA branch and may outlive its session.
     pub(crate) is_xa_branch: bool,
     /// For each table, the largest AUTO_INCREMENT value known never to be reused; see
@@ -68,7 +72,7 @@ impl SessionTxnState {
         match (access, self.isolation) {
             (TableAccess::Share | TableAccess::ShareNoWait | TableAccess::ShareSkipLocked, _)
             | (TableAccess::Snapshot, Serializable) => ReadMode::Share,
-            (TableAccess::DmlSource, RepeatableRead | Serializable) => ReadMode::Share,
+            (TableAccess::DmlSource, RepeatableRead | Serializable) if !self.is_local_only => ReadMode::Share,
             (TableAccess::Snapshot | TableAccess::DmlSource, _) => ReadMode::Snapshot,
             (TableAccess::Update | TableAccess::NoWait | TableAccess::SkipLocked, _) => ReadMode::Update,
         }
@@ -91,7 +95,11 @@ impl SystemTableProvider {
         table: &TableDef,
         object_filter: &SchemaObjectFilter<'_>,
     ) -> SqlResult<Vec<Vec<Value>>> {
-        information_schema::rows(table, &self.schema.view(&self.context), &self.context, object_filter)
+        let view = self.schema.view(&self.context);
+        if table.name == "rds_configuration" {
+            return rds_configuration::rows(&view, &self.context);
+        }
+        information_schema::rows(table, &view, &self.context, object_filter)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Write forwarding from a replica to the writer.
 
+use mysql::Conn;
 use mysql::prelude::Queryable;
 
 use crate::harness::{DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, poll, query_value, run};
@@ -44,6 +45,15 @@ fn replica_forwards_writes_when_enabled() {
     assert_eq!(error_code(&replica.query_drop("INSERT INTO t VALUES (1, 'twice')")), Some(1062));
     assert_eq!(error_code(&replica.query_drop("CREATE TABLE u (id INT)")), NOT_FORWARDED);
 
+    check_temporary_tables_stay_on_the_replica(&mut replica, &mut writer);
+    run(&mut replica, "CALL mysql.rds_set_configuration('binlog retention hours', 72)");
+    let uuid = server_uuid(&mut writer);
+    assert_eq!(server_uuid(&mut replica), uuid);
+
+    run(&mut replica, "SET GLOBAL borealis_local_write_forwarding = OFF");
+    assert_eq!(error_code(&replica.query_drop("DELETE FROM t")), Some(1290));
+    run(&mut replica, "SET GLOBAL borealis_local_write_forwarding = ON");
+
     // The transaction is lost with the writer, and a new writer is elected soon.
     run(&mut replica, "BEGIN");
     run(&mut replica, "UPDATE t SET v = 'lost'");
@@ -52,4 +62,33 @@ fn replica_forwards_writes_when_enabled() {
     let written = poll(DEFAULT_TIMEOUT, || replica.query_drop("INSERT INTO t (v) VALUES ('again')").ok());
     assert!(written.is_some(), "there is no other writer");
     assert_eq!(query_value(&mut replica, "SELECT COUNT(*) FROM t WHERE v IN ('again', 'lost')"), 1);
+
+    assert_eq!(query_value(&mut replica, "SELECT COUNT(*) FROM picked"), 3);
+    let mut promoted = cluster.connect(&cluster.writer());
+    assert_eq!(query_value(&mut promoted, "SELECT value + 0 FROM mysql.rds_configuration"), 72);
+    assert_eq!(server_uuid(&mut promoted), uuid);
+}
+
+pub(crate) fn server_uuid(connection: &mut Conn) -> String {
+    connection.query_first("SELECT @@server_uuid").expect("answered").expect("one row")
+}
+
+/// Leaves the temporary table `picked` with three rows.
+fn check_temporary_tables_stay_on_the_replica(replica: &mut Conn, writer: &mut Conn) {
+    run(replica, "CREATE TEMPORARY TABLE picked (PRIMARY KEY (id)) AS SELECT id, v FROM t WHERE id <= 2");
+    run(replica, "UPDATE picked JOIN t USING (id) SET picked.v = CONCAT(t.v, '!')");
+    run(replica, "ALTER TABLE picked ADD KEY (v)");
+    assert_eq!(query_value(replica, "SELECT id FROM picked WHERE v = '2!'"), 2);
+    assert_eq!(error_code(&replica.query_drop("INSERT INTO t (v) SELECT v FROM picked")), NOT_FORWARDED);
+
+    // One transaction changes the temporary table here and a real table on the writer.
+    for (end, expected) in [("ROLLBACK", 0), ("COMMIT", 1)] {
+        run(replica, "BEGIN");
+        run(replica, "UPDATE t SET v = 'both' WHERE id = 3");
+        run(replica, "INSERT INTO picked VALUES (3, 'both')");
+        assert_eq!(error_code(&replica.query_drop("SELECT * FROM picked JOIN t USING (id)")), NOT_FORWARDED);
+        run(replica, end);
+        assert_eq!(query_value(replica, "SELECT COUNT(*) FROM picked WHERE v = 'both'"), expected);
+        assert_eq!(query_value(writer, "SELECT COUNT(*) FROM t WHERE v = 'both'"), expected);
+    }
 }

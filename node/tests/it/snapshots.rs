@@ -9,6 +9,7 @@ use std::time::Instant;
 use mysql::prelude::Queryable;
 use node_base_backup::BaseBackup;
 
+use crate::forwarding::server_uuid;
 use crate::harness::{PlaygroundFixture, TestManifest, borealis_node, error_code, members, query_value, run};
 use crate::load::{LoadResult, WriteLoad, create_table};
 
@@ -40,6 +41,7 @@ fn clone_has_all_acknowledged_writes_and_is_independent() {
     let others = WriteLoad::start(clone.address("cluster"), 2);
     others.wait_for_writes(300);
     load.wait_for_writes(300);
+    assert_ne!(server_uuid(&mut cloned), server_uuid(&mut client));
     // Writes forwarded by the clone's replica reach the clone's own writer.
     let mut replica = clone.connect(&clone.replica());
     run(&mut replica, "SET aurora_replica_read_consistency = 'SESSION'");

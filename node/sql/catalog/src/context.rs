@@ -30,6 +30,7 @@ use crate::session::retry::UserVariableUndo;
 use crate::session::table_locks::MetadataLockManager;
 use crate::session::xa::Xid;
 use crate::status::StatusCounters;
+use crate::storage::row_store::RowStore;
 use crate::variables::{AssignedValue, GlobalVariables, SessionVariables};
 
 /// A row of SHOW PROCESSLIST.
@@ -315,6 +316,8 @@ pub struct SessionState {
     pub bound_values: Arc<Vec<Value>>,
     /// Maps each temporary table's database and name to its internal name in the catalog.
     pub temporary_tables: HashMap<(String, String), String>,
+    /// The session's own row store, once the session keeps temporary tables in memory.
+    pub local_store: Option<Arc<dyn RowStore>>,
     /// Saved subexpression results of the expression being evaluated, by slot number.
     pub saved_values: Vec<Value>,
     /// Statement history for SHOW PROFILES.

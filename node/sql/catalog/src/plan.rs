@@ -214,6 +214,8 @@ pub enum Statement {
     },
     /// UPDATE, TRUNCATE or RENAME of an instrumentation or log table.
     Instrumentation(InstrumentationChange),
+    /// UPDATE of `mysql.rds_configuration`. The query returns the new value, or no row.
+    SetRdsConfiguration(Query),
     /// ANALYZE TABLE … UPDATE HISTOGRAM and DROP HISTOGRAM.
     Histograms(HistogramUpdate),
     /// CHECKSUM TABLE.
@@ -235,6 +237,8 @@ pub enum Statement {
         required_privileges: Vec<Privileges>,
         clears_login_cache: bool,
     },
+    /// A statement that a stored program may contain, but that fails with error 1235 when it runs.
+    Unsupported(&'static str),
     /// A statement that consists only of a comment.
     NoOp,
 }

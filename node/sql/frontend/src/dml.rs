@@ -188,7 +188,7 @@ impl Binder<'_> {
         let row = self.bind_insert_row(&row, table, columns)?;
         let column = |field: IntoTarget| match field {
             IntoTarget::Local(_, name) => table.column(&name),
-            IntoTarget::User(_) | IntoTarget::File => None,
+            IntoTarget::User(_) | IntoTarget::File | IntoTarget::S3 => None,
         };
         Ok((std::mem::take(&mut self.load_data_fields).into_iter().map(column).collect(), row))
     }

@@ -14,6 +14,7 @@ mod expression;
 mod performance_schema;
 mod privileges;
 mod query;
+mod rds_configuration;
 mod scope;
 mod show;
 mod sql;

@@ -55,12 +55,16 @@ impl Binder<'_> {
             Ast::Insert(insert) => {
                 self.bind_insert(&insert).and_then(|it| self.check_invalid_numbers(it, insert.ignore))?
             }
-            Ast::Update(rows, assignments) => match self.bind_setup_table_update(&rows, &assignments)? {
-                Some(measured) => measured,
-                None => self
-                    .bind_update(&rows, &assignments)
-                    .and_then(|it| self.check_invalid_numbers(it, rows.ignore))?,
-            },
+            Ast::Update(rows, assignments) => {
+                if let Some(planned) = self.bind_setup_table_update(&rows, &assignments)? {
+                    planned
+                } else if let Some(planned) = self.bind_rds_configuration_update(&rows, &assignments)? {
+                    planned
+                } else {
+                    let planned = self.bind_update(&rows, &assignments)?;
+                    self.check_invalid_numbers(planned, rows.ignore)?
+                }
+            }
             Ast::Delete(rows, names) => {
                 self.bind_delete(&rows, &names).and_then(|it| self.check_invalid_numbers(it, rows.ignore))?
             }
@@ -207,10 +211,8 @@ impl Binder<'_> {
         if query.into.is_empty() {
             return Ok(Statement::Query(planned));
         }
-        if query.into == [IntoTarget::File] {
-            return Err(SqlError::secure_file_priv_denied());
-        }
-        if planned.columns.len() != query.into.len() {
+        let is_export = matches!(query.into[..], [IntoTarget::File | IntoTarget::S3]);
+        if !is_export && planned.columns.len() != query.into.len() {
             return Err(SqlError::wrong_number_of_columns_in_select());
         }
         let targets = query.into.into_iter().map(|into| self.resolve_into_target(into));
@@ -332,6 +334,7 @@ impl Binder<'_> {
     fn resolve_into_target(&self, into: IntoTarget) -> SqlResult<AssignmentTarget> {
         match into {
             IntoTarget::File => Err(SqlError::secure_file_priv_denied()),
+            IntoTarget::S3 => Err(SqlError::unsupported("SELECT INTO OUTFILE S3")),
             IntoTarget::User(name) => Ok(AssignmentTarget::User(name)),
             IntoTarget::Local(qualifier, name) => match self.find_local_variable(&qualifier, &name) {
                 Some(local) => Ok(AssignmentTarget::Local(local.slot)),

@@ -354,6 +354,8 @@ pub enum IntoTarget {
     Local(Vec<String>, String),
     /// A file on the server (OUTFILE or DUMPFILE).
     File,
+    /// Aurora's OUTFILE S3.
+    S3,
 }
 
 #[derive(Clone, Debug, PartialEq)]

@@ -2,6 +2,7 @@
 
 mod accounts;
 mod alter;
+mod aws_integrations;
 pub(crate) mod ddl;
 mod dml;
 mod events;

@@ -122,6 +122,7 @@ pub(crate) fn check_allowed_in_program(
         }
         Statement::CreateTrigger { .. } => Err(SqlError::sp_no_recursive_create("TRIGGER")),
         Statement::Event { event, .. } if event.body.is_some() => Err(SqlError::event_recursion_forbidden()),
+        Statement::Preplanned(ready) if matches!(**ready, plan::Statement::Unsupported(_)) => Ok(()),
         _ if word == "LOAD" => Err(SqlError::sp_badstatement("LOAD DATA")),
         _ if matches!(word, "USE" | "LOCK" | "UNLOCK" | "CHECK") => Err(SqlError::sp_badstatement(word)),
         _ if kind == ProgramKind::Function => {

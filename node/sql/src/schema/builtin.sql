@@ -4,14 +4,14 @@ CREATE PROCEDURE mysql.rds_kill(thread BIGINT) KILL CONNECTION thread
 
 CREATE PROCEDURE mysql.rds_kill_query(thread BIGINT) KILL QUERY thread
 
-CREATE PROCEDURE mysql.rds_show_configuration() READS SQL DATA
-SELECT 'binlog retention hours' AS name, IF(@@borealis_binlog_retention_hours = 0, NULL, @@borealis_binlog_retention_hours) AS value, 'binlog retention hours specifies the duration in hours before binary logs are automatically deleted.' AS description
+CREATE PROCEDURE mysql.rds_show_configuration() READS SQL DATA SQL SECURITY DEFINER
+SELECT name, value, description FROM mysql.rds_configuration
 
-CREATE PROCEDURE mysql.rds_set_configuration(name VARCHAR(30), value INT) BEGIN
-  IF name <> 'binlog retention hours' THEN
+CREATE PROCEDURE mysql.rds_set_configuration(name VARCHAR(30), value INT) SQL SECURITY DEFINER BEGIN
+  IF NOT name <=> 'binlog retention hours' THEN
     SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'Parameter name not recognized.';
   END IF;
-  SET GLOBAL borealis_binlog_retention_hours = IFNULL(value, 0);
+  UPDATE mysql.rds_configuration AS setting SET setting.value = value;
 END
 
 CREATE PROCEDURE mysql.rds_rotate_slow_log() RENAME TABLE mysql.slow_log TO mysql.slow_log_backup

@@ -2,19 +2,66 @@
 
 use std::sync::{Arc, LazyLock};
 
+use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::catalog::Routine;
 use node_sql_catalog::schema::stored_program::CompiledRoutine;
 use node_sql_frontend::compile_routine;
 use node_sql_parser::parse_routine;
+
+/// Aurora's procedures in `mysql` that fail with error 1235. Most need a binary log or an external source.
+const UNSUPPORTED_PROCEDURES: &[&str] = &[
+    "lambda_async",
+    "rds_assign_gtids_to_anonymous_transactions",
+    "rds_collect_global_status_history",
+    "rds_disable_gsh_collector",
+    "rds_disable_gsh_rotation",
+    "rds_disable_session_binlog",
+    "rds_enable_gsh_collector",
+    "rds_enable_gsh_rotation",
+    "rds_enable_session_binlog",
+    "rds_gtid_purged",
+    "rds_import_binlog_ssl_material",
+    "rds_next_master_log",
+    "rds_next_source_log",
+    "rds_remove_binlog_ssl_material",
+    "rds_reset_external_master",
+    "rds_reset_external_source",
+    "rds_rotate_global_status_history",
+    "rds_set_binlog_source_ssl",
+    "rds_set_external_master",
+    "rds_set_external_master_with_auto_position",
+    "rds_set_external_source",
+    "rds_set_external_source_with_auto_position",
+    "rds_set_gsh_collector",
+    "rds_set_gsh_rotation",
+    "rds_set_master_auto_position",
+    "rds_set_read_only",
+    "rds_set_session_binlog_format",
+    "rds_set_source_auto_position",
+    "rds_skip_repl_error",
+    "rds_skip_transaction_with_gtid",
+    "rds_start_replication",
+    "rds_start_replication_until",
+    "rds_start_replication_until_gtid",
+    "rds_stop_replication",
+];
 
 static ALL: LazyLock<Vec<Arc<CompiledRoutine>>> = LazyLock::new(|| {
     let texts = include_str!("builtin.sql").split("\n\n").filter(|text| !text.starts_with("--"));
     let compile_builtin = |text: &str| {
         let routine = parse_routine(text)?;
         let definer = if routine.database == "sys" { "mysql.sys@localhost" } else { "rdsadmin@localhost" };
-        // Run with the caller's privileges, because the definer accounts cannot log in.
-        let characteristics = format!("{}\n    SQL SECURITY INVOKER", routine.characteristics);
-        compile_routine(Routine { definer: definer.to_owned(), characteristics, ..routine })
+        let mut routine = Routine { definer: definer.to_owned(), ..routine };
+        // A routine runs with the caller's privileges, unless it declares SQL SECURITY DEFINER. Then it runs as
+        // `mysql.session`, because Aurora's definer account does not exist here.
+        if !text.contains("SQL SECURITY DEFINER") {
+            routine.characteristics.push_str("\n    SQL SECURITY INVOKER");
+        }
+        compile_routine(routine).map(|mut compiled| {
+            compiled.program.definer =
+                compiled.program.definer.map(|_| AccountName::new("mysql.session", "localhost"));
+            compiled
+        })
     };
     texts
         .map(|text| Arc::new(compile_builtin(text).unwrap_or_else(|error| panic!("{error}: {text}"))))
@@ -29,6 +76,11 @@ pub(super) fn routine(database: &str, name: &str, function: bool) -> Option<Arc<
         it.database == database && it.name.eq_ignore_ascii_case(name) && it.returns.is_some() == function
     };
     ALL.iter().find(|one| is(&one.routine)).cloned()
+}
+
+/// Returns whether Aurora has this procedure and Borealis does not.
+pub(crate) fn is_unsupported_procedure(database: &str, name: &str) -> bool {
+    database == "mysql" && UNSUPPORTED_PROCEDURES.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
 pub(super) fn routines(database: &str) -> impl Iterator<Item = Routine> {

@@ -15,7 +15,7 @@ impl Session {
     /// Returns a manager with which a background thread can open its own sessions.
     pub(super) fn session_manager(&self) -> SessionManager {
         SessionManager {
-            store: self.store.clone(),
+            store: self.own_store.volume().clone(),
             instance: self.context.instance.clone(),
             schema: self.schema.clone(),
             incarnation: self.incarnation,

@@ -18,10 +18,12 @@ use node_sql_catalog::session::table_locks::MetadataLockMode;
 use node_sql_catalog::session::xa::XaStatement;
 use node_sql_catalog::storage::catalog_rows::{definition_key, matches_table_version};
 use node_sql_catalog::storage::row_store::{ReadFreshness, ReadMode};
+use node_sql_catalog::variables::NO_EFFECT_WARNING;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 
 use super::plan_cache::PlanCache;
+use super::temporary::changes_only_local_tables;
 use super::{PreparedStatementText, ResultSink, Session, StatementCompletion};
 use crate::connection::BindValues;
 use crate::ddl::resolve_roles;
@@ -30,6 +32,7 @@ use crate::dml::{DmlExecutor, DmlResult};
 use crate::explain;
 use crate::interpreter::no_data_condition;
 use crate::rows::with_txn;
+use crate::schema::rds_configuration::RdsConfiguration;
 
 const ER_DUP_ENTRY: u16 = 1062;
 
@@ -110,6 +113,8 @@ impl Session {
                 let affected = self.update_instrumentation(change, values)?;
                 return self.complete_dml(DmlResult { affected, ..DmlResult::default() }, sink);
             }
+            Statement::SetRdsConfiguration(query) => return self.set_rds_configuration(query, values, sink),
+            Statement::Unsupported(feature) => return Err(SqlError::unsupported(*feature)),
             Statement::SetRole(choice) => self.set_role(choice)?,
             Statement::GetDiagnostics(file_requested) => {
                 return self.execute_get_diagnostics(file_requested, values, sink);
@@ -161,6 +166,33 @@ impl Session {
             u64::try_from(session.row_count).unwrap_or(0)
         };
         sink.done(&StatementCompletion { affected_rows, ..self.completion() })
+    }
+
+    /// Updates `mysql.rds_configuration`. The change commits at once, apart from the session's transaction.
+    fn set_rds_configuration(
+        &mut self,
+        query: &Query,
+        values: BindValues<'_>,
+        sink: &mut dyn ResultSink,
+    ) -> SqlResult<()> {
+        if self.is_read_only() {
+            return Err(SqlError::read_only_transaction());
+        }
+        if !self.store.is_writable() {
+            return Err(SqlError::read_only_server());
+        }
+        let mut changed = None;
+        let affected = self.run_query(query, values, &mut |row| {
+            changed = row.first().map(RdsConfiguration::with_binlog_retention).transpose()?;
+            Ok(())
+        })?;
+        if let Some(configuration) = changed {
+            let _writing = self.acquire_global_write_lock()?;
+            self.with_ddl_executor(|executor| configuration.store(executor))?;
+            let text = "'binlog retention hours' is stored but has no effect, because there is no binary log";
+            self.context.session.lock().warn(WarningLevel::Warning, NO_EFFECT_WARNING, text);
+        }
+        self.complete_dml(DmlResult { affected, ..DmlResult::default() }, sink)
     }
 
     fn set_role(&mut self, choice: &RoleSelection) -> SqlResult<()> {
@@ -400,7 +432,7 @@ impl Session {
         values: BindValues<'_>,
     ) -> SqlResult<DmlResult> {
         self.check_writes_allowed(statement)?;
-        if !self.store.is_writable() {
+        if !self.store.is_writable() && !changes_only_local_tables(statement) {
             return Err(SqlError::read_only_server());
         }
         let _changing = self.acquire_global_write_lock()?;

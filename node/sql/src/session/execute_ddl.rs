@@ -24,12 +24,16 @@ impl Session {
         if self.is_read_only() && !matches!(ddl, Ddl::Truncate(_)) {
             return Err(SqlError::read_only_transaction());
         }
+        let is_local = self.is_local_ddl(ddl);
         let stored = self.resolve_temporary_names(ddl)?;
         let original = ddl;
         let mut ddl = stored.as_ref().unwrap_or(ddl);
         let rest;
         let temporary = match ddl {
             Ddl::CreateTable { temporary, .. } | Ddl::CreateTableLike { temporary, .. } => *temporary,
+            Ddl::DropTable { .. } if !is_local && !self.store.is_writable() => {
+                return Err(SqlError::read_only_server());
+            }
             Ddl::DropTable { tables, if_exists, temporary } => {
                 let tables = self.drop_temporary_tables(tables, *if_exists, *temporary)?;
                 if tables.is_empty() {
@@ -50,10 +54,10 @@ impl Session {
             }
             self.commit()?;
         }
-        if !self.store.is_writable() {
+        if !is_local && !self.store.is_writable() {
             return Err(SqlError::read_only_server());
         }
-        let _holds = if temporary { None } else { Some(self.lock_ddl_targets(ddl)?) };
+        let _holds = if temporary || is_local { None } else { Some(self.lock_ddl_targets(ddl)?) };
         let _filling = match ddl {
             Ddl::CreateTable { table, select: Some(_), .. } if !temporary => {
                 Some(self.register_unfilled_table(table))
@@ -63,11 +67,12 @@ impl Session {
         let (affected, created) = match ddl {
             Ddl::CreateTable { table, if_not_exists, .. } if temporary => {
                 let name = TableName { database: table.database.clone(), table: table.name.clone() };
-                (0, self.create_temporary_table(ddl, &name, *if_not_exists)?)
+                (0, self.create_temporary_table(ddl, &name, *if_not_exists, is_local)?)
             }
             Ddl::CreateTableLike { name, if_not_exists, .. } if temporary => {
-                (0, self.create_temporary_table(ddl, name, *if_not_exists)?)
+                (0, self.create_temporary_table(ddl, name, *if_not_exists, is_local)?)
             }
+            _ if is_local => (self.run_local_ddl(ddl, None)?, true),
             _ => self.with_ddl_executor(|executor| {
                 let affected = executor.run(ddl)?;
                 Ok((affected, executor.notes.is_empty()))
@@ -142,6 +147,7 @@ impl Session {
             engine: &self.engine,
             catalog: &view,
             temporary: None,
+            is_local: false,
             has_garbage: false,
             changing_tables: Vec::new(),
         };
@@ -154,7 +160,7 @@ impl Session {
             self.schedule_failed_ddl_cleanup(&executor.changing_tables);
         }
         let (notes, warnings) = (executor.notes, executor.warnings.into_inner());
-        if executor.has_garbage {
+        if executor.has_garbage && !executor.is_local {
             self.schedule_garbage_collection();
         }
         let result = result?;

@@ -1,11 +1,12 @@
 //! Write forwarding: a replica's session sends statements that it cannot execute to the writer, with the
 //! session state that they depend on. After the first forwarded statement, the rest of the transaction also
-//! runs on the writer.
+//! runs on the writer. The writer cannot see the session's temporary tables, so a statement that uses one is
+//! never forwarded.
 
 use std::sync::Arc;
 
 use node_sql_catalog::context::{SessionState, Warning, WarningLevel};
-use node_sql_catalog::plan::{Statement, Transaction};
+use node_sql_catalog::plan::{Ddl, Statement, Transaction};
 use node_sql_catalog::session::forwarding::{
     ForwardRequestError, ForwardedSession, WriteForwarder, WriteForwardingEndpoint,
 };
@@ -14,12 +15,19 @@ use node_sql_catalog::storage::row_store::StoreError;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, Value};
 
+use super::locks::statement_tables;
 use super::plan_cache::PlanCache;
+use super::temporary::changes_only_local_tables;
 use super::{ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion};
 use crate::forward::{
     ForwardRequest, ForwardResponseChunk, ForwardedCondition, ForwardedSessionState, decode_message,
     encode_message,
 };
+use crate::session::store::is_local_id;
+
+fn not_forwardable_error() -> SqlError {
+    SqlError::unsupported("operation with write forwarding")
+}
 
 impl Session {
     /// Returns whether the statement must be forwarded to the writer. Statements that Aurora does not forward
@@ -37,6 +45,15 @@ impl Session {
         if self.store.is_writable() || !self.context.session.lock().variables.is_write_forwarding_enabled() {
             return Ok(false);
         }
+        // A transaction that is open on the writer may finish after forwarding is switched off.
+        if !self.transaction_forwarded
+            && !self.context.session.lock().variables.is_enabled("borealis_local_write_forwarding")
+        {
+            return Ok(false);
+        }
+        if self.must_run_locally(statement)? {
+            return Ok(false);
+        }
         let refused = match statement {
             Statement::Ddl(_) | Statement::Event(_) | Statement::Locking(_) => true,
             Statement::Xa(command) => !matches!(command, XaStatement::Recover { .. }),
@@ -47,12 +64,13 @@ impl Session {
             _ => statement.reads_file(),
         };
         if refused {
-            return Err(SqlError::unsupported("operation with write forwarding"));
+            return Err(not_forwardable_error());
         }
         Ok(match statement {
             Statement::Insert(_)
             | Statement::Update(_)
             | Statement::Delete(_)
+            | Statement::SetRdsConfiguration(_)
             | Statement::CallProcedure(_) => true,
             Statement::Query(query) | Statement::SelectInto(query, _) | Statement::Do(query) => {
                 query.locking
@@ -61,6 +79,39 @@ impl Session {
             }
             _ => false,
         })
+    }
+
+    /// Returns whether the statement uses, or through a stored routine may use, a temporary table of this replica.
+    /// Fails if the statement also needs the writer.
+    fn must_run_locally(&self, statement: &Statement) -> SqlResult<bool> {
+        let is_stored = |id: u32| id != 0 && !is_local_id(id);
+        let needs_writer = match statement {
+            Statement::Ddl(ddl) if self.is_local_ddl(ddl) => match ddl {
+                Ddl::CreateTable { select: Some(select), .. } => {
+                    self.transaction_forwarded
+                        && select.query.tables.iter().any(|used| is_stored(used.table.id))
+                }
+                _ => false,
+            },
+            _ if !self.has_local_tables() => return Ok(false),
+            Statement::CallProcedure(_) => self.transaction_forwarded,
+            Statement::Query(query) | Statement::SelectInto(query, _) | Statement::Do(query)
+                if query.calls_stored_functions =>
+            {
+                self.transaction_forwarded
+            }
+            _ => {
+                let tables = statement_tables(statement);
+                if !tables.iter().any(|(table, _)| is_local_id(table.id)) {
+                    return Ok(false);
+                }
+                // This replica cannot see the uncommitted rows of a transaction on the writer.
+                let needs_writer = |id, is_locked| is_stored(id) && (is_locked || self.transaction_forwarded);
+                statement.is_update() && !changes_only_local_tables(statement)
+                    || tables.iter().any(|(table, is_locked)| needs_writer(table.id, *is_locked))
+            }
+        };
+        if needs_writer { Err(not_forwardable_error()) } else { Ok(true) }
     }
 
     /// Executes a statement on the writer.

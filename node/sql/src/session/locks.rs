@@ -492,7 +492,7 @@ impl Session {
 }
 
 /// Returns the tables that a statement uses, and whether it writes each.
-fn statement_tables(statement: &Statement) -> Vec<(Arc<TableDef>, bool)> {
+pub(super) fn statement_tables(statement: &Statement) -> Vec<(Arc<TableDef>, bool)> {
     let of = |query: &Query| {
         let each = query.tables.iter().map(|used| (used.table.clone(), used.access.is_exclusive()));
         each.collect::<Vec<_>>()
@@ -508,6 +508,7 @@ fn statement_tables(statement: &Statement) -> Vec<(Arc<TableDef>, bool)> {
                 }
                 InsertSource::File { .. } => {}
             }
+            all.extend(insert.on_duplicate.iter().flat_map(|update| of(&update.values)));
             all
         }
         Statement::Update(update) => of(&update.select),

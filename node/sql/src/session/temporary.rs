@@ -1,15 +1,19 @@
 //! Temporary tables, which are visible to one session and dropped with it.
 //!
-//! Each is stored in the catalog under an internal name, so it is read and written like any other table.
+//! Each is stored in the catalog under an internal name, so it is read and written like any other table. A
+//! replica creates *local* tables, which stay in the session's memory even after a promotion
+//! ([`crate::session::store`]).
+//!
 //! Creating or dropping one does not commit. The open transaction may have written to a dropped table, so the
 //! table is removed only after that transaction ends.
 
 use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::plan::{AlterAction, Ddl, TableName};
+use node_sql_catalog::plan::{AlterAction, Ddl, Statement, TableName};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
 use crate::session::plan_cache::PlanCache;
+use crate::session::store::{is_local_id, is_local_name, local_table_name};
 
 impl Session {
     /// Returns the internal catalog name of a temporary table, or `None` if `name` is not one.
@@ -17,6 +21,48 @@ impl Session {
         let session = self.context.session.lock();
         let stored = session.temporary_tables.get(&(name.database.clone(), name.table.clone()))?;
         Some(TableName { database: name.database.clone(), table: stored.clone() })
+    }
+
+    /// Returns whether the session has a local table now.
+    pub(super) fn has_local_tables(&self) -> bool {
+        self.own_store.has_used_local_tables()
+            && self.context.session.lock().temporary_tables.values().any(is_local_name)
+    }
+
+    /// Returns whether DDL can run without writing to the volume.
+    pub(super) fn is_local_ddl(&self, ddl: &Ddl) -> bool {
+        let is_local =
+            |name: &TableName| self.stored_name(name).is_some_and(|name| is_local_name(name.table));
+        match ddl {
+            Ddl::CreateTable { temporary, .. } | Ddl::CreateTableLike { temporary, .. } => {
+                *temporary && !self.store.is_writable() && !self.context.instance.host.multi_master()
+            }
+            Ddl::DropTable { tables, temporary, .. } => *temporary || tables.iter().all(is_local),
+            Ddl::Truncate(table) | Ddl::Alter { table, .. } => is_local(table),
+            _ => false,
+        }
+    }
+
+    /// Runs DDL on local tables. `new_name` is the internal name of the table that the statement creates.
+    pub(super) fn run_local_ddl(&mut self, ddl: &Ddl, new_name: Option<String>) -> SqlResult<u64> {
+        let options = self.txn_options();
+        self.own_store.enable_local_tables(&mut self.slot.lock().txn, &options);
+        self.context.session.lock().local_store = Some(self.store.clone());
+        // A change to a local table does not increase the catalog's version.
+        self.plans = PlanCache::default();
+        let affected = self.with_ddl_executor(|executor| {
+            (executor.is_local, executor.temporary) = (true, new_name);
+            executor.run(ddl)
+        });
+        self.own_store.collect_local_garbage()?;
+        affected
+    }
+
+    /// Commits the changes to local tables when the rest of the transaction is not committed on this instance.
+    pub(super) fn commit_local_changes(&self) {
+        if let Some(txn) = self.slot.lock().txn.as_mut() {
+            txn.commit_local_changes();
+        }
     }
 
     /// Rewrites DDL on a temporary table to use its internal name. Returns `None` for other statements.
@@ -64,6 +110,7 @@ impl Session {
         ddl: &Ddl,
         name: &TableName,
         if_not_exists: bool,
+        is_local: bool,
     ) -> SqlResult<bool> {
         if self.stored_name(name).is_some() {
             let exists = SqlError::table_exists(&name.table);
@@ -75,11 +122,18 @@ impl Session {
         }
         self.next_temporary += 1;
         let connection = self.context.session.lock().connection_id;
-        let stored = format!("#sql{:x}-{connection}-{}", self.incarnation, self.next_temporary);
-        self.with_ddl_executor(|executor| {
-            executor.temporary = Some(stored.clone());
-            executor.run(ddl)
-        })?;
+        let stored = match is_local {
+            true => local_table_name(self.next_temporary),
+            false => format!("#sql{:x}-{connection}-{}", self.incarnation, self.next_temporary),
+        };
+        if is_local {
+            self.run_local_ddl(ddl, Some(stored.clone()))?;
+        } else {
+            self.with_ddl_executor(|executor| {
+                executor.temporary = Some(stored.clone());
+                executor.run(ddl)
+            })?;
+        }
         self.plans = PlanCache::default();
         let key = (name.database.clone(), name.table.clone());
         self.context.session.lock().temporary_tables.insert(key, stored);
@@ -115,15 +169,24 @@ impl Session {
     /// Removes dropped temporary tables from the catalog, once no transaction that may have written to them
     /// is open.
     pub(super) fn purge_dropped_temporary_tables(&mut self) {
-        if self.dropped_temporary_tables.is_empty() || self.in_transaction() || !self.store.is_writable() {
+        if self.dropped_temporary_tables.is_empty() || self.in_transaction() {
             return;
         }
-        let tables = std::mem::take(&mut self.dropped_temporary_tables);
-        let removed = self.with_ddl_executor(|executor| {
-            executor.run(&Ddl::DropTable { tables: tables.clone(), if_exists: true, temporary: false })
-        });
-        if removed.is_err() {
-            self.dropped_temporary_tables = tables;
+        let all = std::mem::take(&mut self.dropped_temporary_tables);
+        let (local, stored): (Vec<_>, Vec<_>) = all.into_iter().partition(|name| is_local_name(&name.table));
+        let drop = |tables: &[TableName]| Ddl::DropTable {
+            tables: tables.to_vec(),
+            if_exists: true,
+            temporary: false,
+        };
+        if !local.is_empty() && self.run_local_ddl(&drop(&local), None).is_err() {
+            self.dropped_temporary_tables = local;
+        }
+        let is_removed = stored.is_empty()
+            || self.store.is_writable()
+                && self.with_ddl_executor(|executor| executor.run(&drop(&stored))).is_ok();
+        if !is_removed {
+            self.dropped_temporary_tables.extend(stored);
         }
     }
 
@@ -133,11 +196,23 @@ impl Session {
         let left = std::mem::take(&mut self.context.session.lock().temporary_tables);
         self.dropped_temporary_tables
             .extend(left.into_iter().map(|((database, _), table)| TableName { database, table }));
+        // Local tables are freed with the session.
+        self.dropped_temporary_tables.retain(|name| !is_local_name(&name.table));
         if !self.dropped_temporary_tables.is_empty() {
             self.interrupt.clear();
             self.reset_transaction();
             self.purge_dropped_temporary_tables();
         }
+    }
+}
+
+/// Returns whether the statement is DML and all of its target tables are local.
+pub(super) fn changes_only_local_tables(statement: &Statement) -> bool {
+    match statement {
+        Statement::Insert(insert) => is_local_id(insert.table.id),
+        Statement::Update(update) => update.targets.iter().all(|target| is_local_id(target.table.id)),
+        Statement::Delete(delete) => delete.targets.iter().all(|target| is_local_id(target.table.id)),
+        _ => false,
     }
 }
 

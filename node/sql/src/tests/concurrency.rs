@@ -4,6 +4,7 @@ mod cluster_locks;
 mod kill;
 mod locking_reads;
 mod locks;
+mod metadata_lock_listing;
 mod retries;
 mod transactions;
 mod xa;

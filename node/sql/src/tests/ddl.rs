@@ -5,5 +5,6 @@ mod crashes;
 mod definitions;
 mod format_versions;
 mod partitions;
+mod replica_temporary_tables;
 mod tables;
 mod views;

@@ -1,11 +1,53 @@
-//! MySQL's built-in system accounts.
+//! MySQL's system accounts and Aurora's roles. They exist without a catalog row, so every volume has them. An
+//! account with the same name in the catalog takes precedence.
 
 use crate::accounts::sha_crypt::SaltedHash;
 use crate::accounts::{Account, AccountName, Credential, Grant, GrantLevel, Privileges};
 
+const SUPERUSER_ROLE: &str = "rds_superuser_role";
+
+/// The global privileges of [`SUPERUSER_ROLE`] in Aurora MySQL 3.08.
+const SUPERUSER_PRIVILEGES: &str = "ALTER,ALTER ROUTINE,APPLICATION_PASSWORD_ADMIN,CONNECTION_ADMIN,CREATE,\
+    CREATE ROLE,CREATE ROUTINE,CREATE TEMPORARY TABLES,CREATE USER,CREATE VIEW,DELETE,DROP,DROP ROLE,EVENT,EXECUTE,\
+    GRANT OPTION,INDEX,INSERT,LOCK TABLES,PROCESS,REFERENCES,RELOAD,REPLICATION CLIENT,REPLICATION SLAVE,\
+    ROLE_ADMIN,SELECT,SET_USER_ID,SHOW DATABASES,SHOW_ROUTINE,SHOW VIEW,TRIGGER,UPDATE,XA_RECOVER_ADMIN";
+
+/// Aurora's roles. The `AWS_` roles allow the use of other AWS services, so they have no privileges here.
+const AURORA_ROLES: [&str; 7] = [
+    SUPERUSER_ROLE,
+    "AWS_BEDROCK_ACCESS",
+    "AWS_COMPREHEND_ACCESS",
+    "AWS_LAMBDA_ACCESS",
+    "AWS_LOAD_S3_ACCESS",
+    "AWS_SAGEMAKER_ACCESS",
+    "AWS_SELECT_S3_ACCESS",
+];
+
+/// Returns whether this is the name of one of Aurora's roles.
+pub fn is_aurora_role(name: &AccountName) -> bool {
+    name.host == "%" && AURORA_ROLES.contains(&name.user.as_str())
+}
+
+/// Returns all built-in accounts and roles.
+pub fn builtin_accounts() -> Vec<Account> {
+    system_accounts().into_iter().chain(AURORA_ROLES.map(aurora_role)).collect()
+}
+
+fn aurora_role(name: &str) -> Account {
+    let mut role =
+        Account { name: AccountName::new(name, "%"), locked: true, expired: true, ..Account::default() };
+    if name == SUPERUSER_ROLE {
+        for privilege in SUPERUSER_PRIVILEGES.split(',') {
+            let privilege = Privileges::by_name(privilege).expect("the list has only known privileges");
+            role.grant(&GrantLevel::Server, privilege);
+        }
+    }
+    role
+}
+
 /// Returns the accounts that MySQL creates for internal use. They are the definers of system views, and
 /// cannot log in or be dropped.
-pub fn builtin_accounts() -> [Account; 3] {
+fn system_accounts() -> [Account; 3] {
     let grant = |on, privileges| Grant { on, privileges };
     let database = |name: &str| GrantLevel::Database(name.to_owned());
     let table = |database: &str, name: &str| GrantLevel::Table(database.to_owned(), name.to_owned());
@@ -18,6 +60,7 @@ pub fn builtin_accounts() -> [Account; 3] {
                 grant(GrantLevel::Server, admin),
                 grant(database("performance_schema"), read),
                 grant(table("mysql", "user"), read),
+                grant(table("mysql", "rds_configuration"), read.union(Privileges::UPDATE)),
             ],
         ),
         (
@@ -27,11 +70,16 @@ pub fn builtin_accounts() -> [Account; 3] {
     ];
     // No password hashes to this value.
     let text = "$A$005$THISISACOMBINATIONOFINVALIDSALTANDPASSWORDTHATMUSTNEVERBRBEUSED";
-    all.map(|(user, grants)| Account {
-        name: AccountName::new(user, "localhost"),
-        credential: Credential { salted: SaltedHash::parse(text), ..Credential::default() },
-        locked: true,
-        grants,
-        ..Account::default()
+    all.map(|(user, grants)| {
+        let mut account = Account {
+            name: AccountName::new(user, "localhost"),
+            credential: Credential { salted: SaltedHash::parse(text), ..Credential::default() },
+            locked: true,
+            grants,
+            ..Account::default()
+        };
+        // Without SYSTEM_USER, an account with CREATE USER or ROLE_ADMIN could take over these privileges.
+        account.grant(&GrantLevel::Server, Privileges::SYSTEM_USER);
+        account
     })
 }

@@ -26,6 +26,7 @@ const KIND_ACCOUNT: u8 = 9;
 const KIND_EVENT: u8 = 10;
 const KIND_FAULT: u8 = 13;
 const KIND_FORWARDING_ENDPOINT: u8 = 14;
+const KIND_RDS_CONFIGURATION: u8 = 20;
 
 const SCAN_BATCH_ROWS: usize = 200;
 
@@ -36,6 +37,26 @@ fn catalog_key(kind: u8, rest: &[&[u8]]) -> Key {
 
 fn catalog_range(kind: u8, rest: &[&[u8]]) -> KeyRange {
     prefix_range(catalog_key(kind, rest).to_vec())
+}
+
+/// The table that a catalog row belongs to.
+pub enum CatalogRowOwner<'a> {
+    /// The table's stored name, without its database.
+    Name(&'a [u8]),
+    Id(u32),
+}
+
+/// Returns the table that a key belongs to, if the key is a catalog row about one table.
+pub fn catalog_row_owner(key: &[u8]) -> Option<CatalogRowOwner<'_>> {
+    match key {
+        [0, 0, 0, 0, KIND_TABLE | KIND_TEMPORARY, names @ ..] => {
+            names.splitn(2, |byte| *byte == 0).nth(1).map(CatalogRowOwner::Name)
+        }
+        [0, 0, 0, 0, KIND_GARBAGE | KIND_PENDING, rest @ ..] => {
+            rest.first_chunk().map(|id| CatalogRowOwner::Id(u32::from_be_bytes(*id)))
+        }
+        _ => None,
+    }
 }
 
 /// Returns the key of the table ID counter.
@@ -105,6 +126,11 @@ pub fn replica_fault_key() -> Key {
 /// Returns the key of the row that holds the writer's write-forwarding endpoint.
 pub fn forwarding_endpoint_key() -> Key {
     catalog_key(KIND_FORWARDING_ENDPOINT, &[])
+}
+
+/// Returns the key of the row that holds the settings of `mysql.rds_configuration`.
+pub fn rds_configuration_key() -> Key {
+    catalog_key(KIND_RDS_CONFIGURATION, &[])
 }
 
 /// Returns the key of a stored procedure or function. Routine names are case-insensitive.

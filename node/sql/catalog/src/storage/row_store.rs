@@ -68,6 +68,10 @@ pub enum StoreError {
         /// The memory budget in bytes.
         limit: usize,
     },
+    /// The temporary tables that a replica's session keeps in memory exceed the size limit or the instance's
+    /// memory budget. Error 1114; only the statement is rolled back.
+    #[error("the session's temporary tables are full")]
+    TemporaryTablesFull,
     /// The volume has no quorum, or storage refused the request, for example because a disk is full. Error
     /// 1030.
     #[error("the volume is not available: {reason}")]
@@ -474,6 +478,8 @@ pub trait StoreTxn: Send {
     /// Returns true if the transaction has changes, or was aborted externally. In the latter case committing
     /// fails, because its changes are lost.
     fn has_writes(&self) -> bool;
+    /// Commits the changes to the temporary tables that the session keeps in memory. The transaction stays open.
+    fn commit_local_changes(&mut self) {}
     /// Commits, and returns once the transaction is durable and visible on this instance.
     ///
     /// # Errors
@@ -520,6 +526,10 @@ impl From<StoreError> for SqlError {
                 format!(
                     "Memory capacity of {limit} bytes for 'open transactions' exceeded. Commit in smaller parts, or give the instance more memory"
                 ),
+            ),
+            StoreError::TemporaryTablesFull => Self::new(
+                1114,
+                "The temporary table is full. A read replica keeps a session's temporary tables in memory, up to 'borealis_max_transaction_bytes'; drop some of them, or use the writer",
             ),
             StoreError::Unavailable { reason } => Self::new(
                 1030,

@@ -1,6 +1,7 @@
 //! Privilege checks for account management statements and DEFINER clauses.
 #![deny(clippy::wildcard_enum_match_arm)]
 
+use node_sql_catalog::accounts::builtin::is_aurora_role;
 use node_sql_catalog::accounts::{AccountName, Grant, GrantLevel, Privileges};
 use node_sql_catalog::plan::{AccountChange, AccountSpec};
 use node_sql_parser::ast::QualifiedName;
@@ -135,9 +136,27 @@ impl Binder<'_> {
                 accounts.iter().collect()
             }
         };
+        // Otherwise CREATE USER would be enough to unlock `rds_superuser_role` and log in with it.
+        if changed.iter().any(|account_name| is_aurora_role(account_name)) {
+            principal.require_global(Privileges::SYSTEM_USER)?;
+        }
         changed
             .into_iter()
             .try_for_each(|account_name| self.authorize_system_user_change(principal, account_name))
+    }
+
+    /// To hand out the privileges of one of Aurora's roles, an account needs those privileges with GRANT OPTION,
+    /// or the role's ADMIN OPTION. The roles exist in every cluster, so ROLE_ADMIN or SET_USER_ID alone would
+    /// otherwise lead to almost every privilege.
+    fn authorize_aurora_role_use(&self, principal: &Principal, role: &AccountName) -> SqlResult<()> {
+        if !is_aurora_role(role) || principal.privileges.has_admin_option(role) {
+            return Ok(());
+        }
+        let privileges = self.ctx.catalog.effective_privileges(role, &[])?.global();
+        if privileges.is_empty() {
+            return Ok(());
+        }
+        principal.require_grant_option(&Grant { on: GrantLevel::Server, privileges })
     }
 
     /// Granting or revoking a role requires its ADMIN OPTION, or ROLE_ADMIN.
@@ -145,6 +164,7 @@ impl Binder<'_> {
         if !roles.iter().all(|role| principal.privileges.has_admin_option(role)) {
             principal.require_global(Privileges::SUPER.union(Privileges::ROLE_ADMIN))?;
         }
+        roles.iter().try_for_each(|role| self.authorize_aurora_role_use(principal, role))?;
         roles.iter().try_for_each(|role| self.authorize_system_user_change(principal, role))
     }
 
@@ -204,6 +224,7 @@ impl Binder<'_> {
         };
         principal.require_global(Privileges::SUPER.union(Privileges::SET_USER_ID))?;
         self.authorize_system_user_change(&principal, &requested)?;
+        self.authorize_aurora_role_use(&principal, &requested)?;
         Ok(requested.to_string())
     }
 

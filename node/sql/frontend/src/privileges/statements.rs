@@ -174,6 +174,7 @@ impl Binder<'_> {
                 | Transaction::RollbackTo(_)
                 | Transaction::Release(_),
             ) => Ok(()),
+            Statement::Unsupported(feature) => Err(SqlError::unsupported(*feature)),
             Statement::InjectFault(_) => principal()?.require_global(SET_GLOBAL),
             Statement::Flush { required_privileges: required_sets, .. } => {
                 required_sets.iter().try_for_each(|any| principal()?.require_global(*any))
@@ -229,6 +230,7 @@ impl Binder<'_> {
             | Statement::Do(_)
             | Statement::Kill { .. }
             | Statement::Instrumentation(_)
+            | Statement::SetRdsConfiguration(_)
             | Statement::Histograms(_)
             | Statement::Checksum(_)
             | Statement::GetDiagnostics(_) => missing_privilege_check_error(),

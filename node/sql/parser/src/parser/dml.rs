@@ -60,14 +60,16 @@ impl Parser<'_> {
 
     /// Parses the rest of LOAD DATA.
     pub(crate) fn parse_load_data(&mut self) -> SqlResult<Statement> {
-        if self.skip_word("XML") {
-            return Err(SqlError::unsupported("LOAD XML"));
-        }
-        self.expect_word("DATA")?;
+        let is_xml = self.expect_any_keyword(&["DATA", "XML"])? == "XML";
         self.skip_any_keyword(&["LOW_PRIORITY", "CONCURRENT"]);
         let local = self.skip_word("LOCAL");
-        if self.skip_word("FROM") {
-            return Err(SqlError::unsupported("LOAD DATA FROM S3"));
+        if self.skip_any_keyword(&["FROM S3", "S3"]).is_some() {
+            self.skip_to_statement_end();
+            let feature = if is_xml { "LOAD XML FROM S3" } else { "LOAD DATA FROM S3" };
+            return Ok(node_sql_catalog::plan::Statement::Unsupported(feature).into());
+        }
+        if is_xml {
+            return Err(SqlError::unsupported("LOAD XML"));
         }
         let file = self.parse_after_keyword("INFILE", Self::parse_string)?;
         // As in MySQL's LOAD DATA LOCAL, duplicate rows are ignored unless REPLACE is given, because the

@@ -61,6 +61,9 @@ pub fn parse_program(
         check_unique_declaration(1330, "parameter", &parameter.name, others)?;
         scope.declare(parameter);
     }
+    if kind == ProgramKind::Function {
+        parser.reject_model_alias()?;
+    }
     let body = parser.parse_program_statement(&mut scope)?;
     parser.skip_op(";");
     parser.reject_if(*parser.peek() != TokenKind::End)?;

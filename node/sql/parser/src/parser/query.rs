@@ -77,6 +77,10 @@ impl Parser<'_> {
             return Err(SqlError::multiple_into_clauses());
         }
         *into = match self.skip_any_keyword(&["OUTFILE", "DUMPFILE"]) {
+            Some("OUTFILE") if self.skip_word("S3") => {
+                self.parse_s3_export()?;
+                vec![IntoTarget::S3]
+            }
             Some(word) => {
                 let file = self.parse_string()?;
                 if word == "OUTFILE" {

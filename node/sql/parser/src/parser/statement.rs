@@ -127,7 +127,10 @@ impl Parser<'_> {
             "BEGIN" | "START" | "COMMIT" | "ROLLBACK" | "SAVEPOINT" | "RELEASE" => {
                 Ok(plan::Statement::Transaction(self.parse_transaction(word)?).into())
             }
-            "GRANT" | "REVOKE" => self.parse_grant(word == "REVOKE"),
+            "GRANT" | "REVOKE" => {
+                self.reject_version_2_privileges()?;
+                self.parse_grant(word == "REVOKE")
+            }
             "LOCK" => self.parse_lock(),
             "UNLOCK" => self.parse_unlock(),
             "FLUSH" => self.parse_flush(),

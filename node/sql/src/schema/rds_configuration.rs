@@ -1,0 +1,56 @@
+//! `mysql.rds_configuration`. Its one setting is a catalog row, so all instances see it and it survives a failover.
+
+use node_sql_catalog::context::SessionContext;
+use node_sql_catalog::storage::catalog_rows::{encode, rds_configuration_key};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
+use serde::{Deserialize, Serialize};
+
+use crate::ddl::DdlExecutor;
+use crate::schema::SchemaView;
+
+const BINLOG_RETENTION: &str = "binlog retention hours";
+/// The limit of Aurora MySQL version 3, which is 90 days.
+const BINLOG_RETENTION_HOURS_MAX: u32 = 2160;
+
+/// The stored settings.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct RdsConfiguration {
+    binlog_retention_hours: Option<u32>,
+}
+
+impl RdsConfiguration {
+    /// Validates the number of hours. NULL and 0 both mean that binary logs are not retained.
+    pub(crate) fn with_binlog_retention(hours: &Value) -> SqlResult<Self> {
+        let text = hours.display().unwrap_or_else(|| "0".to_owned());
+        match text.parse() {
+            Ok(hours @ 0..=BINLOG_RETENTION_HOURS_MAX) => {
+                Ok(Self { binlog_retention_hours: (hours > 0).then_some(hours) })
+            }
+            _ => {
+                let range = format!("must be NULL or between 1 and {BINLOG_RETENTION_HOURS_MAX}");
+                Err(SqlError::new(1231, format!("'{BINLOG_RETENTION}' {range}, not '{text}'")))
+            }
+        }
+    }
+    pub(crate) fn store(&self, executor: &mut DdlExecutor<'_>) -> SqlResult<()> {
+        let row = encode(1, self)?;
+        executor.transaction(|executor, txn| {
+            txn.lock(&rds_configuration_key(), executor.wait)?;
+            Ok(txn.put(rds_configuration_key(), row.clone())?)
+        })
+    }
+}
+
+/// Returns the table's rows. Until a value is stored, the parameter `borealis_binlog_retention_hours` applies.
+pub(crate) fn rows(view: &SchemaView, context: &SessionContext) -> SqlResult<Vec<Vec<Value>>> {
+    let configuration = match view.load_current::<RdsConfiguration>(&rds_configuration_key())? {
+        Some(stored) => stored,
+        None => RdsConfiguration::with_binlog_retention(
+            &context.instance.variables.get("borealis_binlog_retention_hours")?,
+        )?,
+    };
+    let hours = configuration.binlog_retention_hours.map(|hours| hours.to_string());
+    let description = "binlog retention hours specifies the duration in hours before binary logs are automatically deleted.";
+    Ok(vec![vec![BINLOG_RETENTION.into(), hours.into(), description.into()]])
+}
