@@ -14,6 +14,8 @@ use crate::status::StatusReport;
 
 /// Timeout for a request that only reads the status or sends a signal.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// Covers a pause that is in progress and the resume after it.
+const RESUME_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for `stop` and `down`: the processes' grace period plus a margin.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Default name of the database administrator, the same as on Kubernetes.
@@ -49,6 +51,15 @@ pub(crate) fn status(layout: &DataDir, output: OutputFormat) -> Result<(), Playg
 
 pub(crate) fn fetch_status(layout: &DataDir) -> Result<StatusReport, PlaygroundError> {
     into_status(send_request(layout, &ControlRequest::Status)?)
+}
+
+/// Returns the status of a cluster whose instances run. A paused cluster is resumed first.
+pub(crate) fn fetch_resumed_status(layout: &DataDir) -> Result<StatusReport, PlaygroundError> {
+    let report = fetch_status(layout)?;
+    match report.auto_pause {
+        Some(_) => into_status(send_request(layout, &ControlRequest::ResumeAndWait)?),
+        None => Ok(report),
+    }
 }
 
 /// Waits until the status differs from `last`. Returns `None` after the timeout.
@@ -142,6 +153,7 @@ pub(crate) fn send_request(
     let timeout = match request {
         ControlRequest::Down | ControlRequest::Process(ProcessAction::Stop, _) => SHUTDOWN_TIMEOUT,
         ControlRequest::Snapshot { .. } | ControlRequest::Restore { .. } => control::SNAPSHOT_TIMEOUT,
+        ControlRequest::ResumeAndWait => RESUME_TIMEOUT,
         _ => REQUEST_TIMEOUT,
     };
     send_request_within(layout, request, timeout)

@@ -9,7 +9,7 @@ use crds::cluster::ClusterMode;
 
 use crate::PlaygroundError;
 use crate::args::ConnectArgs;
-use crate::commands::fetch_status;
+use crate::commands::fetch_resumed_status;
 use crate::data_dir::DataDir;
 use crate::process_commands::WRITER;
 use crate::status::{Credentials, EndpointAddress, StatusReport, join_names};
@@ -32,7 +32,7 @@ pub enum ConnectError {
 }
 
 pub(crate) fn connect(layout: &DataDir, args: &ConnectArgs) -> Result<(), PlaygroundError> {
-    let report = fetch_status(layout)?;
+    let report = fetch_resumed_status(layout)?;
     let address = find_endpoint(&report, args.endpoint.as_deref())?;
     let arguments = client_arguments(&address, &report.credentials, &args.client_arguments);
     for client in CLIENTS {

@@ -98,6 +98,12 @@ pub(crate) enum ControlRequest {
     /// Starts archiving changes, with this backtrack window.
     #[serde(rename = "keep_moments")]
     EnableArchive(String),
+    /// Sets the idle time after which the cluster pauses, such as `5m`, or disables auto-pause.
+    SetAutoPause(Option<String>),
+    /// Starts to resume a paused cluster, and responds with the status at once.
+    Resume,
+    /// Resumes a paused cluster, and then responds with the status.
+    ResumeAndWait,
     /// Shuts the cluster down.
     Down,
 }

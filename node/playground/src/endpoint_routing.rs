@@ -7,11 +7,13 @@
 //!   the new writer reports that the delay has passed.
 //! - The reader endpoint routes to the least loaded ready replica, or to the writer if there is none.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use node_api::{InstanceState, InstanceStatus, Role};
 use node_mysql::HandoffSender;
 
+use crate::endpoints::ClientConnections;
 use crate::status::EndpointTargets;
 
 /// An instance that an endpoint can route to.
@@ -44,6 +46,12 @@ pub(crate) struct EndpointRoutes {
     pub(crate) replicas: Vec<RouteTarget>,
     /// All instances that accept connections, including those that cannot run every statement.
     pub(crate) instances: Vec<RouteTarget>,
+    /// The names of all instances, running or not, by number.
+    pub(crate) instance_names: BTreeMap<u16, String>,
+    /// Whether new connections wait, because the cluster is pausing, paused or resuming.
+    pub(crate) holds_connections: bool,
+    /// The count of connections, which all endpoints of the cluster share.
+    pub(crate) clients: ClientConnections,
 }
 
 impl EndpointRoutes {
@@ -81,7 +89,7 @@ pub(crate) fn compute_routes(observed: &[ObservedInstance<'_>], highest_epoch: u
     let listens = |status: &InstanceStatus| status.ready || status.state == InstanceState::Isolated;
     let instances = observed.iter().filter(|one| one.status.is_some_and(listens));
     let instances = instances.map(|one| one.backend.clone()).collect();
-    EndpointRoutes { writer: writer.map(|one| one.backend.clone()), stale_writer: None, replicas, instances }
+    EndpointRoutes { writer: writer.map(|one| one.backend.clone()), replicas, instances, ..EndpointRoutes::default() }
 }
 
 /// Returns the previous writer if the cluster endpoint should still route to it instead of to the current

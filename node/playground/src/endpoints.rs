@@ -6,10 +6,13 @@
 //! connection made through the cluster endpoint is closed from here as soon as another instance becomes the
 //! writer. An instance's connections also close when its process exits.
 //!
-//! If the playground accepts clients from other hosts, each instance also has its own endpoint.
+//! If the playground accepts clients from other hosts or may pause, each instance also has its own endpoint.
 //!
 //! A connection that arrives while there is no writer waits a few seconds for one. If no writer appears, the
-//! connection is rejected with a MySQL error packet.
+//! connection is rejected with a MySQL error packet. While the cluster is paused, a connection waits until the
+//! cluster has resumed.
+
+mod client_connections;
 
 use std::collections::HashMap;
 use std::io;
@@ -25,6 +28,7 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::{Mutex, watch};
 use tokio::time;
 
+pub(crate) use self::client_connections::{ClientConnections, ConnectionCount};
 use crate::endpoint_routing::{EndpointRoutes, RouteTarget};
 use crate::listeners;
 
@@ -42,6 +46,10 @@ pub(crate) enum EndpointKind {
     Reader(ConnectionCounts),
     /// Routes to the named instance.
     Instance(String),
+    /// Routes to the instance that has this number now. The endpoint outlives a removed instance.
+    InstanceNumber(u16),
+    /// Routes to the first instance that accepts connections.
+    AnyInstance,
 }
 
 /// Number of open reader endpoint connections, by instance name.
@@ -52,6 +60,7 @@ pub(crate) fn start(
     endpoints: Vec<(TcpListener, EndpointKind)>,
     routes: &watch::Receiver<EndpointRoutes>,
 ) -> io::Result<JoinHandle<()>> {
+    routes.borrow().clients.start_idle_timer();
     let with_routes = |(listener, endpoint)| (listener, endpoint, routes.clone());
     let listeners = endpoints.into_iter().map(with_routes).collect();
     listeners::start("endpoints", "an endpoint", listeners, handle_connection)
@@ -62,10 +71,21 @@ pub(crate) async fn handle_connection(
     endpoint: EndpointKind,
     mut routes: watch::Receiver<EndpointRoutes>,
 ) {
-    let deadline = time::Instant::now() + BACKEND_WAIT_TIMEOUT;
     // Deregister the socket from this thread's epoll instance, which every client packet would otherwise
     // wake.
     let Ok(client) = client.into_std() else { return };
+    let endpoint = match endpoint {
+        EndpointKind::InstanceNumber(number) => match routes.borrow().instance_names.get(&number) {
+            Some(name) => EndpointKind::Instance(name.clone()),
+            None => return send_unavailable_error(&client, &endpoint),
+        },
+        other => other,
+    };
+    let clients = routes.borrow().clients.clone();
+    let _counted = clients.register();
+    // The supervisor limits how long a resume takes. An error means that the playground is shutting down.
+    let _ = routes.wait_for(|now| !now.holds_connections).await;
+    let deadline = time::Instant::now() + BACKEND_WAIT_TIMEOUT;
     let Some((target, backend, mut pipe)) = route_connection(&endpoint, &client, &mut routes, deadline).await
     else {
         return send_unavailable_error(&client, &endpoint);
@@ -84,7 +104,7 @@ pub(crate) async fn handle_connection(
             let _ = ended.await;
             release_connection(&load, &backend).await;
         }
-        EndpointKind::Instance(_) => {
+        EndpointKind::Instance(_) | EndpointKind::InstanceNumber(_) | EndpointKind::AnyInstance => {
             let _ = ended.await;
         }
     }
@@ -109,6 +129,8 @@ async fn route_connection(
             EndpointKind::Cluster => now.writer,
             EndpointKind::Reader(load) => acquire_least_loaded_target(load, &now).await,
             EndpointKind::Instance(name) => now.instances.iter().find(|one| one.name == *name).cloned(),
+            EndpointKind::InstanceNumber(_) => None,
+            EndpointKind::AnyInstance => now.instances.first().cloned(),
         };
         if let Some(backend) = chosen {
             if let Ok(Ok(pipe)) =
@@ -165,9 +187,9 @@ async fn wait_for_new_writer(backend: &RouteTarget, routes: &mut watch::Receiver
 /// Sends the client an error packet instead of the server greeting.
 fn send_unavailable_error(client: &StdStream, endpoint: &EndpointKind) {
     let text = match endpoint {
-        EndpointKind::Cluster => "The cluster currently has no writer; try again",
+        EndpointKind::Cluster | EndpointKind::AnyInstance => "The cluster currently has no writer; try again",
         EndpointKind::Reader(_) => "The cluster currently has no instance available for reads; try again",
-        EndpointKind::Instance(_) => "This instance is not running",
+        EndpointKind::Instance(_) | EndpointKind::InstanceNumber(_) => "This instance is not running",
     };
     reject_connection(client, &MysqlError::new(1053, "08S01", text));
 }

@@ -6,7 +6,7 @@ use crds::cluster::ClusterMode;
 use crds::realism::max_failover_delay;
 
 use crate::PlaygroundError;
-use crate::commands::{fetch_status, print_line, send_request, wait_for_status_change};
+use crate::commands::{fetch_resumed_status, fetch_status, print_line, send_request, wait_for_status_change};
 use crate::control::ControlRequest;
 use crate::data_dir::DataDir;
 use crate::manifest;
@@ -56,7 +56,7 @@ pub(crate) fn check_switchover<'a>(
 }
 
 pub(crate) fn fail_over(layout: &DataDir, target: Option<&str>) -> Result<(), PlaygroundError> {
-    let report = fetch_status(layout)?;
+    let report = fetch_resumed_status(layout)?;
     let old_writer = check_switchover(&report, target)?;
     let started = Instant::now();
     send_request(layout, &ControlRequest::FailOver(target.map(str::to_owned)))?;

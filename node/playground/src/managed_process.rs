@@ -46,6 +46,8 @@ pub(crate) enum StopReason {
     DiskErased,
     /// The instance was removed from the cluster.
     Removed,
+    /// Stopped by auto-pause. The instance starts again when the cluster resumes.
+    AutoPaused,
 }
 
 #[derive(Debug)]
@@ -81,7 +83,7 @@ impl RunningProcess {
         self.stop_reason = Some(stop_reason);
         let signals: &[Signal] = match stop_reason {
             StopReason::Killed | StopReason::DiskErased => &[Signal::KILL],
-            StopReason::Stopped | StopReason::Removed => {
+            StopReason::Stopped | StopReason::Removed | StopReason::AutoPaused => {
                 // A paused process needs SIGCONT before it can handle SIGTERM.
                 self.paused = false;
                 &[Signal::TERM, Signal::CONT]
@@ -217,7 +219,7 @@ impl NodeProcess {
             LifecycleState::Running(running) if is_ready(running.status.as_ref()) => ProcessState::Ready,
             LifecycleState::Running(running) if running.was_ready => ProcessState::Unready,
             LifecycleState::Running(_) => ProcessState::Starting,
-            LifecycleState::Terminated(StopReason::Stopped | StopReason::Removed) => ProcessState::Stopped,
+            LifecycleState::Terminated(StopReason::Stopped | StopReason::Removed | StopReason::AutoPaused) => ProcessState::Stopped,
             LifecycleState::Terminated(StopReason::Killed | StopReason::DiskErased)
             | LifecycleState::Crashed => ProcessState::Dead,
         }

@@ -5,7 +5,7 @@ use std::time::Instant;
 use crds::cluster::ClusterMode;
 
 use crate::PlaygroundError;
-use crate::commands::{fetch_status, print_line, send_request};
+use crate::commands::{fetch_resumed_status, fetch_status, print_line, send_request};
 use crate::control::{ControlRequest, ControlResponse, ProcessAction};
 use crate::data_dir::DataDir;
 use crate::failover;
@@ -99,7 +99,11 @@ pub(crate) fn apply_to_targets(
     action: ProcessAction,
     targets: &[String],
 ) -> Result<(), PlaygroundError> {
-    let report = fetch_status(layout)?;
+    let mut report = fetch_status(layout)?;
+    // Storage nodes can be stopped and repaired while the cluster stays paused.
+    if !targets.iter().all(|target| report.storage.iter().any(|node| node.name == *target)) {
+        report = fetch_resumed_status(layout)?;
+    }
     let mut failover = None;
     for Process { name, state, .. } in resolve_targets(&report, action, targets)? {
         let started = Instant::now();

@@ -80,6 +80,13 @@ pub(crate) struct AllocatedAddresses {
     pub(crate) processes: Vec<NodeProcess>,
 }
 
+/// Returns whether the supervisor, and not each instance, listens on the instances' client addresses. That keeps
+/// the instances on loopback, and lets a connection wait while the cluster is paused. The RDS API may enable
+/// auto-pause at any time.
+pub(crate) fn has_instance_endpoints(args: &UpArgs, cluster: &ValidatedCluster) -> bool {
+    args.bind.is_some() || cluster.auto_pause.is_some() || !args.is_started_by_user()
+}
+
 /// Allocates addresses for the endpoints and processes. MySQL addresses are assigned as the command-line
 /// options specify, first to the endpoints and then to the instances. All other ports come from the
 /// playground's reserved port block.
@@ -114,7 +121,7 @@ pub(crate) fn allocate_addresses(
     for instance in instances {
         let public = instance_addresses[usize::from(instance.number)];
         // Internal traffic always stays on loopback.
-        let listen_address = if args.bind.is_some() { loopback(block.next_port()?) } else { public };
+        let listen_address = if has_instance_endpoints(args, cluster) { loopback(block.next_port()?) } else { public };
         processes.push(instance.into_process(listen_address, public, block.next_port()?));
     }
     Ok(AllocatedAddresses { endpoints: mysql, instance_addresses, processes })
@@ -131,7 +138,7 @@ impl ClusterSetup {
         let instance_endpoints =
             self.processes.iter().filter(|node_process| node_process.client_address != node_process.address);
         let instance_endpoints = instance_endpoints.map(|node_process| {
-            (node_process.client_address, EndpointKind::Instance(node_process.name.clone()))
+            (node_process.client_address, EndpointKind::InstanceNumber(node_process.number))
         });
         cluster_endpoints.chain(instance_endpoints).collect()
     }

@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 pub(crate) use console::cluster_view::NodeState as ProcessState;
+use crds::auto_pause::AutoPauseStage;
 use crds::cluster::ClusterMode;
 use node_api::{ObjectStoreStatus, Role};
 use serde::{Deserialize, Serialize};
 
 use self::health::Health;
+pub(crate) use self::health::auto_pause_health;
 use crate::fault_proxy::PartitionKind;
 
 /// The status of a playground. Scripts rely on its JSON format, so fields may only be added.
@@ -47,6 +49,16 @@ pub(crate) struct StatusReport {
     /// The instances that the endpoints route to; none in multi-master mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) targets: Option<EndpointTargets>,
+    /// The state of auto-pause, if it is enabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) auto_pause: Option<AutoPauseReport>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AutoPauseReport {
+    pub(crate) stage: AutoPauseStage,
+    /// The idle time before a pause. `None` while the cluster resumes because auto-pause was disabled.
+    pub(crate) after_seconds: Option<u64>,
 }
 
 /// The instances that receive new connections to each endpoint.
@@ -166,7 +178,15 @@ impl StatusReport {
         self.writer().is_none_or(|writer| writer.name != *target).then_some(target)
     }
 
+    /// Returns whether the cluster is pausing, paused or resuming.
+    pub(crate) fn is_auto_paused(&self) -> bool {
+        self.auto_pause.is_some_and(|auto_pause| auto_pause.stage != AutoPauseStage::Active)
+    }
+
     pub(crate) fn is_ready(&self) -> bool {
+        if self.auto_pause.is_some_and(|auto_pause| auto_pause.stage == AutoPauseStage::Paused) {
+            return self.ready_storage_nodes() == self.storage.len();
+        }
         let writes = |instance: &InstanceReport| instance.role == Role::Writer;
         let writer = self.mode == ClusterMode::MultiMaster
             || self.instances.is_empty()
@@ -362,6 +382,7 @@ pub(crate) mod tests {
             archive: None,
             ineffective_parameters: BTreeMap::new(),
             targets: None,
+            auto_pause: None,
         }
     }
 
@@ -423,6 +444,16 @@ pub(crate) mod tests {
         let stale =
             first_line(|report| report.targets.as_mut().expect("set").cluster = vec!["shop-2".into()]);
         assert!(stale.starts_with("Unavailable") && stale.contains("still points to shop-2"), "{stale}");
+    }
+
+    #[test]
+    fn paused_cluster_is_as_healthy_as_its_storage() {
+        let mut report = healthy_report();
+        report.auto_pause = Some(AutoPauseReport { stage: AutoPauseStage::Paused, after_seconds: Some(300) });
+        report.instances.iter_mut().for_each(|one| one.state = ProcessState::Stopped);
+        assert!(report.is_ready() && report.format_table().starts_with("Healthy: the cluster is paused"));
+        report.storage[0].state = ProcessState::Dead;
+        assert!(!report.is_ready() && report.format_table().starts_with("Degraded: the cluster is paused"));
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! the children's lifetime to this process (see [`crate::process`]).
 
 mod archive;
+mod auto_pause;
 mod control_requests;
 mod data_dir_identity;
 mod realism;
@@ -13,6 +14,7 @@ mod restore;
 mod snapshot_schedule;
 mod state_publisher;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +29,7 @@ use tokio::time::{self, Instant};
 use tracing::{error, info, warn};
 
 use archive::ArchiverProcess;
+use auto_pause::AutoPauseState;
 use control_requests::is_mutating;
 
 use crate::PlaygroundError;
@@ -84,6 +87,8 @@ enum SupervisorEvent {
     PasswordDue,
     /// Timer for reporting the progress of a slow start.
     ProgressDue,
+    /// Timer for checking whether the cluster must pause or resume.
+    AutoPauseDue,
     StartupTimedOut,
     Interrupted(&'static str),
 }
@@ -112,6 +117,9 @@ struct Supervisor {
     restoring: bool,
     /// The archive process, if the manifest enables it.
     archiver: Option<ArchiverProcess>,
+    auto_pause: AutoPauseState,
+    /// The numbers of the instances whose endpoints listen.
+    instance_endpoints: BTreeSet<u16>,
     highest_epoch: u64,
     /// The instance that the cluster endpoint last routed to.
     last_routed_writer: Option<String>,
@@ -151,6 +159,10 @@ pub(crate) async fn run(
         shutting_down: false,
         restoring: false,
         archiver: ArchiverProcess::from_setup(&setup),
+        auto_pause: AutoPauseState::new(&setup),
+        instance_endpoints: (setup.processes.iter().filter(|one| one.client_address != one.address))
+            .map(|one| one.number)
+            .collect(),
         highest_epoch: 0,
         last_routed_writer: None,
         announced: false,
@@ -172,6 +184,7 @@ pub(crate) async fn run(
     while !supervisor.shutting_down {
         let event = incoming.recv().await.expect("the supervisor has a sender");
         supervisor.handle_event(event);
+        supervisor.advance_auto_pause();
     }
     let cause = if supervisor.waiting_for_shutdown.is_empty() {
         ShutdownCause::Signal
@@ -284,13 +297,16 @@ impl Supervisor {
             }
             SupervisorEvent::Request { request, reply_to }
             | SupervisorEvent::InternalRequest { request, reply_to } => {
-                self.handle_request(request, reply_to)
+                if let Some((request, reply_to)) = self.defer_until_resumed(request, reply_to) {
+                    self.handle_request(request, reply_to);
+                }
             }
             SupervisorEvent::RestoreFinished => self.restoring = false,
             SupervisorEvent::Archive(archive_event) => self.handle_archiver_event(archive_event),
             SupervisorEvent::ScheduleDue => self.run_snapshot_schedule(),
             SupervisorEvent::PasswordDue => self.poll_password_file(),
             SupervisorEvent::ProgressDue => self.report_progress(),
+            SupervisorEvent::AutoPauseDue => {}
             SupervisorEvent::StartupTimedOut => self.log_unready_processes(),
             SupervisorEvent::Interrupted(by) => {
                 info!(signal = by, "shutting down");

@@ -3,6 +3,7 @@
 
 mod accounts;
 mod archive;
+mod auto_pause;
 mod boundary_values;
 mod certificates;
 mod cluster_locks;

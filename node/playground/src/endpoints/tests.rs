@@ -42,7 +42,7 @@ fn frozen_instance(name: &str) -> (RouteTarget, HandoffReceiver) {
 fn routes(writer: Option<&RouteTarget>, replicas: &[&RouteTarget]) -> EndpointRoutes {
     let replicas: Vec<RouteTarget> = replicas.iter().map(|one| (*one).clone()).collect();
     let instances = writer.into_iter().chain(&replicas).cloned().collect();
-    EndpointRoutes { writer: writer.cloned(), stale_writer: None, replicas, instances }
+    EndpointRoutes { writer: writer.cloned(), replicas, instances, ..EndpointRoutes::default() }
 }
 
 /// Starts a cluster endpoint and a reader endpoint, and returns their addresses.
@@ -180,4 +180,17 @@ fn reader_endpoint_falls_back_to_the_writer() {
     let a = instance("a");
     let (sender, _keep) = watch::channel(routes(Some(&a.backend), &[]));
     assert_eq!(greeting(endpoints(&sender).1).0, "a");
+}
+
+#[test]
+fn connection_is_counted_and_waits_while_the_cluster_pauses() {
+    let (old, new) = (instance("old"), instance("new"));
+    let pausing = EndpointRoutes { holds_connections: true, ..routes(Some(&old.backend), &[]) };
+    let clients = pausing.clients.clone();
+    let sender = watch::Sender::new(pausing);
+    let mut client = connect(endpoints(&sender).0);
+    let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+    runtime.block_on(clients.watch_first_connection().wait_for(|count| count.open == 1)).expect("it arrives");
+    sender.send_replace(routes(Some(&new.backend), &[]));
+    assert!(read_packet(&mut client)[1..].starts_with(b"new"));
 }

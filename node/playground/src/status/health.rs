@@ -2,10 +2,13 @@
 
 use std::fmt;
 
+use crds::auto_pause::AutoPauseStage;
 use crds::cluster::ClusterMode;
 use serde::Serialize;
 
 use super::{ProcessState, StatusReport};
+use crate::commands::fetch_status;
+use crate::data_dir::DataDir;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -34,6 +37,13 @@ impl fmt::Display for Health {
     }
 }
 
+/// Returns whether a cluster with auto-pause is available, without a connection that would keep it from pausing.
+/// Returns `None` if auto-pause is disabled or the cluster is not running.
+pub(crate) fn auto_pause_health(layout: &DataDir) -> Option<bool> {
+    let report = fetch_status(layout).ok()?;
+    report.auto_pause.map(|_| report.health().state != HealthState::Unavailable)
+}
+
 impl StatusReport {
     /// Returns the number of storage nodes that must accept a write.
     fn write_quorum(&self) -> usize {
@@ -55,9 +65,13 @@ impl StatusReport {
         if let Some(reason) = self.write_outage_reason() {
             return Health { state: HealthState::Unavailable, summary: format!("{reason}.") };
         }
-        let mut summary = match self.writer() {
-            Some(writer) => format!("{} is the writer.", writer.name),
-            None => "every ready instance accepts writes.".to_owned(),
+        let mut summary = match (self.auto_pause.unwrap_or_default().stage, self.writer()) {
+            (AutoPauseStage::Pausing | AutoPauseStage::Paused, _) => {
+                "the cluster is paused, and the next connection resumes it.".to_owned()
+            }
+            (AutoPauseStage::Resuming, _) => "the cluster is resuming.".to_owned(),
+            (AutoPauseStage::Active, Some(writer)) => format!("{} is the writer.", writer.name),
+            (AutoPauseStage::Active, None) => "every ready instance accepts writes.".to_owned(),
         };
         summary += &format!(
             " {} of {} instances and {} of {} storage nodes are ready.",
@@ -74,7 +88,11 @@ impl StatusReport {
         problems.extend(rejecting.map(|node| format!(" {} rejects writes.", node.name)));
         let archive = self.archive.iter().filter(|archive| archive.state != ProcessState::Ready);
         problems.extend(archive.map(|archive| format!(" {} is not ready.", archive.name)));
-        let is_healthy = problems.is_empty() && self.unready_processes().is_empty();
+        let are_nodes_ready = match self.is_auto_paused() {
+            true => self.ready_storage_nodes() == self.storage.len(),
+            false => self.unready_processes().is_empty(),
+        };
+        let is_healthy = problems.is_empty() && are_nodes_ready;
         let state = if is_healthy { HealthState::Healthy } else { HealthState::Degraded };
         Health { state, summary: summary + &problems.concat() }
     }
@@ -88,6 +106,9 @@ impl StatusReport {
         let errors: Vec<&str> = ready.filter_map(|node| node.write_error.as_deref()).collect();
         if self.ready_storage_nodes() - errors.len() < self.write_quorum() {
             return Some(format!("{} storage nodes reject writes: {}", errors.len(), errors[0]));
+        }
+        if self.is_auto_paused() {
+            return None;
         }
         if self.ready_instances().next().is_none() {
             return Some("no instance is ready".to_owned());

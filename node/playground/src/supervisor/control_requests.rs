@@ -20,7 +20,12 @@ impl Supervisor {
     pub(super) fn handle_request(&mut self, control_request: ControlRequest, reply_to: ControlReplyTarget) {
         self.reload_password();
         let response = match control_request {
-            ControlRequest::Status => ControlResponse::Status(Box::new(self.report())),
+            ControlRequest::Status | ControlRequest::ResumeAndWait => ControlResponse::Status(Box::new(self.report())),
+            ControlRequest::Resume => {
+                self.request_resume();
+                ControlResponse::Status(Box::new(self.report()))
+            }
+            ControlRequest::SetAutoPause(after) => self.set_auto_pause(after),
             ControlRequest::WaitUntilReady => {
                 self.waiting_for_ready.push(reply_to);
                 return self.publish_state();
@@ -252,6 +257,8 @@ pub(super) fn is_mutating(control_request: &ControlRequest) -> bool {
         ControlRequest::Status
             | ControlRequest::WaitUntilReady
             | ControlRequest::WaitForChange(_)
+            | ControlRequest::Resume
+            | ControlRequest::ResumeAndWait
             | ControlRequest::Down
     )
 }

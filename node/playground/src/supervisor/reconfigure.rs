@@ -10,9 +10,12 @@ use node_api::client::{ClientError, NodeClient};
 use node_api::{InstanceSettings, SettingsStatus, basic_authorization};
 
 use super::Supervisor;
+use crate::PlaygroundError;
+use crate::commands::system_error;
 use crate::control::{ControlReplyTarget, ControlResponse};
 use crate::custom_endpoints::{CustomEndpointSpec, MAX_CUSTOM_ENDPOINTS};
 use crate::data_dir::{DataDirError, PlaygroundMetadata};
+use crate::endpoints::{self, EndpointKind};
 use crate::error_chain;
 use crate::instance_list::{INSTANCES_MAX, InstanceListEntry};
 use crate::managed_process::{LifecycleState, NodeProcess, StopReason};
@@ -48,7 +51,7 @@ impl Supervisor {
         }
     }
 
-    fn instances(&self) -> impl Iterator<Item = &NodeProcess> {
+    pub(super) fn instances(&self) -> impl Iterator<Item = &NodeProcess> {
         self.setup.processes.iter().filter(|node_process| node_process.component == Component::Instance)
     }
 
@@ -84,11 +87,14 @@ impl Supervisor {
             Ok::<_, ports::PortsError>(port)
         };
         let listen_address =
-            if self.setup.args.bind.is_some() { port().map(ports::loopback) } else { Ok(public) };
+            if self.auto_pause.has_instance_endpoints { port().map(ports::loopback) } else { Ok(public) };
         let (listen_address, http) = match (listen_address, port()) {
             (Ok(listen_address), Ok(http)) => (listen_address, http),
             (Err(error), _) | (_, Err(error)) => return ControlResponse::Rejected(error.to_string()),
         };
+        if listen_address != public && let Err(error) = self.open_instance_endpoint(number, public) {
+            return ControlResponse::Rejected(error_chain(&error));
+        }
         let message = format!("added instance {name}");
         self.setup.processes.push(InstanceListEntry { number, name, tier }.into_process(
             listen_address,
@@ -97,6 +103,17 @@ impl Supervisor {
         ));
         self.start_process(self.setup.processes.len() - 1);
         self.persist_configuration(message)
+    }
+
+    /// Listens on an instance's client address, unless an earlier instance with this number left its endpoint.
+    fn open_instance_endpoint(&mut self, number: u16, address: SocketAddr) -> Result<(), PlaygroundError> {
+        if !self.instance_endpoints.contains(&number) {
+            let endpoint = (ports::listen(address)?, EndpointKind::InstanceNumber(number));
+            endpoints::start(vec![endpoint], &self.setup.routes.subscribe())
+                .map_err(system_error("start the instance's endpoint"))?;
+            self.instance_endpoints.insert(number);
+        }
+        Ok(())
     }
 
     /// Stops an instance in order to remove it. Returns its index if the caller must wait for it to exit, or

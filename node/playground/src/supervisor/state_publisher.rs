@@ -46,6 +46,9 @@ impl Supervisor {
         if let (Some(writer), None) = (&routes.writer, &routes.stale_writer) {
             self.last_routed_writer = Some(writer.name.clone());
         }
+        routes.instance_names = self.instances().map(|one| (one.number, one.name.clone())).collect();
+        routes.holds_connections = self.auto_pause.holds_connections();
+        routes.clients = self.setup.routes.borrow().clients.clone();
         let epoch = self.highest_epoch;
         self.setup.routes.send_if_modified(|current| {
             if (&current.writer, &current.stale_writer) != (&routes.writer, &routes.stale_writer) {
@@ -128,6 +131,7 @@ impl Supervisor {
             partitions: self.setup.network.as_ref().map(ProxyNetwork::partitions),
             hosts: self.host_entries(),
             custom_endpoints: Vec::new(),
+            auto_pause: self.auto_pause_report(),
             archive: self.archiver.as_ref().map(ArchiverProcess::report),
             ineffective_parameters: self.setup.args.ignored_options.iter().cloned().collect(),
             targets: (mode == ClusterMode::SingleMaster).then(|| self.setup.routes.borrow().targets()),
