@@ -34,10 +34,12 @@ mod address_hints;
 mod archive;
 mod base_backups;
 mod listener;
+mod pause;
 mod settings;
 pub(crate) use archive::ArchiveApi;
 pub(crate) use base_backups::BaseBackupApi;
 use listener::OptionalTlsListener;
+pub(crate) use pause::PauseFn;
 pub(crate) use settings::{SetParameterFn, SettingsManager};
 
 /// Number of status lines buffered for a slow watcher. Only the newest matters, so one is enough.
@@ -94,6 +96,7 @@ impl HttpState {
 #[derive(Clone)]
 pub(crate) struct InstanceApi {
     pub(crate) step_down: StepDownFn,
+    pub(crate) pause: PauseFn,
     /// The `Authorization` header that privileged requests currently require.
     pub(crate) authorization: watch::Receiver<String>,
     /// Traces how the instance's next write is committed or aborted.
@@ -161,6 +164,7 @@ where
         .route("/v1/status", get(status))
         .route("/v1/resign", post(step_down))
         .route("/v1/settings", post(settings::update_settings))
+        .route("/v1/pause", post(pause::prepare))
         .route("/v1/addresses", post(address_hints::replace))
         .route("/v1/seed", post(base_backups::create))
         .route("/v1/moment", post(archive::prepare_restore_point))
@@ -247,6 +251,7 @@ fn without_volatile_fields(status: &NodeStatus) -> NodeStatus {
             lag_ms: None,
             applied: Vec::new(),
             connections: 0,
+            idle_seconds: None,
             ..instance.clone()
         }),
         NodeStatus::Storage(storage) => {

@@ -18,7 +18,7 @@ use node_instance::volume::WriteTrace;
 
 use crate::args::{InstanceArgs, ordinal};
 use crate::credentials::CredentialFiles;
-use crate::http::{self, SetParameterFn, SettingsManager, StepDownFn, TraceNextWriteFn};
+use crate::http::{self, PauseFn, SetParameterFn, SettingsManager, StepDownFn, TraceNextWriteFn};
 use crate::role::{self, NodeRoleError, RoleHttpApi, hostname, read_text, stop_on_signals, to_cluster_mode};
 
 mod metrics;
@@ -77,7 +77,10 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), NodeRoleError> {
     let ineffective = Box::new(move || server.ineffective_parameters());
     let set_tier = Box::new(move |tier| volume_of_tier.set_tier(tier));
     let settings = Arc::new(SettingsManager::new(initial_settings, set_parameter, ineffective, set_tier));
-    let api = http::InstanceApi { step_down, authorization: login, next_write, arrival, conflicts, settings };
+    let server = metrics_source.clone();
+    let pause: PauseFn =
+        Arc::new(move |request| server.prepare_pause(request.if_idle_seconds.map(Duration::from_secs)));
+    let api = http::InstanceApi { step_down, pause, authorization: login, next_write, arrival, conflicts, settings };
     let collect_metrics = Arc::new(move || metrics::collect(&metrics_source, quorum));
     let work = async {
         tokio::select! {
@@ -183,6 +186,8 @@ fn to_node_status(identity: &InstanceStatus, mode: ClusterMode, report: &Instanc
             }
         }),
         connections: report.connections as u64,
+        idle_seconds: Some(report.idle_seconds),
+        refuses_clients: report.refuses_clients,
         storage_nodes: u8::try_from(volume.nodes_up).ok(),
         outdated_tables: report.outdated_tables as u64,
         endpoint_waits: report.endpoint_delayed,

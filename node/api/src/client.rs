@@ -24,7 +24,7 @@ pub use watch::StatusStream;
 
 use crate::{
     AddressHints, BaseBackupRequest, Conflict, HTTP_PORT, InstanceSettings, NEXT_WRITE_SECONDS,
-    RestorePointRequest, SettingsStatus, SnapshotRequest, StepDownRequest, WriteTrace, WriterSlotPosition,
+    PauseRequest, RestorePointRequest, SettingsStatus, SnapshotRequest, StepDownRequest, WriteTrace, WriterSlotPosition,
 };
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -96,6 +96,11 @@ impl NodeClient {
         authorization: &str,
     ) -> Result<SettingsStatus, ClientError> {
         self.post("/v1/settings", settings, Some(authorization)).await?.json().await
+    }
+
+    /// Makes an idle instance refuse new clients, or accept them again.
+    pub async fn prepare_pause(&self, request: &PauseRequest, authorization: &str) -> Result<(), ClientError> {
+        self.post("/v1/pause", request, Some(authorization)).await.map(drop)
     }
 
     /// Tells a node the IP addresses of the storage pods. Older releases respond with status 404.

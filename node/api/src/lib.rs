@@ -15,6 +15,8 @@
 //! - `POST /v1/settings` with [`InstanceSettings`] makes an instance apply every setting that needs no restart. It
 //!   returns a [`SettingsStatus`], which also appears in later statuses, or `503` until the instance is
 //!   ready. Requires the same authentication.
+//! - `POST /v1/pause` with a [`PauseRequest`] makes an idle instance refuse new clients, or accept them again. It
+//!   returns `204`, or `409` if the instance is not idle. Requires the same authentication.
 //! - `POST /v1/addresses` with [`AddressHints`] tells a node the IP addresses of the storage pods, so that it
 //!   need not wait for DNS caches. It returns `204`. An instance or an archive requires the administrator's
 //!   credentials. A storage node that requires mutual TLS requires [`key_authorization`].
@@ -47,7 +49,7 @@ mod write_diagnostics;
 
 pub use cluster_and_tls_modes::{ClusterMode, NodeTlsMode};
 pub use requests::{
-    AddressHints, BaseBackupRequest, InstanceSettings, RestorePointRequest, SnapshotRequest, StepDownRequest,
+    AddressHints, BaseBackupRequest, InstanceSettings, PauseRequest, RestorePointRequest, SnapshotRequest, StepDownRequest,
     basic_authorization, key_authorization,
 };
 pub use status::{

@@ -18,6 +18,15 @@ pub struct StepDownRequest {
     pub epoch: Option<u64>,
 }
 
+/// Body of `POST /v1/pause`, which prepares an instance for a pause of its cluster, or cancels that.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PauseRequest {
+    /// The instance refuses new clients if it has had none for this many seconds. `None` makes it accept clients
+    /// again.
+    pub if_idle_seconds: Option<u64>,
+}
+
 /// Body of `POST /v1/seed`, which asks a storage node to create a base backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -54,6 +54,13 @@ pub struct InstanceStatus {
     pub tier: u8,
     /// Number of open client connections.
     pub connections: u64,
+    /// Seconds since the last client session ended, or 0 while one is open. Sessions of the operator and of other
+    /// instances do not count. Older releases do not report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub idle_seconds: Option<u64>,
+    /// Whether the instance refuses new clients because its cluster is pausing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub refuses_clients: bool,
     /// Number of voting storage nodes that the instance is connected to. Older releases do not report it.
     pub storage_nodes: Option<u8>,
     /// Number of tables that are still stored in an earlier release's format and must be rebuilt. Such a

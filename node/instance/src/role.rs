@@ -100,6 +100,9 @@ pub struct InstanceReport {
     pub volume: VolumeStatus,
     pub applied: VersionVector,
     pub connections: usize,
+    /// Seconds since the last client session ended, or 0 while one is open.
+    pub idle_seconds: u64,
+    pub refuses_clients: bool,
     /// On a writer, the number of tables that must still be rebuilt in the current format.
     pub outdated_tables: usize,
     /// Whether the configured database exists, or the instance has stopped waiting for it.
@@ -144,6 +147,18 @@ impl InstanceHandle {
     /// Updates the administrator's user name and password. Returns false if the server has not started.
     pub fn set_administrator(&self, user: &str, password: &str) -> bool {
         self.server.get().map(|server| server.set_administrator(user, password)).is_some()
+    }
+    /// Refuses new client sessions if there has been none for `idle_time`, or accepts them again if that is
+    /// `None`. Returns false if the instance is not idle.
+    pub fn prepare_pause(&self, idle_time: Option<Duration>) -> bool {
+        let activity = self.server.get().map(|server| server.activity());
+        match idle_time {
+            Some(idle_time) => activity.is_some_and(|activity| activity.refuse_clients_if_idle(idle_time)),
+            None => {
+                activity.into_iter().for_each(ClientActivity::accept_clients);
+                true
+            }
+        }
     }
     /// Returns the recent write conflicts whose sequence number is above `after`, each with its table and
     /// row.
@@ -357,6 +372,8 @@ impl RunningInstance {
             volume,
             applied: self.engine.applied(),
             connections: server.map_or(0, MysqlServer::connections),
+            idle_seconds: server.and_then(|one| one.activity().idle_time()).map_or(0, |idle| idle.as_secs()),
+            refuses_clients: server.is_some_and(|one| one.activity().refuses_clients()),
             outdated_tables: server.filter(|_| writes).map_or(0, MysqlServer::outdated_tables),
             database_ready: prepared,
             endpoint_delayed,

@@ -77,6 +77,7 @@ fn serve_all(
     ));
     let instance = Some(InstanceApi {
         step_down: resign,
+        pause: Arc::new(|request| request.if_idle_seconds.is_none()),
         authorization: login,
         next_write,
         arrival,
