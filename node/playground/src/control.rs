@@ -104,6 +104,8 @@ pub(crate) enum ControlRequest {
     Resume,
     /// Resumes a paused cluster, and then responds with the status.
     ResumeAndWait,
+    /// Changes the backtrack window, or disables backtracking.
+    SetBacktrackWindow(Option<String>),
     /// Shuts the cluster down.
     Down,
 }

@@ -175,41 +175,70 @@ impl Supervisor {
         if self.archiver.is_some() {
             return ControlResponse::Success("point-in-time recovery is already enabled".into());
         }
+        match self.save_backtrack_window(Some(window.clone())) {
+            Ok(()) => ControlResponse::Success(format!(
+                "point-in-time recovery is enabled from now on, with a window of {window}"
+            )),
+            Err(reason) => ControlResponse::Rejected(reason),
+        }
+    }
+
+    /// Changes the backtrack window. A running archive process is restarted with the new window, or stopped if the
+    /// cluster no longer needs it.
+    pub(super) fn set_backtrack_window(&mut self, window: Option<String>, reply_to: ControlReplyTarget) {
+        let was_running = self.archiver.as_ref().is_some_and(ArchiverProcess::is_running);
+        if let Err(reason) = self.save_backtrack_window(window) {
+            return self.respond(reply_to, ControlResponse::Rejected(reason));
+        }
+        match self.archiver.as_mut().filter(|_| was_running) {
+            Some(archiver) => {
+                archiver.signal(&[Signal::TERM, Signal::CONT]);
+                archiver.exit_waiters.push(reply_to);
+            }
+            None => {
+                self.archiver.take_if(|_| self.setup.archive_port.is_none());
+                self.respond(reply_to, ControlResponse::Success("the backtrack window has changed".into()));
+            }
+        }
+    }
+
+    /// Validates a backtrack window, saves it in the spec, and starts the archive process if there is none yet.
+    /// The error is a message for the user.
+    fn save_backtrack_window(&mut self, window: Option<String>) -> Result<(), String> {
         let mut manifest =
             manifest::parse(&self.setup.manifest).expect("the manifest was validated at startup");
-        manifest.spec.backtrack_window = Some(window.clone());
-        let cluster = match validate(&manifest) {
-            Ok(cluster) => cluster,
-            Err(errors) => {
-                let messages: Vec<String> = errors.iter().map(ToString::to_string).collect();
-                return ControlResponse::Rejected(messages.join("\n"));
-            }
-        };
-        if cluster.backtrack_window.is_none_or(|window| window.is_zero()) {
-            return ControlResponse::Rejected(
-                "specify a backtrack window greater than zero, such as 24h".into(),
-            );
+        manifest.spec.backtrack_window = window;
+        let cluster = validate(&manifest)
+            .map_err(|errors| errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))?;
+        if manifest.spec.backtrack_window.is_some()
+            && cluster.backtrack_window.is_none_or(|window| window.is_zero())
+        {
+            return Err("specify a backtrack window greater than zero, such as 24h".into());
         }
-        let port = match self.setup.port_block.free_port_except(&self.used_ports()) {
-            Ok(port) => port,
-            Err(error) => return ControlResponse::Rejected(error.to_string()),
+        let port = match (cluster.effective_backtrack_window(), self.setup.archive_port) {
+            (None, _) => None,
+            (Some(_), Some(port)) => Some(port),
+            (Some(_), None) => Some(
+                self.setup
+                    .port_block
+                    .free_port_except(&self.used_ports())
+                    .map_err(|error| error.to_string())?,
+            ),
         };
         let written = self.setup.layout.record().and_then(|record| {
             let Some(mut record) = record else { return Ok(()) };
             record.spec.backtrack_window.clone_from(&manifest.spec.backtrack_window);
             self.setup.layout.write_metadata(&record)
         });
-        if let Err(error) = written {
-            return ControlResponse::Rejected(error.to_string());
-        }
+        written.map_err(|error| error.to_string())?;
         self.setup.manifest = serde_json::to_string(&manifest).expect("plain data becomes JSON");
         self.setup.cluster.backtrack_window = cluster.backtrack_window;
-        self.setup.archive_port = Some(port);
-        self.archiver = ArchiverProcess::from_setup(&self.setup);
-        self.start_archiver();
-        ControlResponse::Success(format!(
-            "point-in-time recovery is enabled from now on, with a window of {window}"
-        ))
+        self.setup.archive_port = port;
+        if self.archiver.is_none() {
+            self.archiver = ArchiverProcess::from_setup(&self.setup);
+            self.start_archiver();
+        }
+        Ok(())
     }
 
     pub(super) fn handle_archiver_event(&mut self, event: ArchiverEvent) {
@@ -285,14 +314,16 @@ impl Supervisor {
         info!(process = archiver.name, how, "a cluster process exited");
         let (incarnation, stopped_by_command, name) =
             (archiver.incarnation, archiver.stopped_by_command, archiver.name.clone());
-        for reply_to in std::mem::take(&mut archiver.exit_waiters) {
+        let exit_waiters = std::mem::take(&mut archiver.exit_waiters);
+        // Somebody waits for a process that no command has stopped only if its window has changed.
+        let delay = if exit_waiters.is_empty() { RETRY_DELAY } else { Duration::ZERO };
+        for reply_to in exit_waiters {
             self.respond(reply_to, ControlResponse::Success(format!("{name} exited ({how})")));
         }
-        if !stopped_by_command {
-            self.schedule_event(
-                RETRY_DELAY,
-                SupervisorEvent::Archive(ArchiverEvent::StartDue { incarnation }),
-            );
+        if self.setup.archive_port.is_none() {
+            self.archiver = None;
+        } else if !stopped_by_command {
+            self.schedule_event(delay, SupervisorEvent::Archive(ArchiverEvent::StartDue { incarnation }));
         }
     }
 

@@ -87,6 +87,7 @@ impl Supervisor {
                 return self.restore(name, label, force, reply_to);
             }
             ControlRequest::EnableArchive(window) => self.enable_archive(window),
+            ControlRequest::SetBacktrackWindow(window) => return self.set_backtrack_window(window, reply_to),
             ControlRequest::Down => {
                 self.shutting_down = true;
                 return self.waiting_for_shutdown.push(reply_to);
