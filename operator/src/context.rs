@@ -12,6 +12,7 @@ use kube::runtime::events::Reporter;
 use kube::{Api, Client, Resource};
 use parking_lot::Mutex;
 
+use crate::activator::Activator;
 use crate::child_cache::{ChildCache, ChildRef, ClusterChangeNotifier, ClusterRef, ObjectVersion, PodCache};
 use crate::controller::observe::ArchiveRevision;
 use crate::controller::provisioning::ObservedProvisioning;
@@ -54,6 +55,7 @@ pub(crate) struct Context {
     pub(crate) zones: ZoneCache,
     pub(crate) policies: ProtectionPolicyChecker,
     pub(crate) setup: SetupWorkers,
+    pub(crate) activator: Activator,
     states: Mutex<HashMap<ClusterRef, ReconcileState>>,
 }
 
@@ -125,6 +127,7 @@ impl Context {
             snapshots: OperationCache::default(),
             backtracks: OperationCache::default(),
             setup: SetupWorkers::default(),
+            activator: Activator::default(),
             states: Mutex::default(),
         }
     }
@@ -180,6 +183,7 @@ impl Context {
     pub(crate) fn remove_state(&self, cluster: &ClusterRef) {
         self.states.lock().remove(cluster);
         self.setup.stop(cluster);
+        self.activator.close(cluster);
     }
 }
 

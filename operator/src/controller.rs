@@ -125,6 +125,7 @@ pub(crate) async fn run(context: Arc<Context>, stop: CancellationToken) {
         () = crate::operations::run(&context) => {}
     }
     context.setup.stop_all();
+    context.activator.close_all();
 }
 
 #[instrument(skip_all, fields(cluster = cluster.name_any(), namespace = cluster.namespace()))]
@@ -159,7 +160,8 @@ async fn reconcile(
     status::write_status(&context, &at, cluster, &observed, &outcome, &status)
         .await
         .map_err(|error| ReconcileError::Status(Box::new(error)))?;
-    let delay = requeue_after(&desired, &observed, &outcome, &status);
+    let delay = requeue_after(&desired, &observed, &outcome, &status)
+        .min(plan::auto_pause::requeue_after(&desired.spec, &observed).unwrap_or(RESYNC_INTERVAL));
     let succeeded = outcome.deferred_error.is_none();
     context.save_state(&at, &observed.owner.uid, outcome.applied, observed.cache, succeeded);
     outcome.deferred_error.map_or(Ok(Action::requeue(delay)), |error| Err(error.into()))

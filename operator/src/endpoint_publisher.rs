@@ -32,7 +32,7 @@ use crate::child_cache::{
     ChildKind, ChildRef, ClusterRef, ObjectVersion, ObservedChild, ObservedPod, owner_uid,
 };
 use crate::context::{Context, FIELD_MANAGER};
-use crate::controller::build::{DesiredObject, EndpointBackend, OwnerCluster, endpoint_slice};
+use crate::controller::build::{ANNOTATION_ACTIVATOR, DesiredObject, EndpointBackend, OwnerCluster, endpoint_slice};
 use crate::controller::observe::{ObservedInstance, newest_writer};
 use crate::controller::ownership::is_owned;
 use crate::controller::status::{ClusterEvent, publish_event};
@@ -214,6 +214,10 @@ fn is_outdated(existing: Option<&EndpointSlice>, desired: &DesiredWriterEndpoint
     if !is_owned(existing, &desired.owner.name) {
         // The slice belongs to another owner. Leave it unchanged; the controller reports the name conflict in
         // the cluster's status.
+        return false;
+    }
+    if existing.annotations().contains_key(ANNOTATION_ACTIVATOR) {
+        // Auto-pause holds the endpoint. The controller removes the annotation when the cluster has resumed.
         return false;
     }
     let epoch = existing.labels().get(LABEL_EPOCH).and_then(|epoch| epoch.parse::<u64>().ok()).unwrap_or(0);

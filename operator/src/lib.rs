@@ -3,6 +3,7 @@
 //!
 //! The operator is a library so that the container image can combine it with `borealis-node` in one binary.
 
+mod activator;
 mod aws;
 mod child_cache;
 mod consoles;

@@ -237,6 +237,7 @@ fn without_volatile_fields(observed: &ObservedNode) -> ObservedNode {
             instance.applied.clear();
             instance.lag_ms = instance.lag_ms.map(|lag| round_up_lag(lag) as f64);
             instance.connections = 0;
+            instance.idle_seconds = None;
         }
         Some(NodeStatus::Storage(storage)) => {
             storage.seats.clear();

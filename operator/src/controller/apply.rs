@@ -1,6 +1,7 @@
 //! Executes the steps of a reconciliation plan in order. All decisions are made in `plan`.
 
 mod address_hints;
+mod pause;
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -232,6 +233,11 @@ async fn apply_step(
             outcome.awaiting_nodes |=
                 address_hints::send(context, at, &delivery, desired).await.unwrap_or(true);
         }
+        ReconcileStep::PreparePause { instances, request } => {
+            pause::send(context, at, &instances, &request, desired).await;
+        }
+        ReconcileStep::RouteActivator(routes) => context.activator.set_routes(at, routes),
+        ReconcileStep::CloseActivator => context.activator.close(at),
         ReconcileStep::PatchSpec(spec) => {
             let patched = patch_cluster(context, at, &mut outcome.version, json!({ "spec": spec })).await;
             outcome.stopped_early = outcome.defer_error(patched) == Some(false);

@@ -26,6 +26,7 @@ pub(crate) mod workload;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use crds::auto_pause::AutoPauseStage;
 use crds::cluster::ClusterMode;
 use crds::names::ClusterName;
 use crds::status::BacktrackStage;
@@ -37,7 +38,7 @@ use crate::context::OperatorSettings;
 
 pub(crate) use base_templates::BaseTemplates;
 use bootstrap::DiskBootstrap;
-pub(crate) use endpoint_slice::{ANNOTATION_WRITER, EndpointBackend, endpoint_slice};
+pub(crate) use endpoint_slice::{ANNOTATION_ACTIVATOR, ANNOTATION_WRITER, EndpointBackend, activator_slice, endpoint_slice};
 pub(crate) use secret::{
     DEFAULT_ADMIN_USER, GeneratedCredentials, connection_uri, credentials_secret, credentials_secret_name,
     read_secret_value,
@@ -90,6 +91,7 @@ pub(crate) struct ObservedBuildInputs {
     pub(crate) workloads: ExistingWorkloads,
     /// The stage of the current backtrack, once the cluster has stopped serving for it.
     pub(crate) backtrack_stage: Option<BacktrackStage>,
+    pub(crate) auto_pause: AutoPauseStage,
     /// The restore point that the storage nodes' disks still have to be initialized from.
     pub(crate) bootstrap: Option<DiskBootstrap>,
     /// If set, the storage Service selects only the pods whose backtrack label has this value, which excludes
@@ -118,7 +120,7 @@ impl ActiveComponents {
         match pinned.backtrack_stage {
             None | Some(BacktrackStage::Preparing) => {
                 let hibernated = desired.hibernated && pinned.workloads.no_instance_pods;
-                all(!desired.hibernated, !hibernated, !hibernated)
+                all(!desired.hibernated && pinned.auto_pause != AutoPauseStage::Paused, !hibernated, !hibernated)
             }
             Some(BacktrackStage::Replacing) => all(false, false, true),
             Some(BacktrackStage::Stopping | BacktrackStage::Recording | BacktrackStage::Beginning) => {
@@ -164,7 +166,7 @@ pub(crate) fn desired_objects(
     let custom_endpoints = desired.endpoints.iter().map(|custom| desired.name.custom_endpoint(&custom.name));
     objects.extend(custom_endpoints.map(|name| service::selectorless_service(desired, owner, name)));
     objects.extend(archive::build_archive_objects(desired, owner, settings, pinned));
-    objects.extend((0..desired.instances).map(|ordinal| service::instance_service(desired, owner, ordinal)));
+    objects.extend((0..desired.instances).map(|ordinal| service::instance_service(desired, owner, ordinal, pinned.auto_pause)));
     objects
 }
 

@@ -1,6 +1,7 @@
 //! Collects the observed state of a cluster: its child objects, its pods, and the status that its nodes
 //! report. Most of it comes from caches; the API server is queried only for what the watches do not cover.
 
+mod activator;
 mod archive_revision;
 mod credentials;
 mod workloads;
@@ -11,7 +12,7 @@ use crds::certificates::CertificateError;
 use crds::cluster::{AuroraCluster, ClusterMode};
 use crds::names::{
     ANNOTATION_BACKTRACK_TO, ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_FAILOVER_TO, ANNOTATION_PAUSED,
-    ANNOTATION_SNAPSHOT, Component, LABEL_COMPONENT,
+    ANNOTATION_RESUME, ANNOTATION_SNAPSHOT, Component, LABEL_COMPONENT,
 };
 use crds::status::AuroraClusterStatus;
 use crds::tls::NodeTlsMode;
@@ -28,6 +29,7 @@ use super::volume_claims::{self, ObservedVolumeClaim};
 use super::volume_snapshots::{self, ObservedVolumeSnapshots, SourceVolumeSnapshot};
 use super::volumes::{self, ObservedVolumes};
 use super::{node_tls, provisioning, source_cluster};
+use crate::activator::ObservedActivator;
 use crate::child_cache::{ChildRef, ClusterRef, ObservedChild, ObservedPod};
 use crate::context::{AppliedObjects, Context, ReconcileCache};
 use crate::deletion_protection::ProtectionPolicyState;
@@ -108,6 +110,10 @@ pub(crate) struct ObservedCluster {
     pub(crate) setup: crate::setup::SetupReport,
     /// Whether reconciliation is paused by an annotation.
     pub(crate) paused: bool,
+    /// Whether an annotation asks to resume the cluster from auto-pause.
+    pub(crate) resume_requested: bool,
+    /// The listeners that hold the cluster's connections during auto-pause, if they are open.
+    pub(crate) activator: Option<ObservedActivator>,
     /// The instances that exist or should exist, by ordinal.
     pub(crate) instances: Vec<ObservedInstance>,
     /// The storage nodes that exist or should exist, by index.
@@ -331,7 +337,7 @@ pub(super) async fn observe_running_state(
     {
         return Ok(None);
     }
-    Ok(Some(ObservedCluster {
+    let mut observed = ObservedCluster {
         owner: OwnerCluster { namespace: at.namespace.clone(), name: at.name.clone(), uid: uid.clone() },
         cluster_domain: context.settings.cluster_domain.clone(),
         now: Timestamp::now(),
@@ -350,6 +356,8 @@ pub(super) async fn observe_running_state(
         operations: ObservedOperations::default(),
         setup: context.setup.report(at, &uid),
         paused: cluster.annotations().get(ANNOTATION_PAUSED).is_some_and(|text| text != "false"),
+        resume_requested: cluster.annotations().contains_key(ANNOTATION_RESUME),
+        activator: None,
         instances,
         storage: storage_nodes,
         archive: pods
@@ -381,7 +389,9 @@ pub(super) async fn observe_running_state(
             archive_revision: state.cache.archive_revision,
             claims_listed_at: state.cache.claims_listed_at,
         },
-    }))
+    };
+    activator::observe(context, at, desired, &mut observed);
+    Ok(Some(observed))
 }
 
 fn observe_nodes(

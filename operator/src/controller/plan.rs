@@ -10,6 +10,7 @@
 
 pub(crate) mod address_hints;
 mod archive;
+pub(crate) mod auto_pause;
 pub(crate) mod backtrack;
 pub(crate) mod bootstrap;
 mod endpoints;
@@ -31,13 +32,14 @@ use crds::conditions::EventReason;
 use crds::status::{RequestedBacktrack, RequestedFailover};
 use crds::validate::ValidatedCluster;
 use kube::runtime::events::EventType;
-use node_api::InstanceSettings;
+use node_api::{InstanceSettings, PauseRequest};
 use serde_json::Value;
 
 use super::build::{self, DesiredObject};
 use super::observe::ObservedCluster;
 use super::resolve::DesiredCluster;
 use super::status::ClusterEvent;
+use crate::activator::ActivatorRoutes;
 use crate::child_cache::{ChildKind, ChildRef};
 use crate::context::OperatorSettings;
 use rollout::RolloutProgress;
@@ -76,6 +78,12 @@ pub(crate) enum ReconcileStep {
     StepDown { writer: IpAddr, epoch: u64, others: Vec<IpAddr>, to: Option<String> },
     /// Sends new settings to a running instance.
     SendSettings { instance: IpAddr, settings: InstanceSettings },
+    /// Asks idle instances to refuse new clients before a pause, or to accept them again.
+    PreparePause { instances: Vec<IpAddr>, request: PauseRequest },
+    /// Sets the instances to which the activator relays the cluster's connections.
+    RouteActivator(ActivatorRoutes),
+    /// Closes the activator's listeners for the cluster.
+    CloseActivator,
     /// Tells nodes the IP addresses of the storage pods.
     SendAddressHints(address_hints::HintDelivery),
     /// Merges these fields into the spec. Later steps are skipped if the resource has changed since it was
@@ -184,6 +192,7 @@ pub(crate) fn plan(
     steps.extend(archive::steps(desired, observed));
     steps.extend(snapshots::steps(desired, observed));
     steps.extend(requests::steps(observed));
+    steps.extend(auto_pause::acknowledge_resume(desired, observed));
     ReconcilePlan { steps, requested_failover, requested_backtrack, rollout }
 }
 
@@ -223,8 +232,13 @@ fn find_obsolete_children(
 ) -> Vec<ChildRef> {
     // Delete a hibernated cluster's EndpointSlices, because its pod addresses may be reassigned to other
     // pods.
-    let slices =
-        if observed.is_hibernated(desired) { vec![] } else { endpoints::managed_slice_names(desired) };
+    let slices = if observed.is_hibernated(desired) {
+        vec![]
+    } else if auto_pause::keeps_slices(desired, observed) {
+        auto_pause::endpoint_services(desired)
+    } else {
+        endpoints::managed_slice_names(desired)
+    };
     let is_desired = |child: &ChildRef| match child.kind {
         ChildKind::Secret | ChildKind::PersistentVolumeClaim | ChildKind::VolumeSnapshot => true,
         ChildKind::EndpointSlice => slices.contains(&child.name),

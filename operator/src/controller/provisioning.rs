@@ -4,6 +4,7 @@
 //! Listing events is expensive for the API server, so they are not watched. They are listed only while a pod
 //! has been waiting for some seconds, and less often the longer it waits.
 
+use crds::auto_pause::AutoPauseStage;
 use crds::conditions::ConditionType;
 use crds::names::Component;
 use crds::validate::ValidatedCluster;
@@ -105,7 +106,8 @@ pub(crate) fn waiting_pods<'a>(
     let storage = observed.storage.iter();
     let storage =
         storage.map(|one| (one.name.clone(), PodRole::Storage, one.pod.as_ref(), one.node.reachable));
-    let instances = observed.instances.iter().filter(|one| one.ordinal < desired.instances);
+    let is_paused = super::plan::auto_pause::stage(desired, observed) == AutoPauseStage::Paused;
+    let instances = observed.instances.iter().filter(|one| one.ordinal < desired.instances && !is_paused);
     let instances =
         instances.map(|one| (one.name.clone(), PodRole::Instance, one.pod.as_ref(), one.node.reachable));
     let archive = (

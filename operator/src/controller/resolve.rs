@@ -7,7 +7,7 @@ use crds::validate::ValidatedCluster;
 use super::build::ObservedBuildInputs;
 use super::observe::ObservedCluster;
 use super::plan::bootstrap::{BootstrapState, bootstrap_state};
-use super::plan::{backtrack, image, node_tls};
+use super::plan::{auto_pause, backtrack, image, node_tls};
 use super::volume_snapshots::SourceVolumeSnapshot;
 
 /// The state toward which one reconciliation moves a cluster.
@@ -36,6 +36,7 @@ pub(crate) fn resolve(
     let pinned = ObservedBuildInputs {
         workloads: observed.workloads.clone(),
         backtrack_stage,
+        auto_pause: auto_pause::stage(&spec, observed),
         bootstrap: backtrack::disk_bootstrap(&spec, observed).or(initial_disks),
         storage_fence: backtrack::backtrack_selector_label(&spec, observed),
         restoring: bootstrap.is_restoring(&spec),

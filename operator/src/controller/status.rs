@@ -1,6 +1,7 @@
 //! Computes a cluster's next status from the observed state and the outcome of the reconciliation, writes it,
 //! and emits events for the transitions.
 
+mod auto_pause;
 mod backtrack;
 mod backup;
 mod blockers;
@@ -18,6 +19,7 @@ mod writes;
 
 use std::collections::BTreeMap;
 
+use crds::auto_pause::AutoPauseStage;
 use crds::cluster::{API_VERSION, AuroraCluster, ClusterMode, KIND};
 use crds::conditions::{ConditionReason, ConditionType, EventReason, Phase};
 use crds::names::{ANNOTATION_PAUSED, Component};
@@ -82,22 +84,27 @@ pub(crate) fn next_status(
     if desired.hibernated {
         conditions = hibernation::conditions(&health, observed);
     }
+    let auto_pause = super::plan::auto_pause::next_status(desired, observed);
+    let pause_stage = auto_pause.as_ref().map(|status| status.stage).unwrap_or_default();
+    auto_pause::override_conditions(&mut conditions, pause_stage, &health, observed);
     conditions.extend(feature_conditions(desired, observed, outcome));
     blockers::override_conditions(&mut conditions, desired, observed, outcome);
     name_conflicts::override_conditions(&mut conditions, observed, &outcome.conflicts);
     let (earliest_restorable_time, latest_restorable_time) = backtrack::restorable_times(desired, observed);
-    // After a backtrack, epoch numbers are reused, so clear the recorded writer and its epoch.
-    let keeps_writer = desired.mode == ClusterMode::SingleMaster && active_backtrack(observed).is_none();
+    // After a backtrack, epoch numbers are reused, so clear the recorded writer and its epoch. Also clear
+    // them for a pause, so that the resume is not recorded as a failover.
+    let keeps_writer = desired.mode == ClusterMode::SingleMaster && active_backtrack(observed).is_none() && pause_stage != AutoPauseStage::Paused;
+    let phase = hibernation::phase(desired, observed).or(auto_pause::phase(pause_stage, &health));
     let status = AuroraClusterStatus {
         observed_generation: observed.generation,
-        phase: hibernation::phase(desired, observed).unwrap_or_else(|| health.phase(was_ready)).to_string(),
+        phase: phase.unwrap_or_else(|| health.phase(was_ready)).to_string(),
         updating: outcome.rollout.as_ref().map(|rollout| format!("{}/{}", rollout.updated, rollout.pods)),
         upgrade_available: desired
             .image
             .as_ref()
             .filter(|image| *image != operator_image)
             .map(|_| operator_image.to_owned()),
-        auto_pause: None,
+        auto_pause,
         ready: format!("{ready}/{}", desired.instances),
         // While there is no writer, keep the last writer in the status. The `WriterAvailable` condition
         // reports that it was lost.
@@ -194,6 +201,8 @@ pub(crate) fn invalid_spec_status(
     AuroraClusterStatus {
         observed_generation: generation,
         phase: Phase::Invalid.to_string(),
+        // The stages do not advance while the spec is invalid, so give the endpoints back to running instances.
+        auto_pause: old.auto_pause.clone().filter(|status| status.stage == AutoPauseStage::Paused),
         conditions,
         ..old
     }
@@ -483,7 +492,7 @@ pub(crate) fn transition_events(old: &AuroraClusterStatus, new: &AuroraClusterSt
         let kind = kind.to_string();
         status.conditions.iter().find(|c| c.condition_type == kind).map(|c| c.status == "True")
     };
-    if let Some(event) = hibernation::override_events(old, new) {
+    if let Some(event) = hibernation::override_events(old, new).or_else(|| auto_pause::override_events(old, new)) {
         return event;
     }
     let mut events = Vec::new();
@@ -587,7 +596,9 @@ pub(crate) async fn write_status(
     };
     // A stale write could also erase the record of an operation, which would then run again.
     let has_operations = !observed.operations.is_empty() || !status.operations.is_empty();
-    let needs_version = has_operations || backtracks(&observed.status) || backtracks(status);
+    // The same applies to the stages of auto-pause.
+    let has_stages = observed.status.auto_pause.is_some() || status.auto_pause.is_some();
+    let needs_version = has_operations || has_stages || backtracks(&observed.status) || backtracks(status);
     let version = outcome.version.as_deref().filter(|_| needs_version);
     if cluster.status.as_ref() == Some(status) || patch_status(context, cluster, status, version).await? {
         for event in after {

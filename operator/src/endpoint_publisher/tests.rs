@@ -103,3 +103,10 @@ fn endpoint_of_deleted_cluster_is_left_for_garbage_collection() {
     former.owner.uid = "another".to_owned();
     assert!(!is_outdated(Some(&published(&former)), &endpoint_for("rWr", 2)));
 }
+
+#[test]
+fn endpoint_that_auto_pause_holds_is_left_unchanged() {
+    let mut slice = published(&endpoint_for("Wrr", 1));
+    slice.annotations_mut().insert(ANNOTATION_ACTIVATOR.to_owned(), "10.9.0.1:40000".to_owned());
+    assert!(!is_outdated(Some(&slice), &endpoint_for("rWr", 2)));
+}

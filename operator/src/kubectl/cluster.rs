@@ -1,14 +1,15 @@
 //! Finds the cluster that a command refers to, and checks whether the cluster can carry out the command.
 
 use console::ConsoleLogin;
+use crds::auto_pause::AutoPauseStage;
 use crds::cluster::AuroraCluster;
 use crds::conditions::ConditionType;
-use crds::names::{ANNOTATION_PAUSED, ClusterName};
+use crds::names::{ANNOTATION_PAUSED, ANNOTATION_RESUME, ClusterName};
 use crds::status::Condition;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 
-use super::client::Kubectl;
+use super::client::{Kubectl, print_error};
 use super::error::PluginError;
 
 /// Returns the cluster named `selected`, or else the only cluster in the namespace.
@@ -125,6 +126,25 @@ pub(super) fn require_not_hibernated(cluster: &AuroraCluster) -> Result<(), Plug
         return Err(PluginError::Hibernated { cluster: cluster_name(cluster).to_owned() });
     }
     Ok(())
+}
+
+/// Resumes a cluster that auto-pause has paused, and returns its state afterwards. Fails if it is hibernated.
+pub(super) fn resume_if_auto_paused(kubectl: &Kubectl, mut cluster: AuroraCluster) -> Result<AuroraCluster, PluginError> {
+    require_not_hibernated(&cluster)?;
+    let is_active = |cluster: &AuroraCluster| {
+        let status = cluster.status.as_ref().and_then(|status| status.auto_pause.as_ref());
+        status.is_none_or(|status| status.stage == AutoPauseStage::Active)
+    };
+    if !is_active(&cluster) {
+        require_not_paused(&cluster)?;
+        print_error(&format!("cluster {} is paused; resuming it", cluster_name(&cluster)));
+        kubectl.annotate(cluster_name(&cluster), &format!("{ANNOTATION_RESUME}=true"))?;
+    }
+    while !is_active(&cluster) {
+        kubectl.wait_before_next_poll("the resume")?;
+        cluster = kubectl.get_cluster(cluster_name(&cluster))?;
+    }
+    Ok(cluster)
 }
 
 /// Fails if the operator would ignore a request because reconciliation is paused.

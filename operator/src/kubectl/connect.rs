@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::client::{Kubectl, list_items, print_line, spawn_error};
 use super::cluster::{
-    cluster_name, find_writer, read_login, require_instance, require_not_hibernated, resolve_cluster,
+    cluster_name, find_writer, read_login, require_instance, resume_if_auto_paused, resolve_cluster,
     resolve_with_pod,
 };
 use super::error::PluginError;
@@ -24,7 +24,7 @@ pub(super) fn connect(
     arguments: &[String],
 ) -> Result<ExitCode, PluginError> {
     let (cluster, instance) = resolve_with_pod(kubectl, selected, instance)?;
-    require_not_hibernated(&cluster)?;
+    let cluster = resume_if_auto_paused(kubectl, cluster)?;
     let instance = instance.map_or_else(|| find_writer(&cluster), |instance| Ok(instance.to_owned()))?;
     require_instance(&cluster, &instance)?;
     let login = read_login(kubectl, &cluster)?;

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use crds::names::ANNOTATION_RESUME;
 use futures::future::join_all;
 use node_api::MYSQL_PORT;
 use parking_lot::Mutex;
@@ -18,7 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::time;
 
-use super::client::Kubectl;
+use super::client::{CLUSTERS, Kubectl};
 use super::error::PluginError;
 use super::routes::{BackendPod, EndpointRoutes, follow_routes};
 use super::tunnel::Tunnel;
@@ -30,6 +31,8 @@ const SPARE_TUNNELS_MAX: usize = 4;
 const SPARE_TUNNEL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a new connection waits for an instance to respond.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a new connection waits for a paused cluster to resume.
+const RESUME_TIMEOUT: Duration = Duration::from_secs(150);
 /// The delay before another attempt to connect, unless the endpoint moves earlier.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How long an instance may keep a connection open after the client has closed the connection.
@@ -37,6 +40,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Forwarder {
     kubectl: Kubectl,
+    cluster: String,
     pub(super) routes: watch::Receiver<EndpointRoutes>,
     spare_tunnels: Mutex<BTreeMap<BackendPod, Vec<Tunnel>>>,
     connection_permits: Semaphore,
@@ -59,6 +63,7 @@ impl Forwarder {
     pub(super) async fn start(kubectl: &Kubectl, cluster: &str) -> Result<Arc<Forwarder>, PluginError> {
         let forwarder = Arc::new(Forwarder {
             kubectl: kubectl.clone(),
+            cluster: cluster.to_owned(),
             routes: follow_routes(kubectl, cluster).await?,
             spare_tunnels: Mutex::default(),
             connection_permits: Semaphore::new(CONNECTIONS_MAX),
@@ -107,6 +112,7 @@ impl Forwarder {
             .connection_permits
             .try_acquire()
             .map_err(|_| PluginError::ConnectionLimit(CONNECTIONS_MAX))?;
+        self.resume_if_paused(service).await?;
         let connected = time::timeout(CONNECT_TIMEOUT, self.connect_to_service(service, attempts)).await;
         let (pod, tunnel, server) = connected.map_err(|_| PluginError::EndpointTimeout {
             service: service.to_owned(),
@@ -114,6 +120,18 @@ impl Forwarder {
         })??;
         if relay(client, server).await.is_ok() {
             self.keep_tunnel(pod, tunnel);
+        }
+        Ok(())
+    }
+
+    /// Resumes a paused cluster and waits for the Service's pods, because a tunnel bypasses the activator.
+    async fn resume_if_paused(&self, service: &str) -> Result<(), PluginError> {
+        let mut routes = self.routes.clone();
+        if routes.borrow().is_paused(service) {
+            let annotation = format!("{ANNOTATION_RESUME}=true");
+            self.kubectl.request(&["annotate", "--overwrite", CLUSTERS, &self.cluster, &annotation], "").await?;
+            // After a timeout, the caller reports that the Service has no pod.
+            let _ = time::timeout(RESUME_TIMEOUT, routes.wait_for(|now| !now.backends(service).is_empty())).await;
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use crds::names::ClusterName;
 use node_api::MYSQL_PORT;
 
 use super::client::{Kubectl, print_error, print_line};
-use super::cluster::{cluster_name, instance_names, require_not_hibernated, resolve_with_arguments};
+use super::cluster::{cluster_name, instance_names, resume_if_auto_paused, resolve_with_arguments};
 use super::error::PluginError;
 use super::forwarder::{Forwarder, bind};
 use super::interrupts::Interrupts;
@@ -32,7 +32,7 @@ pub(super) fn forward_ports(
     args: &PortForwardArgs,
 ) -> Result<ExitCode, PluginError> {
     let (cluster, requested) = resolve_with_arguments(kubectl, selected, &args.endpoints)?;
-    require_not_hibernated(&cluster)?;
+    let cluster = resume_if_auto_paused(kubectl, cluster)?;
     let services = select_services(&cluster, requested)?;
     let interrupts = Interrupts::listen(kubectl)?;
     let forwarding = forward_services(kubectl, cluster_name(&cluster), &services, args.port);

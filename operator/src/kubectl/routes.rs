@@ -30,6 +30,8 @@ pub(super) struct BackendPod {
 pub(super) struct EndpointRoutes {
     /// The Service and the ready pods of each EndpointSlice, by the name of the slice.
     slices: BTreeMap<String, (String, Vec<BackendPod>)>,
+    /// The EndpointSlices that point to the activator of a paused cluster. Each has the name of its Service.
+    paused: BTreeSet<String>,
 }
 
 impl EndpointRoutes {
@@ -44,19 +46,34 @@ impl EndpointRoutes {
         self.slices.values().flat_map(|(_, pods)| pods).cloned().collect()
     }
 
+    /// Returns whether a Service has no pod because of auto-pause.
+    pub(super) fn is_paused(&self, service: &str) -> bool {
+        self.paused.contains(service) && self.backends(service).is_empty()
+    }
+
     fn insert(&mut self, slice: &Value) {
+        let name = text(&slice["metadata"]["name"]);
+        match slice["endpoints"][0].as_object().is_some_and(|first| !first.contains_key("targetRef")) {
+            true => self.paused.insert(name.clone()),
+            false => self.paused.remove(&name),
+        };
         let endpoints = slice["endpoints"].as_array().into_iter().flatten();
         let ready = endpoints.filter(|endpoint| endpoint["conditions"]["ready"] != false);
-        let pods = ready.map(|endpoint| &endpoint["targetRef"]);
+        // The activator of a paused cluster has no `targetRef`.
+        let pods = ready.map(|endpoint| &endpoint["targetRef"]).filter(|pod| !pod.is_null());
         let pods = pods.map(|pod| BackendPod { name: text(&pod["name"]), uid: text(&pod["uid"]) });
         let service = text(&slice["metadata"]["labels"]["kubernetes.io/service-name"]);
-        self.slices.insert(text(&slice["metadata"]["name"]), (service, pods.collect()));
+        self.slices.insert(name, (service, pods.collect()));
     }
 
     fn apply_event(&mut self, event: &Value) {
         match event["type"].as_str() {
             Some("ADDED" | "MODIFIED") => self.insert(&event["object"]),
-            Some("DELETED") => _ = self.slices.remove(&text(&event["object"]["metadata"]["name"])),
+            Some("DELETED") => {
+                let name = text(&event["object"]["metadata"]["name"]);
+                self.slices.remove(&name);
+                self.paused.remove(&name);
+            }
             _ => {}
         }
     }

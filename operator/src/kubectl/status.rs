@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::args::OutputFormat;
 use super::client::{Kubectl, list_items, print_json, print_line};
 use super::cluster::{
-    cluster_name, is_condition_true, require_instance, require_not_hibernated, require_not_paused,
+    cluster_name, is_condition_true, require_instance, require_not_hibernated, require_not_paused, resume_if_auto_paused,
     resolve_with_pod,
 };
 use super::error::PluginError;
@@ -151,10 +151,11 @@ pub(super) fn fail_over(
     if cluster.spec.mode == ClusterMode::MultiMaster {
         return Err(PluginError::MultiMasterFailover { name: name.to_owned() });
     }
-    let before = cluster.status.clone().unwrap_or_default();
     to.map(|to| require_instance(&cluster, to)).transpose()?;
     require_not_hibernated(&cluster)?;
     require_not_paused(&cluster)?;
+    let cluster = resume_if_auto_paused(kubectl, cluster.clone())?;
+    let before = cluster.status.clone().unwrap_or_default();
     let value = unique_request_annotation_value(&cluster, ANNOTATION_FAILOVER_TO, to.unwrap_or_default());
     let request = format!("{ANNOTATION_FAILOVER_TO}={value}");
     let earlier_events = list_events(kubectl, name, &FAILOVER_FAILURE_REASONS)?;

@@ -20,7 +20,7 @@ use mysql::{Conn, OptsBuilder};
 use super::args::parse_duration;
 use super::client::{Kubectl, print_error, print_line};
 use super::cluster::{
-    cluster_name, find_writer, instance_names, read_login, require_instance, require_not_hibernated,
+    cluster_name, find_writer, instance_names, read_login, require_instance, resume_if_auto_paused,
     resolve_with_arguments,
 };
 use super::error::PluginError;
@@ -54,7 +54,7 @@ pub(super) fn watch(
 ) -> Result<ExitCode, PluginError> {
     let (cluster, instances) = resolve_with_arguments(kubectl, selected, &args.instances)?;
     let services = write_services(&cluster, instances)?;
-    require_not_hibernated(&cluster)?;
+    let cluster = resume_if_auto_paused(kubectl, cluster)?;
     find_writer(&cluster)?;
     let login = read_login(kubectl, &cluster)?;
     let interrupts = Interrupts::listen(kubectl)?;

@@ -4,6 +4,7 @@
 //! address that it connects to, and the cluster's certificate covers 127.0.0.1 but no pod address. Dropping
 //! the relay also ends a blocking call that waits for an instance that has disappeared.
 
+use std::collections::HashMap;
 use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::AsRawFd;
@@ -96,6 +97,8 @@ impl Connector {
             .with_danger_skip_domain_validation(!credentials.certificate_covers_loopback());
         let options =
             OptsBuilder::new().ip_or_hostname(Some(self.relay.ip().to_string())).tcp_port(self.relay.port());
+        // The attribute keeps the periodic passes from preventing auto-pause.
+        let options = options.connect_attrs(Some(HashMap::from([("borealis_internal", "setup")])));
         let mut connection = open(options, credentials, Some((tls, ca_certificates)))?;
         execute(&mut connection, SESSION_SETTINGS)?;
         Ok(connection)

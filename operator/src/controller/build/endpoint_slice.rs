@@ -1,7 +1,7 @@
 //! Builds the EndpointSlices for the Services that have no selector. The EndpointSlices determine where new
 //! connections go.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use crds::names::{ClusterName, LABEL_EPOCH};
 use node_api::MYSQL_PORT;
@@ -12,6 +12,9 @@ use crate::child_cache::{ChildKind, LABEL_SLICE_MANAGER, ObservedPod};
 
 /// Annotation of the cluster endpoint's EndpointSlice with the writer's pod name and address.
 pub(crate) const ANNOTATION_WRITER: &str = "borealis.dev/writer";
+
+/// Annotation of an EndpointSlice that must keep pointing to the activator, with the activator's address.
+pub(crate) const ANNOTATION_ACTIVATOR: &str = "borealis.dev/activator";
 
 /// A pod that an EndpointSlice routes to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +60,28 @@ pub(crate) fn endpoint_slice(
         "ports": [{ "name": "mysql", "port": MYSQL_PORT, "protocol": "TCP" }],
     });
     new_object(ChildKind::EndpointSlice, "discovery.k8s.io/v1", metadata, rest)
+}
+
+/// Builds the EndpointSlice that points `service` to the activator, if that listens. While the slice is `held`,
+/// `endpoint_publisher` leaves it unchanged.
+pub(crate) fn activator_slice(
+    cluster: &ClusterName,
+    owner: &OwnerCluster,
+    service: &str,
+    (activator, held): (Option<SocketAddr>, bool),
+    epoch: Option<u64>,
+    ipv6: bool,
+) -> DesiredObject {
+    let mut slice = endpoint_slice(cluster, owner, service, &[], epoch, ipv6);
+    if let Some(activator) = activator {
+        let conditions = json!({ "ready": true, "serving": true, "terminating": false });
+        slice.body["endpoints"] = json!([{ "addresses": [activator.ip()], "conditions": conditions }]);
+        slice.body["ports"][0]["port"] = json!(activator.port());
+        if held {
+            slice.body["metadata"]["annotations"] = json!({ ANNOTATION_ACTIVATOR: activator });
+        }
+    }
+    slice
 }
 
 fn endpoint_entry(owner: &OwnerCluster, backend: &EndpointBackend) -> Value {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crds::auto_pause::AutoPauseStage;
 use crds::cluster::ClusterMode;
 use crds::names::Component;
 use crds::validate::ValidatedCluster;
@@ -12,6 +13,9 @@ use serde_json::{Value, json};
 use super::bootstrap::LABEL_BACKTRACK;
 use super::{DesiredObject, ObservedBuildInputs, OwnerCluster, new_object, owned_metadata};
 use crate::child_cache::ChildKind;
+
+/// A label that no pod has.
+const LABEL_AUTO_PAUSED: &str = "borealis.dev/auto-paused";
 
 /// Builds the headless Service through which nodes find the storage nodes, including those that are not
 /// ready.
@@ -79,6 +83,7 @@ pub(super) fn instance_service(
     desired: &ValidatedCluster,
     owner: &OwnerCluster,
     ordinal: u16,
+    auto_pause: AutoPauseStage,
 ) -> DesiredObject {
     let name = desired.name.instance(ordinal);
     if desired.mode == ClusterMode::SingleMaster {
@@ -86,6 +91,11 @@ pub(super) fn instance_service(
     }
     let mut selector = desired.name.selector(Component::Instance);
     selector.insert("statefulset.kubernetes.io/pod-name".to_owned(), name.clone());
+    if matches!(auto_pause, AutoPauseStage::Pausing | AutoPauseStage::Paused) {
+        // Only the activator's EndpointSlice may have an address. Without any selector, Kubernetes would leave its
+        // own slice as it is.
+        selector.insert(LABEL_AUTO_PAUSED.to_owned(), "true".to_owned());
+    }
     let metadata = with_service_annotations(desired, owned_metadata(owner, &desired.name, &name, &[]));
     let spec = json!({
         "spec": {

@@ -1,6 +1,7 @@
 //! Plans the EndpointSlices of the reader, instance and custom endpoints, and the pods' role labels. In
 //! multi-master mode the instance Services have selectors, so Kubernetes manages their slices.
 
+use crds::auto_pause::AutoPauseStage;
 use crds::cluster::ClusterMode;
 use crds::conditions::ConditionType;
 use crds::endpoints::CustomEndpoint;
@@ -9,7 +10,7 @@ use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use node_api::Role;
 
-use super::{ReconcileStep, needs_apply};
+use super::{ReconcileStep, auto_pause, needs_apply};
 use crate::child_cache::{ChildKind, ChildRef, ObservedPod};
 use crate::controller::build::{ANNOTATION_WRITER, EndpointBackend, endpoint_slice};
 use crate::controller::observe::{ObservedCluster, ObservedInstance};
@@ -29,14 +30,17 @@ struct PublishedWriter {
 }
 
 pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<ReconcileStep> {
+    let mut steps = auto_pause::steps(desired, observed);
     match desired.mode {
-        ClusterMode::SingleMaster => single_master_steps(desired, observed),
+        // All endpoints point to the activator.
+        _ if auto_pause::stage(desired, observed) != AutoPauseStage::Active => {}
+        ClusterMode::SingleMaster => steps.extend(single_master_steps(desired, observed)),
         ClusterMode::MultiMaster => {
-            let mut steps = plan_endpoint_slices(desired, observed, None);
+            steps.extend(plan_endpoint_slices(desired, observed, None));
             steps.extend(role_label_steps(observed, |_| Some(ROLE_WRITER)));
-            steps
         }
     }
+    steps
 }
 
 fn single_master_steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<ReconcileStep> {

@@ -2,6 +2,7 @@
 //! to step down; the data plane elects the new one. If that does not happen by the deadline, the request is
 //! dropped.
 
+use crds::auto_pause::AutoPauseStage;
 use crds::cluster::ClusterMode;
 use crds::conditions::EventReason;
 use crds::names::ANNOTATION_FAILOVER_TO;
@@ -11,8 +12,8 @@ use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::runtime::events::EventType;
 
-use super::ReconcileStep;
 use super::requests::mark_handled;
+use super::{ReconcileStep, auto_pause};
 use crate::controller::observe::ObservedCluster;
 use crate::controller::status::ClusterEvent;
 
@@ -42,6 +43,8 @@ pub(super) fn steps(
     observed: &ObservedCluster,
 ) -> (Vec<ReconcileStep>, Option<RequestedFailover>) {
     match (&observed.failover_to, &observed.status.requested_failover) {
+        // The request resumes a paused cluster, and waits for that.
+        (Some(_), None) if auto_pause::stage(desired, observed) != AutoPauseStage::Active => (vec![], None),
         (Some(to), None) => start_failover(desired, observed, to),
         (_, Some(request)) => track_failover(desired, observed, request),
         (None, None) => (vec![], None),

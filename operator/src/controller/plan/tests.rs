@@ -72,6 +72,8 @@ pub(crate) fn observed_cluster(roles: &str) -> ObservedCluster {
         operations: Default::default(),
         setup: Default::default(),
         paused: false,
+        resume_requested: false,
+        activator: None,
         instances,
         storage: storage.collect(),
         archive: None,
