@@ -13,7 +13,7 @@
 # to go back to; back.sh), helm_upgrade (former.sh), memory, policy and monitoring.
 # The group blocked (pods and volumes that cannot be created or started; blocked.sh) also runs only where it is named.
 # The groups settings (pod settings) and final_snapshot (RDS API) also run only when they are named.
-# So do setup_faults (interrupted init SQL, and users; setup.sh) and import_mysql (IMPORT_MB megabytes from MySQL; import.sh).
+# So do pause (auto-pause; pause.sh), setup_faults (interrupted init SQL, and users; setup.sh) and import_mysql (IMPORT_MB megabytes from MySQL; import.sh).
 # `run.sh versions` runs the kind quickstart (quickstart.sh) on the most used Kubernetes, and small on the oldest and the newest
 # and on one without IPv4. `run.sh build` only fetches or builds what all of them will run on (once per machine).
 set -uo pipefail
@@ -655,6 +655,8 @@ faults() {
 . "$here/stored.sh"
 # shellcheck source=e2e/memory.sh
 . "$here/memory.sh"
+# shellcheck source=e2e/pause.sh
+. "$here/pause.sh"
 # shellcheck source=e2e/policy.sh
 . "$here/policy.sh"
 # shellcheck source=e2e/monitoring.sh

@@ -193,3 +193,17 @@ tests:
               summary: The writer of cluster prod/shop failed unexpectedly and was replaced.
               runbook_url: https://github.com/borealis-db/borealis/blob/main/docs/troubleshooting.md#borealisunplannedfailover
       - {eval_time: 12m, alertname: BorealisUnplannedFailover, exp_alerts: []}
+  - name: A paused cluster raises no alert about its instances
+    interval: 1m
+    input_series:
+      - series: 'borealis_operator_cluster_condition{namespace="prod", aurora_cluster="shop", type="WriterAvailable"}'
+        values: 0+0x30
+      - series: 'borealis_operator_cluster_instances_ready{namespace="prod", aurora_cluster="shop"}'
+        values: 0+0x30
+      - series: 'borealis_operator_cluster_instances_desired{namespace="prod", aurora_cluster="shop"}'
+        values: 3+0x30
+      - series: 'borealis_operator_cluster_phase{namespace="prod", aurora_cluster="shop", phase="AutoPaused"}'
+        values: 1+0x30
+    alert_rule_test:
+      - {eval_time: 30m, alertname: BorealisNoWriter, exp_alerts: []}
+      - {eval_time: 30m, alertname: BorealisInstancesUnavailable, exp_alerts: []}

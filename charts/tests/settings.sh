@@ -49,3 +49,7 @@ check "helm template includes the deletion policy without --api-versions" holds 
 check "the output says if the deletion policy is left out" holds "The deletion policy is left out" render borealis "$operator"
 check "the deletion policy is left out if a newer Kubernetes lacks its API" holds "The deletion policy is left out" \
   "$helm" template borealis "$operator" --api-versions admissionregistration.k8s.io/v1/ValidatingWebhookConfiguration
+
+check "auto-pause is passed on" holds "after: 5m" with_values "$cluster" "autoPause: {after: 5m}"
+check "auto-pause is refused together with a NetworkPolicy" prints "cannot be combined" \
+  with_values "$cluster" "{autoPause: {after: 5m}, networkPolicy: {enabled: true}}"

@@ -80,7 +80,15 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), NodeRoleError> {
     let server = metrics_source.clone();
     let pause: PauseFn =
         Arc::new(move |request| server.prepare_pause(request.if_idle_seconds.map(Duration::from_secs)));
-    let api = http::InstanceApi { step_down, pause, authorization: login, next_write, arrival, conflicts, settings };
+    let api = http::InstanceApi {
+        step_down,
+        pause,
+        authorization: login,
+        next_write,
+        arrival,
+        conflicts,
+        settings,
+    };
     let collect_metrics = Arc::new(move || metrics::collect(&metrics_source, quorum));
     let work = async {
         tokio::select! {

@@ -88,7 +88,9 @@ impl Activator {
             let endpoint = HeldEndpoint { service: service.clone(), routes: cluster.routes.subscribe() };
             let (at, notifier) = (at.clone(), notifier.clone());
             let accepting = accept(listener, endpoint, cluster.permits.clone(), move || notifier.notify(&at));
-            cluster.listeners.insert(service.clone(), (address, AbortOnDropHandle::new(tokio::spawn(accepting))));
+            cluster
+                .listeners
+                .insert(service.clone(), (address, AbortOnDropHandle::new(tokio::spawn(accepting))));
         }
         Ok(())
     }
@@ -96,7 +98,11 @@ impl Activator {
     /// Returns the state of a cluster's listeners, if it has any.
     pub(crate) fn observe(&self, at: &ClusterRef) -> Option<ObservedActivator> {
         self.0.lock().get(at).map(|cluster| ObservedActivator {
-            addresses: cluster.listeners.iter().map(|(name, (address, _))| (name.clone(), *address)).collect(),
+            addresses: cluster
+                .listeners
+                .iter()
+                .map(|(name, (address, _))| (name.clone(), *address))
+                .collect(),
             connections: CONNECTIONS_MAX - cluster.permits.available_permits(),
             last_needed: cluster.last_needed,
         })

@@ -32,7 +32,9 @@ use crate::child_cache::{
     ChildKind, ChildRef, ClusterRef, ObjectVersion, ObservedChild, ObservedPod, owner_uid,
 };
 use crate::context::{Context, FIELD_MANAGER};
-use crate::controller::build::{ANNOTATION_ACTIVATOR, DesiredObject, EndpointBackend, OwnerCluster, endpoint_slice};
+use crate::controller::build::{
+    ANNOTATION_ACTIVATOR, DesiredObject, EndpointBackend, OwnerCluster, endpoint_slice,
+};
 use crate::controller::observe::{ObservedInstance, newest_writer};
 use crate::controller::ownership::is_owned;
 use crate::controller::status::{ClusterEvent, publish_event};

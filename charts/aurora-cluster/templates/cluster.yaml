@@ -15,6 +15,12 @@ spec:
   {{- if .Values.hibernated }}
   hibernated: true
   {{- end }}
+  {{- with .Values.autoPause }}
+  {{- if $.Values.networkPolicy.enabled }}
+  {{- fail "autoPause cannot be combined with networkPolicy.enabled: clients reach a paused cluster through the operator, which the policy does not restrict" }}
+  {{- end }}
+  autoPause: {{- toYaml . | nindent 4 }}
+  {{- end }}
   {{- if .Values.deletionProtection }}
   deletionProtection: true
   {{- end }}

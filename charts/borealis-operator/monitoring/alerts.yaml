@@ -27,7 +27,7 @@ groups:
             max by (namespace, aurora_cluster) (borealis_operator_cluster_condition{type="WriterAvailable"}) == 0
             or max by (namespace, aurora_cluster) (borealis_node_writer) == 0
           )
-          unless on (namespace, aurora_cluster) borealis_operator_cluster_phase{phase=~"Creating|Hibernating|Hibernated|Backtracking|QuorumLost"}
+          unless on (namespace, aurora_cluster) borealis_operator_cluster_phase{phase=~"Creating|Hibernating|Hibernated|AutoPaused|Resuming|Backtracking|QuorumLost"}
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -47,7 +47,7 @@ groups:
         expr: |
           max by (namespace, aurora_cluster) (borealis_operator_cluster_instances_ready)
             < max by (namespace, aurora_cluster) (borealis_operator_cluster_instances_desired)
-          unless on (namespace, aurora_cluster) borealis_operator_cluster_phase{phase=~"Creating|Hibernating|Hibernated|Backtracking|QuorumLost"}
+          unless on (namespace, aurora_cluster) borealis_operator_cluster_phase{phase=~"Creating|Hibernating|Hibernated|AutoPaused|Resuming|Backtracking|QuorumLost"}
         for: 10m
         labels: {severity: warning}
         annotations:

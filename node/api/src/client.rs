@@ -23,8 +23,8 @@ pub use error::ClientError;
 pub use watch::StatusStream;
 
 use crate::{
-    AddressHints, BaseBackupRequest, Conflict, HTTP_PORT, InstanceSettings, NEXT_WRITE_SECONDS,
-    PauseRequest, RestorePointRequest, SettingsStatus, SnapshotRequest, StepDownRequest, WriteTrace, WriterSlotPosition,
+    AddressHints, BaseBackupRequest, Conflict, HTTP_PORT, InstanceSettings, NEXT_WRITE_SECONDS, PauseRequest,
+    RestorePointRequest, SettingsStatus, SnapshotRequest, StepDownRequest, WriteTrace, WriterSlotPosition,
 };
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -99,7 +99,11 @@ impl NodeClient {
     }
 
     /// Makes an idle instance refuse new clients, or accept them again.
-    pub async fn prepare_pause(&self, request: &PauseRequest, authorization: &str) -> Result<(), ClientError> {
+    pub async fn prepare_pause(
+        &self,
+        request: &PauseRequest,
+        authorization: &str,
+    ) -> Result<(), ClientError> {
         self.post("/v1/pause", request, Some(authorization)).await.map(drop)
     }
 

@@ -49,8 +49,8 @@ mod write_diagnostics;
 
 pub use cluster_and_tls_modes::{ClusterMode, NodeTlsMode};
 pub use requests::{
-    AddressHints, BaseBackupRequest, InstanceSettings, PauseRequest, RestorePointRequest, SnapshotRequest, StepDownRequest,
-    basic_authorization, key_authorization,
+    AddressHints, BaseBackupRequest, InstanceSettings, PauseRequest, RestorePointRequest, SnapshotRequest,
+    StepDownRequest, basic_authorization, key_authorization,
 };
 pub use status::{
     ArchiveStatus, InstanceState, InstanceStatus, NodeStatus, ObjectStoreStatus, Role, ScrubStatus,

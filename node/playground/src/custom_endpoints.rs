@@ -39,7 +39,12 @@ impl CustomEndpointSpec {
         let writer = all.writer.iter().filter(|_| !self.only_readers);
         let chosen =
             all.replicas.iter().chain(writer).filter(|one| self.instances.contains(&one.name) != self.except);
-        EndpointRoutes { replicas: chosen.cloned().collect(), holds_connections: all.holds_connections, clients: all.clients.clone(), ..EndpointRoutes::default() }
+        EndpointRoutes {
+            replicas: chosen.cloned().collect(),
+            holds_connections: all.holds_connections,
+            clients: all.clients.clone(),
+            ..EndpointRoutes::default()
+        }
     }
 }
 

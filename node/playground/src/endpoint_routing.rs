@@ -89,7 +89,12 @@ pub(crate) fn compute_routes(observed: &[ObservedInstance<'_>], highest_epoch: u
     let listens = |status: &InstanceStatus| status.ready || status.state == InstanceState::Isolated;
     let instances = observed.iter().filter(|one| one.status.is_some_and(listens));
     let instances = instances.map(|one| one.backend.clone()).collect();
-    EndpointRoutes { writer: writer.map(|one| one.backend.clone()), replicas, instances, ..EndpointRoutes::default() }
+    EndpointRoutes {
+        writer: writer.map(|one| one.backend.clone()),
+        replicas,
+        instances,
+        ..EndpointRoutes::default()
+    }
 }
 
 /// Returns the previous writer if the cluster endpoint should still route to it instead of to the current

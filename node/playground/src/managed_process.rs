@@ -219,7 +219,9 @@ impl NodeProcess {
             LifecycleState::Running(running) if is_ready(running.status.as_ref()) => ProcessState::Ready,
             LifecycleState::Running(running) if running.was_ready => ProcessState::Unready,
             LifecycleState::Running(_) => ProcessState::Starting,
-            LifecycleState::Terminated(StopReason::Stopped | StopReason::Removed | StopReason::AutoPaused) => ProcessState::Stopped,
+            LifecycleState::Terminated(
+                StopReason::Stopped | StopReason::Removed | StopReason::AutoPaused,
+            ) => ProcessState::Stopped,
             LifecycleState::Terminated(StopReason::Killed | StopReason::DiskErased)
             | LifecycleState::Crashed => ProcessState::Dead,
         }

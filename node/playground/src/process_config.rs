@@ -121,7 +121,8 @@ pub(crate) fn allocate_addresses(
     for instance in instances {
         let public = instance_addresses[usize::from(instance.number)];
         // Internal traffic always stays on loopback.
-        let listen_address = if has_instance_endpoints(args, cluster) { loopback(block.next_port()?) } else { public };
+        let listen_address =
+            if has_instance_endpoints(args, cluster) { loopback(block.next_port()?) } else { public };
         processes.push(instance.into_process(listen_address, public, block.next_port()?));
     }
     Ok(AllocatedAddresses { endpoints: mysql, instance_addresses, processes })

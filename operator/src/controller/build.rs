@@ -38,7 +38,9 @@ use crate::context::OperatorSettings;
 
 pub(crate) use base_templates::BaseTemplates;
 use bootstrap::DiskBootstrap;
-pub(crate) use endpoint_slice::{ANNOTATION_ACTIVATOR, ANNOTATION_WRITER, EndpointBackend, activator_slice, endpoint_slice};
+pub(crate) use endpoint_slice::{
+    ANNOTATION_ACTIVATOR, ANNOTATION_WRITER, EndpointBackend, activator_slice, endpoint_slice,
+};
 pub(crate) use secret::{
     DEFAULT_ADMIN_USER, GeneratedCredentials, connection_uri, credentials_secret, credentials_secret_name,
     read_secret_value,
@@ -120,7 +122,11 @@ impl ActiveComponents {
         match pinned.backtrack_stage {
             None | Some(BacktrackStage::Preparing) => {
                 let hibernated = desired.hibernated && pinned.workloads.no_instance_pods;
-                all(!desired.hibernated && pinned.auto_pause != AutoPauseStage::Paused, !hibernated, !hibernated)
+                all(
+                    !desired.hibernated && pinned.auto_pause != AutoPauseStage::Paused,
+                    !hibernated,
+                    !hibernated,
+                )
             }
             Some(BacktrackStage::Replacing) => all(false, false, true),
             Some(BacktrackStage::Stopping | BacktrackStage::Recording | BacktrackStage::Beginning) => {
@@ -166,7 +172,10 @@ pub(crate) fn desired_objects(
     let custom_endpoints = desired.endpoints.iter().map(|custom| desired.name.custom_endpoint(&custom.name));
     objects.extend(custom_endpoints.map(|name| service::selectorless_service(desired, owner, name)));
     objects.extend(archive::build_archive_objects(desired, owner, settings, pinned));
-    objects.extend((0..desired.instances).map(|ordinal| service::instance_service(desired, owner, ordinal, pinned.auto_pause)));
+    objects.extend(
+        (0..desired.instances)
+            .map(|ordinal| service::instance_service(desired, owner, ordinal, pinned.auto_pause)),
+    );
     objects
 }
 

@@ -93,7 +93,9 @@ pub(crate) fn next_status(
     let (earliest_restorable_time, latest_restorable_time) = backtrack::restorable_times(desired, observed);
     // After a backtrack, epoch numbers are reused, so clear the recorded writer and its epoch. Also clear
     // them for a pause, so that the resume is not recorded as a failover.
-    let keeps_writer = desired.mode == ClusterMode::SingleMaster && active_backtrack(observed).is_none() && pause_stage != AutoPauseStage::Paused;
+    let keeps_writer = desired.mode == ClusterMode::SingleMaster
+        && active_backtrack(observed).is_none()
+        && pause_stage != AutoPauseStage::Paused;
     let phase = hibernation::phase(desired, observed).or(auto_pause::phase(pause_stage, &health));
     let status = AuroraClusterStatus {
         observed_generation: observed.generation,
@@ -492,7 +494,9 @@ pub(crate) fn transition_events(old: &AuroraClusterStatus, new: &AuroraClusterSt
         let kind = kind.to_string();
         status.conditions.iter().find(|c| c.condition_type == kind).map(|c| c.status == "True")
     };
-    if let Some(event) = hibernation::override_events(old, new).or_else(|| auto_pause::override_events(old, new)) {
+    if let Some(event) =
+        hibernation::override_events(old, new).or_else(|| auto_pause::override_events(old, new))
+    {
         return event;
     }
     let mut events = Vec::new();

@@ -129,7 +129,10 @@ pub(super) fn require_not_hibernated(cluster: &AuroraCluster) -> Result<(), Plug
 }
 
 /// Resumes a cluster that auto-pause has paused, and returns its state afterwards. Fails if it is hibernated.
-pub(super) fn resume_if_auto_paused(kubectl: &Kubectl, mut cluster: AuroraCluster) -> Result<AuroraCluster, PluginError> {
+pub(super) fn resume_if_auto_paused(
+    kubectl: &Kubectl,
+    mut cluster: AuroraCluster,
+) -> Result<AuroraCluster, PluginError> {
     require_not_hibernated(&cluster)?;
     let is_active = |cluster: &AuroraCluster| {
         let status = cluster.status.as_ref().and_then(|status| status.auto_pause.as_ref());

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::client::{Kubectl, list_items, print_line, spawn_error};
 use super::cluster::{
-    cluster_name, find_writer, read_login, require_instance, resume_if_auto_paused, resolve_cluster,
-    resolve_with_pod,
+    cluster_name, find_writer, read_login, require_instance, resolve_cluster, resolve_with_pod,
+    resume_if_auto_paused,
 };
 use super::error::PluginError;
 use super::interrupts::Interrupts;

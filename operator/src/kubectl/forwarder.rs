@@ -129,9 +129,12 @@ impl Forwarder {
         let mut routes = self.routes.clone();
         if routes.borrow().is_paused(service) {
             let annotation = format!("{ANNOTATION_RESUME}=true");
-            self.kubectl.request(&["annotate", "--overwrite", CLUSTERS, &self.cluster, &annotation], "").await?;
+            self.kubectl
+                .request(&["annotate", "--overwrite", CLUSTERS, &self.cluster, &annotation], "")
+                .await?;
             // After a timeout, the caller reports that the Service has no pod.
-            let _ = time::timeout(RESUME_TIMEOUT, routes.wait_for(|now| !now.backends(service).is_empty())).await;
+            let _ =
+                time::timeout(RESUME_TIMEOUT, routes.wait_for(|now| !now.backends(service).is_empty())).await;
         }
         Ok(())
     }

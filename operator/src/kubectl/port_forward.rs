@@ -8,7 +8,7 @@ use crds::names::ClusterName;
 use node_api::MYSQL_PORT;
 
 use super::client::{Kubectl, print_error, print_line};
-use super::cluster::{cluster_name, instance_names, resume_if_auto_paused, resolve_with_arguments};
+use super::cluster::{cluster_name, instance_names, resolve_with_arguments, resume_if_auto_paused};
 use super::error::PluginError;
 use super::forwarder::{Forwarder, bind};
 use super::interrupts::Interrupts;

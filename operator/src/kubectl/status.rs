@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use super::args::OutputFormat;
 use super::client::{Kubectl, list_items, print_json, print_line};
 use super::cluster::{
-    cluster_name, is_condition_true, require_instance, require_not_hibernated, require_not_paused, resume_if_auto_paused,
-    resolve_with_pod,
+    cluster_name, is_condition_true, require_instance, require_not_hibernated, require_not_paused,
+    resolve_with_pod, resume_if_auto_paused,
 };
 use super::error::PluginError;
 use crate::requests::unique_request_annotation_value;

@@ -20,8 +20,8 @@ use mysql::{Conn, OptsBuilder};
 use super::args::parse_duration;
 use super::client::{Kubectl, print_error, print_line};
 use super::cluster::{
-    cluster_name, find_writer, instance_names, read_login, require_instance, resume_if_auto_paused,
-    resolve_with_arguments,
+    cluster_name, find_writer, instance_names, read_login, require_instance, resolve_with_arguments,
+    resume_if_auto_paused,
 };
 use super::error::PluginError;
 use super::forwarder::{Forwarder, bind};

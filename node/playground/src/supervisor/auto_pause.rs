@@ -54,7 +54,10 @@ impl AutoPauseState {
             resume_requested: false,
             deferred: Vec::new(),
             has_timer: false,
-            has_instance_endpoints: crate::process_config::has_instance_endpoints(&setup.args, &setup.cluster),
+            has_instance_endpoints: crate::process_config::has_instance_endpoints(
+                &setup.args,
+                &setup.cluster,
+            ),
         }
     }
 
@@ -94,7 +97,8 @@ impl Supervisor {
                 self.resume_if_needed();
             }
             AutoPauseStage::Pausing if elapsed > self.setup.shutdown_grace_period => {
-                let instances = self.setup.processes.iter_mut().filter(|one| one.component == Component::Instance);
+                let instances =
+                    self.setup.processes.iter_mut().filter(|one| one.component == Component::Instance);
                 instances.filter_map(NodeProcess::running_mut).for_each(|running| _ = running.child.kill());
             }
             AutoPauseStage::Pausing => {}

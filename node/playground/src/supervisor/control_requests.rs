@@ -20,7 +20,9 @@ impl Supervisor {
     pub(super) fn handle_request(&mut self, control_request: ControlRequest, reply_to: ControlReplyTarget) {
         self.reload_password();
         let response = match control_request {
-            ControlRequest::Status | ControlRequest::ResumeAndWait => ControlResponse::Status(Box::new(self.report())),
+            ControlRequest::Status | ControlRequest::ResumeAndWait => {
+                ControlResponse::Status(Box::new(self.report()))
+            }
             ControlRequest::Resume => {
                 self.request_resume();
                 ControlResponse::Status(Box::new(self.report()))

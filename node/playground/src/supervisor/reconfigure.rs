@@ -92,7 +92,9 @@ impl Supervisor {
             (Ok(listen_address), Ok(http)) => (listen_address, http),
             (Err(error), _) | (_, Err(error)) => return ControlResponse::Rejected(error.to_string()),
         };
-        if listen_address != public && let Err(error) = self.open_instance_endpoint(number, public) {
+        if listen_address != public
+            && let Err(error) = self.open_instance_endpoint(number, public)
+        {
             return ControlResponse::Rejected(error_chain(&error));
         }
         let message = format!("added instance {name}");

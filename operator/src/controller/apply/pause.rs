@@ -22,9 +22,13 @@ pub(super) async fn send(
     let send_all = async {
         let (authorization, trust) =
             (admin_authorization(context, at, desired).await?, load_trust(context, at, desired).await?);
-        let clients: Vec<_> = instances.iter().map(|one| NodeClient::for_pod(*one).with_tls(trust.clone())).collect();
+        let clients: Vec<_> =
+            instances.iter().map(|one| NodeClient::for_pod(*one).with_tls(trust.clone())).collect();
         let requests = clients.iter().map(|client| client.prepare_pause(request, &authorization));
-        futures::future::join_all(requests).await.into_iter().try_for_each(|sent| sent.map_err(NodeRequestError::Node))
+        futures::future::join_all(requests)
+            .await
+            .into_iter()
+            .try_for_each(|sent| sent.map_err(NodeRequestError::Node))
     };
     if let Err(error) = send_all.await {
         info!(cluster = at.name, namespace = at.namespace, ?request, %error, "an instance did not accept a pause request");

@@ -79,7 +79,9 @@ fn next_stage(desired: &ValidatedCluster, observed: &ObservedCluster) -> AutoPau
         Pausing if is_drained(desired, observed) && all(refuses_clients) => Paused,
         Pausing => Pausing,
         // A pod that is not terminating yet would look like a resumed instance, and then be deleted.
-        Paused if elapsed < PAUSE_TIMEOUT && !all(|one| one.pod.as_ref().is_none_or(|pod| pod.deleting)) => Paused,
+        Paused if elapsed < PAUSE_TIMEOUT && !all(|one| one.pod.as_ref().is_none_or(|pod| pod.deleting)) => {
+            Paused
+        }
         Paused if is_needed && !observed.paused => Resuming,
         Paused => Paused,
         Resuming if has_resumed(desired, observed, elapsed) => Active,
@@ -153,7 +155,8 @@ fn has_resumed(desired: &ValidatedCluster, observed: &ObservedCluster, elapsed: 
 
 /// Returns the names of the Services of all endpoints.
 pub(crate) fn endpoint_services(desired: &ValidatedCluster) -> Vec<String> {
-    let mut names: Vec<String> = (0..desired.instances).map(|ordinal| desired.name.instance(ordinal)).collect();
+    let mut names: Vec<String> =
+        (0..desired.instances).map(|ordinal| desired.name.instance(ordinal)).collect();
     names.extend(desired.endpoints.iter().map(|custom| desired.name.custom_endpoint(&custom.name)));
     if desired.mode == ClusterMode::SingleMaster {
         names.extend([desired.name.cluster_endpoint(), desired.name.reader_endpoint()]);
@@ -177,7 +180,8 @@ fn held_by<'a>(observed: &'a ObservedCluster, service: &str) -> Option<&'a Strin
 /// Returns whether new connections to every endpoint reach the activator by now.
 fn is_drained(desired: &ValidatedCluster, observed: &ObservedCluster) -> bool {
     let is_held = |service: &String| {
-        activator_address(observed, service).is_some_and(|at| held_by(observed, service) == Some(&at.to_string()))
+        activator_address(observed, service)
+            .is_some_and(|at| held_by(observed, service) == Some(&at.to_string()))
     };
     time_in_stage(observed) >= PROPAGATION_DELAY && endpoint_services(desired).iter().all(is_held)
 }
@@ -209,15 +213,24 @@ pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
         steps.extend(slices.filter(|slice| needs_apply(observed, slice)).map(ReconcileStep::Apply));
     }
     steps.extend(time_since_held(observed).map(|time| match stage {
-        AutoPauseStage::Active if time >= ACTIVATOR_LINGER || desired.hibernated => ReconcileStep::CloseActivator,
-        AutoPauseStage::Active | AutoPauseStage::Resuming => ReconcileStep::RouteActivator(routes(desired, observed)),
-        AutoPauseStage::Pausing | AutoPauseStage::Paused => ReconcileStep::RouteActivator(ActivatorRoutes::new()),
+        AutoPauseStage::Active if time >= ACTIVATOR_LINGER || desired.hibernated => {
+            ReconcileStep::CloseActivator
+        }
+        AutoPauseStage::Active | AutoPauseStage::Resuming => {
+            ReconcileStep::RouteActivator(routes(desired, observed))
+        }
+        AutoPauseStage::Pausing | AutoPauseStage::Paused => {
+            ReconcileStep::RouteActivator(ActivatorRoutes::new())
+        }
     }));
     steps
 }
 
 /// Plans the removal of the resume annotation, once the cluster runs or is resuming.
-pub(super) fn acknowledge_resume(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<ReconcileStep> {
+pub(super) fn acknowledge_resume(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+) -> Option<ReconcileStep> {
     let is_handled = matches!(stage(desired, observed), AutoPauseStage::Active | AutoPauseStage::Resuming);
     (observed.resume_requested && is_handled).then_some(ReconcileStep::RemoveAnnotation(ANNOTATION_RESUME))
 }
@@ -229,7 +242,9 @@ fn pause_request(
     stage: AutoPauseStage,
 ) -> Option<ReconcileStep> {
     let (if_idle_seconds, is_recipient): (_, fn(&ObservedInstance) -> bool) = match stage {
-        AutoPauseStage::Pausing if is_drained(desired, observed) && next_stage(desired, observed) == stage => {
+        AutoPauseStage::Pausing
+            if is_drained(desired, observed) && next_stage(desired, observed) == stage =>
+        {
             (Some(desired.auto_pause?.as_secs()), |one| !refuses_clients(one))
         }
         AutoPauseStage::Pausing | AutoPauseStage::Paused => return None,
@@ -247,7 +262,10 @@ fn pause_request(
 fn slice(desired: &ValidatedCluster, observed: &ObservedCluster, service: &str, held: bool) -> DesiredObject {
     let existing = observed.children.get(&slice_ref(service));
     let epoch = existing.and_then(|slice| slice.labels.get(LABEL_EPOCH)?.parse().ok());
-    let ipv6 = observed.storage.iter().any(|one| one.pod.as_ref().and_then(|pod| pod.address).is_some_and(|ip| ip.is_ipv6()));
+    let ipv6 = observed
+        .storage
+        .iter()
+        .any(|one| one.pod.as_ref().and_then(|pod| pod.address).is_some_and(|ip| ip.is_ipv6()));
     let address = activator_address(observed, service);
     activator_slice(&desired.name, &observed.owner, service, (address, held), epoch, ipv6)
 }
@@ -269,8 +287,10 @@ fn routes(desired: &ValidatedCluster, observed: &ObservedCluster) -> ActivatorRo
         return ActivatorRoutes::new();
     }
     let select = |include: &dyn Fn(u16) -> bool| -> Vec<SocketAddr> {
-        let serving = observed.instances.iter().filter(|one| one.ordinal < desired.instances && is_serving(one));
-        let addresses = serving.filter(|one| include(one.ordinal)).filter_map(|one| one.pod.as_ref()?.address);
+        let serving =
+            observed.instances.iter().filter(|one| one.ordinal < desired.instances && is_serving(one));
+        let addresses =
+            serving.filter(|one| include(one.ordinal)).filter_map(|one| one.pod.as_ref()?.address);
         addresses.map(|address| SocketAddr::new(address, MYSQL_PORT)).collect()
     };
     let name = &desired.name;

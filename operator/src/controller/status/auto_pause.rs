@@ -33,7 +33,8 @@ pub(super) fn override_conditions(
         AutoPauseStage::Paused => (true, ConditionReason::AutoPaused, PAUSED_MESSAGE),
         AutoPauseStage::Resuming => (false, ConditionReason::Resuming, RESUMING_MESSAGE),
     };
-    let mut states = vec![(ConditionType::WriterAvailable, !is_paused && health.writers.condition(health.quorum).state)];
+    let mut states =
+        vec![(ConditionType::WriterAvailable, !is_paused && health.writers.condition(health.quorum).state)];
     if health.voting >= health.storage {
         states.extend([
             (ConditionType::Ready, is_paused),
@@ -50,7 +51,10 @@ pub(super) fn override_conditions(
 }
 
 /// Returns the events of a paused or resuming cluster, which replace the usual failure events.
-pub(super) fn override_events(old: &AuroraClusterStatus, new: &AuroraClusterStatus) -> Option<Vec<ClusterEvent>> {
+pub(super) fn override_events(
+    old: &AuroraClusterStatus,
+    new: &AuroraClusterStatus,
+) -> Option<Vec<ClusterEvent>> {
     let events = [
         (Phase::AutoPaused, EventReason::AutoPaused, PAUSED_MESSAGE),
         (Phase::Resuming, EventReason::Resuming, RESUMING_MESSAGE),
@@ -76,7 +80,8 @@ mod tests {
     fn paused_cluster_is_as_healthy_as_its_storage() {
         let summary = |observed: &ObservedCluster| {
             let status = status(observed);
-            let [ready, degraded] = [ConditionType::Ready, ConditionType::Degraded].map(|kind| find_condition(&status, kind));
+            let [ready, degraded] =
+                [ConditionType::Ready, ConditionType::Degraded].map(|kind| find_condition(&status, kind));
             format!("{} {} {} {}", status.phase, ready.status, degraded.status, degraded.reason)
         };
         let mut observed = cluster("---", AutoPauseStage::Paused);

@@ -59,10 +59,17 @@ fn next(roles: &str, stage: AutoPauseStage, change: impl Fn(&mut ObservedCluster
     next_status(&spec(), &observed).unwrap().stage
 }
 
-fn applied(desired: &ValidatedCluster, observed: &ObservedCluster, kind: ChildKind, name: &str) -> serde_json::Value {
+fn applied(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    kind: ChildKind,
+    name: &str,
+) -> serde_json::Value {
     let plan = choose_plan(&resolve(desired, observed, IMAGE), observed, &settings());
     let body = plan.steps.into_iter().find_map(|step| match step {
-        ReconcileStep::Apply(object) if object.child == ChildRef { kind, name: name.into() } => Some(object.body),
+        ReconcileStep::Apply(object) if object.child == ChildRef { kind, name: name.into() } => {
+            Some(object.body)
+        }
         _ => None,
     });
     body.unwrap_or_default()
@@ -146,7 +153,10 @@ fn cluster_endpoint_is_held_until_the_cluster_has_resumed() {
     let mut observed = cluster("Wrr", Resuming);
     let held = applied(&spec(), &observed, ChildKind::EndpointSlice, "shop-cluster");
     assert_eq!(held["metadata"]["annotations"][ANNOTATION_ACTIVATOR], "10.9.0.1:40003");
-    assert_eq!((&held["endpoints"][0]["addresses"][0], &held["ports"][0]["port"]), (&"10.9.0.1".into(), &40_003.into()));
+    assert_eq!(
+        (&held["endpoints"][0]["addresses"][0], &held["ports"][0]["port"]),
+        (&"10.9.0.1".into(), &40_003.into())
+    );
     observed.status.auto_pause = None;
     let released = applied(&spec(), &observed, ChildKind::EndpointSlice, "shop-cluster");
     assert!(released["metadata"]["annotations"].is_null() && released["endpoints"] == held["endpoints"]);
@@ -155,7 +165,9 @@ fn cluster_endpoint_is_held_until_the_cluster_has_resumed() {
 #[test]
 fn multi_master_services_select_no_pod_while_the_cluster_pauses() {
     let desired = ValidatedCluster { mode: ClusterMode::MultiMaster, ..spec() };
-    let selector = |stage| applied(&desired, &cluster("WWW", stage), ChildKind::Service, "shop-0")["spec"]["selector"].clone();
+    let selector = |stage| {
+        applied(&desired, &cluster("WWW", stage), ChildKind::Service, "shop-0")["spec"]["selector"].clone()
+    };
     assert_ne!(selector(Pausing), selector(Active));
     assert_eq!([selector(Paused), selector(Resuming)], [selector(Pausing), selector(Active)]);
 }
