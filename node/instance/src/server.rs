@@ -143,6 +143,7 @@ pub(crate) fn start(
         tracing::warn!(parameter, "{warning}");
     }
     variables.set_read_only(!store.is_writable());
+    variables.set_server_uuid(&volume.server_uuid());
     let protocol = ServerOptions {
         net_read_timeout: Duration::from_secs(integer_variable(&variables, "net_read_timeout", 30)),
         net_write_timeout: Duration::from_secs(integer_variable(&variables, "net_write_timeout", 60)),
