@@ -151,6 +151,11 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
         include_str!("../../sql/catalog/src/variables/tests.rs"),
         "instance_raw_consistency_reads_locally",
     ),
+    (
+        &["borealis_local_write_forwarding"],
+        include_str!("forwarding.rs"),
+        "replica_forwards_writes_when_enabled",
+    ),
     (&["borealis_row_locks"], include_str!("row_locks.rs"), "row_locks_make_sessions_on_other_writers_wait"),
     (
         &["max_allowed_packet"],
