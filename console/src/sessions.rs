@@ -130,6 +130,8 @@ impl SqlSessions {
                 .pass(Some(&login.password))
                 .db_name(Some(&login.database))
                 .prefer_socket(false)
+                // The server ignores the handshake's character set if `character_set_client_handshake` is OFF.
+                .init(vec!["SET NAMES utf8mb4"])
                 .tcp_connect_timeout(Some(CONNECT_TIMEOUT));
             let thread = std::thread::Builder::new().name("console-sql".into());
             // For a session's last statement, the channel's sender is dropped instead of stored, so the
