@@ -164,7 +164,7 @@ impl PersistentMetadata {
         fields: &RequestFields,
     ) -> Result<Option<ClaimedRoom<'_>>, ApiError> {
         let starts_with = |verbs: &[&str]| verbs.iter().any(|verb| action.name.starts_with(verb));
-        let reserve = if starts_with(&["Create", "RestoreDB", "Add", "Copy", "Authorize"]) {
+        let reserve = if starts_with(&["Create", "RestoreDB", "Add", "Authorize", "StartActivity"]) {
             RESERVE_BYTES
         } else if starts_with(&["Modify", "Put", "Backtrack", "Update", "Tag", "Rotate", "Replicate"]) {
             0

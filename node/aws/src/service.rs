@@ -17,7 +17,7 @@ use jiff::Timestamp;
 
 use self::locks::{LockSet, ResourceLocks};
 pub(crate) use self::response_cache::ResponseCache;
-use crate::actions::{ApiAction, RDS, STS};
+use crate::actions::ApiAction;
 use crate::call_context::ApiCall;
 use crate::error::ApiError;
 use crate::events::EventTracker;
@@ -37,13 +37,6 @@ pub struct RdsService {
     locks: ResourceLocks,
     /// Whether metadata of deleted resources may remain. It is locked during each observation of the clusters.
     is_cleanup_due: Mutex<bool>,
-}
-
-/// An action of the AWS Query protocol, resolved from a request.
-pub(crate) struct QueryAction {
-    pub(crate) action: &'static ApiAction,
-    /// XML namespace of the response.
-    pub(crate) namespace: &'static str,
 }
 
 impl RdsService {
@@ -69,41 +62,6 @@ impl RdsService {
             locks: ResourceLocks::default(),
             is_cleanup_due: Mutex::default(),
         })
-    }
-
-    /// Resolves the Query protocol action that a request names.
-    pub(crate) fn find_query_action(service: &str, fields: &RequestFields) -> Result<QueryAction, ApiError> {
-        let (actions, namespace) = match service {
-            "rds" => (RDS, "http://rds.amazonaws.com/doc/2014-10-31/"),
-            "sts" => (STS, "https://sts.amazonaws.com/doc/2011-06-15/"),
-            other => {
-                return Err(ApiError::new("InvalidAction", format!("The service {other} is not supported.")));
-            }
-        };
-        let name = fields.get("Action").unwrap_or_default();
-        Ok(QueryAction { action: RdsService::find_action(actions, service, name, fields)?, namespace })
-    }
-
-    /// Finds an action by name and checks that it supports all fields of the request.
-    pub(crate) fn find_action<T>(
-        actions: &'static [ApiAction<T>],
-        service: &str,
-        name: &str,
-        fields: &RequestFields,
-    ) -> Result<&'static ApiAction<T>, ApiError> {
-        let action = actions.iter().find(|action| action.name == name);
-        let action = action.ok_or_else(|| {
-            ApiError::new("InvalidAction", format!("The action {service}:{name} is not supported."))
-        })?;
-        let is_supported = |topic: &&str| {
-            matches!(*topic, "Action" | "Version") || action.fields.split(' ').any(|one| one == *topic)
-        };
-        match fields.top_level_names().into_iter().find(|topic| !is_supported(topic)) {
-            Some(unknown) => Err(ApiError::invalid_combination(format!(
-                "{name} does not support the parameter {unknown} in Borealis."
-            ))),
-            None => Ok(action),
-        }
     }
 
     /// Runs an action and, unless it is read-only, persists the metadata.

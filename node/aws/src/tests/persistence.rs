@@ -1,7 +1,7 @@
 use std::io;
 
 use super::*;
-use crate::actions::{RDS, SECRETS};
+use crate::actions::{RDS, SECRETS, resolve};
 use crate::metadata::{MetadataSections, MetadataStore, StoragePart};
 use crate::query_fields::RequestFields;
 
@@ -47,9 +47,9 @@ fn open() -> (RdsService, Arc<FakePlatform>, FaultyStore) {
 fn run(service: &RdsService, request: &str) -> Result<(), &'static str> {
     let fields = RequestFields::from_form(format!("Action={request}").as_bytes());
     let name = fields.get("Action").unwrap_or_default();
-    let result = match RdsService::find_action(SECRETS, "", name, &fields) {
+    let result = match resolve(SECRETS, "secretsmanager", name, &fields) {
         Ok(action) => service.execute(action, ("eu-west-1", ""), &fields).map(drop),
-        Err(_) => RdsService::find_action(RDS, "", name, &fields)
+        Err(_) => resolve(RDS, "rds", name, &fields)
             .and_then(|action| service.execute(action, ("eu-west-1", ""), &fields).map(drop)),
     };
     result.map_err(|error| error.code)
@@ -115,4 +115,21 @@ fn created_cluster_is_reported_and_its_metadata_is_saved_later() {
     store.state().is_down = false;
     service.observe_clusters();
     assert!(store.state().saved["clusters"]["shop"].is_object());
+}
+
+#[test]
+fn room_is_not_promised_to_two_running_actions() {
+    let store = FaultyStore::default();
+    let metadata = crate::persistence::PersistentMetadata::load(store.clone()).expect("the store is empty");
+    store.state().full = Some(StoragePart::Resources);
+    let fields = RequestFields::from_form(format!("Padding={}", "x".repeat(10_000)).as_bytes());
+    let action = RDS.iter().find(|action| action.name == "ModifyDBCluster").expect("the action exists");
+    let second = || {
+        metadata.execute(action, &fields, |_| Ok(Default::default())).map(drop).map_err(|error| error.code)
+    };
+    let first = metadata.execute(action, &fields, |_| {
+        assert_eq!(second(), Err("StorageQuotaExceeded"));
+        Ok(Default::default())
+    });
+    assert_eq!((first.is_ok(), second()), (true, Ok(())));
 }
