@@ -1,4 +1,4 @@
-//! An HTTP server on the loopback address that stands in for S3, STS, a credentials agent or a proxy in tests.
+//! An HTTP server on the loopback address that acts as S3, STS, a credentials agent or a proxy in tests.
 //! The server never opens a connection.
 
 use std::collections::BTreeMap;
