@@ -128,12 +128,14 @@ fn next_level(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
 fn last_insert_id(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let mut session = ctx.session.lock();
     if !args.is_empty() {
-        let value = args.get(0).int().map(|value| value as u64);
+        // A value above `i64::MAX` arrives as a string.
+        let unsigned = args.text(0).ok().and_then(|text| text.parse::<u64>().ok());
+        let value = unsigned.or_else(|| args.get(0).int().map(i64::cast_unsigned));
         session.last_insert_id_expr = value;
         session.last_insert_id = value.unwrap_or(session.last_insert_id);
-        return Ok(value.into());
+        return Ok(to_sqlite_value(value.into()));
     }
-    Ok(session.last_insert_id.into())
+    Ok(to_sqlite_value(session.last_insert_id.into()))
 }
 
 /// Converts an integer above `i64::MAX` to a string, which is how SQLite holds such values.
@@ -152,7 +154,7 @@ fn system_variable(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     }
     let session = ctx.session.lock();
     Ok(match &*name {
-        "last_insert_id" => session.last_insert_id.into(),
+        "last_insert_id" => to_sqlite_value(session.last_insert_id.into()),
         "warning_count" => session.previous_warning_counts.0.into(),
         "error_count" => session.previous_warning_counts.1.into(),
         "pseudo_thread_id" => session.connection_id.into(),

@@ -60,6 +60,23 @@ fn sysbench_prepares_runs_and_cleans_up() {
 }
 
 #[test]
+fn last_insert_id_is_unsigned() {
+    let server = TestServer::new();
+    let mut client = server.client();
+    client.run(
+        "CREATE TABLE t (id BIGINT UNSIGNED AUTO_INCREMENT PRIMARY KEY) AUTO_INCREMENT = 9223372036854775809",
+    );
+    client.run("INSERT INTO t VALUES (NULL)");
+    assert_eq!(
+        client.rows("SELECT LAST_INSERT_ID(), @@last_insert_id"),
+        "9223372036854775809,9223372036854775809"
+    );
+    assert_eq!(client.rows("SELECT COUNT(*) FROM t WHERE id = LAST_INSERT_ID()"), "1");
+    assert_eq!(client.rows("SELECT LAST_INSERT_ID(9223372036854775810)"), "9223372036854775810");
+    assert_eq!(client.rows("SELECT LAST_INSERT_ID(-1)"), "18446744073709551615");
+}
+
+#[test]
 fn auto_increment_continues_from_existing_rows() {
     let server = TestServer::new();
     let mut client = server.client();
