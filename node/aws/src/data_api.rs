@@ -333,6 +333,18 @@ fn login(call: &ApiCall<'_>, resource: &str, secret: &str) -> Result<WriterLogin
         let text = format!("The DB cluster {} is {}", cluster.name, cluster.state.as_str());
         return Err(ApiError::new("InvalidResourceStateException", text));
     }
+    let not_resumed = |error| {
+        let text = format!("The DB cluster {} is paused and cannot resume: {error}", cluster.name);
+        ApiError::new("DatabaseUnavailableException", text)
+    };
+    if call.platform.resume_if_paused(&cluster.name).map_err(not_resumed)? {
+        // Some clients recognise this error by its message, which is the same as on AWS.
+        let instance = cluster.instances.first().map_or(&cluster.name, |instance| &instance.name);
+        let text = format!(
+            "The Aurora DB instance {instance} is resuming after being auto-paused. Please wait a few seconds and try again."
+        );
+        return Err(ApiError::new("DatabaseResumingException", text));
+    }
     if cluster.instances.is_empty() {
         let text = format!("The DB cluster {} doesn't have a DB instance", cluster.name);
         return Err(ApiError::new("DatabaseNotFoundException", text));

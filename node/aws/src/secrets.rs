@@ -9,6 +9,8 @@ mod policy;
 mod random_password;
 mod record;
 mod rotation;
+#[cfg(test)]
+mod tests;
 mod values;
 
 use std::fmt::Display;

@@ -142,8 +142,8 @@ fn to_update_result(connection: &mut Conn, summary: &StatementSummary) -> Result
     }
     // If a statement generates no key, the server reports the last explicit key, as an unsigned number even if it
     // is negative. Only a generated key changes `LAST_INSERT_ID()`.
-    let session = connection.query_first("SELECT LAST_INSERT_ID(), @@auto_increment_increment");
-    let generated = match session.map_err(|error| to_api_error(&error))? {
+    let session = connection.query_first_opt("SELECT LAST_INSERT_ID(), @@auto_increment_increment LIMIT 1");
+    let generated = match session.map_err(|error| to_api_error(&error))?.and_then(Result::ok) {
         Some::<(u64, u64)>((last_insert_id, step)) if last_insert_id == first_key => {
             let keys = std::iter::successors(Some(first_key), |key| key.checked_add(step));
             (0..count).zip(keys).map(|(_, key)| encode_key(key)).collect()
