@@ -178,6 +178,9 @@ fn summary(steps: &[ReconcileStep]) -> Vec<String> {
         ReconcileStep::DeleteSnapshot { name, .. } => format!("forget {name}"),
         ReconcileStep::CreateVolumeSnapshot(object) => format!("copy {}", object.child.name),
         ReconcileStep::EmitEvent(event) => format!("tell {}", event.reason),
+        ReconcileStep::PreparePause { request, .. } => format!("prepare pause {:?}", request.if_idle_seconds),
+        ReconcileStep::RouteActivator(routes) => format!("route activator {routes:?}"),
+        ReconcileStep::CloseActivator => "close activator".to_owned(),
     });
     each.collect()
 }
