@@ -36,8 +36,8 @@ case ${1:-boto3} in
     installed "$target/awscli" awscli=2
     ;;
   terraform)
-    tests=(test_terraform.py)
-    installed "$target/terraform" terraform=1.9.8 terraform-provider-aws=6.46.0
+    tests=(test_terraform.py test_terraform_secrets.py)
+    installed "$target/terraform" terraform=1.15.5 terraform-provider-aws=6.46.0
     export TERRAFORM_PLUGINS=$target/terraform/plugins
     ;;
   *)

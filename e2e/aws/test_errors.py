@@ -1,15 +1,22 @@
-"""Each action of RDS in the manual refuses a wrong call with an error that AWS's own description of that action has."""
+"""Compares the served actions with AWS's service models: their error codes and their request fields."""
 
 import datetime as dt
 import re
 from pathlib import Path
 
+import boto3
 import pytest
+import service_model
 from botocore import xform_name
+from botocore.config import Config
 from botocore.exceptions import ClientError
+from botocore.utils import ArgumentGenerator
+from here import HERE
 from shop import ENGINE, RDS
 
-ACTIONS = re.findall(r"^\| `(\w+)` \|", (Path(__file__).parents[2] / "docs/reference/rds-api.md").read_text(), re.M)
+MANUAL = (Path(__file__).parents[2] / "docs/reference/rds-api.md").read_text()
+SERVED = re.findall(r"^\| `(?:([\w-]+):)?(\w+)` \|", MANUAL.split("\n## ")[1], re.M)
+ACTIONS = [action for service, action in SERVED if not service]
 ARN = "arn:aws:rds:eu-west-1:000000000000:cluster:nothing"
 # What a field that has to be there says, unless that is "nothing", which is the name of nothing.
 FIELDS = {
@@ -17,6 +24,7 @@ FIELDS = {
     "DBInstanceClass": "db.r6g.large",
     "EndpointType": "ANY",
     "Engine": ENGINE,
+    "Mode": "async",
     "Parameters": [{"ParameterName": "max_connections", "ParameterValue": "9", "ApplyMethod": "immediate"}],
     "ResourceArn": ARN,
     "ResourceName": ARN,
@@ -34,6 +42,7 @@ MISSING = {
     "DescribeDBClusterSnapshots": {"DBClusterSnapshotIdentifier": "nothing"},
     "DescribeDBClusters": {"DBClusterIdentifier": "nothing"},
     "DescribeDBInstances": {"DBInstanceIdentifier": "nothing"},
+    "DescribeDBParameterGroups": {"DBParameterGroupName": "nothing"},
     "DescribeDBSubnetGroups": {"DBSubnetGroupName": "nothing"},
     "DescribeGlobalClusters": {"GlobalClusterIdentifier": "nothing"},
     "RestoreDBClusterToPointInTime": {"SourceDBClusterIdentifier": "other", "UseLatestRestorableTime": True},
@@ -41,6 +50,7 @@ MISSING = {
 # Actions that need nothing to be there get a wrong value, for which all have one code.
 INVALID = {
     "CreateDBClusterParameterGroup": {"DBParameterGroupFamily": "nothing"},
+    "CreateDBParameterGroup": {"DBParameterGroupFamily": "nothing"},
     "CreateDBSubnetGroup": {"DBSubnetGroupName": "no/name"},
     "DescribeDBEngineVersions": {"MaxRecords": 5},
     "DescribeEvents": {"MaxRecords": 5},
@@ -59,3 +69,25 @@ def test_a_wrong_call_has_auroras_code(action: str) -> None:
     missing = [(error["code"], error["httpStatusCode"]) for error in errors if "NotFound" in error["code"]]
     wanted = [("InvalidParameterValue", 400)] if action in INVALID else missing
     assert (answer["Error"]["Code"], answer["ResponseMetadata"]["HTTPStatusCode"]) in wanted, answer["Error"]
+
+
+def test_the_table_of_fields_matches_the_service_models() -> None:
+    assert (service_model.SOURCES / "model.txt").read_text() == service_model.table()
+
+
+@pytest.mark.parametrize("service", sorted({service or "rds" for service, _ in SERVED}))
+def test_no_field_that_the_sdk_sends_is_unknown(service: str) -> None:
+    """Sends each field of each action in its own request. The values are placeholders, so most calls fail."""
+    client = boto3.client(service, config=Config(parameter_validation=False, retries={"max_attempts": 0}), **HERE)
+    for action in (action for prefix, action in SERVED if (prefix or "rds") == service):
+        shape = client.meta.service_model.operation_model(action).input_shape
+        fields = ArgumentGenerator(use_member_names=True).generate_skeleton(shape)
+        # The SDK replaces this field with a presigned URL for another region.
+        fields.pop("SourceRegion", None)
+        for field, value in fields.items():
+            error = {}
+            try:
+                getattr(client, xform_name(action))(**{field: value})
+            except ClientError as refused:
+                error = refused.response["Error"]
+            assert not re.search("no known parameter|unknown field|InvalidAction|Internal", str(error)), (action, field)

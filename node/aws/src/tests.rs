@@ -1,10 +1,15 @@
 //! Tests of the API against an in-memory fake platform.
 
 mod deletion_protection;
+mod model;
+mod parameters;
 mod persistence;
+mod security_groups;
+mod settings;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use axum::http::HeaderMap;
 use jiff::{SignedDuration, Timestamp};
@@ -53,6 +58,7 @@ type ExternalResources = (Vec<DbSnapshot>, Vec<(String, CustomEndpoint)>);
 pub(crate) struct FakePlatform {
     clusters: Mutex<Vec<DbCluster>>,
     parameters: Mutex<BTreeMap<String, String>>,
+    auto_pause: Mutex<Option<Duration>>,
     snapshots: Mutex<Vec<String>>,
     /// Snapshots and endpoints created outside the API, if the test allows that.
     external: Mutex<Option<ExternalResources>>,
@@ -78,6 +84,8 @@ impl Platform for FakePlatform {
         None
     }
     fn create(&self, new: NewCluster) -> PlatformResult {
+        self.set_auto_pause(&new.name, new.auto_pause)?;
+        *self.parameters.lock().expect("the lock is not poisoned") = new.parameters;
         let window = SignedDuration::from_secs(new.backtrack_window.into());
         let restorable = (!window.is_zero()).then(|| (Timestamp::now() - window, Timestamp::now()));
         let cluster = DbCluster { user: new.user, restorable_range: restorable, ..cluster(&new.name, &[]) };
@@ -93,6 +101,15 @@ impl Platform for FakePlatform {
     }
     fn set_deletion_protection(&self, cluster: &str, enabled: bool) -> PlatformResult {
         self.update_cluster(cluster, |one| one.deletion_protection = Some(enabled))
+    }
+    fn set_backtrack_window(&self, cluster: &str, seconds: u32) -> PlatformResult {
+        self.update_cluster(cluster, |one| {
+            one.restorable_range = one.restorable_range.filter(|_| seconds > 0)
+        })
+    }
+    fn set_auto_pause(&self, _: &str, after: Option<Duration>) -> PlatformResult {
+        *self.auto_pause.lock().expect("the lock is not poisoned") = after;
+        Ok(())
     }
     fn start(&self, cluster: &str) -> PlatformResult {
         self.update_cluster(cluster, |one| one.state = ResourceState::Available)
@@ -149,7 +166,11 @@ impl Platform for FakePlatform {
         self.update_cluster(cluster, |one| one.custom_endpoints = listening)
     }
     fn check_parameter(&self, name: &str, _: &str) -> PlatformResult {
-        if name == "max_connections" { Ok(()) } else { Err(PlatformError::UnknownParameter(name.to_owned())) }
+        if matches!(name, "max_connections" | "gtid_mode") {
+            Ok(())
+        } else {
+            Err(PlatformError::UnknownParameter(name.to_owned()))
+        }
     }
     fn take_snapshot(&self, _: &str, name: &str) -> PlatformResult {
         self.snapshots.lock().expect("the lock is not poisoned").push(name.to_owned());
@@ -199,9 +220,11 @@ impl TestClient {
     }
 
     fn send(&self, call: &str, text: &str) -> (u16, String) {
-        let mut headers = HeaderMap::new();
-        let signed = "AWS4-HMAC-SHA256 Credential=test/20261224/eu-west-1/rds/aws4_request, SignedHeaders=host, Signature=0";
-        headers.insert("authorization", signed.parse().expect("a value"));
+        self.send_to("rds", call, text)
+    }
+
+    fn send_to(&self, service: &str, call: &str, text: &str) -> (u16, String) {
+        let mut headers = signed_headers(service);
         if !call.is_empty() {
             headers.insert("amz-sdk-invocation-id", call.parse().expect("a value"));
         }
@@ -238,6 +261,29 @@ impl TestClient {
 }
 
 const CREATE: &str = "CreateDBCluster&DBClusterIdentifier=Shop&Engine=aurora-mysql&MasterUsername=boss&MasterUserPassword=secret-word";
+
+const SCALING: &str = "ServerlessV2ScalingConfiguration.";
+const MANUAL: &str = include_str!("../../../docs/reference/rds-api.md");
+
+fn signed_headers(service: &str) -> HeaderMap {
+    let signed = format!(
+        "AWS4-HMAC-SHA256 Credential=test/20261224/eu-west-1/{service}/aws4_request, SignedHeaders=host, Signature=0"
+    );
+    HeaderMap::from_iter([(axum::http::header::AUTHORIZATION, signed.parse().expect("a value"))])
+}
+
+/// Returns the text of each element with this name.
+fn texts(xml: &str, element: &str) -> Vec<String> {
+    xml.split(&format!("<{element}>"))
+        .skip(1)
+        .filter_map(|rest| rest.split('<').next())
+        .map(str::to_owned)
+        .collect()
+}
+
+fn filter(name: &str, value: &str) -> String {
+    format!("Filters.Filter.1.Name={name}&Filters.Filter.1.Values.Value.1={value}")
+}
 
 fn instance(name: &str) -> String {
     format!(
@@ -296,11 +342,6 @@ fn invalid_requests_return_aurora_error_codes() {
             "DBInstanceNotFound",
         ),
         ("StartDBCluster&DBClusterIdentifier=shop", 400, "InvalidDBClusterStateFault"),
-        (
-            "ModifyDBCluster&DBClusterIdentifier=shop&EnableHttpEndpoint=true",
-            400,
-            "InvalidParameterCombination",
-        ),
         ("DescribeDBSubnetGroups&DBSubnetGroupName=x", 404, "DBSubnetGroupNotFoundFault"),
         ("DescribeDBClusterParameters&DBClusterParameterGroupName=x", 404, "DBParameterGroupNotFound"),
         ("DescribeDBClusterSnapshots&DBClusterSnapshotIdentifier=x", 404, "DBClusterSnapshotNotFoundFault"),
@@ -481,13 +522,14 @@ fn failed_final_snapshot_keeps_cluster_and_its_endpoints() {
 }
 
 #[test]
-fn lists_are_paginated() {
+fn paging_continues_after_a_deletion() {
     let client = TestClient::new();
     for number in 10..35 {
         client.expect_success(&format!("CreateDBSubnetGroup&DBSubnetGroupName=s{number}&DBSubnetGroupDescription=d&SubnetIds.SubnetIdentifier.1=x"));
     }
     let first = client.expect_success("DescribeDBSubnetGroups&MaxRecords=20");
     assert!(first.contains("<Marker>s29</Marker>"), "{first}");
+    client.expect_success("DeleteDBSubnetGroup&DBSubnetGroupName=s29");
     let second = client.expect_success("DescribeDBSubnetGroups&MaxRecords=20&Marker=s29");
     assert_eq!(second.matches("<DBSubnetGroup>").count(), 5);
     assert!(!second.contains("<Marker>"));
@@ -507,9 +549,8 @@ fn metadata_survives_a_restart() {
 
 #[test]
 fn manual_contains_the_table_of_actions() {
-    let page = include_str!("../../../docs/reference/rds-api.md");
     assert!(
-        page.contains(&crate::actions_markdown_table()),
+        MANUAL.contains(&crate::actions_markdown_table()),
         "docs/reference/rds-api.md must contain this table:\n{}",
         crate::actions_markdown_table()
     );

@@ -1,0 +1,114 @@
+use super::*;
+
+fn variable(client: &TestClient, name: &str) -> Option<String> {
+    client.platform.parameters.lock().expect("the lock is not poisoned").get(name).cloned()
+}
+
+/// Returns the request that sets a parameter. `kind` is `DB` or `DBCluster`.
+fn set(kind: &str, group: &str, name: &str, value: &str) -> String {
+    format!(
+        "Modify{kind}ParameterGroup&{kind}ParameterGroupName={group}&Parameters.Parameter.1.ParameterName={name}&Parameters.Parameter.1.ParameterValue={value}"
+    )
+}
+
+fn create_group(client: &TestClient, kind: &str, group: &str, max_connections: &str) {
+    client.expect_success(&format!(
+        "Create{kind}ParameterGroup&{kind}ParameterGroupName={group}&DBParameterGroupFamily=aurora-mysql8.0&Description=d"
+    ));
+    client.expect_success(&set(kind, group, "max_connections", max_connections));
+}
+
+#[test]
+fn db_parameter_group_overrides_the_cluster_group_if_all_instances_agree() {
+    let client = TestClient::new();
+    create_group(&client, "DBCluster", "g", "10");
+    create_group(&client, "DB", "g", "20");
+    client.expect_success(&format!("{CREATE}&DBClusterParameterGroupName=g"));
+    let connections = || variable(&client, "max_connections").expect("it is set");
+    let statuses = || texts(&client.expect_success("DescribeDBInstances"), "ParameterApplyStatus");
+    assert_eq!(connections(), "10");
+    client.expect_success(&format!("{}&DBParameterGroupName=g", instance("a")));
+    assert_eq!(connections(), "20");
+    client.expect_success(&set("DB", "g", "max_connections", "21"));
+    assert_eq!(connections(), "21");
+
+    client.expect_success(&instance("b"));
+    assert_eq!(connections(), "10");
+    assert_eq!(statuses(), ["failed-to-apply", "in-sync"]);
+    client.expect_success("ModifyDBInstance&DBInstanceIdentifier=b&DBParameterGroupName=G");
+    assert_eq!(connections(), "21");
+    assert_eq!(statuses(), ["in-sync", "in-sync"]);
+    client.expect_success(&instance("c"));
+    client.expect_success("DeleteDBInstance&DBInstanceIdentifier=c");
+    assert_eq!(connections(), "21");
+
+    let delete = "DeleteDBParameterGroup&DBParameterGroupName=g";
+    assert_eq!(client.expect_error(delete).1, "InvalidDBParameterGroupState");
+    client.expect_success(
+        "ModifyDBCluster&DBClusterIdentifier=shop&DBInstanceParameterGroupName=default.aurora-mysql8.0",
+    );
+    assert_eq!(connections(), "10");
+    client.expect_success(delete);
+    client.expect_success("DescribeDBClusterParameterGroups&DBClusterParameterGroupName=g");
+}
+
+#[test]
+fn formulas_follow_the_smallest_instance_class() {
+    let client = TestClient::new();
+    let formula = "{DBInstanceClassMemory/1073741824}";
+    create_group(&client, "DBCluster", "g", formula);
+    client.expect_success(&format!(
+        "{CREATE}&DBClusterParameterGroupName=g&{SCALING}MinCapacity=1&{SCALING}MaxCapacity=4"
+    ));
+    for (name, class, gib) in [("a", "r8g.2xlarge", "64"), ("b", "serverless", "8"), ("c", "t4g.medium", "4")]
+    {
+        client.expect_success(&instance(name).replace("r6g.large", class));
+        assert_eq!(variable(&client, "max_connections").as_deref(), Some(gib));
+    }
+    let described = client.expect_success("DescribeDBClusterParameters&DBClusterParameterGroupName=g");
+    assert_eq!(texts(&described, "ParameterValue"), [formula]);
+    assert_eq!(
+        client.expect_error(&set("DBCluster", "g", "max_connections", "{Colour}")).1,
+        "InvalidParameterValue"
+    );
+}
+
+#[test]
+fn rds_spellings_are_translated_and_returned_unchanged() {
+    let client = TestClient::new();
+    create_group(&client, "DBCluster", "g", "10");
+    client.expect_success(&format!("{CREATE}&DBClusterParameterGroupName=g"));
+    client.expect_success(&set("DBCluster", "g", "gtid-mode", "OFF"));
+    client.expect_success(&set("DBCluster", "g", "binlog_format", "OFF"));
+    assert_eq!(variable(&client, "gtid_mode").as_deref(), Some("OFF"));
+    assert_eq!(variable(&client, "binlog_format"), None);
+    let described = client.expect_success(&format!(
+        "DescribeDBClusterParameters&DBClusterParameterGroupName=g&{}",
+        filter("parameter-name", "gtid-mode")
+    ));
+    assert_eq!(texts(&described, "ParameterName"), ["gtid-mode"]);
+}
+
+#[test]
+fn write_forwarding_is_set_only_on_request() {
+    let client = TestClient::with_cluster();
+    let forwarding = || variable(&client, "borealis_local_write_forwarding");
+    let modify =
+        |field: &str| client.expect_success(&format!("ModifyDBCluster&DBClusterIdentifier=shop&{field}"));
+    client.platform.parameters.lock().expect("the lock is not poisoned").insert("outside".into(), "1".into());
+    assert!(!modify("CopyTagsToSnapshot=true").contains("LocalWriteForwardingStatus"));
+    client.expect_success(&instance("c"));
+    assert_eq!((forwarding(), variable(&client, "outside").as_deref()), (None, Some("1")));
+
+    assert_eq!(
+        texts(&modify("EnableLocalWriteForwarding=false"), "LocalWriteForwardingStatus"),
+        ["disabled"]
+    );
+    create_group(&client, "DBCluster", "g", "10");
+    modify("DBClusterParameterGroupName=g");
+    assert_eq!(forwarding().as_deref(), Some("OFF"));
+    assert_eq!(texts(&modify("EnableLocalWriteForwarding=true"), "LocalWriteForwardingStatus"), ["enabled"]);
+    assert_eq!(forwarding().as_deref(), Some("ON"));
+    client.expect_success(&format!("{}&EnableLocalWriteForwarding=false", CREATE.replace("Shop", "other")));
+    assert_eq!(forwarding().as_deref(), Some("OFF"));
+}
