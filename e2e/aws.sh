@@ -30,7 +30,7 @@ installed() { # FOLDER PACKAGE...
   PATH=$1/bin:$PATH
 }
 case ${1:-boto3} in
-  boto3) tests=(test_errors.py test_free_port.py test_data_api.py test_boto3.py test_backtrack.py test_final_snapshot.py) ;;
+  boto3) tests=(test_errors.py test_data_api.py test_contract.py) ;;
   cli)
     tests=(test_cli.py)
     installed "$target/awscli" awscli=2

@@ -28,6 +28,7 @@ FIELDS = {
     "Parameters": [{"ParameterName": "max_connections", "ParameterValue": "9", "ApplyMethod": "immediate"}],
     "ResourceArn": ARN,
     "ResourceName": ARN,
+    "RoleArn": "arn:aws:iam::000000000000:role/nothing",
     "SubnetIds": ["subnet-1", "subnet-2"],
     "TagKeys": ["env"],
     "Tags": [{"Key": "env", "Value": "test"}],
@@ -75,6 +76,15 @@ def test_the_table_of_fields_matches_the_service_models() -> None:
     assert (service_model.SOURCES / "model.txt").read_text() == service_model.table()
 
 
+def with_blobs(value: object) -> object:
+    """Replaces None, which is the SDK's placeholder for binary data."""
+    if isinstance(value, dict):
+        return {name: with_blobs(member) for name, member in value.items()}
+    if isinstance(value, list):
+        return [with_blobs(member) for member in value]
+    return b"binary" if value is None else value
+
+
 @pytest.mark.parametrize("service", sorted({service or "rds" for service, _ in SERVED}))
 def test_no_field_that_the_sdk_sends_is_unknown(service: str) -> None:
     """Sends each field of each action in its own request. The values are placeholders, so most calls fail."""
@@ -87,7 +97,7 @@ def test_no_field_that_the_sdk_sends_is_unknown(service: str) -> None:
         for field, value in fields.items():
             error = {}
             try:
-                getattr(client, xform_name(action))(**{field: value})
+                getattr(client, xform_name(action))(**{field: with_blobs(value)})
             except ClientError as refused:
                 error = refused.response["Error"]
             assert not re.search("no known parameter|unknown field|InvalidAction|Internal", str(error)), (action, field)

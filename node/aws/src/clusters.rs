@@ -238,14 +238,15 @@ fn prepare_cluster(
     let mut attributes = cluster_settings::merge_request(attributes, call.fields)?;
     attributes.merge_from(call.fields, &[backtrack::WINDOW_FIELD]);
     let mut stored = ResourceMetadata { created: call.now, attributes, ..ResourceMetadata::default() };
-    stored.applied_variables = server_parameters::derive(call.metadata, &stored, &[])?.values;
+    let parameters = server_parameters::derive(call.metadata, &stored, &[])?.values;
+    stored.applied_variables = Some(parameters.clone());
     let new = NewCluster {
         name,
         multi_master: false,
         user,
         password: None,
         database: None,
-        parameters: stored.applied_variables.clone(),
+        parameters,
         port: port(call)?,
         backtrack_window: backtrack::requested_window_seconds(call)?,
         deletion_protection: call.fields.flag(deletion_protection::FIELD)?,

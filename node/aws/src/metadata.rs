@@ -112,9 +112,10 @@ pub(crate) struct ResourceMetadata {
     #[serde(default)]
     #[serde(rename = "waits_for_reboot")]
     pub(crate) pending_reboot: bool,
-    /// For a cluster: the server variables that this API applied last.
+    /// For a cluster: the server variables that this API applied last. Earlier releases did not store them, and
+    /// applied exactly the cluster parameter group.
     #[serde(default)]
-    pub(crate) applied_variables: BTreeMap<String, String>,
+    pub(crate) applied_variables: Option<BTreeMap<String, String>>,
 }
 
 impl Default for ResourceMetadata {
@@ -125,7 +126,7 @@ impl Default for ResourceMetadata {
             created: Timestamp::now(),
             attributes: RequestFields::default(),
             pending_reboot: false,
-            applied_variables: BTreeMap::new(),
+            applied_variables: None,
         }
     }
 }

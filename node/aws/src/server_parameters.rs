@@ -114,7 +114,11 @@ pub(crate) fn apply_if_changed(
     instances: &[String],
 ) -> Result<(), ApiError> {
     let stored = call.metadata.clusters.get(&cluster.name).cloned().unwrap_or_default();
-    if derive(call.metadata, &stored, instances)?.values == stored.applied_variables {
+    let applied = stored.applied_variables.clone().unwrap_or_else(|| {
+        let group = GroupKind::Cluster.parameters_of(call.metadata, &stored);
+        group.into_iter().map(|(name, parameter)| (name, parameter.value)).collect()
+    });
+    if derive(call.metadata, &stored, instances)?.values == applied {
         return Ok(());
     }
     apply(call, cluster, instances)
@@ -136,7 +140,8 @@ pub(crate) fn apply(
         .platform
         .apply_parameters(&cluster.name, Some(&variables), &BTreeMap::new())
         .map_err(ApiError::not_applied)?;
-    call.metadata.clusters.entry(cluster.name.clone()).or_default().applied_variables = variables.values;
+    call.metadata.clusters.entry(cluster.name.clone()).or_default().applied_variables =
+        Some(variables.values);
     for instance in running {
         call.metadata.instances.entry(instance).or_default().pending_reboot = !waiting.is_empty();
     }

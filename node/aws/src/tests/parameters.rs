@@ -112,3 +112,26 @@ fn write_forwarding_is_set_only_on_request() {
     client.expect_success(&format!("{}&EnableLocalWriteForwarding=false", CREATE.replace("Shop", "other")));
     assert_eq!(forwarding().as_deref(), Some("OFF"));
 }
+
+#[test]
+fn cluster_of_an_earlier_release_keeps_its_variables() {
+    let client = TestClient::with_cluster();
+    let path = client.folder.path().join("released.json");
+    let released = serde_json::json!({
+        "clusters": {"shop": {
+            "created": "2026-01-01T00:00:00Z",
+            "said": {"DBClusterParameterGroupName": "g", "EngineVersion": "8.0"},
+        }},
+        "parameter_groups": {"g": {
+            "family": "aurora-mysql8.0",
+            "description": "d",
+            "parameters": {"max_connections": {"value": "10", "method": "immediate"}},
+        }},
+    });
+    std::fs::write(&path, released.to_string()).expect("the folder exists");
+    let service = RdsService::open(client.platform.clone(), FileMetadataStore(path), None).expect("it opens");
+    let client = TestClient { state: ApiState::new(Arc::new(service)), ..client };
+    client.platform.parameters.lock().expect("the lock is not poisoned").insert("outside".into(), "1".into());
+    assert_eq!(texts(&client.expect_success(&instance("c")), "EngineVersion"), ["8.0.mysql_aurora.3.08.0"]);
+    assert_eq!(variable(&client, "outside").as_deref(), Some("1"));
+}
