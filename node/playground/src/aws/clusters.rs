@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 
+use crds::AutoPause;
 use crds::cluster::ClusterMode;
 use crds::manifest::AuroraClusterManifest;
 use node_aws::platform::{NewCluster, PlatformError, PlatformResult, ResourceState, backtrack_window_spec};
@@ -250,6 +251,7 @@ impl PlaygroundPlatform {
         }
         spec.parameters = manifest::to_spec_parameters(&new.parameters);
         spec.backtrack_window = backtrack_window_spec(new.backtrack_window);
+        spec.auto_pause = new.auto_pause.map(|after| AutoPause::from_seconds(after.as_secs()));
         let accepted = manifest::validate_for_playground(manifest.clone(), PathBuf::from("the request"));
         accepted.map(|_| manifest).map_err(|error| PlatformError::InvalidValue(error.to_string()))
     }

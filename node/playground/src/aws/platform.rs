@@ -4,14 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 use std::sync::PoisonError;
+use std::time::Duration;
 
-use crds::cluster::ClusterMode;
+use crds::AutoPause;
+use crds::cluster::{AuroraClusterSpec, ClusterMode};
 use crds::target_time::TargetTime;
+use crds::validate::validate_spec;
 use jiff::Timestamp;
 use node_api::Role;
 use node_aws::platform::{
     ClusterParameters, CustomEndpoint, DbCluster, DbInstance, NewCluster, PauseState, Platform,
-    PlatformError, PlatformResult, ResourceState, RestoreSource, SnapshotListing,
+    PlatformError, PlatformResult, ResourceState, RestoreSource, SnapshotListing, backtrack_window_spec,
 };
 
 use super::clusters::PlaygroundPlatform;
@@ -21,7 +24,8 @@ use crate::backup_commands::bootstrap_from_snapshot;
 use crate::container::ParameterError;
 use crate::control::ControlRequest;
 use crate::custom_endpoints::CustomEndpointSpec;
-use crate::data_dir::{DataDir, DataDirError};
+use crate::data_dir::{DataDir, DataDirError, PlaygroundMetadata};
+use crate::instance_list;
 use crate::manifest;
 use crate::point_in_time;
 use crate::snapshots::SnapshotDir;
@@ -139,6 +143,30 @@ impl Platform for PlaygroundPlatform {
         Ok(())
     }
 
+    fn set_backtrack_window(&self, cluster: &str, seconds: u32) -> PlatformResult {
+        let window = backtrack_window_spec(seconds);
+        let request = ControlRequest::SetBacktrackWindow(window.clone());
+        self.change_spec(cluster, request, |spec| spec.backtrack_window = window)
+    }
+
+    fn set_auto_pause(&self, cluster: &str, after: Option<Duration>) -> PlatformResult {
+        if after.is_some() {
+            self.reject_in_container("enable auto-pause with BOREALIS_AUTO_PAUSE")?;
+        }
+        let auto_pause = after.map(|after| AutoPause::from_seconds(after.as_secs()));
+        let request = ControlRequest::SetAutoPause(auto_pause.clone().map(|auto_pause| auto_pause.after));
+        self.change_spec(cluster, request, |spec| spec.auto_pause = auto_pause)
+    }
+
+    fn resume_if_paused(&self, cluster: &str) -> PlatformResult<bool> {
+        let runner = self.runner(cluster)?;
+        let state = runner.observed().pause_state();
+        if matches!(state, PauseState::Pausing | PauseState::Paused) {
+            runner.request_and_refresh(&ControlRequest::Resume)?;
+        }
+        Ok(state != PauseState::Running)
+    }
+
     fn start(&self, cluster: &str) -> PlatformResult {
         let _ = fs::remove_file(self.stopped_marker_path(cluster));
         self.enqueue_start(cluster, Vec::new(), Box::new(|| Ok(())))
@@ -158,7 +186,7 @@ impl Platform for PlaygroundPlatform {
         let runner = self.runner(cluster)?;
         let mut observed = runner.observed();
         let instance_count = observed.report.as_ref().map_or(0, |report| report.instances.len());
-        let max = usize::from(crate::instance_list::INSTANCES_MAX);
+        let max = usize::from(instance_list::INSTANCES_MAX);
         if instance_count + observed.adding.len() >= max {
             return Err(PlatformError::TooManyInstances { max });
         }
@@ -178,6 +206,10 @@ impl Platform for PlaygroundPlatform {
 
     fn restart_instance(&self, cluster: &str, name: &str) -> PlatformResult {
         let runner = self.runner(cluster)?;
+        if self.resume_if_paused(cluster)? {
+            // The restart is recognized by a new process ID, so the instance must have one first.
+            runner.request_and_refresh(&ControlRequest::ResumeAndWait)?;
+        }
         let mut observed = runner.observed();
         let pid = observed.report.as_ref().and_then(|report| {
             report.instances.iter().find(|instance| instance.name == name).and_then(|instance| instance.pid)
@@ -297,6 +329,34 @@ impl Platform for PlaygroundPlatform {
 }
 
 impl PlaygroundPlatform {
+    /// Changes a cluster's spec with a control request or, if the cluster is stopped, with `edit`.
+    fn change_spec(
+        &self,
+        cluster: &str,
+        request: ControlRequest,
+        edit: impl FnOnce(&mut AuroraClusterSpec),
+    ) -> PlatformResult {
+        let runner = self.runner(cluster)?;
+        let state = runner.observed().state;
+        match state {
+            ResourceState::Available => runner.request_and_refresh(&request).map(drop),
+            ResourceState::Creating | ResourceState::Starting | ResourceState::Backtracking => {
+                runner.enqueue(ClusterJob::Request(request));
+                Ok(())
+            }
+            ResourceState::Stopped | ResourceState::Failed => {
+                let Some(mut record) = runner.layout.record().map_err(PlatformError::backend)? else {
+                    return Err(PlatformError::InvalidState("the cluster has never started".to_owned()));
+                };
+                edit(&mut record.spec);
+                runner.layout.write_metadata(&record).map_err(PlatformError::backend)
+            }
+            ResourceState::Stopping | ResourceState::Deleting | ResourceState::Rebooting => {
+                Err(PlatformError::InvalidState("the cluster is shutting down: try again later".to_owned()))
+            }
+        }
+    }
+
     /// Returns the names of the snapshots being created.
     fn snapshots_in_progress(&self) -> BTreeSet<String> {
         self.lock_runners().values().flat_map(|runner| runner.observed().snapshotting.clone()).collect()
@@ -362,16 +422,20 @@ fn to_db_cluster(runner: &ClusterRunner, in_container: bool) -> DbCluster {
             incarnation: instance.pid.unwrap_or(0).into(),
         });
     }
-    for (name, tier) in &observed.adding {
-        let (state, host) = (ResourceState::Creating, String::new());
+    let recorded = record
+        .iter()
+        .filter(|_| report.is_none() && observed.state != ResourceState::Creating)
+        .flat_map(recorded_instances);
+    let adding = observed.adding.iter().map(|(name, tier)| (name.clone(), *tier, ResourceState::Creating));
+    for (name, tier, state) in recorded.map(|(name, tier)| (name, tier, observed.state)).chain(adding) {
         instances.push(DbInstance {
-            name: name.clone(),
+            name,
             state,
             writer: false,
-            host,
+            host: String::new(),
             port: 0,
             zone: 0,
-            tier: *tier,
+            tier,
             incarnation: 0,
         });
     }
@@ -387,7 +451,7 @@ fn to_db_cluster(runner: &ClusterRunner, in_container: bool) -> DbCluster {
         state: observed.state,
         multi_master,
         deletion_protection: None,
-        pause: PauseState::Running,
+        pause: observed.pause_state(),
         user: user.unwrap_or_else(|| crate::commands::DEFAULT_USER.to_owned()),
         port: cluster.map(|at| at.port).or(any.map(|one| one.port)).unwrap_or(3306),
         endpoint: cluster.map(|at| host(&at.host)),
@@ -407,13 +471,28 @@ fn to_db_cluster(runner: &ClusterRunner, in_container: bool) -> DbCluster {
     }
 }
 
+/// Returns the names and promotion tiers of the instances of a cluster that has not reported its status yet, for example
+/// because it was stopped when the API started.
+fn recorded_instances(record: &PlaygroundMetadata) -> Vec<(String, u8)> {
+    let from_spec =
+        || Some(instance_list::from_manifest(&validate_spec(&record.cluster, &record.spec).ok()?));
+    let instances = record.roster.clone().or_else(from_spec).unwrap_or_default();
+    instances.into_iter().map(|instance| (instance.name, instance.tier)).collect()
+}
+
 fn restorable_time_range(archive: &ArchiveReport) -> Option<(Timestamp, Timestamp)> {
     let time = |unix_ms: Option<u64>| Timestamp::from_millisecond(i64::try_from(unix_ms?).ok()?).ok();
     Some((time(archive.earliest_restorable_time)?, time(archive.latest_restorable_time)?))
 }
 
 fn is_writer(observed: &ObservedCluster, instance: &InstanceReport) -> bool {
-    observed.state == ResourceState::Available && instance.role == Role::Writer
+    let paused = observed.report.as_ref().filter(|_| observed.pause_state() != PauseState::Running);
+    let Some(report) = paused else {
+        return observed.state == ResourceState::Available && instance.role == Role::Writer;
+    };
+    let last_writer = report.instances.iter().find(|one| Some(&one.name) == observed.last_writer.as_ref());
+    report.mode == ClusterMode::MultiMaster
+        || last_writer.or(report.instances.first()).is_some_and(|writer| writer.name == instance.name)
 }
 
 fn instance_state(observed: &ObservedCluster, instance: &InstanceReport) -> ResourceState {
@@ -421,6 +500,7 @@ fn instance_state(observed: &ObservedCluster, instance: &InstanceReport) -> Reso
     match (observed.state, instance.state) {
         _ if observed.removing.contains(name) => ResourceState::Deleting,
         (ResourceState::Available, _) if observed.restarting.contains_key(name) => ResourceState::Rebooting,
+        (ResourceState::Available, _) if observed.sleeping.contains(name) => ResourceState::Available,
         (ResourceState::Available | ResourceState::Starting, ProcessState::Ready) => ResourceState::Available,
         (
             ResourceState::Available | ResourceState::Starting,

@@ -7,9 +7,10 @@ use std::process::{Child, Command, ExitStatus};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
+use crds::auto_pause::AutoPauseStage;
 use crds::target_time::TargetTime;
 use jiff::Timestamp;
-use node_aws::platform::{PlatformError, PlatformResult, ResourceState};
+use node_aws::platform::{PauseState, PlatformError, PlatformResult, ResourceState};
 use tracing::{error, warn};
 
 use super::clusters::ClusterNotification;
@@ -97,8 +98,25 @@ pub(super) struct ObservedCluster {
     pub(super) backtrack_failed: bool,
     /// Instances that have been ready at least once.
     pub(super) ever_ready: BTreeSet<String>,
+    /// Instances that an automatic pause has stopped and that have not finished starting since.
+    pub(super) sleeping: BTreeSet<String>,
+    /// The instance that was the writer most recently.
+    pub(super) last_writer: Option<String>,
     /// Snapshots that were requested and have neither succeeded nor failed yet.
     pub(super) snapshotting: BTreeSet<String>,
+}
+
+impl ObservedCluster {
+    pub(super) fn pause_state(&self) -> PauseState {
+        let auto_pause = self.report.as_ref().and_then(|report| report.auto_pause);
+        match auto_pause.filter(|_| self.state == ResourceState::Available).map(|auto_pause| auto_pause.stage)
+        {
+            None | Some(AutoPauseStage::Active) => PauseState::Running,
+            Some(AutoPauseStage::Pausing) => PauseState::Pausing,
+            Some(AutoPauseStage::Paused) => PauseState::Paused,
+            Some(AutoPauseStage::Resuming) => PauseState::Resuming,
+        }
+    }
 }
 
 #[derive(Clone)]
@@ -123,6 +141,8 @@ impl ClusterRunner {
             removing: <_>::default(),
             restarting: <_>::default(),
             ever_ready: <_>::default(),
+            sleeping: <_>::default(),
+            last_writer: None,
             snapshotting: <_>::default(),
             backtrack_failed: false,
         };
@@ -340,6 +360,7 @@ impl JobWorker {
         observed.state = final_state;
         observed.ever_ready.clear();
         observed.restarting.clear();
+        observed.sleeping.clear();
         Ok(())
     }
 }
@@ -388,6 +409,11 @@ fn apply_report(observed: &Mutex<ObservedCluster>, report: StatusReport) {
     }
     for instance in &report.instances {
         observed.adding.remove(&instance.name);
+        if report.is_auto_paused() {
+            observed.sleeping.insert(instance.name.clone());
+        } else if instance.state != ProcessState::Starting {
+            observed.sleeping.remove(&instance.name);
+        }
         if instance.state != ProcessState::Ready {
             continue;
         }
@@ -397,5 +423,8 @@ fn apply_report(observed: &Mutex<ObservedCluster>, report: StatusReport) {
         }
     }
     observed.removing.retain(|name| report.instances.iter().any(|instance| instance.name == *name));
+    if let Some(writer) = report.writer() {
+        observed.last_writer = Some(writer.name.clone());
+    }
     observed.report = Some(report);
 }
