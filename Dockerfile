@@ -13,6 +13,6 @@ COPY --from=build /out/ /
 ENV PATH=/usr/local/bin:/usr/bin MYSQL_MAJOR=8.0 BOREALIS_PLAYGROUND_DIR=/var/lib/mysql
 EXPOSE 3306 3307 3308 3309 3310 7400 8080
 VOLUME ["/var/lib/mysql"]
-HEALTHCHECK --interval=5s --timeout=5s --start-period=60s CMD ["mysqladmin", "--no-defaults", "--host=localhost", "--socket=/var/run/mysqld/mysqld.sock", "ping", "--silent"]
+HEALTHCHECK --interval=5s --timeout=5s --start-period=60s CMD ["borealis-node", "container", "--health-check", "--default-socket=/var/run/mysqld/mysqld.sock"]
 ENTRYPOINT ["docker-entrypoint.sh"]
 CMD ["mysqld"]

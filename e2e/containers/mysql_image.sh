@@ -10,7 +10,7 @@ socket_says() { engine exec "$name" mysql -uroot -psecret -NBe "$1" | xargs; }
 healthy() {
   local limit=$((SECONDS + 90))
   until [ "$(engine inspect --format '{{.State.Health.Status}}' "$name")" = healthy ] \
-    && engine exec "$name" mysqladmin ping >/dev/null 2>&1; do
+    && engine exec "$name" borealis-node container --health-check --default-socket=/tmp/mysql.sock >/dev/null 2>&1; do
     if [ "$SECONDS" -ge "$limit" ] || [ "$(engine inspect --format '{{.State.Running}}' "$name")" != true ]; then
       engine logs "$name"
       return 1

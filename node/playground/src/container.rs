@@ -7,6 +7,7 @@
 
 mod datadir;
 mod first_start;
+mod health_check;
 mod help;
 mod option_files;
 mod options;
@@ -85,6 +86,9 @@ pub struct ContainerArgs {
     /// When started as root, switch to this user and group ID and make it the owner of the data directory.
     #[arg(long, value_name = "ID")]
     run_as: Option<u32>,
+    /// Check the health of the running container instead of starting a cluster.
+    #[arg(long, hide = true)]
+    health_check: bool,
     /// MySQL server options, such as --max_connections=200, or another command to run instead of the cluster.
     #[arg(value_name = "OPTION", trailing_var_arg = true, allow_hyphen_values = true)]
     command: Vec<String>,
@@ -102,6 +106,8 @@ pub enum ContainerError {
         "the data directory {path:?} contains files that Borealis did not create: use an empty directory, and import MySQL's data from a dump"
     )]
     ForeignFiles { path: PathBuf },
+    #[error("the cluster does not accept clients")]
+    Unhealthy,
     #[error("cannot run {program}")]
     Command { program: String, source: std::io::Error },
     #[error("cannot create {path:?} or change its owner to user {user}")]
@@ -143,6 +149,9 @@ pub fn run(
     check: ParameterValidator,
     list_variables: VariableLister,
 ) -> Result<(), PlaygroundError> {
+    if args.health_check {
+        return health_check::run(args);
+    }
     let arguments = match args.command.first().map(String::as_str) {
         Some("mysqld") => &args.command[1..],
         Some(option) if !option.starts_with('-') => return Err(exec_command(&args.command).into()),
@@ -295,6 +304,7 @@ fn start(
         }
         other => other,
     })?;
+    health_check::mark_starting(&args.data_dir, layout);
     if first.is_some() {
         std::fs::write(&unfinished, "").map_err(DataDirError::io("write", &unfinished))?;
     }

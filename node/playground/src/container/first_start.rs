@@ -13,7 +13,7 @@ use node_api::Role;
 
 use super::settings::{ContainerInitSettings, RootPassword};
 use super::socket::ClientSocket;
-use super::{ContainerError, INTERNAL_USER, InstanceAddress, scripts};
+use super::{ContainerError, INTERNAL_USER, InstanceAddress, health_check, scripts};
 use crate::PlaygroundError;
 use crate::control::{self, ControlError, ControlRequest, ControlResponse};
 use crate::data_dir::{DataDir, DataDirError, random_password};
@@ -100,6 +100,7 @@ impl ContainerInitializer {
         }
         let endpoints = pending_endpoints.open()?;
         self.socket.open_to_all();
+        health_check::mark_accepting_clients(&self.layout)?;
         log_endpoints(&report);
         let first = report.cluster.map_or(report.instances[0].port, |cluster| cluster.port);
         log_ready_for_connections(&version, &self.socket.path, first);

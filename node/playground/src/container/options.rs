@@ -179,6 +179,9 @@ impl ServerOptions {
             ("user", Some("mysql")) | ("console", None) => {}
             _ if COMMAND_OPTIONS.contains(&name) => {}
             ("default_time_zone", _) => return self.set_parameter("time_zone", value, check),
+            ("event_scheduler", Some(text)) if text.eq_ignore_ascii_case("disabled") => {
+                return self.set_parameter(name, Some("OFF"), check);
+            }
             // The value of this option is a file name, whereas the variable is a switch.
             ("log_bin", _) => return self.set_parameter(name, None, check),
             _ => return self.set_parameter(name, value, check),
@@ -269,6 +272,7 @@ mod tests {
             ("--sql-mode=\"\"", "sql_mode", ""),
             ("--init-connect=SET@a='b'", "init_connect", "SET@a='b'"),
             ("--loose-skip-event-scheduler", "event_scheduler", "OFF"),
+            ("--event-scheduler=DISABLED", "event_scheduler", "OFF"),
             ("--disable-event-scheduler=0", "event_scheduler", "ON"),
             ("--skip-name-resolve", "skip_name_resolve", "ON"),
             ("--default-time-zone -03:00", "time_zone", "-03:00"),

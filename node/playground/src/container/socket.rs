@@ -81,9 +81,9 @@ impl ClientSocket {
         if !self.public.load(Ordering::Acquire) && !client.peer_cred()?.pid().is_some_and(is_own_process) {
             return Ok(());
         }
-        let endpoint = match (mode, routes.borrow().instances.first()) {
-            (ClusterMode::MultiMaster, Some(instance)) => EndpointKind::Instance(instance.name.clone()),
-            _ => EndpointKind::Cluster,
+        let endpoint = match mode {
+            ClusterMode::SingleMaster => EndpointKind::Cluster,
+            ClusterMode::MultiMaster => EndpointKind::AnyInstance,
         };
         // An endpoint only passes the descriptor on, so the type of the socket does not matter to it.
         let client = TcpStream::from_std(OwnedFd::from(client.into_std()?).into())?;
