@@ -131,8 +131,8 @@ stop_and_start() {
 }
 hardened() { # read-only, without rights, as whoever
   remove
-  run --read-only --user 12345:12345 --cap-drop ALL --env MYSQL_ROOT_PASSWORD=secret && answered "$(date +%s%3N)" \
-    && same "$(socket_says 'SELECT 1')" 1
+  run --read-only --user 12345:12345 --cap-drop ALL --env MYSQL_ROOT_PASSWORD=secret --env BOREALIS_AUTO_PAUSE=2s \
+    && answered "$(date +%s%3N)"
 }
 # As GitHub Actions begins the services of a job, with their `options:`.
 service_of_a_job() {
@@ -217,6 +217,7 @@ expect "MySQL's clients and the playground's commands work inside" clients_insid
 expect "the operator and kubectl's plugin are in it" operator_inside
 expect "it stops in time, and its volume keeps the rows" stop_and_start
 expect "a read-only container of another user" hardened
+expect "an idle container pauses, stays healthy, and resumes for a client of the socket" pauses_and_resumes
 expect "a service of a job in GitHub Actions" service_of_a_job
 check_mysql_image_behavior
 written_for_mysql compose "a compose file with a writer's URL and a reader's"

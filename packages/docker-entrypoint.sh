@@ -3,6 +3,8 @@
 _main() {
   # `borealis-node` would take these options for a request for its own help or version.
   case ${1:-} in --help | -h* | --version | -V) set -- mysqld "$@" ;; esac
+  # Without a port, --console is MySQL's option.
+  if [[ ${1:-} = -* && " $* " =~ \ --console\ ([^0-9]|$) ]]; then set -- mysqld "$@"; fi
   exec borealis-node container --run-as=999 --default-socket=/var/run/mysqld/mysqld.sock "$@"
 }
 

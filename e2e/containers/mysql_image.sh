@@ -112,6 +112,15 @@ init_file_runs_at_every_start() {
   socket_says 'DROP DATABASE shop' && engine restart "$name" >/dev/null && healthy \
     && same "$(socket_says "SELECT COUNT(*) FROM starts.log; SHOW DATABASES LIKE 'shop'")" 2
 }
+# The container runs with BOREALIS_AUTO_PAUSE, and its health check runs throughout.
+pauses_and_resumes() {
+  local limit=$((SECONDS + 30))
+  until engine exec "$name" borealis-node playground status | grep -q 'the cluster is paused'; do
+    [ "$SECONDS" -lt "$limit" ] || return 1
+    sleep 0.2
+  done
+  healthy && same "$(socket_says 'SELECT 1')" 1
+}
 commands_start_no_cluster() {
   contains "$(engine run --rm "$image" --version)" 'mysqld  Ver 8.0.' \
     && engine run --rm "$image" bash -ec '

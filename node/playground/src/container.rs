@@ -80,8 +80,7 @@ pub struct ContainerArgs {
     #[arg(long, value_name = "PATH")]
     default_socket: Option<PathBuf>,
     /// Port of the web console. Use 0 for any free port.
-    // The value is optional, because `--console` is also a MySQL option.
-    #[arg(long, value_name = "PORT", default_value_t = 8080, num_args = 0..=1, default_missing_value = "8080")]
+    #[arg(long, value_name = "PORT", default_value_t = 8080)]
     console: u16,
     /// When started as root, switch to this user and group ID and make it the owner of the data directory.
     #[arg(long, value_name = "ID")]
@@ -304,7 +303,7 @@ fn start(
         }
         other => other,
     })?;
-    health_check::mark_starting(&args.data_dir, layout);
+    health_check::mark_starting(args, layout);
     if first.is_some() {
         std::fs::write(&unfinished, "").map_err(DataDirError::io("write", &unfinished))?;
     }

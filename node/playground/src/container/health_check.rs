@@ -3,7 +3,6 @@
 
 use std::os::unix::fs::symlink;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::Command;
 
 use super::{ContainerArgs, ContainerError};
@@ -18,12 +17,12 @@ const DATA_DIR_LINK: &str = ".datadir";
 const ACCEPTING_CLIENTS: &str = "accepting-clients";
 
 /// Marks the container as starting, and tells the health check where the data is.
-pub(super) fn mark_starting(default_dir: &Path, layout: &DataDir) {
-    let link = default_dir.join(DATA_DIR_LINK);
+pub(super) fn mark_starting(args: &ContainerArgs, layout: &DataDir) {
+    let link = args.data_dir.join(DATA_DIR_LINK);
     // The files may not exist. Without the link, the health check falls back to a ping.
     let _ = std::fs::remove_file(layout.run_dir().join(ACCEPTING_CLIENTS));
     let _ = std::fs::remove_file(&link);
-    if default_dir != layout.root() {
+    if args.default_socket.is_some() && args.data_dir != layout.root() {
         let _ = symlink(layout.root(), link);
     }
 }

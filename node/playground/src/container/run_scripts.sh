@@ -45,7 +45,7 @@ docker_process_init_files() {
   local _script _reader
   for _script; do
     # A call from a script does not count as progress.
-    [ ${#FUNCNAME[@]} -gt 1 ] || printf %s "$_script" >|"$_progress_file"
+    [ "${FUNCNAME[*]:1}" != main ] || printf %s "$_script" >|"$_progress_file"
     case $_script in
       *.sh) _reader= ;;
       *.sql) _reader='cat' ;;
