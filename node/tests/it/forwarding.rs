@@ -45,8 +45,8 @@ fn replica_forwards_writes_when_enabled() {
     assert_eq!(error_code(&replica.query_drop("INSERT INTO t VALUES (1, 'twice')")), Some(1062));
     assert_eq!(error_code(&replica.query_drop("CREATE TABLE u (id INT)")), NOT_FORWARDED);
 
-    check_temporary_tables_stay_on_the_replica(&mut replica, &mut writer);
     run(&mut replica, "CALL mysql.rds_set_configuration('binlog retention hours', 72)");
+    check_temporary_tables_stay_on_the_replica(&mut replica, &mut writer);
     let uuid = server_uuid(&mut writer);
     assert_eq!(server_uuid(&mut replica), uuid);
 
