@@ -164,7 +164,8 @@ fn cluster_endpoint_is_held_until_the_cluster_has_resumed() {
 
 #[test]
 fn multi_master_services_select_no_pod_while_the_cluster_pauses() {
-    let desired = ValidatedCluster { mode: ClusterMode::MultiMaster, ..spec() };
+    let mut desired = spec();
+    desired.mode = ClusterMode::MultiMaster;
     let selector = |stage| {
         applied(&desired, &cluster("WWW", stage), ChildKind::Service, "shop-0")["spec"]["selector"].clone()
     };
@@ -174,7 +175,8 @@ fn multi_master_services_select_no_pod_while_the_cluster_pauses() {
 
 #[test]
 fn hibernation_ends_a_pause_without_starting_instances() {
-    let (desired, observed) = (ValidatedCluster { hibernated: true, ..spec() }, cluster("---", Paused));
+    let (mut desired, observed) = (spec(), cluster("---", Paused));
+    desired.hibernated = true;
     assert_eq!(next_status(&desired, &observed).unwrap().stage, Active);
     assert_eq!(steps(&desired, &observed).last(), Some(&ReconcileStep::CloseActivator));
     assert_eq!(applied(&desired, &observed, ChildKind::StatefulSet, "shop")["spec"]["replicas"], 0);
