@@ -75,7 +75,7 @@ pause_single_master() {
   expect "nap: a restart of the operator does not resume it" pause_survives_an_operator_restart
   expect "nap: a snapshot does not resume it" pause_takes_a_snapshot
   expect "nap: the custom endpoint resumes it" pause_returns nap-custom-reports 'SELECT id, @@innodb_read_only FROM kept' '7 1'
-  expect "nap: a connection while the pods stop succeeds" pause_connect_at Paused nap-reader
+  expect "nap: a connection while the pods stop succeeds" pause_connect_at Paused nap-cluster-ro
   expect "nap: a resume is not a failover" test -z "$(field nap .status.lastFailover)"
   expect "nap: a backtrack works while it is paused" pause_backtracks
   expect "nap pauses again" pause_completes

@@ -217,11 +217,11 @@ mod tests {
         let (activator, notifier) = (Activator::default(), ClusterChangeNotifier::default());
         let mut changes = notifier.subscribe();
         let at = ClusterRef { namespace: "prod".into(), name: "shop".into() };
-        let services = ["shop-cluster", "shop-reader"].map(str::to_owned);
+        let services = ["shop-cluster", "shop-cluster-ro"].map(str::to_owned);
         activator.listen(&at, &services, Ipv4Addr::LOCALHOST.into(), &notifier).unwrap();
         let addresses = activator.observe(&at).unwrap().addresses;
         let mut writes = TcpStream::connect(addresses["shop-cluster"]).await.unwrap();
-        let mut reads = TcpStream::connect(addresses["shop-reader"]).await.unwrap();
+        let mut reads = TcpStream::connect(addresses["shop-cluster-ro"]).await.unwrap();
         assert_eq!([changes.next().await, changes.next().await], [Some(at.clone()), Some(at.clone())]);
         assert_eq!(activator.observe(&at).unwrap().connections, 2);
 

@@ -101,7 +101,7 @@ fn instances_stop_only_after_the_endpoints_have_moved_and_all_refuse_clients() {
     let mut observed = cluster("Wrr", Pausing);
     assert!(asks_to_refuse(&observed));
     assert_eq!(applied(&spec(), &observed, ChildKind::StatefulSet, "shop")["spec"]["replicas"], 3);
-    observed.children.remove(&slice_ref("shop-reader"));
+    observed.children.remove(&slice_ref("shop-cluster-ro"));
     assert!(!asks_to_refuse(&observed));
     assert_eq!(next("Wrr", Pausing, |one| report(one, 0, |status| status.refuses_clients = true)), Pausing);
     assert_eq!(next("Wrr", Pausing, refuse_all), Paused);
@@ -141,8 +141,8 @@ fn resume_routes_each_endpoint_when_its_instances_are_ready() {
     };
     assert_eq!(targets("r--", "shop-0"), "", "no writer has been elected");
     assert_eq!(targets("-W-", "shop-cluster"), "10.0.0.2:3306");
-    assert_eq!(targets("-W-", "shop-reader"), "");
-    assert_eq!(targets("-Wr", "shop-reader"), "10.0.0.3:3306");
+    assert_eq!(targets("-W-", "shop-cluster-ro"), "");
+    assert_eq!(targets("-Wr", "shop-cluster-ro"), "10.0.0.3:3306");
     assert_eq!([next("-Wr", Resuming, |_| {}), next("rWr", Resuming, |_| {})], [Resuming, Active]);
     assert_eq!(next("Wrr", Resuming, refuse_all), Resuming);
     assert_eq!(next("-Wr", Resuming, |one| one.now += SignedDuration::from_secs(100)), Active);
