@@ -16,6 +16,7 @@ mod geometry;
 mod hashing;
 mod json;
 mod json_merge_search;
+mod json_schema;
 mod json_table;
 mod number;
 mod regexp;
@@ -78,6 +79,7 @@ const FUNCTION_GROUPS: &[FunctionGroup] = &[
     (crypto::VOLATILE, &[], 0, false),
     (xml::FUNCTIONS, &[], DETERMINISTIC, false),
     (json_merge_search::FUNCTIONS, json_table::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
+    (json_schema::FUNCTIONS, &[], DETERMINISTIC | READS_JSON_SUBTYPE, false),
     (json::FUNCTIONS, json::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
     (&[], json::JSON_RESULT_HELPERS, DETERMINISTIC | RETURNS_JSON, false),
 ];

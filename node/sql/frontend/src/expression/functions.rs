@@ -154,7 +154,7 @@ const MISC_FUNCTIONS: &[SpecialCaseFunction] = &[
 
 /// MySQL functions that are not implemented. Unimplemented spatial functions are not listed, because they are
 /// recognized by the prefixes `st_` and `mbr`.
-const UNSUPPORTED_FUNCTIONS: &str = "distance gtid_subset gtid_subtract json_schema_valid json_schema_validation_report \
+const UNSUPPORTED_FUNCTIONS: &str = "distance gtid_subset gtid_subtract \
     json_storage_free master_pos_wait source_pos_wait validate_password_strength wait_for_executed_gtid_set";
 
 /// Aurora's functions that call other AWS services. They also fail with error 1235.
