@@ -21,6 +21,7 @@ use node_sql::cluster_locks::{CONNECTION_ID_STEP, ClusterLockAgent};
 use node_sql::context::InstanceState;
 use node_sql::error::{SqlError, SqlResult};
 use node_sql::forward::WriteForwardingEndpoint;
+use node_sql::name_case::{VolumeSettings, set_lower_case_table_names};
 use node_sql::row_store::RowStore;
 use node_sql::time_zone::set_system_zone;
 use node_sql::types::Value;
@@ -50,6 +51,8 @@ use crate::role::{ClientActivity, InstanceConfig};
 use crate::simulated_delays::SimulatedDelays;
 use crate::stats::StatementStats;
 use crate::volume::VolumeHandle;
+
+const LOWER_CASE_NAMES: &str = "lower_case_table_names";
 
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
@@ -90,6 +93,8 @@ pub(crate) struct MysqlServer {
     server: Server,
     backend: Arc<SqlBackend>,
     database: String,
+    /// The parameter `lower_case_table_names`, if the cluster sets it.
+    lower_case_names: Option<bool>,
     events: Mutex<Option<EventScheduler>>,
     /// Present in multi-master mode.
     lock_agent: Mutex<Option<ClusterLockAgent>>,
@@ -142,6 +147,13 @@ pub(crate) fn start(
     for (parameter, warning) in variables.ineffective_parameters() {
         tracing::warn!(parameter, "{warning}");
     }
+    let is_name_case =
+        |(name, _): &(String, String)| name.replace('-', "_").eq_ignore_ascii_case(LOWER_CASE_NAMES);
+    let lower_case_names = config
+        .parameters
+        .iter()
+        .any(is_name_case)
+        .then(|| integer_variable(&variables, LOWER_CASE_NAMES, 0) == 1);
     variables.set_read_only(!store.is_writable());
     variables.set_server_uuid(&volume.server_uuid());
     let protocol = ServerOptions {
@@ -179,8 +191,17 @@ pub(crate) fn start(
     let (database, events) = (config.database.clone(), Mutex::new(Some(events)));
     let (forwarding, storage) = (host.forwarding.clone(), config.storage.clone());
     let lock_server = engine.lock_server.get().cloned();
-    let server =
-        MysqlServer { server, backend, database, events, lock_agent, lock_server, forwarding, storage };
+    let server = MysqlServer {
+        server,
+        backend,
+        database,
+        lower_case_names,
+        events,
+        lock_agent,
+        lock_server,
+        forwarding,
+        storage,
+    };
     server.connect_to_lock_server();
     Ok(server)
 }
@@ -267,9 +288,24 @@ impl MysqlServer {
     pub(crate) fn refuse_new_clients(&self) {
         self.server.registry().stop_accepting();
     }
+    /// Applies the settings that were fixed when the volume was created. A writer fixes them for a new volume.
+    fn adopt_volume_settings(&self, writer: bool) -> SqlResult<()> {
+        let requested = VolumeSettings { lower_case_table_names: self.lower_case_names == Some(true) };
+        let enabled = self.backend.sessions.volume_settings(requested, writer)?.lower_case_table_names;
+        set_lower_case_table_names(enabled);
+        let variables = &self.backend.instance.variables;
+        variables.adopt_lower_case_table_names(enabled, self.lower_case_names)?;
+        if self.lower_case_names == Some(!enabled)
+            && let Some(warning) = variables.ineffective_parameters().get(LOWER_CASE_NAMES)
+        {
+            tracing::warn!(parameter = LOWER_CASE_NAMES, "{warning}");
+        }
+        Ok(())
+    }
     /// Creates the configured database if `create` is set. Otherwise only checks for it, and returns error
     /// 1049 if it is missing.
     pub(crate) fn create_or_check_database(&self, create: bool) -> SqlResult<()> {
+        self.adopt_volume_settings(create)?;
         let name = self.database.replace('`', "``");
         let statement = if create { "CREATE DATABASE IF NOT EXISTS" } else { "USE" };
         self.backend.execute_internal(&format!("{statement} `{name}`")).map(drop)

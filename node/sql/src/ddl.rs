@@ -23,6 +23,7 @@ mod rebuild;
 mod replica_metadata;
 mod stored_programs;
 mod upgrade;
+mod volume_settings;
 
 use std::cell::RefCell;
 use std::sync::Arc;

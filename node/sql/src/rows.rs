@@ -3,6 +3,7 @@
 use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::column_conversion::auto_increment_value;
 use node_sql_catalog::performance_schema::RowIoCounts;
+use node_sql_catalog::schema::multi_valued;
 use node_sql_catalog::storage::encoding::{
     IndexEntry, ROW_INDEX, decode_row, encode_row, hidden_row_key, hidden_row_number, index_entries,
     index_entry, index_range, row_key,
@@ -92,6 +93,20 @@ impl RowWriter<'_> {
         with_txn(self.slot, |txn| txn.lock(key, self.wait))
     }
 
+    /// Returns a row's entries in a FULLTEXT or multi-valued index, sorted by key.
+    fn multiple_entries(&self, index: &IndexDef, row: &[Value], key: &Key) -> SqlResult<Vec<IndexEntry>> {
+        match index.indexes_array {
+            true => multi_valued::entries(self.table, index, row, key),
+            false => Ok(index_entries(self.table, index, row, key)),
+        }
+    }
+
+    /// Locks the unique ones among a row's new entries. Returns the key of the first row that already has one.
+    fn find_owner<'e>(&self, entries: impl Iterator<Item = &'e IndexEntry>) -> SqlResult<Option<Key>> {
+        let mut owners = entries.filter(|entry| entry.unique).map(|entry| self.lock(&entry.key));
+        owners.find_map(Result::transpose).transpose()
+    }
+
     /// Inserts a complete row and returns its key. All unique keys are checked before anything is written.
     pub(crate) fn insert(&self, row: &[Value]) -> SqlResult<Result<Key, DuplicateKey>> {
         let key = match self.table.primary() {
@@ -106,8 +121,12 @@ impl RowWriter<'_> {
         };
         let mut entries = Vec::with_capacity(self.table.indexes.len());
         for index in self.secondary_indexes() {
-            if index.fulltext {
-                entries.extend(index_entries(self.table, index, row, &key));
+            if !index.is_ordered() {
+                let all = self.multiple_entries(index, row, &key)?;
+                if let Some(other) = self.find_owner(all.iter())? {
+                    return Ok(Err(self.duplicate(index, row, other)));
+                }
+                entries.extend(all);
                 continue;
             }
             let entry = index_entry(self.table, index, row, &key);
@@ -183,17 +202,22 @@ impl RowWriter<'_> {
         let mut changes: Vec<(IndexEntry, IndexEntry)> = Vec::new();
         let (mut removed, mut added) = (Vec::new(), Vec::new());
         for index in self.secondary_indexes() {
-            if index.fulltext {
+            if !index.is_ordered() {
                 if moved || index.columns.iter().any(|column| old[*column] != new[*column]) {
                     let before = index_entries(self.table, index, old, key);
-                    let after = index_entries(self.table, index, new, &new_key);
+                    let after = self.multiple_entries(index, new, &new_key)?;
                     // The old and the new list of index entries are both sorted.
                     let is_in = |all: &[IndexEntry], one: &IndexEntry| {
                         all.binary_search_by(|it| it.key.cmp(&one.key)).is_ok()
                     };
                     removed
                         .extend(before.iter().filter(|one| !is_in(&after, one)).map(|one| one.key.clone()));
-                    added.extend(after.iter().filter(|one| !is_in(&before, one)).map(|one| one.key.clone()));
+                    if let Some(other) = self.find_owner(after.iter().filter(|one| !is_in(&before, one)))? {
+                        return Ok(Err(self.duplicate(index, new, other)));
+                    }
+                    // A unique entry keeps its key when the row moves, but must refer to the new row key.
+                    let written = after.iter().filter(|one| moved || !is_in(&before, one));
+                    added.extend(written.map(|one| one.key.clone()));
                 }
                 continue;
             }

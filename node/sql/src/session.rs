@@ -45,6 +45,7 @@ use node_locks::memory_budget::MemoryReservation;
 use node_sql_catalog::accounts::{Account, AccountName, AccountPolicy, Accounts};
 use node_sql_catalog::catalog::{Catalog, ColumnDef};
 use node_sql_catalog::context::{InstanceState, KillSignal, SessionContext, SessionState};
+use node_sql_catalog::name_case::{VolumeSettings, fold_name};
 use node_sql_catalog::performance_schema::InstrumentedThread;
 use node_sql_catalog::plan::{InsertSource, IsolationLevel, Statement, TableName};
 use node_sql_catalog::session::forwarding::{WriteForwarder, WriteForwardingEndpoint};
@@ -185,6 +186,10 @@ impl SessionManager {
             session.use_database(database)?;
         }
         Ok(session)
+    }
+    /// Returns the volume's settings. A new volume gets the `requested` ones.
+    pub fn volume_settings(&self, requested: VolumeSettings, writer: bool) -> SqlResult<VolumeSettings> {
+        self.open_internal()?.with_ddl_executor(|executor| executor.volume_settings(requested, writer))
     }
     /// Publishes the address at which this writer accepts writes forwarded by replicas.
     pub fn publish_forwarding_address(&self, address: &WriteForwardingEndpoint) -> SqlResult<()> {
@@ -470,6 +475,7 @@ impl Session {
     }
     /// Sets the default database. Fails with 1049 if it does not exist.
     pub fn use_database(&mut self, name: &str) -> SqlResult<()> {
+        let name = &fold_name(name.to_owned());
         let found = self.schema_view().database(name)?;
         if !self.privileges()?.can_use_database(found.as_ref().map_or(name, |found| &found.name)) {
             return Err(SqlError::database_denied(

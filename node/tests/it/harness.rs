@@ -208,6 +208,11 @@ impl PlaygroundFixture {
         self.dir.path().join("cluster.yaml").to_str().expect("temporary paths are text").to_owned()
     }
 
+    /// Replaces the manifest for the next [`Self::restart`].
+    pub(crate) fn replace_manifest(&self, yaml: &str) {
+        std::fs::write(self.manifest(), yaml).expect("the manifest is writable");
+    }
+
     /// Starts the cluster again after `down --keep-data`.
     pub(crate) fn restart(&self) {
         self.start(&[]);

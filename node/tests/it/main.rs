@@ -24,6 +24,7 @@ mod load;
 mod mariadb;
 mod metrics;
 mod multi_master;
+mod name_case;
 mod partitions;
 mod playground;
 mod prerequisites;

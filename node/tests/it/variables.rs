@@ -111,7 +111,7 @@ const SCENARIOS: &[(&[&str], Scenario)] = &[
     (&["general_log", "slow_query_log", "long_query_time", "log_output"], queries_are_logged),
     (&["event_scheduler", "server_id"], events_run),
     (&["borealis_max_transaction_bytes"], transactions_are_limited),
-    (&["aurora_read_replica_read_committed"], replicas_opt_in_to_read_committed),
+    (&["aurora_read_replica_read_committed"], replicas_can_ignore_read_committed),
     (&["init_connect"], connections_are_initialized),
     (&["character_set_results"], results_keep_their_own_bytes),
     (
@@ -127,6 +127,11 @@ const SCENARIOS: &[(&[&str], Scenario)] = &[
 /// Variables that need a failover, a lost vote or another cluster, each with the file and name of the test
 /// that covers it.
 const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
+    (
+        &["lower_case_table_names"],
+        include_str!("name_case.rs"),
+        "names_ignore_case_on_a_volume_that_was_created_so",
+    ),
     (
         &[
             "borealis_min_failover_seconds",
@@ -184,7 +189,7 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
 ];
 
 /// Returns the first row of the last statement, or the code of the first error.
-fn result(connection: &mut Conn, statements: &str) -> String {
+pub(crate) fn result(connection: &mut Conn, statements: &str) -> String {
     let mut row = None;
     for statement in statements.split("; ") {
         match connection.query::<Row, _>(statement) {
@@ -398,7 +403,7 @@ fn transactions_are_limited(cluster: &PlaygroundFixture) {
     assert_eq!(result(&mut admin, insert), "1197");
 }
 
-fn replicas_opt_in_to_read_committed(cluster: &PlaygroundFixture) {
+fn replicas_can_ignore_read_committed(cluster: &PlaygroundFixture) {
     let mut writer = cluster.connect("cluster");
     for (setting, expected) in [("OFF", "0"), ("ON", "1")] {
         let mut reader = cluster.connect(&cluster.replica());
@@ -469,7 +474,7 @@ fn writes_are_forwarded(cluster: &PlaygroundFixture) {
 
 #[test]
 fn parameters_without_effect_are_reported() {
-    let more = "  parameters:\n    lower_case_table_names: 1\n    log_bin: changes\n    auto_increment_increment: 5\n    \
+    let more = "  parameters:\n    lower_case_table_names: 2\n    log_bin: changes\n    auto_increment_increment: 5\n    \
                 performance_schema: 0\n    max_connections: 50\n";
     let cluster = PlaygroundFixture::up(
         &TestManifest { mode: "MultiMaster", extra_spec: more, ..TestManifest::small() },
@@ -481,7 +486,7 @@ fn parameters_without_effect_are_reported() {
     let expected = Some("auto_increment_increment log_bin lower_case_table_names".to_owned());
     cluster.wait_for("the warnings", |status| names(&status["ineffective_parameters"]) == expected);
     let warning =
-        "Setting 'lower_case_table_names' has no effect: it is fixed in Borealis. The value in force is '0'";
+        "Setting 'lower_case_table_names' has no effect: the value 2 needs a case-insensitive file system";
     assert!(cluster.playground(&["status"]).contains(warning));
     assert!(cluster.http("it-0", "/v1/status").contains(warning));
     let log = std::fs::read_to_string(cluster.data().join("logs/it-0.log")).expect("the instance's log");

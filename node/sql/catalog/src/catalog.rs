@@ -76,6 +76,9 @@ pub struct ColumnDef {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "own_collation")]
     pub explicit_collation: bool,
+    /// For the hidden column of a UNIQUE multi-valued index, the type of the indexed array elements.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub array_element: Option<ColumnType>,
 }
 
 /// Name prefix of the hidden column behind a functional index, `KEY ((expression))`. The rest of the name is
@@ -109,6 +112,7 @@ impl ColumnDef {
             generated: None,
             invisible: false,
             explicit_collation: false,
+            array_element: None,
         }
     }
     /// Creates a NOT NULL column without a default.
@@ -160,6 +164,9 @@ pub struct IndexDef {
     /// The index was declared USING BTREE. For display only.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub btree: bool,
+    /// The index has one entry for each element of an array ([`crate::schema::multi_valued`]).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub indexes_array: bool,
 }
 
 impl IndexDef {
@@ -170,7 +177,7 @@ impl IndexDef {
     }
     /// Returns whether the index entries are sorted by column value.
     pub fn is_ordered(&self) -> bool {
-        !self.fulltext && !self.spatial
+        !self.fulltext && !self.spatial && !self.indexes_array
     }
     /// Returns whether both indexes return the same rows in the same order.
     pub fn is_duplicate_of(&self, other: &Self) -> bool {
@@ -506,6 +513,7 @@ impl TableDef {
             _ if self.indexes.iter().any(|index| !index.tokenizer.is_default()) => {
                 format_versions::TOKENIZER_OPTIONS
             }
+            _ if self.indexes.iter().any(|index| index.indexes_array) => format_versions::ARRAY_INDEX_ENTRIES,
             _ if self.collation.info().needs_extended_format || types.any(is_extended_type) => {
                 format_versions::EXTENDED_TYPES
             }

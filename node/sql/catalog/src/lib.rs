@@ -11,6 +11,7 @@ pub mod column_conversion;
 pub mod context;
 pub mod fault_injection;
 pub mod load_data;
+pub mod name_case;
 pub mod performance_schema;
 pub mod plan;
 pub mod schema;

@@ -4,6 +4,7 @@ pub mod column_spec;
 pub mod event_schedule;
 pub mod fulltext;
 pub mod indexes;
+pub mod multi_valued;
 pub mod partitions;
 pub mod statistics;
 pub mod stored_program;

@@ -23,6 +23,7 @@ use node_sql_catalog::plan::{
     TableReference,
 };
 use node_sql_catalog::schema::indexes::{build_index_def, check_key_part, non_redundant_indexes};
+use node_sql_catalog::schema::multi_valued;
 use node_sql_parser::ast::{
     AlterItem, CollationSpec, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignKeySpec, QualifiedName,
     Query, TableElement, TableOptions, ViewOrProgramOptions,
@@ -30,7 +31,7 @@ use node_sql_parser::ast::{
 use node_sql_parser::column_types::with_collation;
 use node_sql_parser::identifiers::{check_table_name, contains_ignore_case};
 use node_sql_parser::lexer::{Token, TokenKind, tokenize};
-use node_sql_parser::{parse_expression_text, referenced_column_names};
+use node_sql_parser::{parse_expression_text, referenced_column_names, subexpression_text};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_identifier;
@@ -430,6 +431,15 @@ impl Binder<'_> {
         let mut columns: Vec<ColumnDef> = Vec::new();
         for (name, _) in &index.columns {
             let Some(expression) = name.strip_prefix(FUNCTIONAL_COLUMN_PREFIX) else { continue };
+            if let Some(existing) = table.column(name).map(|ordinal| &table.columns[ordinal])
+                && index.unique
+                && existing.is_multi_valued()
+                && existing.array_element.is_none()
+            {
+                return Err(SqlError::unsupported(
+                    "a UNIQUE multi-valued index on the expression of a non-unique one",
+                ));
+            }
             if table.column(name).is_some() || columns.iter().any(|column| column.name == *name) {
                 continue;
             }
@@ -448,11 +458,13 @@ impl Binder<'_> {
             if parsed.contains_call(|call| is_volatile(&call.name, call.args.len())) {
                 return Err(SqlError::functional_index_function_is_not_allowed(index_name));
             }
+            let mut array_element = None;
             let expression = match &parsed.kind {
-                ExprKind::CastArray(..) if index.unique => {
-                    return Err(SqlError::unsupported("UNIQUE multi-valued indexes"));
+                ExprKind::CastArray(array, ty) if index.unique => {
+                    array_element = Some(multi_valued::element_type(ty)?);
+                    format!("CAST({} AS JSON)", subexpression_text(expression, array))
                 }
-                // A multi-valued index does not index the array elements, so lookups scan the table. Index a
+                // Other multi-valued indexes do not index the array elements, so lookups scan the table. Index a
                 // placeholder expression that depends on the same columns.
                 ExprKind::CastArray(..) => named
                     .iter()
@@ -464,12 +476,12 @@ impl Binder<'_> {
                 return Err(SqlError::functional_index_function_is_not_allowed(index_name));
             }
             let ty = query.columns.first().map_or(ColumnType::Null, |meta| meta.ty.clone());
-            if ty.is_lob() {
+            if ty.is_lob() && array_element.is_none() {
                 return Err(SqlError::functional_index_on_lob());
             }
             let generated = Some(GeneratedColumn { expression, stored: false });
             let column = ColumnDef::new(name.clone(), ty);
-            columns.push(ColumnDef { generated, default: None, invisible: true, ..column });
+            columns.push(ColumnDef { generated, default: None, invisible: true, array_element, ..column });
         }
         Ok(columns)
     }

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
 use node_sql_catalog::catalog::{ColumnDef, TableDef};
+use node_sql_catalog::name_case::lower_case_table_names;
 use node_sql_catalog::schema::column_spec::ColumnSpec;
 use node_sql_parser::parse_column_type;
 use node_sql_types::collation::Collation;
@@ -37,7 +38,11 @@ struct SystemDatabase {
     result_types: HashMap<(&'static str, usize), ColumnType>,
 }
 
-static DEFINITIONS: LazyLock<[SystemDatabase; 4]> = LazyLock::new(|| {
+static DEFINITIONS: LazyLock<[SystemDatabase; 4]> = LazyLock::new(|| load_definitions(false));
+/// The definitions with `lower_case_table_names = 1`.
+static LOWER_CASE_DEFINITIONS: LazyLock<[SystemDatabase; 4]> = LazyLock::new(|| load_definitions(true));
+
+fn load_definitions(lower_case_names: bool) -> [SystemDatabase; 4] {
     let lines = || include_str!("system_tables/tables.txt").lines().filter(|line| !line.starts_with('#'));
     let (mut types, requirements) = (HashMap::new(), privileges::load_read_privileges());
     SYSTEM_DATABASES.map(|(database, collation)| {
@@ -52,7 +57,8 @@ static DEFINITIONS: LazyLock<[SystemDatabase; 4]> = LazyLock::new(|| {
             all.hidden_count += usize::from(name.starts_with('!'));
             all.index_by_name.insert(name.to_lowercase(), (all.tables.len(), name != head));
             let columns = columns.split("; ").enumerate().map(|(ordinal, text)| {
-                let (column, result_type) = column(text, collation, &mut types);
+                let (column, result_type) =
+                    column(text, collation, lower_case_names && database == "information_schema", &mut types);
                 all.result_types.extend(result_type.map(|result_type| ((name, ordinal), result_type)));
                 column
             });
@@ -70,16 +76,24 @@ static DEFINITIONS: LazyLock<[SystemDatabase; 4]> = LazyLock::new(|| {
         }
         all
     })
-});
+}
 
-/// Parses a column definition. Also returns its result type, if that differs from the declared type.
+/// Parses a column definition. Also returns its result type, if that differs from the declared type. With
+/// `fold_names`, a column that holds names of databases or tables ignores case.
 fn column(
     text: &'static str,
     collation: &'static str,
+    fold_names: bool,
     types: &mut HashMap<(&'static str, &'static str), ColumnType>,
 ) -> (ColumnDef, Option<ColumnType>) {
     let spec = ColumnSpec::parse(text);
-    let collation = spec.collation.unwrap_or(collation);
+    let has_suffix = |suffix: &str| text.split(' ').next().is_some_and(|name| name.ends_with(suffix));
+    let holds_names =
+        ["_SCHEMA", "_TABLE", "SCHEMA_NAME", "TABLE_NAME", "VIEW_NAME"].into_iter().any(has_suffix);
+    let collation = match spec.collation.unwrap_or(collation) {
+        "utf8mb3_bin" if fold_names && holds_names => "utf8mb3_tolower_ci",
+        other => other,
+    };
     let mut parsed = |ty| {
         let parse = || {
             let collation = Collation::by_name(collation).unwrap_or_default();
@@ -106,7 +120,7 @@ fn database(name: &str) -> Option<&'static SystemDatabase> {
     SYSTEM_DATABASES
         .iter()
         .position(|(known, _)| known.eq_ignore_ascii_case(name))
-        .map(|locate| &DEFINITIONS[locate])
+        .map(|at| if lower_case_table_names() { &LOWER_CASE_DEFINITIONS[at] } else { &DEFINITIONS[at] })
 }
 
 fn locate(database_name: &str, table: &str) -> Option<(&'static Arc<TableDef>, bool)> {

@@ -58,9 +58,17 @@ pub fn parse_column_type(text: &str, collation: Collation) -> SqlResult<ColumnTy
     Ok(column_types::with_collation(ty, collation))
 }
 
+/// What turns a standalone expression into a statement.
+const EXPRESSION_PREFIX: &str = "SELECT ";
+
+/// Returns the text of a part of the expression that [`parse_expression_text`] parsed from `text`.
+pub fn subexpression_text<'t>(text: &'t str, part: &ast::Expr) -> &'t str {
+    &text[part.start - EXPRESSION_PREFIX.len()..part.end - EXPRESSION_PREFIX.len()]
+}
+
 /// Parses a standalone expression, such as a column default.
 pub fn parse_expression_text(text: &str) -> SqlResult<ast::Expr> {
-    let select = format!("SELECT {text}");
+    let select = format!("{EXPRESSION_PREFIX}{text}");
     let (statement, _) = parse(&select, SqlMode::default())?;
     if let ast::Statement::Query(query) = statement
         && let ast::QueryBody::Select(select) = query.body

@@ -20,6 +20,7 @@ mod statement;
 mod types;
 mod windows;
 
+use node_sql_catalog::name_case::fold_name;
 use node_sql_catalog::plan::{self, TableName};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::keywords::is_reserved;
@@ -346,8 +347,17 @@ impl<'a> Parser<'a> {
         let next = self.text.as_bytes().get(self.start() + word.len());
         !self.mode.contains(SqlMode::IGNORE_SPACE) && next != Some(&b'(') && is_space_sensitive_function(word)
     }
-    /// Parses `[database.]name`.
+    /// Parses the name of a database, a table or a table alias, which follows `lower_case_table_names`.
+    pub(crate) fn parse_folded_identifier(&mut self) -> SqlResult<String> {
+        self.parse_identifier().map(fold_name)
+    }
+    /// Parses `[database.]table`.
     pub(crate) fn parse_qualified_name(&mut self) -> SqlResult<QualifiedName> {
+        let name = self.parse_program_name()?;
+        Ok(QualifiedName { name: fold_name(name.name), ..name })
+    }
+    /// Parses `[database.]name` of a routine, a trigger or an event. The name keeps its case.
+    pub(crate) fn parse_program_name(&mut self) -> SqlResult<QualifiedName> {
         if let TokenKind::Word(word) = self.peek() {
             self.reject_if(
                 self.is_op_at(1, "(")
@@ -361,7 +371,7 @@ impl<'a> Parser<'a> {
                 return Err(SqlError::wrong_db_name(&first));
             }
             let name = self.parse_any_identifier()?;
-            return Ok(QualifiedName { database: Some(first), name });
+            return Ok(QualifiedName { database: Some(fold_name(first)), name });
         }
         Ok(QualifiedName { database: None, name: first })
     }
@@ -375,7 +385,7 @@ impl<'a> Parser<'a> {
         let mut name = self.parse_identifier()?;
         let mut qualifier = Vec::new();
         while self.skip_op(".") {
-            qualifier.push(std::mem::replace(&mut name, self.parse_any_identifier()?));
+            qualifier.push(fold_name(std::mem::replace(&mut name, self.parse_any_identifier()?)));
         }
         Ok((qualifier, name))
     }

@@ -16,7 +16,7 @@ impl Session {
             self.context.session.lock().add_warnings(&[SqlError::not_serializable()]);
             isolation = IsolationLevel::RepeatableRead;
         }
-        // As in Aurora, a read replica ignores the weaker levels unless the session opts in.
+        // As in Aurora, a read replica ignores the weaker levels if `aurora_read_replica_read_committed` is off.
         if matches!(isolation, IsolationLevel::ReadUncommitted | IsolationLevel::ReadCommitted)
             && !self.store.is_writable()
             && !self.context.session.lock().variables.allows_read_committed_on_replica()

@@ -36,6 +36,9 @@ fn key_too_long_error(max_bytes: usize) -> SqlError {
 
 /// Validates a key part's type, length and prefix as MySQL does. Returns its length in bytes.
 pub fn check_key_part(column: &ColumnDef, prefix: Option<u32>) -> SqlResult<usize> {
+    if let Some(ty) = &column.array_element {
+        return check_key_part(&ColumnDef::new(column.name.clone(), ty.clone()), None);
+    }
     let name = &column.name;
     let large = column.ty.is_lob();
     let length = match (&column.ty, prefix) {
@@ -189,6 +192,10 @@ pub fn build_index_def(table: &TableDef, spec: &IndexSpec) -> SqlResult<IndexDef
         Some(name) => name.clone(),
         None => generate_index_name(table, &table.columns[columns[0]]),
     };
+    let arrays = columns.iter().filter(|column| table.columns[**column].array_element.is_some()).count();
+    if arrays > 1 {
+        return Err(SqlError::unsupported("more than one multi-valued key part per index"));
+    }
     Ok(IndexDef {
         id: if spec.primary { 1 } else { table.next_index_id.max(2) },
         name,
@@ -205,6 +212,7 @@ pub fn build_index_def(table: &TableDef, spec: &IndexSpec) -> SqlResult<IndexDef
         invisible: spec.invisible,
         generated: spec.generated,
         btree: spec.btree,
+        indexes_array: arrays == 1,
     })
 }
 

@@ -27,6 +27,7 @@ const KIND_EVENT: u8 = 10;
 const KIND_FAULT: u8 = 13;
 const KIND_FORWARDING_ENDPOINT: u8 = 14;
 const KIND_RDS_CONFIGURATION: u8 = 20;
+const KIND_VOLUME_SETTINGS: u8 = 21;
 
 const SCAN_BATCH_ROWS: usize = 200;
 
@@ -131,6 +132,11 @@ pub fn forwarding_endpoint_key() -> Key {
 /// Returns the key of the row that holds the settings of `mysql.rds_configuration`.
 pub fn rds_configuration_key() -> Key {
     catalog_key(KIND_RDS_CONFIGURATION, &[])
+}
+
+/// Returns the key of the row that holds the [`crate::name_case::VolumeSettings`].
+pub fn volume_settings_key() -> Key {
+    catalog_key(KIND_VOLUME_SETTINGS, &[])
 }
 
 /// Returns the key of a stored procedure or function. Routine names are case-insensitive.

@@ -25,7 +25,7 @@ use sha2::{Digest, Sha256};
 
 use crate::catalog::{ColumnDef, IndexDef, TableDef};
 use crate::column_conversion::integer_value;
-use crate::schema::fulltext;
+use crate::schema::{fulltext, multi_valued};
 use crate::storage::row_store::{Key, KeyRange};
 
 /// The ID of the clustered index, which holds the rows.
@@ -210,6 +210,8 @@ pub fn index_entries(table: &TableDef, index: &IndexDef, row: &[Value], row_key:
     match (index.fulltext, index.spatial) {
         (true, _) => fulltext::entries(table, index, row, row_key),
         (_, true) => Vec::new(),
+        // The elements were validated when the row was written.
+        _ if index.indexes_array => multi_valued::entries(table, index, row, row_key).unwrap_or_default(),
         _ => vec![index_entry(table, index, row, row_key)],
     }
 }
@@ -218,7 +220,11 @@ pub fn index_entries(table: &TableDef, index: &IndexDef, row: &[Value], row_key:
 pub fn index_entry(table: &TableDef, index: &IndexDef, row: &[Value], row_key: &Key) -> IndexEntry {
     let mut key = index_prefix(table.id, index.id);
     let null = push_index_columns(table, index, row, &mut key);
-    let unique = index.unique && !null;
+    finish_index_entry(key, index.unique && !null, row_key)
+}
+
+/// Completes an index entry whose key contains the indexed columns.
+pub(crate) fn finish_index_entry(mut key: Vec<u8>, unique: bool, row_key: &Key) -> IndexEntry {
     if !unique {
         let tail = row_key.get(KEY_PREFIX_LEN..).unwrap_or_default();
         // If appending the row key would make the index key too long, append the row key's hash instead.

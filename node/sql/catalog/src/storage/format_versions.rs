@@ -5,7 +5,7 @@
 //! | 1 | the format read by releases with wire version 4 |
 //! | 2 | tables that are still being populated ([`UNFILLED_TABLES`]) |
 //! | 3 | types and collations unknown to earlier releases ([`EXTENDED_TYPES`]) |
-//! | 4 | reserved ranges of AUTO_INCREMENT values ([`ID_RESERVATIONS`]), [`CLUSTER_LOCKS`] and [`TOKENIZER_OPTIONS`] |
+//! | 4 | reserved ranges of AUTO_INCREMENT values ([`ID_RESERVATIONS`]), [`CLUSTER_LOCKS`], [`TOKENIZER_OPTIONS`] and [`ARRAY_INDEX_ENTRIES`] |
 //!
 //! A catalog row records the lowest version that can represent it, except that version 1 is implicit
 //! ([`crate::storage::catalog_rows::encode_with_format`]). An instance that reads an unsupported version fails without
@@ -33,6 +33,8 @@ pub const CLUSTER_LOCKS: u8 = 4;
 /// The format version that adds FULLTEXT indexes whose [`crate::schema::fulltext::TokenizerOptions`] are not
 /// the defaults.
 pub const TOKENIZER_OPTIONS: u8 = 4;
+/// The format version that adds UNIQUE multi-valued indexes ([`crate::schema::multi_valued`]).
+pub const ARRAY_INDEX_ENTRIES: u8 = 4;
 /// The highest format version that this build can read.
 pub const MAX_SUPPORTED: u8 = ID_RESERVATIONS;
 

@@ -31,6 +31,8 @@ const BINARY_LOG_NAME_PARTS: &[&str] = &["binlog", "log_bin", "gtid", "relay_log
 /// The server option whose value is the opposite of `character_set_client_handshake`.
 const SKIP_HANDSHAKE: &str = "skip_character_set_client_handshake";
 
+const LOWER_CASE_NAMES: &str = "lower_case_table_names";
+
 const NO_SUCH_COMPONENT: &str = "it tunes a part of MySQL that Borealis does not have";
 const NOT_IMPLEMENTED: &str = "Borealis does not implement it";
 const SINGLE_MASTER_ONLY: &str = "it applies only in single-master mode";
@@ -88,6 +90,9 @@ impl GlobalVariables {
             VariableAssignmentEffect::AtStartup if value.text() == "sha256_password" => {
                 Some(reverted("Borealis does not have the plugin sha256_password"))
             }
+            VariableAssignmentEffect::AtStartup if name == LOWER_CASE_NAMES && value.text() == "2" => {
+                Some(reverted("the value 2 needs a case-insensitive file system"))
+            }
             VariableAssignmentEffect::AtStartup | VariableAssignmentEffect::PermissionOnly => None,
             VariableAssignmentEffect::StoredOnly => {
                 Some(IneffectiveSetting::stored(variable, NO_SUCH_COMPONENT, value))
@@ -135,6 +140,19 @@ impl GlobalVariables {
                 _ => None,
             },
         })
+    }
+
+    /// Sets `@@lower_case_table_names` to the volume's value, and reports a parameter that `requested` another.
+    pub fn adopt_lower_case_table_names(&self, enabled: bool, requested: Option<bool>) -> SqlResult<()> {
+        let variable = definition(LOWER_CASE_NAMES)?;
+        let value = validate_value(variable, &Value::from(enabled))?;
+        if requested == Some(!enabled) {
+            let reason = "it is fixed when the cluster is created";
+            let message = IneffectiveSetting::reverted(variable, reason, value.clone()).message;
+            self.ineffective_parameters.write().insert(LOWER_CASE_NAMES.to_owned(), message);
+        }
+        self.put(LOWER_CASE_NAMES, value);
+        Ok(())
     }
 
     /// Applies a cluster parameter, or removes it if `value` is `None`. A value without effect is accepted

@@ -178,7 +178,7 @@ fn parameters_report_effective_values() {
             ("collation_server", "latin1_bin"),
             ("character_set_server", "latin1"),
             ("log_bin", "changes"),
-            ("lower_case_table_names", "1"),
+            ("lower_case_table_names", "2"),
             ("skip_name_resolve", "ON"),
             ("sql_mode", "PAD_CHAR_TO_FULL_LENGTH,ANSI_QUOTES"),
         ],

@@ -1,6 +1,7 @@
 //! Parsing of account management statements, such as CREATE USER and GRANT.
 
 use node_sql_catalog::accounts::{AccountName, Credential, IAM_PLUGIN, Privileges};
+use node_sql_catalog::name_case::fold_name;
 use node_sql_catalog::plan::{AccountChange, AccountPolicyOption, AccountSpec, Ddl, RoleSelection};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::Json;
@@ -327,9 +328,9 @@ impl Parser<'_> {
     /// `None`.
     fn parse_grant_level(&mut self) -> SqlResult<QualifiedName> {
         let part = |p: &mut Self| if p.skip_op("*") { Ok(String::new()) } else { p.parse_any_identifier() };
-        let first = part(self)?;
+        let first = fold_name(part(self)?);
         if self.skip_op(".") {
-            return Ok(QualifiedName { database: Some(first), name: part(self)? });
+            return Ok(QualifiedName { database: Some(first), name: fold_name(part(self)?) });
         }
         Ok(QualifiedName { database: None, name: first })
     }

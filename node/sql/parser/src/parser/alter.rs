@@ -32,7 +32,7 @@ impl Parser<'_> {
         if self.skip_any_keyword(&["DATABASE", "SCHEMA"]).is_some() {
             let named =
                 !self.is_any_keyword(&["CHARACTER", "CHARSET", "COLLATE", "DEFAULT", "ENCRYPTION", "READ"]);
-            let name = if named { Some(self.parse_identifier()?) } else { None };
+            let name = if named { Some(self.parse_folded_identifier()?) } else { None };
             let collation = self.parse_table_options()?.unwrap_or_default().collation;
             if self.skip_word("READ ONLY") {
                 return Err(SqlError::unsupported("ALTER DATABASE … READ ONLY"));
@@ -43,7 +43,7 @@ impl Parser<'_> {
             return Err(SqlError::unsupported("ALTER INSTANCE"));
         }
         if let Some(kind) = self.skip_any_keyword(&["PROCEDURE", "FUNCTION"]) {
-            let (database, name) = self.parse_qualified_name()?.into_parts();
+            let (database, name) = self.parse_program_name()?.into_parts();
             let (function, characteristics) = (kind == "FUNCTION", self.parse_characteristics()?);
             return Ok(Ddl::AlterRoutine { database, name, function, characteristics }.into());
         }

@@ -69,7 +69,7 @@ impl Parser<'_> {
         if self.skip_any_keyword(&["DATABASE", "SCHEMA"]).is_some() {
             let if_not_exists = self.skip_word("IF NOT EXISTS");
             let (name, collation) =
-                (self.parse_identifier()?, self.parse_table_options()?.unwrap_or_default().collation);
+                (self.parse_folded_identifier()?, self.parse_table_options()?.unwrap_or_default().collation);
             return Ok(Statement::CreateDatabase { name, if_not_exists, collation });
         }
         if self.is_any_keyword(&["UNIQUE", "INDEX", "FULLTEXT", "SPATIAL"]) {
@@ -167,7 +167,7 @@ impl Parser<'_> {
 
     fn parse_create_routine(&mut self, function: bool, definer: Option<AccountName>) -> SqlResult<Statement> {
         let if_not_exists = self.skip_word("IF NOT EXISTS");
-        let (database, name) = self.parse_qualified_name()?.into_parts();
+        let (database, name) = self.parse_program_name()?.into_parts();
         let start = self.start();
         let parameter = |p: &mut Self| {
             // Function parameters have no IN, OUT or INOUT mode.
@@ -236,7 +236,7 @@ impl Parser<'_> {
 
     fn parse_create_trigger(&mut self, definer: Option<AccountName>) -> SqlResult<Statement> {
         let if_not_exists = self.skip_word("IF NOT EXISTS");
-        let name = self.parse_qualified_name()?;
+        let name = self.parse_program_name()?;
         let before = self.expect_one_of(&[("BEFORE", true), ("AFTER", false)])?;
         let events = [
             ("INSERT", TriggerEvent::Insert),
@@ -666,7 +666,7 @@ impl Parser<'_> {
     pub(crate) fn parse_drop(&mut self) -> SqlResult<Statement> {
         if self.skip_any_keyword(&["DATABASE", "SCHEMA"]).is_some() {
             let if_exists = self.skip_word("IF EXISTS");
-            let name = self.parse_identifier()?;
+            let name = self.parse_folded_identifier()?;
             check_database_name(&name)?;
             return Ok(Ddl::DropDatabase { name, if_exists }.into());
         }
@@ -691,8 +691,7 @@ impl Parser<'_> {
         }
         if let Some(kind) = self.skip_any_keyword(&["PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"]) {
             let if_exists = self.skip_word("IF EXISTS");
-            let ((database, name), function) =
-                (self.parse_qualified_name()?.into_parts(), kind == "FUNCTION");
+            let ((database, name), function) = (self.parse_program_name()?.into_parts(), kind == "FUNCTION");
             return Ok(match kind {
                 "TRIGGER" => Ddl::DropTrigger { database, name, if_exists },
                 "EVENT" => Ddl::DropEvent { name: TableName { database, table: name }, if_exists },

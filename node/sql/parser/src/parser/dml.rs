@@ -1,6 +1,7 @@
 //! Parsing of INSERT, REPLACE, LOAD DATA, UPDATE and DELETE.
 
 use node_sql_catalog::load_data::LoadDataFormat;
+use node_sql_catalog::name_case::fold_name;
 use node_sql_catalog::plan::InsertKind;
 use node_sql_types::charset::Charset;
 use node_sql_types::collation::charset_default_collation;
@@ -41,7 +42,7 @@ impl Parser<'_> {
             InsertValues::Query(Box::new(self.parse_query()?))
         };
         let row_alias = self.parse_if_keyword("AS", |p| {
-            Ok((p.parse_identifier()?, p.parse_optional_paren_list(Self::parse_identifier)?))
+            Ok((p.parse_folded_identifier()?, p.parse_optional_paren_list(Self::parse_identifier)?))
         })?;
         let on_duplicate = if replace {
             Vec::new()
@@ -233,11 +234,11 @@ impl Parser<'_> {
 
     /// Parses `[db.]table[.*]`.
     fn parse_delete_target(&mut self) -> SqlResult<QualifiedName> {
-        let first = self.parse_identifier()?;
+        let first = self.parse_folded_identifier()?;
         if !self.skip_op(".") || self.skip_op("*") {
             return Ok(QualifiedName { database: None, name: first });
         }
-        let name = self.parse_any_identifier()?;
+        let name = fold_name(self.parse_any_identifier()?);
         if self.skip_op(".") {
             self.expect_op("*")?;
         }

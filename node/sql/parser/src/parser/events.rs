@@ -1,18 +1,25 @@
 //! Parsing of CREATE EVENT and ALTER EVENT.
 
 use node_sql_catalog::accounts::AccountName;
-use node_sql_catalog::plan::EventSpec;
+use node_sql_catalog::plan::{EventSpec, TableName};
 use node_sql_catalog::schema::event_schedule::EventStatus;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Parser;
 use crate::ast::{EventSchedule, Statement};
+use crate::identifiers::check_table_name;
 
 impl Parser<'_> {
+    fn parse_event_name(&mut self) -> SqlResult<TableName> {
+        let (database, table) = self.parse_program_name()?.into_parts();
+        check_table_name(&table)?;
+        Ok(TableName { database, table })
+    }
+
     /// Parses the rest of CREATE EVENT or ALTER EVENT.
     pub(super) fn parse_event(&mut self, create: bool, definer: Option<AccountName>) -> SqlResult<Statement> {
         let if_not_exists = create && self.skip_word("IF NOT EXISTS");
-        let mut event = Box::new(EventSpec { name: self.parse_table_name()?, ..EventSpec::default() });
+        let mut event = Box::new(EventSpec { name: self.parse_event_name()?, ..EventSpec::default() });
         let (mut schedule, begin) = (None, self.start());
         if create || self.is_word_at(1, "SCHEDULE") {
             schedule = Some(self.parse_after_keyword("ON SCHEDULE", Self::parse_schedule)?);
@@ -22,7 +29,7 @@ impl Parser<'_> {
             self.expect_word("PRESERVE")?;
         }
         if !create && self.skip_word("RENAME TO") {
-            event.rename = Some(self.parse_table_name()?);
+            event.rename = Some(self.parse_event_name()?);
         }
         event.status = self.skip_one_of(&[
             ("ENABLE", EventStatus::Enabled),

@@ -1,5 +1,6 @@
 //! Parsing of expressions, with MySQL's operator precedence.
 
+use node_sql_catalog::name_case::fold_name;
 use node_sql_catalog::plan::VariableScope;
 use node_sql_catalog::schema::fulltext::FulltextSearchMode;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -457,7 +458,7 @@ impl Parser<'_> {
     fn parse_column_or_call(&mut self) -> SqlResult<ExprKind> {
         let (mut qualifier, mut name) = (Vec::new(), self.parse_identifier()?);
         while qualifier.len() < 2 && !self.is_op_at(1, "*") && self.skip_op(".") {
-            qualifier.push(std::mem::replace(&mut name, self.parse_any_identifier()?));
+            qualifier.push(fold_name(std::mem::replace(&mut name, self.parse_any_identifier()?)));
         }
         if self.is_op("(") && qualifier.len() < 2 {
             let function = new_function_call(

@@ -1,5 +1,6 @@
 //! Parsing of queries: SELECT, set operations, WITH and the FROM clause.
 
+use node_sql_catalog::name_case::fold_name;
 use node_sql_functions::{JsonTableColumn, JsonTableFallback, JsonTableSpec};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::keywords::is_reserved;
@@ -62,7 +63,7 @@ impl Parser<'_> {
         let recursive = self.skip_word("RECURSIVE");
         let queries = self.parse_list(|p| {
             let (name, columns) =
-                (p.parse_identifier()?, p.parse_optional_paren_list(Self::parse_identifier)?);
+                (p.parse_folded_identifier()?, p.parse_optional_paren_list(Self::parse_identifier)?);
             Ok(Cte { name, columns, query: *p.parse_after_keyword("AS", Self::parse_subquery)? })
         })?;
         Ok(WithClause { recursive, queries })
@@ -103,7 +104,7 @@ impl Parser<'_> {
     }
 
     fn parse_locking_clause(&mut self, share: bool) -> SqlResult<LockingClause> {
-        let of = self.parse_list_if_keyword("OF", Self::parse_identifier)?;
+        let of = self.parse_list_if_keyword("OF", Self::parse_folded_identifier)?;
         let wait_policy = self
             .skip_one_of(&[("NOWAIT", LockWaitPolicy::NoWait), ("SKIP LOCKED", LockWaitPolicy::SkipLocked)]);
         Ok(LockingClause { share, tables: of, wait_policy: wait_policy.unwrap_or(LockWaitPolicy::Wait) })
@@ -235,7 +236,7 @@ impl Parser<'_> {
         if self.is_op_at(2 * names, "*") {
             let mut qualifier = Vec::new();
             while !self.skip_op("*") {
-                qualifier.push(self.parse_any_identifier()?);
+                qualifier.push(fold_name(self.parse_any_identifier()?));
                 self.expect_op(".")?;
             }
             return Ok(SelectListItem::Star(qualifier));
@@ -419,9 +420,9 @@ impl Parser<'_> {
 
     pub(super) fn parse_table_alias(&mut self) -> SqlResult<Option<String>> {
         if self.skip_word("AS") {
-            return Ok(Some(self.parse_identifier_or_string()?));
+            return Ok(Some(fold_name(self.parse_identifier_or_string()?)));
         }
-        Ok(self.try_identifier())
+        Ok(self.try_identifier().map(fold_name))
     }
 
     fn parse_index_hints(&mut self) -> SqlResult<Vec<IndexHint>> {

@@ -55,7 +55,7 @@ impl Parser<'_> {
     /// Parses an optional `FROM database` or `IN database`.
     fn parse_from_database(&mut self) -> SqlResult<Option<String>> {
         if self.skip_any_keyword(&["FROM", "IN"]).is_some() {
-            self.parse_identifier().map(Some)
+            self.parse_folded_identifier().map(Some)
         } else {
             Ok(None)
         }
@@ -202,12 +202,12 @@ impl Parser<'_> {
         if self.skip_any_keyword(&["DATABASE", "SCHEMA"]).is_some() {
             let if_not_exists = self.skip_word("IF NOT EXISTS");
             return Ok(ShowKind::Computed(Show::CreateDatabase {
-                name: self.parse_identifier()?,
+                name: self.parse_folded_identifier()?,
                 if_not_exists,
             }));
         }
         if let Some(kind) = self.skip_any_keyword(&["PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"]) {
-            let (database, name) = self.parse_qualified_name()?.into_parts();
+            let (database, name) = self.parse_program_name()?.into_parts();
             return Ok(ShowKind::Computed(Show::CreateProgram { kind, database, name }));
         }
         let account = Some(self.parse_after_keyword("USER", Self::parse_account_name)?)

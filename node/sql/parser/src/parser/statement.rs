@@ -111,7 +111,7 @@ impl Parser<'_> {
             "DO" => self.parse_list(Self::parse_expr).map(Statement::Do),
             "ANALYZE" | "CHECK" | "OPTIMIZE" | "REPAIR" => self.parse_table_maintenance(word),
             "USE" => {
-                let name = canonical_database(&self.parse_identifier()?);
+                let name = canonical_database(&self.parse_folded_identifier()?);
                 check_database_name(&name)?;
                 Ok(plan::Statement::Use(name).into())
             }
@@ -136,7 +136,7 @@ impl Parser<'_> {
             "FLUSH" => self.parse_flush(),
             "RESET" | "PURGE" => self.parse_reset_or_purge(word),
             "CALL" => {
-                let name = self.parse_qualified_name()?;
+                let name = self.parse_program_name()?;
                 let arguments = if self.is_op("(") {
                     self.parse_paren_list_or_empty(Self::parse_expr)?
                 } else {

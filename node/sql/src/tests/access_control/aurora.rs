@@ -76,7 +76,7 @@ fn account_of_an_earlier_release_keeps_the_name_of_a_role() {
 #[test]
 fn configuration_is_stored_in_the_volume() {
     let server = TestServer::new();
-    server.client().run("CREATE USER app, nobody; GRANT EXECUTE ON mysql.* TO app");
+    server.client().run("CREATE USER app, guest; GRANT EXECUTE ON mysql.* TO app");
     let set = |hours: &str| format!("CALL mysql.rds_set_configuration('binlog retention hours', {hours})");
     let mut app = login(&server, "app");
     assert!(app.rows("CALL mysql.rds_show_configuration").starts_with("binlog retention hours,NULL,"));
@@ -85,7 +85,7 @@ fn configuration_is_stored_in_the_volume() {
     assert_eq!((app.error(&set("2161")).0, app.error(&set("-1")).0), (1231, 1231));
     assert_eq!(app.error("CALL mysql.rds_set_configuration(NULL, 1)").0, 1644);
     assert_eq!(app.error("UPDATE mysql.rds_configuration SET value = 1").0, 1142);
-    assert_eq!(login(&server, "nobody").error(&set("1")).0, 1370);
+    assert_eq!(login(&server, "guest").error(&set("1")).0, 1370);
 
     let mut next_writer = TestServer::with_store(&server.store).client();
     assert_eq!(next_writer.rows("SELECT value FROM mysql.rds_configuration"), "144");

@@ -1,0 +1,38 @@
+//! The settings that are fixed when the volume is created.
+
+use node_sql_catalog::name_case::VolumeSettings;
+use node_sql_catalog::storage::catalog_rows::{databases_range, decode, encode, volume_settings_key};
+use node_sql_catalog::storage::row_store::ReadMode;
+use node_sql_types::error::SqlResult;
+
+use super::DdlExecutor;
+
+impl DdlExecutor<'_> {
+    /// Returns the volume's settings. A new volume gets the `requested` ones, which a writer also records. Call
+    /// this before the first database is created.
+    pub(crate) fn volume_settings(
+        &mut self,
+        requested: VolumeSettings,
+        writer: bool,
+    ) -> SqlResult<VolumeSettings> {
+        let key = volume_settings_key();
+        self.transaction(|executor, txn| {
+            txn.require_linearizable_reads()?;
+            // Read the databases first: a writer records the settings before it creates one.
+            let has_databases = !txn.scan(&databases_range(), false, 1, ReadMode::Latest)?.is_empty();
+            if let Some(row) = txn.get(&key, ReadMode::Latest)? {
+                return decode(&row);
+            }
+            if has_databases {
+                return Ok(VolumeSettings { lower_case_table_names: false });
+            }
+            if writer {
+                if let Some(row) = txn.lock(&key, executor.wait)? {
+                    return decode(&row);
+                }
+                txn.put(key.clone(), encode(0, &requested)?)?;
+            }
+            Ok(requested)
+        })
+    }
+}
