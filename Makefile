@@ -187,7 +187,11 @@ charts-test: ## Lint and render the Helm charts, and test the Argo CD health che
 	@helm=$$(.ci/conda helm kubernetes-helm=3) && promtool=$$(.ci/promtool) \
 	  && PATH=$$helm:$$promtool:$$PATH $(stage) $@ 300 charts/check.sh
 
-terraform-test: suite-tools ## Test the RDS API with Terraform (1.3 GB, about seven minutes); needs micromamba
+sdks-test: suite-tools ## Test the Data API and IAM tokens with the AWS SDKs for Python, JavaScript, Go and Java
+	@.ci/setup lint go:golang javac:default-jdk mvn:maven
+	@$(stage) $@ 900 e2e/aws/sdks/run.sh
+
+terraform-test: suite-tools ## Test the RDS API with Terraform (1.3 GB, about fifteen minutes); needs micromamba
 	@e2e/aws.sh terraform
 
 packages-test: ## Install the output of `make packages` on a Debian without Rust and run a cluster; needs root
@@ -273,6 +277,9 @@ bench-readmission: ## Measure the time to rebuild two lost disks under load
 
 bench-failover: ## Compare failover time after SIGKILL, SIGTERM and SIGSTOP with Galera
 	@bench/failover.sh
+
+bench-resume: ## Compare the time to resume from auto-pause with a cold start of MariaDB
+	@bench/resume.sh
 
 bench-console: ## Measure the console's overhead on a cluster under full load
 	@bench/console.sh

@@ -12,7 +12,7 @@
 # failovers.sh), and, only where they are named, former (UPGRADES from the release FORMER; former.sh), moments (MOMENTS random ones
 # to go back to; back.sh), helm_upgrade (former.sh), memory, policy and monitoring.
 # The group blocked (pods and volumes that cannot be created or started; blocked.sh) also runs only where it is named.
-# The groups settings (pod settings) and final_snapshot (RDS API) also run only when they are named.
+# The groups settings (pod settings) and rds_full (the whole contract suite of the RDS API) also run only when they are named.
 # So do pause (auto-pause; pause.sh), setup_faults (interrupted init SQL, and users; setup.sh) and import_mysql (IMPORT_MB megabytes from MySQL; import.sh).
 # `run.sh versions` runs the kind quickstart (quickstart.sh) on the most used Kubernetes, and small on the oldest and the newest
 # and on one without IPv4. `run.sh build` only fetches or builds what all of them will run on (once per machine).

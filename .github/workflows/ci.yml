@@ -26,7 +26,9 @@ jobs:
           - {name: kubernetes, targets: e2e}
           - {name: helm-upgrade, targets: e2e ONLY=helm_upgrade}
           - {name: monitoring, targets: e2e ONLY=monitoring}
-          - {name: settings, targets: "e2e ONLY='settings final_snapshot blocked'"}
+          - {name: settings, targets: "e2e ONLY='settings rds_full blocked'"}
+          - {name: auto-pause, targets: e2e ONLY=pause}
+          - {name: aws-sdks, targets: sdks-test}
           - {name: bootstrap, targets: "e2e ONLY='setup_faults import_mysql'"}
     runs-on: ubuntu-24.04
     timeout-minutes: 90

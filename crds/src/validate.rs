@@ -210,11 +210,8 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
     require(is_size(size), "spec.storage.size", rules::STORAGE_SIZE);
     require(archive_size.as_deref().is_none_or(is_size), "spec.storage.archiveSize", rules::ARCHIVE_SIZE);
     require(is_database_name(database), "spec.database", rules::DATABASE);
-    require(
-        secret_name.as_deref().is_none_or(is_subdomain),
-        "spec.credentials.secretName",
-        rules::SECRET_NAME,
-    );
+    let is_secret_name = secret_name.as_deref().is_none_or(is_subdomain);
+    require(is_secret_name, "spec.credentials.secretName", rules::SECRET_NAME);
     require(parameters.keys().all(|key| is_variable_name(key)), "spec.parameters", rules::PARAMETER_NAMES);
     require(image.as_deref().is_none_or(is_image_reference), "spec.image", rules::IMAGE);
     let parsed_window = backtrack_window.as_deref().map(parse_backtrack_window);

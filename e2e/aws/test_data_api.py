@@ -178,6 +178,14 @@ def test_size_limit_applies_to_the_response_and_not_to_a_row() -> None:
     assert fault(run, nulls.format(", ".join(["NULL"] * 100)))[0] == "UnsupportedResultException"
 
 
+def test_oversized_request_gets_an_error_with_a_request_id() -> None:
+    with pytest.raises(DATA.exceptions.BadRequestException) as refused:
+        run("SELECT :text", parameters=[parameter(text="x" * (4 << 20))])
+    assert refused.value.response["ResponseMetadata"]["HTTPStatusCode"] == 413
+    assert refused.value.response["ResponseMetadata"]["RequestId"]
+    assert run("SELECT 1")["ResponseMetadata"]["RequestId"]
+
+
 def test_stored_program_is_one_statement() -> None:
     run("/* a comment */ CREATE PROCEDURE labelled() l:BEGIN SELECT 'a\\\\;'; LEAVE l; SELECT 2; END;")
     assert value("CALL labelled()") == "a\\;"

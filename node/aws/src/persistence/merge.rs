@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use crate::metadata::ApiMetadata;
 
-/// Decides which value is kept if an action and somebody else have changed the same one.
+/// Decides which value is kept if an action and another caller have changed the same one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OnConflict {
     /// For an action that holds the locks of its resources. The other change is a default that a reader filled in.

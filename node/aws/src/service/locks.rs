@@ -1,6 +1,6 @@
 //! Locks on the resources that an action changes or relies on.
 //!
-//! An action takes all its locks at once. It therefore cannot deadlock, and delays nobody while it waits.
+//! An action takes all its locks at once. It therefore cannot deadlock, and delays no other action while it waits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Condvar, Mutex, PoisonError};

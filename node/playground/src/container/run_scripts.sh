@@ -28,6 +28,7 @@ file_env() {
 }
 
 # docker_process_sql [CLIENT_OPTION...]: runs the SQL of the standard input as root, in MYSQL_DATABASE.
+# shellcheck disable=SC2120 # The sourced scripts pass arguments.
 docker_process_sql() {
   local password=${MYSQL_ROOT_PASSWORD:-}
   if [ "${1:-}" = --dont-use-mysql-root-password ]; then

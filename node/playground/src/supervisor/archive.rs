@@ -315,7 +315,7 @@ impl Supervisor {
         let (incarnation, stopped_by_command, name) =
             (archiver.incarnation, archiver.stopped_by_command, archiver.name.clone());
         let exit_waiters = std::mem::take(&mut archiver.exit_waiters);
-        // Somebody waits for a process that no command has stopped only if its window has changed.
+        // A client waits for a process that no command has stopped only if its window has changed.
         let delay = if exit_waiters.is_empty() { RETRY_DELAY } else { Duration::ZERO };
         for reply_to in exit_waiters {
             self.respond(reply_to, ControlResponse::Success(format!("{name} exited ({how})")));
