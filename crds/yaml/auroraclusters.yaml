@@ -61,6 +61,25 @@ spec:
               Desired state of the cluster: its database instances, their shared storage volume, and its endpoints and
               backups.
             properties:
+              autoPause:
+                description: |-
+                  Pauses the cluster when it has had no client connection for some time, like Aurora Serverless v2 with
+                  a minimum capacity of 0. A paused cluster runs no instances, and the next connection waits while they
+                  start. Disabled by default.
+                nullable: true
+                properties:
+                  after:
+                    description: |-
+                      How long the cluster must have no client connection before it pauses, in seconds, minutes or hours,
+                      such as 300s or 5m. From 1s to 24h.
+                    maxLength: 6
+                    type: string
+                    x-kubernetes-validations:
+                    - message: autoPause.after must be a number of seconds, minutes or hours from 1s to 24h, such as 300s or 5m
+                      rule: self.matches('^[1-9][0-9]{0,4}[smh]$') && duration(self) <= duration('24h')
+                required:
+                - after
+                type: object
               backtrackWindow:
                 description: |-
                   Retention period for backtrack and point-in-time recovery, in hours (up to 72h) or minutes (up to
@@ -158,10 +177,21 @@ spec:
                           secretName:
                             description: |-
                               Name of a Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally ca.crt if
-                              the service uses a private CA. Required on Kubernetes; the playground reads the credentials from its
-                              environment or from a file.
+                              the service uses a private CA. If unset, the credentials come from the standard AWS chain, such as the
+                              IAM role of serviceAccountName. The playground ignores this field and uses the standard chain.
                             nullable: true
                             type: string
+                          serviceAccountName:
+                            description: |-
+                              Name of the ServiceAccount for the archive pod, the only pod that accesses the bucket. Use it for an
+                              IAM role with IRSA or EKS Pod Identity. Defaults to storageTemplate.serviceAccountName. The playground
+                              ignores this field.
+                            maxLength: 253
+                            nullable: true
+                            type: string
+                            x-kubernetes-validations:
+                            - message: s3.serviceAccountName must be 1 to 253 lowercase letters, digits, '-' or '.', and start and end with a letter or digit
+                              rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                         required:
                         - bucket
                         type: object
@@ -411,11 +441,22 @@ spec:
                           secretName:
                             description: |-
                               Name of a Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally ca.crt if
-                              the service uses a private CA. Required on Kubernetes; the playground reads the credentials from its
-                              environment or from a file.
+                              the service uses a private CA. If unset, the credentials come from the standard AWS chain, such as the
+                              IAM role of serviceAccountName. The playground ignores this field and uses the standard chain.
                             maxLength: 253
                             nullable: true
                             type: string
+                          serviceAccountName:
+                            description: |-
+                              Name of the ServiceAccount for the archive pod, the only pod that accesses the bucket. Use it for an
+                              IAM role with IRSA or EKS Pod Identity. Defaults to storageTemplate.serviceAccountName. The playground
+                              ignores this field.
+                            maxLength: 253
+                            nullable: true
+                            type: string
+                            x-kubernetes-validations:
+                            - message: s3.serviceAccountName must be 1 to 253 lowercase letters, digits, '-' or '.', and start and end with a letter or digit
+                              rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                         required:
                         - bucket
                         type: object
@@ -3274,6 +3315,35 @@ spec:
             description: Most recently observed state of the cluster. Populated by the operator; read-only.
             nullable: true
             properties:
+              autoPause:
+                description: State of auto-pause. Absent if spec.autoPause is not set.
+                nullable: true
+                properties:
+                  blockedBy:
+                    description: The reason why the cluster cannot pause even if it is idle. Absent if nothing prevents a pause.
+                    nullable: true
+                    type: string
+                  generation:
+                    default: 0
+                    description: The metadata.generation of the spec when the current stage started. A newer spec resumes the cluster.
+                    format: int64
+                    type: integer
+                  since:
+                    default: ''
+                    description: Time at which the current stage started, in UTC.
+                    type: string
+                  stage:
+                    default: Active
+                    description: |-
+                      Current stage: Active, Pausing (about to stop the instances), Paused (no instance runs) or Resuming
+                      (the instances are starting).
+                    enum:
+                    - Active
+                    - Pausing
+                    - Paused
+                    - Resuming
+                    type: string
+                type: object
               backup:
                 description: Time range that can be restored from the backup in object storage (spec.backup.store).
                 nullable: true
@@ -3581,7 +3651,7 @@ spec:
                 default: ''
                 description: |-
                   Summary of the cluster's state: Creating, Available, Degraded, FailingOver, QuorumLost, Hibernating,
-                  Hibernated, Backtracking or Invalid.
+                  Hibernated, AutoPaused, Resuming, Backtracking or Invalid.
                 type: string
               ready:
                 default: ''
