@@ -71,7 +71,10 @@ provider "aws" {
   region = "eu-west-1"
 }
 variable "instances" { default = 2 }
-variable "logs" { default = ["audit", "error", "general", "slowquery"] }
+variable "logs" {
+  type    = list(string)
+  default = ["audit", "error", "general", "slowquery"]
+}
 variable "network" { default = "10.1.0.0/24" }
 variable "stage" { default = "test" }
 locals {

@@ -277,9 +277,6 @@ impl RunningInstance {
         let mut since = Instant::now();
         let mut announcement = ForwardingAddressState::Unpublished;
         let mut database_setup = DatabaseSetup::Needed { since: None, not_before: Instant::now() };
-        if self.config.database.is_empty() {
-            database_setup = DatabaseSetup::Done;
-        }
         let mut every = tokio::time::interval(REPORT_INTERVAL);
         loop {
             let now = status.borrow_and_update().clone();
@@ -441,7 +438,8 @@ impl ForwardingAddressState {
     }
 }
 
-/// Progress in setting up the configured database. A writer creates it, and a replica waits for it.
+/// Progress in setting up the volume's settings and the configured database. A writer creates them, and a
+/// replica waits for them.
 enum DatabaseSetup {
     Needed {
         since: Option<Instant>,

@@ -291,7 +291,9 @@ impl MysqlServer {
     /// Applies the settings that were fixed when the volume was created. A writer fixes them for a new volume.
     fn adopt_volume_settings(&self, writer: bool) -> SqlResult<()> {
         let requested = VolumeSettings { lower_case_table_names: self.lower_case_names == Some(true) };
-        let enabled = self.backend.sessions.volume_settings(requested, writer)?.lower_case_table_names;
+        let recorded = self.backend.sessions.volume_settings(requested, writer)?;
+        // A replica that stops waiting for the writer uses the settings that the writer will record.
+        let enabled = recorded.unwrap_or(requested).lower_case_table_names;
         set_lower_case_table_names(enabled);
         let variables = &self.backend.instance.variables;
         variables.adopt_lower_case_table_names(enabled, self.lower_case_names)?;
@@ -300,12 +302,15 @@ impl MysqlServer {
         {
             tracing::warn!(parameter = LOWER_CASE_NAMES, "{warning}");
         }
-        Ok(())
+        recorded.map(drop).ok_or_else(|| SqlError::new(1105, "the writer has not initialized the volume yet"))
     }
-    /// Creates the configured database if `create` is set. Otherwise only checks for it, and returns error
-    /// 1049 if it is missing.
+    /// Records the volume's settings and creates the configured database if `create` is set. Otherwise only
+    /// reads them, and returns an error if one is missing.
     pub(crate) fn create_or_check_database(&self, create: bool) -> SqlResult<()> {
         self.adopt_volume_settings(create)?;
+        if self.database.is_empty() {
+            return Ok(());
+        }
         let name = self.database.replace('`', "``");
         let statement = if create { "CREATE DATABASE IF NOT EXISTS" } else { "USE" };
         self.backend.execute_internal(&format!("{statement} `{name}`")).map(drop)

@@ -187,8 +187,12 @@ impl SessionManager {
         }
         Ok(session)
     }
-    /// Returns the volume's settings. A new volume gets the `requested` ones.
-    pub fn volume_settings(&self, requested: VolumeSettings, writer: bool) -> SqlResult<VolumeSettings> {
+    /// Returns the volume's settings. A new volume gets the `requested` ones from its first writer.
+    pub fn volume_settings(
+        &self,
+        requested: VolumeSettings,
+        writer: bool,
+    ) -> SqlResult<Option<VolumeSettings>> {
         self.open_internal()?.with_ddl_executor(|executor| executor.volume_settings(requested, writer))
     }
     /// Publishes the address at which this writer accepts writes forwarded by replicas.
