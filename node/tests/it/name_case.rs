@@ -30,6 +30,11 @@ fn names_ignore_case_on_a_volume_that_was_created_so() {
         ("SELECT @@lower_case_table_names, DATABASE()", "1,clinic"),
         ("CALL Clinic.AddPatient(7); SELECT S.* FROM CLINIC.SEEN AS s", "7"),
         ("WITH Latest AS (SELECT MAX(id) FROM patient) SELECT * FROM LATEST", "7"),
+        (
+            "CREATE TABLE Copy SELECT 1 AS KeptCase, 2 AlsoKept; SELECT GROUP_CONCAT(column_name ORDER BY ordinal_position)
+             FROM information_schema.columns WHERE table_name = 'COPY'",
+            "KeptCase,AlsoKept",
+        ),
         ("CREATE TABLE PATIENT (id INT)", "1050"),
         ("INSERT INTO VISIT VALUES (8)", "1452"),
         ("SHOW TABLES LIKE 'PAT%'", "patient"),

@@ -120,9 +120,7 @@ fn compile(schema: &Json, function: &str) -> SqlResult<(Schemas, SchemaIndex)> {
     compiler.set_default_draft(Draft::V4);
     // The default loader would read the server's files.
     compiler.use_loader(Box::new(SchemeUrlLoader::new()));
-    let index =
-        compiler.add_resource(SCHEMA_URL, schema).and_then(|()| compiler.compile(SCHEMA_URL, &mut schemas));
-    let index = index.map_err(|error| match error {
+    let to_sql_error = |error| match error {
         CompileError::LoadUrlError { .. } | CompileError::UnsupportedUrlScheme { .. } => {
             SqlError::unsupported("references in JSON Schema")
         }
@@ -130,7 +128,9 @@ fn compile(schema: &Json, function: &str) -> SqlResult<(Schemas, SchemaIndex)> {
             let reason = format!("{other:#}").replace(SCHEMA_URL, "").replace('\n', " ");
             SqlError::new(1210, format!("Incorrect arguments to {function}: the schema is invalid: {reason}"))
         }
-    })?;
+    };
+    compiler.add_resource(SCHEMA_URL, schema).map_err(to_sql_error)?;
+    let index = compiler.compile(SCHEMA_URL, &mut schemas).map_err(to_sql_error)?;
     Ok((schemas, index))
 }
 

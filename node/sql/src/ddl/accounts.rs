@@ -117,15 +117,7 @@ impl DdlExecutor<'_> {
             }
             AccountChange::Rename(pairs) => {
                 for (from, to) in pairs {
-                    let account = self.lock_account(txn, from)?;
-                    let taken = self.lock_account(txn, to)?.is_some() || *from == self.administrator.name;
-                    let is_builtin = self.is_builtin_account(txn, from)?;
-                    let Some(account) = account.filter(|_| !taken && !is_builtin) else {
-                        return Err(operation_failed_error("RENAME USER", std::slice::from_ref(from)));
-                    };
-                    txn.delete(account_key(from))?;
-                    self.put_account(txn, Account { name: to.clone(), ..account })?;
-                    self.update_role_references(txn, std::slice::from_ref(from), Some(to))?;
+                    self.rename_account(txn, from, to)?;
                 }
             }
             AccountChange::Grant { grants, to } => self.alter_accounts(txn, to, cannot_grant, |account| {
@@ -180,6 +172,18 @@ impl DdlExecutor<'_> {
             }
         }
         Ok(Vec::new())
+    }
+
+    fn rename_account(&self, txn: &mut dyn StoreTxn, from: &AccountName, to: &AccountName) -> SqlResult<()> {
+        let account = self.lock_account(txn, from)?;
+        let taken = self.lock_account(txn, to)?.is_some() || *from == self.administrator.name;
+        let is_builtin = self.is_builtin_account(txn, from)?;
+        let Some(account) = account.filter(|_| !taken && !is_builtin) else {
+            return Err(operation_failed_error("RENAME USER", std::slice::from_ref(from)));
+        };
+        txn.delete(account_key(from))?;
+        self.put_account(txn, Account { name: to.clone(), ..account })?;
+        self.update_role_references(txn, std::slice::from_ref(from), Some(to))
     }
 
     /// Creates accounts and returns the names of those that already existed.

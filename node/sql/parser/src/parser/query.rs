@@ -246,11 +246,7 @@ impl Parser<'_> {
 
     /// Parses the optional alias of a select item. Unlike a table alias, it may be a string without AS.
     pub(super) fn parse_item_alias(&mut self) -> SqlResult<Option<String>> {
-        if let TokenKind::Str(_) = self.peek() {
-            self.parse_string().map(Some)
-        } else {
-            self.parse_table_alias()
-        }
+        if let TokenKind::Str(_) = self.peek() { self.parse_string().map(Some) } else { self.parse_alias() }
     }
 
     /// Parses `table, table JOIN table …`.
@@ -419,10 +415,14 @@ impl Parser<'_> {
     }
 
     pub(super) fn parse_table_alias(&mut self) -> SqlResult<Option<String>> {
+        Ok(self.parse_alias()?.map(fold_name))
+    }
+
+    fn parse_alias(&mut self) -> SqlResult<Option<String>> {
         if self.skip_word("AS") {
-            return Ok(Some(fold_name(self.parse_identifier_or_string()?)));
+            return self.parse_identifier_or_string().map(Some);
         }
-        Ok(self.try_identifier().map(fold_name))
+        Ok(self.try_identifier())
     }
 
     fn parse_index_hints(&mut self) -> SqlResult<Vec<IndexHint>> {
