@@ -142,6 +142,7 @@ pub struct SourceCluster {
 
 /// A bootstrap source other than a running cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "boxing a variant would change the released API")]
 pub enum RecoverySource {
     /// A backup in object storage.
     Store(ObjectStoreRestore),
