@@ -55,12 +55,17 @@ pub(crate) struct EndpointRoutes {
 }
 
 impl EndpointRoutes {
+    /// Returns the instances among which the reader endpoint chooses.
+    pub(crate) fn reader_targets(&self) -> &[RouteTarget] {
+        if self.replicas.is_empty() { self.writer.as_slice() } else { &self.replicas }
+    }
+
     pub(crate) fn targets(&self) -> EndpointTargets {
         let names = |targets: &[RouteTarget]| targets.iter().map(|target| target.name.clone()).collect();
         let writer = self.writer.as_slice();
         EndpointTargets {
             cluster: self.stale_writer.clone().map_or_else(|| names(writer), |stale| vec![stale]),
-            reader: names(if self.replicas.is_empty() { writer } else { &self.replicas }),
+            reader: names(self.reader_targets()),
         }
     }
 }

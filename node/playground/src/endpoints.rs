@@ -12,12 +12,11 @@
 //! connection is rejected with a MySQL error packet. While the cluster is paused, a connection waits until the
 //! cluster has resumed.
 
+mod balancer;
 mod client_connections;
 
-use std::collections::HashMap;
 use std::io;
 use std::net::{Shutdown, TcpListener, TcpStream as StdStream};
-use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -25,9 +24,10 @@ use node_mysql::{HandoffSender, MysqlError, reject_connection};
 use tokio::io::{AsyncReadExt, Interest};
 use tokio::net::unix::pipe;
 use tokio::net::{TcpStream, UnixStream};
-use tokio::sync::{Mutex, watch};
+use tokio::sync::watch;
 use tokio::time;
 
+use self::balancer::LoadBalancer;
 pub(crate) use self::client_connections::{ClientConnections, ConnectionCount};
 use crate::endpoint_routing::{EndpointRoutes, RouteTarget};
 use crate::listeners;
@@ -43,7 +43,7 @@ pub(crate) enum EndpointKind {
     /// Routes to the writer.
     Cluster,
     /// Routes to the replicas.
-    Reader(ConnectionCounts),
+    Reader(LoadBalancer),
     /// Routes to the named instance.
     Instance(String),
     /// Routes to the instance that has this number now. The endpoint outlives a removed instance.
@@ -51,9 +51,6 @@ pub(crate) enum EndpointKind {
     /// Routes to the first instance that accepts connections.
     AnyInstance,
 }
-
-/// Number of open reader endpoint connections, by instance name.
-pub(crate) type ConnectionCounts = Arc<Mutex<HashMap<String, usize>>>;
 
 /// Runs the endpoints until the sender of the routing updates is dropped.
 pub(crate) fn start(
@@ -100,9 +97,9 @@ pub(crate) async fn handle_connection(
                 let _ = client.shutdown(Shutdown::Both);
             }
         },
-        EndpointKind::Reader(load) => {
+        EndpointKind::Reader(balancer) => {
             let _ = ended.await;
-            release_connection(&load, &backend).await;
+            balancer.release(&backend);
         }
         EndpointKind::Instance(_) | EndpointKind::InstanceNumber(_) | EndpointKind::AnyInstance => {
             let _ = ended.await;
@@ -127,7 +124,7 @@ async fn route_connection(
         };
         let chosen = match &target {
             EndpointKind::Cluster => now.writer,
-            EndpointKind::Reader(load) => acquire_least_loaded_target(load, &now).await,
+            EndpointKind::Reader(balancer) => balancer.acquire(now.reader_targets()),
             EndpointKind::Instance(name) => now.instances.iter().find(|one| one.name == *name).cloned(),
             EndpointKind::InstanceNumber(_) => None,
             EndpointKind::AnyInstance => now.instances.first().cloned(),
@@ -138,8 +135,8 @@ async fn route_connection(
             {
                 return Some((target, backend, pipe));
             }
-            if let EndpointKind::Reader(load) = endpoint {
-                release_connection(load, &backend).await;
+            if let EndpointKind::Reader(balancer) = endpoint {
+                balancer.release(&backend);
             }
         }
         if matches!(target, EndpointKind::Instance(_)) {
@@ -158,23 +155,6 @@ async fn hand_off_socket(handoff: &HandoffSender, client: &StdStream) -> io::Res
     let socket = UnixStream::from_std(handoff.socket()?)?;
     let pipe = socket.async_io(Interest::WRITABLE, || handoff.hand_off(client)).await?;
     pipe::Receiver::from_owned_fd(pipe.into())
-}
-
-async fn acquire_least_loaded_target(
-    load: &ConnectionCounts,
-    routes: &EndpointRoutes,
-) -> Option<RouteTarget> {
-    let mut load = load.lock().await;
-    let candidates = if routes.replicas.is_empty() { routes.writer.as_slice() } else { &routes.replicas };
-    let chosen = candidates.iter().min_by_key(|backend| load.get(&backend.name).copied().unwrap_or(0))?;
-    *load.entry(chosen.name.clone()).or_default() += 1;
-    Some(chosen.clone())
-}
-
-async fn release_connection(load: &ConnectionCounts, backend: &RouteTarget) {
-    if let Some(count) = load.lock().await.get_mut(&backend.name) {
-        *count = count.saturating_sub(1);
-    }
 }
 
 /// Completes when another instance becomes the writer. Until then the old writer keeps its connections, and

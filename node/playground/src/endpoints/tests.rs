@@ -1,5 +1,6 @@
 use std::io::{Read, Write};
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use node_mysql::{Account, ConnectionInfo, Handler, HandoffReceiver, Server, ServerOptions};
 
@@ -51,7 +52,7 @@ fn endpoints(routes: &watch::Sender<EndpointRoutes>) -> (SocketAddr, SocketAddr)
     let (cluster, reader) = (listener(), listener());
     let address = |of: &TcpListener| of.local_addr().expect("an address");
     let addresses = (address(&cluster), address(&reader));
-    let reads = EndpointKind::Reader(ConnectionCounts::default());
+    let reads = EndpointKind::Reader(LoadBalancer::default());
     start(vec![(cluster, EndpointKind::Cluster), (reader, reads)], &routes.subscribe()).expect("a thread");
     addresses
 }
@@ -173,6 +174,22 @@ fn reader_endpoint_balances_by_connection_count() {
         assert!(open.len() < 200, "connections that ended are still counted");
         open.push(greeting(reader));
     }
+}
+
+#[test]
+fn replicas_with_equal_load_take_turns() {
+    let instances = ["a", "b", "c"].map(frozen_instance);
+    let replicas: Vec<RouteTarget> = instances.iter().map(|(target, _)| target.clone()).collect();
+    let balancer = LoadBalancer::default();
+    let short_connection = |_| {
+        let chosen = balancer.acquire(&replicas).expect("there are replicas");
+        balancer.release(&chosen);
+        chosen.name
+    };
+    assert_eq!((0..6).map(short_connection).collect::<String>(), "abcabc");
+    // The first replica keeps this connection, so it is skipped.
+    balancer.acquire(&replicas);
+    assert_eq!((0..4).map(short_connection).collect::<String>(), "bcbc");
 }
 
 #[test]
