@@ -189,7 +189,7 @@ charts-test: ## Lint and render the Helm charts, and test the Argo CD health che
 
 sdks-test: suite-tools ## Test the Data API and IAM tokens with the AWS SDKs for Python, JavaScript, Go and Java
 	@.ci/setup lint go:golang javac:default-jdk mvn:maven
-	@$(stage) $@ 900 e2e/aws/sdks/run.sh
+	@$(stage) $@ 900 e2e/aws.sh sdks
 
 terraform-test: suite-tools ## Test the RDS API with Terraform (1.3 GB, about fifteen minutes); needs micromamba
 	@e2e/aws.sh terraform

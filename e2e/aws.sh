@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# The API of Amazon RDS by its own clients: boto3; with `cli` version 2 of `aws`, with `terraform` Terraform and its provider
-# (1.3 GB), which micromamba installs.
-# They run where there is no network but this machine's own, so that no mistake reaches Amazon.
+# usage: aws.sh [boto3 | cli | terraform | sdks]
+# Tests the AWS APIs with real clients: boto3, version 2 of the AWS CLI, Terraform and its provider (1.3 GB), or the SDKs for
+# Python, JavaScript, Go and Java. The clients are installed first. The tests then run in a network namespace that has only
+# a loopback interface, so that no request can reach Amazon.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 target=$(realpath "${CARGO_TARGET_DIR:-$root/target}")
 work=$(mktemp -d)
 cleanup() {
-  # Nothing is left unless the tests were ended.
+  # The playground is still running only if the tests were interrupted.
   "$target/debug/borealis-node" playground --data-dir "$work/data" down >/dev/null 2>&1 || true
   rm -rf "$work"
 }
@@ -29,6 +30,7 @@ installed() { # FOLDER PACKAGE...
   [ -d "$1/bin" ] || micromamba create --yes --quiet --prefix "$1" --channel conda-forge "${@:2}"
   PATH=$1/bin:$PATH
 }
+options=()
 case ${1:-boto3} in
   boto3) tests=(test_errors.py test_data_api.py test_contract.py) ;;
   cli)
@@ -40,12 +42,23 @@ case ${1:-boto3} in
     installed "$target/terraform" terraform=1.15.5 terraform-provider-aws=6.46.0
     export TERRAFORM_PLUGINS=$target/terraform/plugins
     ;;
+  sdks)
+    for program in node npm go mvn javac; do
+      command -v "$program" >/dev/null || {
+        skipped "the tests of the AWS SDKs, because $program is not installed"
+        exit
+      }
+    done
+    tests=(sdks/test_sdks.py) options=(--noconftest)
+    export SDK_BUILD_DIR=$target/aws-sdks PYTHONPATH=$root/e2e/aws
+    "$root/e2e/aws/sdks/build.sh" "$SDK_BUILD_DIR"
+    ;;
   *)
-    echo "usage: $0 [boto3 | cli | terraform]" >&2
+    echo "usage: $0 [boto3 | cli | terraform | sdks]" >&2
     exit 2
     ;;
 esac
 export AWS_ENDPOINT_URL=http://127.0.0.1:4566 AWS_REGION=eu-west-1 AWS_DEFAULT_REGION=eu-west-1 \
   AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test AWS_EC2_METADATA_DISABLED=true \
   BOREALIS_PLAYGROUND_DIR=$work/data PATH=$target/debug:$PATH
-alone "$python/pytest" -q -p no:cacheprovider --capture=tee-sys "${tests[@]/#/$root/e2e/aws/}"
+alone "$python/pytest" -q -p no:cacheprovider --capture=tee-sys "${options[@]}" "${tests[@]/#/$root/e2e/aws/}"
