@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::endpoint_routing::RouteTarget;
 
 /// Chooses the instance with the fewest open connections. Instances with equal counts take turns, so that a client
-/// that connects again and again reaches every replica, as it does on Aurora.
+/// that connects repeatedly reaches every replica, as it does on Aurora.
 #[derive(Clone, Default)]
 pub(crate) struct LoadBalancer(Arc<Mutex<HashMap<String, InstanceLoad>>>);
 
