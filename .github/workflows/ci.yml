@@ -24,6 +24,7 @@ jobs:
           - {name: simulation, targets: sim model SEEDS=2000}
           - {name: suites, targets: suites}
           - {name: kubernetes, targets: e2e}
+          - {name: kubernetes-versions, targets: e2e-versions}
           - {name: helm-upgrade, targets: e2e ONLY=helm_upgrade}
           - {name: monitoring, targets: e2e ONLY=monitoring}
           - {name: settings, targets: "e2e ONLY='settings rds_full blocked'"}
@@ -40,9 +41,9 @@ jobs:
         with: {key: "${{ matrix.name }}"}
       # Ubuntu's chromium package installs a snap, so the runner's Chrome takes its place.
       - run: sudo ln -sf /usr/bin/google-chrome /usr/bin/chromium
-      # The monitoring tests need the pod network of e2e/cluster, which e2e/run.sh uses only if kind is missing.
+      # These jobs need e2e/cluster, which e2e/run.sh uses only if kind is missing.
       - run: sudo rm "$(command -v kind)"
-        if: matrix.name == 'monitoring'
+        if: matrix.name == 'monitoring' || matrix.name == 'kubernetes-versions'
       # Build without root, so that the cache can be saved.
       - run: make workspace
       # The tests mount file systems and create network namespaces.
