@@ -84,17 +84,19 @@ workspace:
 
 test: ## Run the Rust tests: unit, simulation and integration
 	@.ci/setup test
-	@$(stage) build 2400 $(MAKE) workspace
+	@$(stage) build 3000 $(MAKE) workspace
 	@$(stage) unit-tests 900 $(tests) $(unit_tests)
 	@$(stage) simulation-tests 600 $(tests) $(simulation_tests)
 	@$(stage) integration-tests 1500 $(tests) --test it
 
 lint: ## Check formatting, lints, types, terminology, links, generated files and released interfaces
+	@$(MAKE) lint-rust scripts check-gen check-interfaces
+
+lint-rust: ## The part of lint that runs rustfmt and Clippy
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --quiet -- -D warnings
 # `make playground` and `cargo install` build this package alone, without the features that other packages enable.
 	cargo check --quiet -p node --bins
-	@$(MAKE) scripts check-gen check-interfaces
 
 check: lint ## Run lint and the unit and simulation tests; use it before each commit
 	$(tests) $(unit_tests) $(simulation_tests)
