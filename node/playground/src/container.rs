@@ -230,10 +230,10 @@ impl Configuration<'_> {
                 let reason = format!("{:?} already contains a cluster", self.layout.root());
                 return Err(ContainerError::InvalidOption { name: "initialize".to_owned(), reason }.into());
             }
-            (false, true) => (ContainerInitSettings::local_root_only(insecure), Vec::new()),
+            (false, true) => (ContainerInitSettings::local_root_only(insecure), None),
             (false, false) => (
                 ContainerInitSettings::from_env(environment).map_err(ContainerError::from)?,
-                scripts::list(&self.args.scripts).map_err(DataDirError::io("read", &self.args.scripts))?,
+                Some(self.args.scripts.clone()),
             ),
         };
         Ok(Some(FirstStart { settings, scripts, then_stop }))

@@ -33,7 +33,9 @@ pub(super) type InitResult = Result<Option<JoinHandle<()>>, PlaygroundError>;
 /// The work of a first start.
 pub(super) struct FirstStart {
     pub(super) settings: ContainerInitSettings,
-    pub(super) scripts: Vec<PathBuf>,
+    /// The directory of the scripts. It is read as late as possible, because Testcontainers copies scripts into a
+    /// container that is already running.
+    pub(super) scripts: Option<PathBuf>,
     /// Whether to stop afterwards instead of accepting clients, as `mysqld --initialize` does.
     pub(super) then_stop: bool,
 }
@@ -137,7 +139,10 @@ impl ContainerInitializer {
             ("DATADIR", self.layout.root().display().to_string()),
             ("SOCKET", self.socket.path.display().to_string()),
         ]);
-        scripts::run(scripts, &variables, &self.layout.run_dir())?;
+        if let Some(dir) = scripts {
+            let scripts = scripts::list(dir).map_err(DataDirError::io("read", dir))?;
+            scripts::run(&scripts, &variables, &self.layout.run_dir())?;
+        }
         settings.final_statement().into_iter().try_for_each(&mut run)?;
         std::fs::remove_file(&self.in_progress_marker)
             .map_err(DataDirError::io("remove", &self.in_progress_marker))?;
