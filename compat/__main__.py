@@ -71,11 +71,11 @@ TITLES = {
 LEAST = {"statements": 97.0, "cases": 98.0, "privileges": 99.5}
 # Kinds of difference that count.
 KINDS = ("not there yet", "unexplained")
-# How the page labels each kind of explained difference.
+# How the reports label each kind of explained difference.
 CATEGORIES = {"not there yet": "Borealis limitation", "about the server": "MySQL-specific"}
 
 
-# A row of the page's table, and the lines below it.
+# A row of the page's table, and the lines of target/compat/PART.md.
 Verdict = tuple[str, list[str]]
 
 
@@ -299,19 +299,24 @@ def main() -> None:
         again: list[str | Path] = [tools.python, Path(__file__).parent, *sys.argv[1:]]
         raise SystemExit(subprocess.run(again, check=False).returncode)
     version = run(mysql_home(KEPT) / "bin/mysqld", "--version").split()[2]
+    commit = run("git", "-C", ROOT, "describe", "--always", "--dirty=+", "--exclude=*").strip()
     for part in parts:
         line, notes = judge(part, options, tools)
+        # Results that are only judged again keep the date and the commit of the run that produced them.
+        origin = KEPT / f"{part}.origin"
+        if not (options.again and part in ("statements", "random") and origin.exists()):
+            beside = "" if part in ("drivers", "migrations") else f"MySQL {version}, "
+            origin.write_text(f"{beside}{time.strftime('%Y-%m-%d')} | {commit}")
         print(line)
         if options.check:
             [reached, *_] = re.findall(r"([\d.]+) %", line)
             if float(reached) < LEAST[part]:
                 raise SystemExit(f"{part}: at least {LEAST[part]} % have to be alike; the differences are in {KEPT}")
             continue
+        (KEPT / f"{part}.md").write_text("\n".join(notes).strip() + "\n")
         if options.only:  # some scripts say nothing of all
             continue
-        beside = "" if part in ("drivers", "migrations") else f"MySQL {version}, "
-        line += f" {beside}{time.strftime('%Y-%m-%d')} |"
-        put(options.output, [*TITLES.values()], line, "\n".join(notes))
+        put(options.output, [*TITLES.values()], f"{line} {origin.read_text()} |")
 
 
 if __name__ == "__main__":

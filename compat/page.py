@@ -1,4 +1,4 @@
-"""Writes docs/internals/compatibility-results.md: a table row for each part, and a section for most parts.
+"""Writes docs/internals/compatibility-results.md: a table row for each part.
 
 The page itself keeps them: a run of some parts puts in what these have found, and leaves the others as they are.
 """
@@ -12,23 +12,26 @@ HEAD = """# Compatibility test results
 `make compat` generates this page by running the same tests against Borealis and MySQL on one host. To check whether a
 feature works, see [MySQL compatibility](../reference/mysql-compatibility.md). Percentages are rounded.
 
-| Test suite | Same result as MySQL | Share | Reference server and date |
-|---|---|---:|---|
+[`compat/differences.toml`](../../compat/differences.toml) explains the known differences in MariaDB's test suite and in
+the random statements. A run also writes `target/compat/PART.md`, which counts them or lists the failed tests. The
+totals of MariaDB's suite exclude statements that depend on an earlier difference or are specific to the server.
+
+The suites run separately, so each row names its own commit of Borealis. A `+` marks uncommitted changes.
+
+| Test suite | Same result as MySQL | Share | Reference server and date | Commit |
+|---|---|---:|---|---|
 """
 
 
 def about(title: str) -> str:
-    """Whom a row or a section is about, without the version and what else is new with a run."""
+    """Whom a row is about, without the version and what else is new with a run."""
     return re.split(r"[,:]| v?\d", title.strip("| "))[0].lower()
 
 
-def put(page: Path, titles: Sequence[str], line: str, notes: str) -> None:
-    """Puts a part's row and section in their places; `titles` are those of all parts, in their order."""
-    head, *sections = re.split(r"^## ", page.read_text() if page.exists() else "", flags=re.M)
-    table = head.partition("|---|")[2].splitlines()[1:]
+def put(page: Path, titles: Sequence[str], line: str) -> None:
+    """Puts a part's row in its place; `titles` are those of all parts, in their order."""
+    table = (page.read_text() if page.exists() else "").partition("|---|")[2].splitlines()[1:]
     rows = {about(row): row for row in table if row.startswith("| ")}
-    below = {about(section): f"## {section.strip()}" for section in sections}
-    rows[about(line)], below[about(line)] = line, notes.strip()
+    rows[about(line)] = line
     order = [about(title) for title in titles]
-    kept = [below[one] for one in order if below.get(one)]
-    page.write_text("\n\n".join([HEAD + "\n".join(rows[one] for one in order if one in rows), *kept]) + "\n")
+    page.write_text(HEAD + "".join(f"{rows[one]}\n" for one in order if one in rows))
