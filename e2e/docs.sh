@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # usage: e2e/docs.sh [PAGE...]
-# Runs the command blocks of the README, the laptop quickstart and the tutorials as they are written; see docs.py.
+# Runs the command blocks of the README, the laptop quickstart and the tutorial as they are written; see docs.py.
 # The pages use fixed ports, so they run in a network namespace that has only a loopback interface.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -12,7 +12,7 @@ target=$(realpath "${CARGO_TARGET_DIR:-$root/target}")
 # shellcheck source=e2e/alone.sh
 . "$root/e2e/alone.sh"
 
-# The tutorials install their client library here. That step needs the network, so it runs outside the namespace.
+# The pages install their client library here. That step needs the network, so it runs outside the namespace.
 requirements=$root/examples/clients/requirements.txt
 cmp -s "$requirements" "$target/clients/installed" || {
   python3 -m venv --clear "$target/clients"
