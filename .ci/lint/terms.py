@@ -42,7 +42,7 @@ VAGUE_TYPE = re.compile(rf"\b(?:struct|enum|trait|type) ({'|'.join(VAGUE_TYPES)}
 # Public fields of `crds` cannot have aliases, so they keep their released names wherever they are used.
 RELEASED_FIELDS = {"moment", "seat", "seats"}
 # These files exist to keep the released names of `crds` working.
-COMPATIBILITY_FILES = {"crds/tests/released_api.rs"}
+COMPATIBILITY_FILES = "crds/tests/released_api/"
 EXEMPT = re.compile(r"""`[^`\n]*`|"[^"\s]*"|'[^'\s]*'|\{\w+(:[^}]*)?\}|--[\w-]+|[?&]\w+=|\]\([^)\s]*\)""")
 COMMENT_OR_STRING = re.compile(r"""//.*|'(?:[^'\\]|\\.)'|r(#+)"(?s:.*?)"\1|"(?:[^"\\]|\\(?s:.))*\"""")
 
@@ -86,7 +86,7 @@ def problems(path: str) -> Iterator[str]:
 def main() -> None:
     if len(sys.argv) < 2:
         sys.exit("usage: terms.py FILE...")
-    found = [problem for path in sys.argv[1:] if path not in COMPATIBILITY_FILES for problem in problems(path)]
+    found = [problem for path in sys.argv[1:] if not path.startswith(COMPATIBILITY_FILES) for problem in problems(path)]
     if found:
         sys.exit("\n".join(found))
 

@@ -96,11 +96,11 @@ def get(port: int, path: str, credentials: str = "") -> str:
 
 
 @contextmanager
-def playground(directory: Path) -> Iterator[dict[str, Any]]:
-    """Runs a small cluster and yields its status."""
+def playground(directory: Path, manifest_text: str = MANIFEST) -> Iterator[dict[str, Any]]:
+    """Runs a cluster on free ports, by default a small one, and yields its status."""
     with TemporaryDirectory() as work:
         manifest = Path(work, "cluster.yaml")
-        manifest.write_text(MANIFEST)
+        manifest.write_text(manifest_text)
         command = ["borealis-node", "playground", "--data-dir", f"{work}/data"]
         try:
             output([*command, "up", "-f", str(manifest), "--port", "0", "--detach"], directory)

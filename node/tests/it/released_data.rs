@@ -12,11 +12,11 @@ use crate::harness::{
 };
 use crate::prerequisites::are_installed;
 
-const RELEASES: [&str; 3] = ["f42e9e9", "07946d1", "4134f1c"];
+const RELEASES: [&str; 4] = ["f42e9e9", "07946d1", "4134f1c", "b1a5f53"];
 /// Builds for which a snapshot file exists.
-const SNAPSHOTS: [&str; 2] = ["70af592", "4134f1c"];
+const SNAPSHOTS: [&str; 3] = ["70af592", "4134f1c", "b1a5f53"];
 /// Releases whose volume comes with an archive and with a snapshot named `loaded`.
-const WITH_HISTORY: [&str; 1] = ["4134f1c"];
+const WITH_HISTORY: [&str; 2] = ["4134f1c", "b1a5f53"];
 
 fn file(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
@@ -96,6 +96,24 @@ fn released_view_stored_as_source_text_reports_its_tables() {
 }
 
 #[test]
+fn released_unique_multi_valued_index_and_json_schema_check_are_enforced() {
+    if !are_installed(&["mysql", "xz"]) {
+        return;
+    }
+    let cluster = start_from_release("b1a5f53");
+    let mut client = cluster.connect("cluster");
+    for (statement, code) in [
+        ("INSERT INTO kept.tagged VALUES (3, '[4, 2]')", "1062"),
+        ("INSERT INTO kept.checked VALUES (2, '{}')", "3819"),
+    ] {
+        let error = client.query_drop(statement).expect_err("the row violates a constraint").to_string();
+        assert!(error.contains(code), "{statement}: {error}");
+    }
+    run(&mut client, "INSERT INTO kept.tagged VALUES (3, '[4, 5]')");
+    assert_eq!(query_value(&mut client, "SELECT id FROM kept.tagged WHERE 5 MEMBER OF (tags)"), 3);
+}
+
+#[test]
 fn snapshot_of_earlier_build_gives_the_same_results() {
     if !are_installed(&["mysql", "xz"]) {
         return;
@@ -113,9 +131,10 @@ fn clone_of_released_volume_gives_the_same_results() {
     if !are_installed(&["mysql", "xz"]) {
         return;
     }
-    let release = RELEASES[0];
-    let clone = start_from_release(release).clone_with(&[]);
-    assert_expected_results(&clone, release, &clone.writer());
+    for release in [RELEASES[0], RELEASES[RELEASES.len() - 1]] {
+        let clone = start_from_release(release).clone_with(&[]);
+        assert_expected_results(&clone, release, &clone.writer());
+    }
 }
 
 #[test]
@@ -162,7 +181,7 @@ fn export_of_released_volume_gives_the_same_results() {
     if !are_installed(&["mysql", "xz"]) {
         return;
     }
-    for release in [RELEASES[0], WITH_HISTORY[0]] {
+    for release in [RELEASES[0]].into_iter().chain(WITH_HISTORY) {
         let cluster = start_from_release(release);
         let exported = cluster.data().with_file_name("exported");
         let exported = exported.to_str().expect("temporary paths are text");

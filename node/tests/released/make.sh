@@ -5,7 +5,7 @@ set -euo pipefail
 program=$(realpath "$1")
 cd "$(dirname "$0")"
 commit=$(git rev-parse --short=7 HEAD)
-last=$(grep '^const RELEASES' ../it/released.rs | grep -o '"[0-9a-f]\{7\}"' | tail -n 1 | tr -d '"')
+last=$(grep '^const RELEASES' ../it/released_data.rs | grep -o '"[0-9a-f]\{7\}"' | tail -n 1 | tr -d '"')
 dir=$(mktemp -d)
 trap '"$program" playground down --data-dir "$dir" >/dev/null 2>&1 || true; rm -rf "$dir"' EXIT
 for kind in sql ask.sql; do

@@ -13,8 +13,9 @@ use crate::child_cache::ChildKind;
 
 #[test]
 fn pod_templates_and_revisions_of_released_manifests_are_unchanged() {
-    let cases: Vec<&str> = include_str!("released/4134f1c5.jsonl").lines().collect();
-    assert_eq!(cases.len(), 3);
+    let files = [include_str!("released/4134f1c5.jsonl"), include_str!("released/b1a5f537.jsonl")];
+    let cases: Vec<&str> = files.into_iter().flat_map(str::lines).collect();
+    assert_eq!(cases.len(), 7);
     for case in cases {
         let case: Value = serde_json::from_str(case).expect("each line is JSON");
         let spec = serde_json::from_value(case["spec"].clone()).expect("the spec still parses");

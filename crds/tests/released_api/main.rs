@@ -1,5 +1,5 @@
 //! The released public items of `crds`. A program that uses them must keep compiling, and the released names
-//! of labels, annotations, conditions and reasons must keep their spellings. Only add to this file.
+//! of labels, annotations, conditions and reasons must keep their spellings. Only add to these files.
 #![cfg(feature = "k8s")]
 
 use crds::*;
@@ -18,6 +18,8 @@ macro_rules! has_methods {
 macro_rules! prints_as_variant_name {
     ($type:path: $($variant:ident)*) => { $(assert_eq!(<$type>::$variant.to_string(), stringify!($variant));)* };
 }
+
+mod b1a5f53;
 
 #[allow(unused_imports, reason = "the compiler checks that the items exist")]
 mod items {
