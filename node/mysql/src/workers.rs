@@ -17,8 +17,8 @@ use crate::server_context::ServerContext;
 /// How long an idle worker thread waits before exiting.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Stack size of a worker. SQLite and the statement translator recurse into expressions. Only touched pages
-/// use memory.
-const STACK_BYTES: usize = 8 << 20;
+/// use memory. The development build is unoptimized, so its stack frames are several times as large.
+const STACK_BYTES: usize = if cfg!(debug_assertions) { 64 << 20 } else { 8 << 20 };
 /// Size of the socket read buffer.
 const READ_BYTES: usize = 16 << 10;
 

@@ -8,8 +8,8 @@ const STACK_RED_ZONE_BYTES: usize = 512 << 10;
 const STACK_GROWTH_BYTES: usize = 8 << 20;
 
 /// The stack space that a simple traversal, such as cloning or dropping, uses for each level of an
-/// expression.
-const STACK_PER_LEVEL_BYTES: usize = 2 << 10;
+/// expression. The development build is unoptimized, so its stack frames are several times as large.
+const STACK_PER_LEVEL_BYTES: usize = if cfg!(debug_assertions) { 16 << 10 } else { 2 << 10 };
 
 /// Runs one recursion step, growing the stack first if little is left.
 pub fn with_stack_growth<T>(step: impl FnOnce() -> T) -> T {

@@ -59,7 +59,7 @@ const STATEMENT_KEYWORDS: [&str; 14] = [
     "SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "CREATE", "ALTER", "WITH", "SET", "SHOW", "CALL",
     "DROP", "VALUES", "EXPLAIN",
 ];
-/// The same stack size that `node-mysql` gives a session's thread.
+/// The stack size that `node-mysql` gives a session's thread in a release build.
 const STACK_BYTES: usize = 8 << 20;
 /// A statement is killed after this time, and counts as hung after ten times as long.
 const TIMEOUT: Duration = Duration::from_secs(1);
