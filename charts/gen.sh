@@ -2,6 +2,9 @@
 # Writes the chart's copies of the CRDs in crds/yaml. A copy is optional, is kept on uninstall, and has a fingerprint by
 # which another release of the chart recognizes it. The AuroraCluster CRD also includes the deletion protection policy.
 # With `--check`, fails if a copy is out of date instead.
+#
+# Neither place can be a symbolic link to the other. Helm follows links, but Flux omits them when it fetches a Git
+# repository, so it would see a chart without CRDs or an empty crds/yaml.
 set -euo pipefail
 charts=$(cd "$(dirname "$0")" && pwd)
 template() { # FILE

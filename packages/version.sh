@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # usage: packages/version.sh [VERSION]
 # Prints the version in Cargo.toml. Fails if VERSION, or the version or appVersion of a chart, differs from it: the
-# operator chart's appVersion is the default image tag.
+# operator chart's appVersion is the default image tag. Also fails if CHANGELOG.md has no section for the version.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 version=$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' Cargo.toml)
@@ -17,4 +17,8 @@ for chart in charts/*/Chart.yaml; do
     }
   done
 done
+grep -qxF "## $version" CHANGELOG.md || {
+  echo "CHANGELOG.md must have a section '## $version' that says what a user must know or do to upgrade" >&2
+  exit 1
+}
 echo "$version"

@@ -1,4 +1,4 @@
-# A tag such as v0.1.0 publishes the packages and the Helm charts as a release, and the image as :0.1.0 for amd64 and
+# A tag such as v0.2.0 publishes the packages and the Helm charts as a release, and the image as :0.2.0 for amd64 and
 # arm64. The workflow needs only the repository's own token.
 name: release
 on:
@@ -15,7 +15,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - id: check
-        name: Check that the tag, Cargo.toml and the charts agree
+        name: Check that the tag, Cargo.toml, the charts and the changelog agree
         run: |
           packages/version.sh "${GITHUB_REF_NAME#v}"
           printf '%s\n' "version=${GITHUB_REF_NAME#v}" "image=ghcr.io/${GITHUB_REPOSITORY,,}" >>"$GITHUB_OUTPUT"

@@ -229,6 +229,9 @@ pub(crate) fn print_ready_message(report: &StatusReport, data_dir: &Path, took: 
     if let Some(console) = &report.console {
         print_line(&format!("Web console: {console}"));
     }
+    if cfg!(debug_assertions) {
+        print_line("This development build is not for load tests. For those, run make with PROFILE=release.");
+    }
     print_line(&format!("Data, logs and the password are in {}.", data_dir.display()));
     let ca_file = shell_quote(&data_dir.join("tls/ca.crt").to_string_lossy());
     print_line(&format!("TLS options for MySQL's client:   --ssl-mode=VERIFY_IDENTITY --ssl-ca={ca_file}"));
