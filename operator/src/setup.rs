@@ -5,7 +5,7 @@
 //!
 //! Invariant: progress is recorded in the database itself, so a worker can be stopped at any point.
 
-mod connection;
+pub(crate) mod connection;
 mod databases;
 mod grants;
 pub(crate) mod import;
@@ -14,7 +14,7 @@ mod init_sql;
 mod pass;
 mod script;
 mod sources;
-mod sql;
+pub(crate) mod sql;
 mod users;
 mod worker;
 

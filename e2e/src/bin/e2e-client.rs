@@ -10,6 +10,7 @@
 //! ```
 //!
 //! The user, password and database come from `BOREALIS_USER`, `BOREALIS_PASSWORD` and `BOREALIS_DATABASE`.
+//! `load` and `watch` also accept several addresses with commas between them, and connect to each in turn.
 //!
 //! `load` prints `warm` after 200 writes. After an error it reconnects and continues with the **next** ID, so
 //! each ID has exactly one outcome. At the end it reads all rows back and prints `acknowledged N lost N
@@ -179,19 +180,21 @@ fn watch(address: &str, first: &str) -> Result<()> {
 }
 
 fn write(
-    address: &str,
+    addresses: &str,
     first: &str,
     options: &WriteOptions,
     should_continue: impl Fn() -> bool,
 ) -> Result<()> {
     let mut id: i64 = first.parse()?;
     let mut stats = WriteStats::default();
+    let (mut address, mut next_addresses) = (addresses, addresses.split(',').cycle());
     let mut connection = None;
     let mut last = Instant::now();
     let mut broken = false;
     while should_continue() {
         let iteration_start = Instant::now();
         let Some(open) = connection.as_mut() else {
+            address = next_addresses.next().expect("a cycle has no end");
             // A connection attempt to an unresponsive server takes as long as the connect timeout. A refused
             // one fails at once, so wait before retrying.
             connection = connect_with_timeout(address, options.timeout).ok();

@@ -11,6 +11,7 @@ use kube::ResourceExt;
 
 use super::client::{Kubectl, print_error};
 use super::error::PluginError;
+use crate::setup::connection::Credentials;
 
 /// Returns the cluster named `selected`, or else the only cluster in the namespace.
 pub(super) fn resolve_cluster(
@@ -166,18 +167,34 @@ pub(super) fn require_archive(cluster: &AuroraCluster) -> Result<(), PluginError
     require_not_hibernated(cluster)
 }
 
-/// Reads the administrator's credentials from the cluster's Secret.
-pub(super) fn read_login(kubectl: &Kubectl, cluster: &AuroraCluster) -> Result<ConsoleLogin, PluginError> {
+/// Reads the administrator's Secret, and returns a function that looks up its keys.
+fn read_secret(
+    kubectl: &Kubectl,
+    cluster: &AuroraCluster,
+) -> Result<impl Fn(&str) -> Option<String>, PluginError> {
     let name = cluster.status.as_ref().map(|status| status.credentials_secret.as_str());
-    let not_reconciled = || PluginError::NotReconciled { cluster: cluster_name(cluster).to_owned() };
-    let name = name.filter(|name| !name.is_empty()).ok_or_else(not_reconciled)?;
+    let name = name.filter(|name| !name.is_empty()).ok_or_else(|| not_reconciled(cluster))?;
     let secret: Secret = kubectl.get_json(&["get", "secret", name])?;
-    let value = |key: &str| {
-        let value = secret.data.as_ref().and_then(|data| data.get(key));
-        value.and_then(|value| String::from_utf8(value.0.clone()).ok()).unwrap_or_default()
-    };
-    let database = cluster.spec.database.clone();
-    Ok(ConsoleLogin { user: value("username"), password: value("password"), database })
+    Ok(move |key: &str| String::from_utf8(secret.data.as_ref()?.get(key)?.0.clone()).ok())
+}
+
+fn not_reconciled(cluster: &AuroraCluster) -> PluginError {
+    PluginError::NotReconciled { cluster: cluster_name(cluster).to_owned() }
+}
+
+/// Reads the administrator's name and password.
+pub(super) fn read_login(kubectl: &Kubectl, cluster: &AuroraCluster) -> Result<ConsoleLogin, PluginError> {
+    let value = read_secret(kubectl, cluster)?;
+    let [user, password] = ["username", "password"].map(|key| value(key).unwrap_or_default());
+    Ok(ConsoleLogin { user, password, database: cluster.spec.database.clone() })
+}
+
+/// Reads the administrator's name and password together with the cluster's certificates.
+pub(super) fn read_credentials(
+    kubectl: &Kubectl,
+    cluster: &AuroraCluster,
+) -> Result<Credentials, PluginError> {
+    Credentials::read(read_secret(kubectl, cluster)?).ok_or_else(|| not_reconciled(cluster))
 }
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
 //! A local TCP proxy that sends each new connection to the pod that an endpoint currently routes to.
 //!
-//! As with a Service, an open connection stays with its pod. Each connection has its own tunnel, because
-//! `kubectl port-forward` closes all its connections when one of them is reset. Every instance also has a spare
-//! tunnel, so that the start of kubectl does not lengthen a failover.
+//! Each connection has its own tunnel, because `kubectl port-forward` closes all its connections when one of them
+//! is reset. Every instance also has a spare tunnel, so that the start of kubectl does not lengthen a failover.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -38,9 +37,19 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How long an instance may keep a connection open after the client has closed the connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// What happens to an open connection when its endpoint stops routing to its pod.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum StaleConnections {
+    /// It stays with the pod, as with a Service.
+    Keep,
+    /// It is closed. The tunnel itself takes a second to report that the pod has closed a connection.
+    Close,
+}
+
 pub(super) struct Forwarder {
     kubectl: Kubectl,
     cluster: String,
+    stale_connections: StaleConnections,
     pub(super) routes: watch::Receiver<EndpointRoutes>,
     spare_tunnels: Mutex<BTreeMap<BackendPod, Vec<Tunnel>>>,
     connection_permits: Semaphore,
@@ -60,10 +69,15 @@ impl Forwarder {
     /// # Errors
     ///
     /// Fails if the cluster has ready instances but no tunnel can be opened, for example without permission.
-    pub(super) async fn start(kubectl: &Kubectl, cluster: &str) -> Result<Arc<Forwarder>, PluginError> {
+    pub(super) async fn start(
+        kubectl: &Kubectl,
+        cluster: &str,
+        stale_connections: StaleConnections,
+    ) -> Result<Arc<Forwarder>, PluginError> {
         let forwarder = Arc::new(Forwarder {
             kubectl: kubectl.clone(),
             cluster: cluster.to_owned(),
+            stale_connections,
             routes: follow_routes(kubectl, cluster).await?,
             spare_tunnels: Mutex::default(),
             connection_permits: Semaphore::new(CONNECTIONS_MAX),
@@ -118,10 +132,19 @@ impl Forwarder {
             service: service.to_owned(),
             seconds: CONNECT_TIMEOUT.as_secs(),
         })??;
-        if relay(client, server).await.is_ok() {
+        let closed_cleanly = tokio::select! {
+            result = relay(client, server) => result.is_ok(),
+            () = self.wait_until_moved(service, &pod), if self.stale_connections == StaleConnections::Close => false,
+        };
+        if closed_cleanly {
             self.keep_tunnel(pod, tunnel);
         }
         Ok(())
+    }
+
+    /// Waits until the Service no longer routes to the pod.
+    async fn wait_until_moved(&self, service: &str, pod: &BackendPod) {
+        _ = self.routes.clone().wait_for(|routes| !routes.backends(service).contains(pod)).await;
     }
 
     /// Resumes a paused cluster and waits for the Service's pods, because a tunnel bypasses the activator.
@@ -145,9 +168,8 @@ impl Forwarder {
         service: &str,
         attempts: &AtomicUsize,
     ) -> Result<(BackendPod, Tunnel, TcpStream), PluginError> {
-        let mut routes = self.routes.clone();
         loop {
-            let mut backends = routes.borrow().backends(service);
+            let mut backends = self.routes.borrow().backends(service);
             if backends.is_empty() {
                 return Err(PluginError::NoBackend { service: service.to_owned() });
             }
@@ -159,11 +181,9 @@ impl Forwarder {
                 }
                 connected
             };
-            let endpoint_moved =
-                async { _ = routes.wait_for(|routes| !routes.backends(service).contains(&pod)).await };
             let connected = tokio::select! {
                 connected = attempt => connected,
-                () = endpoint_moved => None,
+                () = self.wait_until_moved(service, &pod) => None,
             };
             if let Some((tunnel, server)) = connected {
                 return Ok((pod, tunnel, server));

@@ -10,7 +10,7 @@ use node_api::MYSQL_PORT;
 use super::client::{Kubectl, print_error, print_line};
 use super::cluster::{cluster_name, instance_names, resolve_with_arguments, resume_if_auto_paused};
 use super::error::PluginError;
-use super::forwarder::{Forwarder, bind};
+use super::forwarder::{Forwarder, StaleConnections, bind};
 use super::interrupts::Interrupts;
 use super::routes::EndpointRoutes;
 use super::status::format_table;
@@ -83,7 +83,7 @@ async fn forward_services(
         let port = ports.next().ok_or(PluginError::PortRange { first_port, count: services.len() })?;
         listeners.push(bind(if first_port == 0 { 0 } else { port }).await?);
     }
-    let forwarder = Forwarder::start(kubectl, cluster).await?;
+    let forwarder = Forwarder::start(kubectl, cluster, StaleConnections::Keep).await?;
     let mut routes = forwarder.routes.clone();
     let mut previous = routes.borrow_and_update().clone();
     let mut rows = vec![["endpoint", "local address", "routes to"].map(str::to_owned)];

@@ -3,6 +3,8 @@
 //!
 //! The client uses a new ID after an error, so each ID has one outcome: acknowledged or not.
 
+mod client;
+mod endpoints;
 mod write_log;
 
 use std::collections::BTreeSet;
@@ -11,29 +13,25 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use console::ConsoleLogin;
 use crds::cluster::{AuroraCluster, ClusterMode};
 use crds::names::ClusterName;
 use mysql::prelude::Queryable;
-use mysql::{Conn, OptsBuilder};
 
 use super::args::parse_duration;
 use super::client::{Kubectl, print_error, print_line};
 use super::cluster::{
-    cluster_name, find_writer, instance_names, read_login, require_instance, resolve_with_arguments,
+    cluster_name, find_writer, instance_names, read_credentials, require_instance, resolve_with_arguments,
     resume_if_auto_paused,
 };
 use super::error::PluginError;
-use super::forwarder::{Forwarder, bind};
 use super::interrupts::Interrupts;
+pub(crate) use client::ClientError;
+use client::WatchClient;
+use endpoints::{LocalEndpoint, open_endpoints};
 use write_log::WriteLog;
 
 /// The pause after each write, whether the write succeeded or not.
 const WRITE_INTERVAL: Duration = Duration::from_millis(10);
-/// How long to wait for the response to a write before reconnecting.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long to wait for the statements that create, read and drop the table.
-const TABLE_TIMEOUT: Duration = Duration::from_secs(20);
 const LIVE_LINE_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Args, Debug)]
@@ -45,6 +43,10 @@ pub(super) struct WatchArgs {
     /// Stop after this time, such as 30s or 5m. By default, the command runs until you press Ctrl-C.
     #[arg(long, value_parser = parse_duration)]
     duration: Option<Duration>,
+    /// Always connect through `kubectl port-forward`. By default, the command first tries each endpoint's node port
+    /// on 127.0.0.1, and its cluster IP.
+    #[arg(long)]
+    port_forward: bool,
 }
 
 pub(super) fn watch(
@@ -56,13 +58,17 @@ pub(super) fn watch(
     let services = write_services(&cluster, instances)?;
     let cluster = resume_if_auto_paused(kubectl, cluster)?;
     find_writer(&cluster)?;
-    let login = read_login(kubectl, &cluster)?;
+    let credentials = read_credentials(kubectl, &cluster)?;
     let interrupts = Interrupts::listen(kubectl)?;
-    let forwarding = forward_services(kubectl, cluster_name(&cluster), &services);
-    let Some(endpoints) = kubectl.block_on(interrupts.run_until_first(forwarding)).transpose()? else {
+    let opening = open_endpoints(kubectl, cluster_name(&cluster), &services, &credentials, args.port_forward);
+    let Some(endpoints) = kubectl.block_on(interrupts.run_until_first(opening)).transpose()? else {
         return Ok(ExitCode::FAILURE);
     };
-    let mut client = WatchClient { login, mode: cluster.spec.mode, endpoints };
+    if endpoints.iter().any(LocalEndpoint::is_tunneled) {
+        print_error("Connecting through kubectl port-forward, so the gaps can differ from an application's.");
+    }
+    let database = cluster.spec.database.clone();
+    let mut client = WatchClient { credentials, database, mode: cluster.spec.mode, endpoints };
     let table = format!("borealis_watch_{:08x}", getrandom::u32().unwrap_or_else(|_| std::process::id()));
     let create = format!("CREATE TABLE IF NOT EXISTS {table} (id BIGINT PRIMARY KEY)");
     client
@@ -70,7 +76,7 @@ pub(super) fn watch(
         .map_err(|cause| PluginError::WatchSetup { table: table.clone(), cause })?;
     print_line(&format!(
         "Inserting rows into {}.{table} through {}. Press Ctrl-C to stop.",
-        client.login.database,
+        client.database,
         services.join(", ")
     ));
 
@@ -106,23 +112,6 @@ fn write_services(cluster: &AuroraCluster, instances: &[String]) -> Result<Vec<S
             Err(PluginError::SingleMasterInstances { cluster: name.to_owned() })
         }
     }
-}
-
-/// Forwards a free local port to each Service.
-async fn forward_services(
-    kubectl: &Kubectl,
-    cluster: &str,
-    services: &[String],
-) -> Result<Vec<LocalEndpoint>, PluginError> {
-    let forwarder = Forwarder::start(kubectl, cluster).await?;
-    let mut endpoints = Vec::new();
-    for service in services {
-        let (listener, port) = bind(0).await?;
-        // The client reports failed connections itself.
-        forwarder.serve(listener, service, |_| {});
-        endpoints.push(LocalEndpoint { service: service.clone(), port });
-    }
-    Ok(endpoints)
 }
 
 /// Inserts one row at a time until `should_stop` returns true, and prints what happens.
@@ -194,126 +183,6 @@ fn find_lost_rows(
 fn missing_ids(acknowledged: &[u64], stored: &[u64]) -> BTreeSet<u64> {
     let stored: BTreeSet<&u64> = stored.iter().collect();
     acknowledged.iter().filter(|id| !stored.contains(id)).copied().collect()
-}
-
-/// An endpoint that is forwarded to a local port.
-struct LocalEndpoint {
-    service: String,
-    port: u16,
-}
-
-/// An open connection, and the instance at its other end.
-struct InstanceSession {
-    connection: Conn,
-    instance: String,
-}
-
-/// A failed connection attempt or statement, as the user sees it.
-#[derive(Debug, thiserror::Error)]
-#[error("{server}: {message}")]
-pub(crate) struct ClientError {
-    /// The instance, or the endpoint if no instance has responded.
-    server: String,
-    message: String,
-    is_missing_table: bool,
-}
-
-impl ClientError {
-    /// Describes `error`. `network_message` describes the error if it is not a response from the server.
-    fn new(server: &str, error: &mysql::Error, network_message: &str) -> ClientError {
-        const NO_SUCH_TABLE: u16 = 1146;
-        let (message, is_missing_table) = match error {
-            mysql::Error::MySqlError(error) => {
-                (format!("error {}: {}", error.code, error.message), error.code == NO_SUCH_TABLE)
-            }
-            _ => (network_message.to_owned(), false),
-        };
-        ClientError { server: server.to_owned(), message, is_missing_table }
-    }
-}
-
-/// A MySQL client that moves to the next endpoint after an error.
-struct WatchClient {
-    login: ConsoleLogin,
-    mode: ClusterMode,
-    /// The first endpoint is the current one.
-    endpoints: Vec<LocalEndpoint>,
-}
-
-impl WatchClient {
-    fn connect(&self, timeout: Duration) -> Result<InstanceSession, ClientError> {
-        let LocalEndpoint { service, port } = &self.endpoints[0];
-        let options = OptsBuilder::new()
-            .ip_or_hostname(Some("127.0.0.1"))
-            .tcp_port(*port)
-            .user(Some(&self.login.user))
-            .pass(Some(&self.login.password))
-            .db_name(Some(&self.login.database))
-            .prefer_socket(false)
-            .read_timeout(Some(timeout))
-            .write_timeout(Some(timeout));
-        let connect = || {
-            let mut connection = Conn::new(options)?;
-            // Without autocommit, the response to an INSERT would not acknowledge a commit.
-            connection.query_drop("SET autocommit = 1")?;
-            let instance = connection.query_first("SELECT @@aurora_server_id")?.unwrap_or_default();
-            Ok(InstanceSession { connection, instance })
-        };
-        connect().map_err(|error| ClientError::new(service, &error, "cannot connect"))
-    }
-
-    /// Inserts a row, and returns the instance that acknowledged the row. Connects first if `session` is empty.
-    fn insert(
-        &mut self,
-        session: &mut Option<InstanceSession>,
-        table: &str,
-        id: u64,
-    ) -> Result<String, String> {
-        let open = session.take().map_or_else(|| self.connect(WRITE_TIMEOUT), Ok);
-        let inserted = open.and_then(|mut open| {
-            let sent_at = Instant::now();
-            let Err(error) = open.connection.query_drop(format!("INSERT INTO {table} VALUES ({id})")) else {
-                return Ok(session.insert(open).instance.clone());
-            };
-            let timed_out = format!("no response within {} s", WRITE_TIMEOUT.as_secs());
-            let message = if sent_at.elapsed() >= WRITE_TIMEOUT { &timed_out } else { "connection lost" };
-            Err(ClientError::new(&open.instance, &error, message))
-        });
-        inserted.map_err(|error| {
-            self.endpoints.rotate_left(1);
-            error.to_string()
-        })
-    }
-
-    /// Runs `statement` on a new connection, trying each endpoint once. Returns the last error if all fail.
-    fn run_on_any_writer<T>(
-        &mut self,
-        statement: impl Fn(&mut Conn) -> mysql::Result<T>,
-    ) -> Result<T, ClientError> {
-        let mut result = self.run_on_writer(&statement);
-        for _ in 1..self.endpoints.len() {
-            if result.is_err() {
-                self.endpoints.rotate_left(1);
-                result = self.run_on_writer(&statement);
-            }
-        }
-        result
-    }
-
-    /// Runs `statement` in a session that sees every acknowledged write. A stale read would report rows as lost.
-    fn run_on_writer<T>(&self, statement: impl Fn(&mut Conn) -> mysql::Result<T>) -> Result<T, ClientError> {
-        let InstanceSession { mut connection, instance } = self.connect(TABLE_TIMEOUT)?;
-        let failed = |error| ClientError::new(&instance, &error, "connection lost");
-        if self.mode == ClusterMode::MultiMaster {
-            connection
-                .query_drop("SET aurora_mm_session_consistency_level = 'REGIONAL_RAW'")
-                .map_err(failed)?;
-        } else if connection.query_first("SELECT @@innodb_read_only").map_err(failed)? != Some(0) {
-            let message = "the instance is not the writer".to_owned();
-            return Err(ClientError { server: instance, message, is_missing_table: false });
-        }
-        statement(&mut connection).map_err(failed)
-    }
 }
 
 /// The last line of a terminal, which is redrawn in place. The line is omitted if stdout is not a terminal.

@@ -30,16 +30,16 @@ const SESSION_SETTINGS: &str =
 
 /// The contents of a Secret with credentials. It has no `Debug`, so that it cannot be logged.
 #[derive(Clone)]
-pub(super) struct Credentials {
-    pub(super) user: String,
-    pub(super) password: String,
-    pub(super) ca_certificates: Option<String>,
+pub(crate) struct Credentials {
+    pub(crate) user: String,
+    pub(crate) password: String,
+    pub(crate) ca_certificates: Option<String>,
     server_certificate: Option<String>,
 }
 
 impl Credentials {
     /// Reads the keys with `value`. Returns `None` if the user name is missing.
-    pub(super) fn read(value: impl Fn(&str) -> Option<String>) -> Option<Credentials> {
+    pub(crate) fn read(value: impl Fn(&str) -> Option<String>) -> Option<Credentials> {
         Some(Credentials {
             user: trim_line_break(&value("username")?),
             password: trim_line_break(&value("password").unwrap_or_default()),
@@ -48,7 +48,7 @@ impl Credentials {
         })
     }
 
-    fn certificate_covers_loopback(&self) -> bool {
+    pub(crate) fn certificate_covers_loopback(&self) -> bool {
         let covers = |pem: &str| {
             let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
             let name = ServerName::from(std::net::IpAddr::from(Ipv4Addr::LOCALHOST));
@@ -76,15 +76,8 @@ impl Connector {
         instance: SocketAddr,
         credentials: Credentials,
     ) -> Result<(Connector, AbortOnDropHandle<()>), SqlError> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(connection_error)?;
-        let relay = listener.local_addr().map_err(connection_error)?;
-        let task = tokio::spawn(async move {
-            let mut sessions = JoinSet::new();
-            while let Ok((client, _)) = listener.accept().await {
-                sessions.spawn(forward(client, instance));
-            }
-        });
-        Ok((Connector { relay, credentials }, AbortOnDropHandle::new(task)))
+        let (relay, task) = start_relay(instance, CONNECT_TIMEOUT).await.map_err(connection_error)?;
+        Ok((Connector { relay, credentials }, task))
     }
 
     /// Opens a session with the server's default SQL mode. This call blocks.
@@ -113,7 +106,7 @@ impl Connector {
 }
 
 /// Logs in to a server. `tls` has the options and the CA certificates to trust.
-pub(super) fn open(
+pub(crate) fn open(
     options: OptsBuilder,
     credentials: &Credentials,
     tls: Option<(SslOpts, Option<String>)>,
@@ -137,9 +130,30 @@ pub(super) fn open(
     Ok(Conn::new(options)?)
 }
 
-async fn forward(mut client: TcpStream, instance: SocketAddr) -> std::io::Result<()> {
+/// Forwards a free port of the loopback interface to `server`. Dropping the handle closes all connections.
+pub(crate) async fn start_relay(
+    server: SocketAddr,
+    connect_timeout: Duration,
+) -> std::io::Result<(SocketAddr, AbortOnDropHandle<()>)> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+    let address = listener.local_addr()?;
+    let task = tokio::spawn(async move {
+        let mut sessions = JoinSet::new();
+        while let Ok((client, _)) = listener.accept().await {
+            while sessions.try_join_next().is_some() {}
+            sessions.spawn(forward(client, server, connect_timeout));
+        }
+    });
+    Ok((address, AbortOnDropHandle::new(task)))
+}
+
+async fn forward(
+    mut client: TcpStream,
+    server: SocketAddr,
+    connect_timeout: Duration,
+) -> std::io::Result<()> {
     const BUFFER_BYTES: usize = 64 << 10;
-    let mut server = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(instance)).await??;
+    let mut server = tokio::time::timeout(connect_timeout, TcpStream::connect(server)).await??;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     tokio::io::copy_bidirectional_with_sizes(&mut client, &mut server, BUFFER_BYTES, BUFFER_BYTES)
