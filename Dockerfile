@@ -3,9 +3,11 @@ FROM rust:1.95-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends python3 mariadb-client busybox-static zstd ca-certificates && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
+# release or debug
+ARG PROFILE=release
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
-    cargo build --release --locked -p packages --bins \
-    && packages/files.sh /out target/release/borealis
+    cargo build --profile "$(echo "$PROFILE" | sed s/^debug$/dev/)" --locked -p packages --bins \
+    && packages/files.sh /out "target/$PROFILE/borealis"
 
 # packages/archive.py also reads this stage, to build the image without Docker.
 FROM scratch

@@ -20,7 +20,7 @@ PAGE = ROOT / "docs/getting-started/kind.md"
 # `make kind` creates a Kubernetes cluster in a single block.
 BLOCK_TIMEOUT_SECONDS = 600
 # The container engine needs the caller's environment, but these variables would change what the page's commands do.
-HIDDEN_VARIABLES = {"CARGO_TARGET_DIR", "MAKEFLAGS", "MANIFEST", "PROFILE"}
+HIDDEN_VARIABLES = {"BUILDER", "CARGO_TARGET_DIR", "MAKEFLAGS", "MANIFEST", "PROFILE"}
 # The session has an empty home directory, but needs the tools in the real one.
 TOOL_DIRECTORIES = {"XDG_CACHE_HOME": ".cache", "XDG_DATA_HOME": ".local/share"}
 TOOL_DIRECTORIES |= {"CARGO_HOME": ".cargo", "RUSTUP_HOME": ".rustup"}

@@ -7,6 +7,7 @@
 #
 # BINARY      Make the image from this `borealis` binary, instead of building the Dockerfile.
 # IMAGE       Use this image of the container engine, instead of building the Dockerfile.
+# PROFILE     Build the Dockerfile with this profile: debug (the default) or release.
 # NODE_IMAGE  The image of the kind nodes, which selects the Kubernetes version.
 #
 # This script also runs on the Bash 3.2 of macOS.
@@ -55,6 +56,29 @@ select_engine() {
   KIND_EXPERIMENTAL_PROVIDER is \"${KIND_EXPERIMENTAL_PROVIDER:-}\", which is not installed.}"
 }
 
+# The Dockerfile's cache mounts need BuildKit. Since version 23, Docker's client needs a plugin for that.
+require_buildkit() {
+  [ "$engine" = docker ] && [ -z "${BINARY:-}${IMAGE:-}" ] || return 0
+  [[ $(docker --version) =~ version\ (1[89]|20)\. ]] || docker buildx version >/dev/null 2>&1 \
+    || fail "building the image needs Docker's buildx plugin. Install the package docker-buildx or docker-buildx-plugin."
+}
+
+check_tools() {
+  require_tools kind kubectl helm
+  select_engine
+  require_buildkit
+}
+
+# All kind nodes share the host's inotify limits. The values are those that kind recommends.
+warn_about_inotify_limits() {
+  local setting file low=''
+  for setting in max_user_instances=512 max_user_watches=524288; do
+    file=/proc/sys/fs/inotify/${setting%=*}
+    [ ! -r "$file" ] || [ "$(cat "$file")" -ge "${setting#*=}" ] || low+=" fs.inotify.$setting"
+  done
+  [ -z "$low" ] || echo "warning: if a node or pod fails with \"too many open files\", run: sudo sysctl$low" >&2
+}
+
 # kind announces the provider on every call.
 run_kind() { kind "$@" 2> >(grep --line-buffered -vE 'KIND_EXPERIMENTAL_PROVIDER|experimental podman provider' >&2); }
 cluster_exists() { grep -qx "$cluster" <<<"$(kind get clusters 2>/dev/null)"; }
@@ -68,9 +92,9 @@ prepare_image() {
   fi
   source_image=${IMAGE:-localhost/borealis:dev}
   if [ -z "${IMAGE:-}" ]; then
-    step "Building the image with $engine. The first build compiles Borealis with optimizations."
+    step "Building the image with $engine"
     # podman's default image format has no HEALTHCHECK.
-    BUILDAH_FORMAT=docker "$engine" build --tag "$source_image" .
+    DOCKER_BUILDKIT=1 BUILDAH_FORMAT=docker "$engine" build --build-arg "PROFILE=${PROFILE:-debug}" --tag "$source_image" .
   fi
   local layers
   layers=$("$engine" image inspect --format '{{.RootFS.Layers}}' "$source_image") \
@@ -90,9 +114,12 @@ export_image() {
     mv "$state/files/usr/bin/borealis-node" "$state/borealis"
     rm -rf "$state/files"
   else
-    local container
+    local container platform
     "$engine" tag "$source_image" "$image"
-    "$engine" save --output "$state/image.tar" "$image"
+    # kind cannot load an archive that lists platforms whose layers were never pulled. Only Docker 28 and later have the option.
+    platform=$("$engine" image inspect --format '{{.Os}}/{{.Architecture}}' "$image")
+    "$engine" save --platform "$platform" --output "$state/image.tar" "$image" 2>/dev/null \
+      || "$engine" save --output "$state/image.tar" "$image"
     container=$("$engine" create "$image")
     "$engine" cp "$container:/usr/bin/borealis-node" "$state/borealis"
     "$engine" rm --volumes "$container" >/dev/null
@@ -104,6 +131,7 @@ export_image() {
 create_cluster() {
   if ! cluster_exists; then
     step "Creating the kind cluster $cluster"
+    warn_about_inotify_limits
     run_kind create cluster --name "$cluster" --config "$config" ${NODE_IMAGE:+--image "$NODE_IMAGE"} \
       || fail "kind could not create the cluster. If a port is in use, change its hostPort in $config."
     return
@@ -138,8 +166,7 @@ install_plugin() {
   rm "$plugin"
   cat >"$plugin" <<X
 #!/bin/sh
-[ -t 0 ] && terminal=--tty || terminal=
-exec $engine exec --interactive \$terminal --env KUBECONFIG=/etc/kubernetes/admin.conf $node kubectl-aurora "\$@"
+exec "$PWD/examples/kind/plugin-in-node.sh" $engine $cluster "\$@"
 X
   chmod +x "$plugin"
 }
@@ -247,8 +274,7 @@ start_database_cluster() {
 up() { # MANIFEST
   local applied kind
   [ -e "$1" ] || fail "the manifest $1 does not exist"
-  require_tools kind kubectl helm
-  select_engine
+  check_tools
   prepare_image
   export_image
   create_cluster
@@ -278,6 +304,6 @@ down() {
 case "${1:-} $#" in
   "up 2") up "$2" ;;
   "down 1") down ;;
-  "check 1") require_tools kind kubectl helm && select_engine ;;
+  "check 1") check_tools ;;
   *) fail "usage: $0 up MANIFEST | down | check" ;;
 esac
