@@ -41,8 +41,10 @@ if [ "$server_user" = root ]; then
 fi
 pids=()
 oltp_log=$work/sysbench.log
-# Whatever else the machine does shows in the figures, so they say how busy it was.
-busy_before=$(cut -d' ' -f1 /proc/loadavg)
+# Other work on the host distorts the figures, so each report states how much there was just before the run.
+busy_before=$({ head -n 1 /proc/stat && sleep 2 && head -n 1 /proc/stat; } | awk '
+  { idle = $5 + $6 - idle; all = $2 + $3 + $4 + $5 + $6 + $7 + $8 + $9 - all }
+  END { printf "%.0f", 100 * (1 - idle / all) }')
 release=${CARGO_TARGET_DIR:-target}/release
 node=$release/borealis-node
 
@@ -51,7 +53,6 @@ need() { command -v "$1" >/dev/null || {
   echo "$1 is missing: apt-get install $2" >&2
   exit 1
 }; }
-chosen() { case ,${subjects?}, in *,"$1",*) return 0 ;; *) return 1 ;; esac }
 
 # example NAME: prints the path of a copy of an example manifest. The copy has no archive, which is measured separately.
 example() {
@@ -62,7 +63,7 @@ example() {
 # One build for all benchmarks: cargo builds dependencies again for every other choice of targets.
 build() {
   say "building"
-  cargo build --release -q -p node --bin borealis-node --example failover --example snapshots
+  cargo build --release -q -p node --bin borealis-node --example failover
 }
 
 finish() {
@@ -226,7 +227,7 @@ machine() {
   cpu=$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)
   memory=$(awk '/^MemTotal/ { printf "%.0f GiB", $2 / 1048576 }' /proc/meminfo)
   version=$(git rev-parse --short HEAD 2>/dev/null || echo "no git")
-  if [ -n "$(git status --porcelain --untracked-files=no 2>/dev/null)" ]; then version+=" with changes"; fi
+  if [ -n "$(git status --porcelain --untracked-files=no -- ':!bench/*.md' ':!bench/*.svg' 2>/dev/null)" ]; then version+=" with changes"; fi
   echo "Machine: $(nproc) cores${cpu:+ ($cpu)}, $memory, Linux $(uname -r), $(findmnt -no FSTYPE -T "$work" || echo unknown file system)."
   echo "Borealis $("$node" --version | awk '{ print $2 }') ($version)$(
     command -v mariadbd >/dev/null && mariadbd --version | sed -n 's/.*Ver \([0-9.]*\).*/, MariaDB \1/p'
@@ -234,5 +235,5 @@ machine() {
     dpkg-query -W -f=', Galera ${Version}' galera-4 2>/dev/null || true
   )$(
     command -v sysbench >/dev/null && sysbench --version | sed 's/^/, /'
-  ). $(date -u +%F). Load average before the run: $busy_before."
+  ). $(date -u +%F). CPU use before the run: $busy_before%."
 }

@@ -31,6 +31,7 @@ COMPARISONS = [
     ("single-master", "mariadb"),
     ("multi-master", "galera-sync"),
     ("multi-master", "mysql"),
+    ("multi-master", "mariadb"),
     ("multi-master-locks", "galera-sync"),
     ("multi-master-locks", "mysql"),
     *((f"{mode}-master-{option}", f"{mode}-master") for mode in ("single", "multi") for option in ("tls", "archive")),
@@ -67,10 +68,10 @@ class Report:
     def median(self, subject: str, test: str, metric: str) -> float:
         return statistics.median(self.values(subject, test, metric))
 
-    def ratio(self, subject: str, peer: str, test: str) -> float:
-        """The median of the rounds' ratios, which is less sensitive to a slow period than the ratio of the medians."""
+    def round_ratios(self, subject: str, peer: str, test: str) -> list[float]:
+        """A ratio within one round is less sensitive to a slow period than the ratio of the medians."""
         pairs = zip(self.values(subject, test, "rate"), self.values(peer, test, "rate"), strict=True)
-        return statistics.median(own / other for own, other in pairs)
+        return [own / other for own, other in pairs]
 
     def metric_table(self, title: str, metric: str, digits: int, subjects: list[str]) -> str:
         return table(title, self.tests, subjects, lambda test, one: f"{self.median(one, test, metric):,.{digits}f}")
@@ -107,10 +108,14 @@ class Report:
 
         def cell(test: str, column: str) -> str:
             tests = WRITE_TESTS if test == mean else [test]
-            return f"{statistics.geometric_mean(self.ratio(*pairs[column], one) for one in tests):.2f}"
+            rounds = zip(*(self.round_ratios(*pairs[column], one) for one in tests), strict=True)
+            ratios = [statistics.geometric_mean(one) for one in rounds]
+            spread = f" ({min(ratios):.2f} to {max(ratios):.2f})" if len(ratios) > 1 else ""
+            return f"{statistics.median(ratios):.2f}{spread}"
 
         rows = [*self.tests, *([mean] if set(WRITE_TESTS) <= set(self.tests) else [])]
-        return [table("Ratios of the rates in the same round:", rows, list(pairs), cell)] if pairs else []
+        title = "Ratios of the rates in the same round, as the median and the range of the rounds:"
+        return [table(title, rows, list(pairs), cell)] if pairs else []
 
     def hot_row(self) -> list[str]:
         if "hot_row" not in self.tests:
