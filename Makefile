@@ -13,15 +13,19 @@ SECONDS ?= 60
 FULL ?=
 ONLY ?=
 N ?=
-stage := .ci/stage
-build_image_binary := cargo build --locked -p packages --bins $(if $(filter debug,$(PROFILE)),,--release)
-# Tests always select the whole workspace. Another selection of packages changes the features of the dependencies, and
-# Cargo then rebuilds most of them.
+PROFILE ?=
+$(if $(filter-out debug release,$(PROFILE)),$(error PROFILE is "$(PROFILE)"; use debug or release))
+stage := .ci/stage.py
+# $(call build,DEFAULT_PROFILE) starts a Cargo command. With workspace-features, development builds share their dependencies.
+build = cargo build --locked $(if $(filter release,$(or $(PROFILE),$(1))),--release,-p workspace-features)
 tests := cargo test --workspace --quiet
-# The test targets come from the file names, so that no new test file is left out.
-test_targets = $(addprefix --test ,$(basename $(notdir $(1))))
-unit_tests := --lib --bins --test engine --test nodes $(call test_targets,$(wildcard crds/tests/*.rs node/api/tests/*.rs))
-simulation_tests := $(call test_targets,$(filter-out %/model.rs %/random.rs,$(wildcard node/sim/tests/*.rs)))
+# The test targets come from the file names, so that no new one is left out. Those named `it` start servers.
+test_directories := $(patsubst %/Cargo.toml,%/tests,$(wildcard */Cargo.toml node/*/Cargo.toml node/sql/*/Cargo.toml))
+test_files := $(wildcard $(test_directories:=/*.rs) $(test_directories:=/*/main.rs))
+test_targets := $(sort $(basename $(notdir $(test_files:/main.rs=))))
+unit_tests := $(tests) --lib $(addprefix --test ,$(filter-out it simulation,$(test_targets)))
+# `make sim` and `make model` run the two modules that are skipped here.
+simulation_tests := $(tests) --test simulation -- --skip random:: --skip model::
 
 ##@ Run
 
@@ -29,19 +33,20 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^##@/ { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 # PREBUILT=1 uses the binary that is already in the target directory.
-playground: ## Build borealis-node and run the cluster of MANIFEST (default: examples/single-master.yaml) until Ctrl-C
+playground: ## Build borealis-node and run the cluster of MANIFEST until Ctrl-C; PROFILE=release builds for load tests
 	@.ci/setup build
-	@$(if $(PREBUILT),true,cargo build -p node --bin borealis-node)
-	@$(NODE) playground up -f $(MANIFEST)
+	@$(if $(PREBUILT),true,$(call build,debug) -p node --bin borealis-node)
+	@$(TARGET)/$(or $(PROFILE),debug)/borealis-node playground up -f $(MANIFEST)
 
-# By default, the container engine builds the image, and the host needs no Rust. With PROFILE=debug or PROFILE=release,
-# Cargo builds the binary on the host. PREBUILT=1 uses the binary that is already in the target directory.
-kind_binary := $(if $(IMAGE),,$(if $(PROFILE)$(PREBUILT),$(TARGET)/$(or $(PROFILE),debug)/borealis))
-kind: ## Create a three-zone kind cluster, install the operator and apply MANIFEST; PROFILE=debug builds faster
-	$(if $(filter-out debug release,$(PROFILE)),$(error PROFILE is "$(PROFILE)"; use debug or release))
-	@examples/kind/kind.sh check
+# Building the image's binary on the host reuses the build of `make playground`, but needs Cargo and Debian's packages.
+BUILDER ?= $(shell command -v cargo >/dev/null && [ -e /etc/debian_version ] && echo host || echo container)
+kind_binary = $(if $(IMAGE),,$(if $(PREBUILT)$(filter host,$(BUILDER)),$(TARGET)/$(or $(PROFILE),debug)/borealis))
+kind: ## Create a three-zone kind cluster, install the operator and apply MANIFEST; PROFILE=release builds for load tests
+	$(if $(filter-out host container,$(BUILDER)),$(error BUILDER is "$(BUILDER)"; use host or container))
+	@BINARY=$(kind_binary) examples/kind/kind.sh check
+	@$(if $(IMAGE)$(PREBUILT)$(filter release,$(PROFILE)),,echo "The first build takes about KINDMIN minutes on two cores, and needs 4 GB of memory.")
 	@$(if $(kind_binary),.ci/setup image)
-	@$(if $(kind_binary),$(if $(PREBUILT),,$(build_image_binary)))
+	@$(if $(kind_binary),$(if $(PREBUILT),,$(call build,debug) -p packages --bins))
 	@BINARY=$(kind_binary) examples/kind/kind.sh up $(MANIFEST)
 
 kind-down: ## Delete the kind cluster and all its data
@@ -49,31 +54,31 @@ kind-down: ## Delete the kind cluster and all its data
 
 demo: ## Kill an instance under load in each mode, and print the longest gap between two writes
 	@.ci/setup build
-	@cargo build -p node --bin borealis-node --example demo
+	@cargo build -p workspace-features -p node --bin borealis-node --example demo
 	@timeout --kill-after=10 300 $(TARGET)/debug/examples/demo examples/single-master.yaml examples/multi-master.yaml
 
 ##@ Build
 
 build: ## Build borealis-node and borealis-operator
 	@.ci/setup build
-	cargo build -p node -p operator --bins
+	$(call build,debug) -p node -p operator --bins
 
 image: ## Build a container image without Docker into target/image.tar; PROFILE=debug builds faster
 	@.ci/setup image
-	$(build_image_binary)
+	$(call build,release) -p packages --bins
 	@packages/files.sh target/image $(TARGET)/$(or $(PROFILE),release)/borealis
 	@python3 packages/archive.py target/image target/image.tar $(or $(IMAGE),borealis:dev)
 
-packages: ## Build a .tar.gz, a .deb and their checksums into target/packages
+packages: ## Build a .tar.gz, a .deb and their checksums into target/packages; PROFILE=debug builds faster
 	@.ci/setup build python3:python3
-	cargo build --release --locked -p node -p operator --bins
-	@packages/make.sh $(TARGET)/release target/packages
+	$(if $(PREBUILT),,$(call build,release) -p node -p operator --bins)
+	@packages/make.sh $(TARGET)/$(or $(PROFILE),release) target/packages
 
 book: ## Build the manual with mdBook into target/book
 	@docs/build.sh
 
 setup: ## Install the packages for all tests and lints at once
-	@.ci/setup test lint browser image e2e charts
+	@.ci/setup test stress lint browser image e2e charts
 
 # All binaries and tests, with the same selection of packages as `make test`.
 workspace:
@@ -82,25 +87,35 @@ workspace:
 
 ##@ Develop
 
-test: ## Run the Rust tests: unit, simulation and integration
+test: ## Run the Rust tests, except the stress tests
 	@.ci/setup test
 	@$(stage) build 3000 $(MAKE) workspace
-	@$(stage) unit-tests 900 $(tests) $(unit_tests)
-	@$(stage) simulation-tests 600 $(tests) $(simulation_tests)
-	@$(stage) integration-tests 1500 $(tests) --test it
+	@$(stage) unit-tests 900 $(unit_tests)
+	@$(stage) simulation-tests 600 $(simulation_tests)
+	@$(stage) integration-tests 1500 $(tests) --test it -- --skip stress::
+
+test-crate: ## Run the tests of CRATE whose names contain ONLY, without building the other crates' tests
+	$(if $(CRATE),,$(error name a crate, such as CRATE=node-sql))
+	@cargo test --quiet -p workspace-features -p $(CRATE) --tests -- $(ONLY)
 
 lint: ## Check formatting, lints, types, terminology, links, generated files and released interfaces
 	@$(MAKE) lint-rust scripts check-gen check-interfaces
 
 lint-rust: ## The part of lint that runs rustfmt and Clippy
 	cargo fmt --all --check
+	workspace-features/check.sh
 	cargo clippy --workspace --all-targets --quiet -- -D warnings
-# `make playground` and `cargo install` build this package alone, without the features that other packages enable.
+# `cargo install` builds this package alone, without the features that other packages enable.
 	cargo check --quiet -p node --bins
 
 check: lint ## Run lint and the unit and simulation tests; use it before each commit
-	$(tests) $(unit_tests) $(simulation_tests)
-	@if cargo deny --version >/dev/null 2>&1; then cargo deny check; else echo "cargo-deny is not installed: licences and advisories are not checked"; fi
+	$(unit_tests)
+	$(simulation_tests)
+	@! command -v cargo-deny >/dev/null || $(MAKE) deny ADVISORIES=1
+
+deny: ## Check the dependencies' licences and sources; ADVISORIES=1 also downloads and checks security advisories
+	@tools=$$(.ci/conda cargo-deny cargo-deny=0.19) \
+	  && $$tools/cargo-deny check bans licenses sources $(if $(ADVISORIES),advisories)
 
 scripts: ## The part of lint that needs no Rust build: Python, shell, JavaScript, Java, Go, workflows and docs
 	@.ci/setup lint
@@ -131,19 +146,23 @@ volume: workspace ## Save a volume of this build, with queries and results, for 
 
 ##@ Longer Rust tests
 
+stress-test: ## Run the integration tests that keep every core busy, move a lot of data or need sysbench
+	@.ci/setup test stress
+	$(tests) --test it -- stress::
+
 sim: ## Simulate random faults for SEEDS=N seeds; SEED=x replays one, and SIM_TRACE=1 traces it
-	SEED=$(SEED) SEEDS=$(SEEDS) $(tests) --test random -- --nocapture
+	SEED=$(SEED) SEEDS=$(SEEDS) $(tests) --test simulation -- --nocapture random::
 
 model: ## Model-check the commit protocol; FULL=1 adds the large cases, and ONLY=words selects cases and prints traces
-	MODEL=$(if $(FULL),full,standard) ONLY="$(ONLY)" $(tests) --test model -- --nocapture
+	MODEL=$(if $(FULL),full,standard) ONLY="$(ONLY)" $(tests) --test simulation -- --nocapture model::
 
 fuzz: ## Fuzz the SQL engine and the MySQL protocol for SECONDS=N each; SEED=x repeats a run
 	@last=$$(mktemp); FUZZ_LAST=$$last FUZZ_SECONDS=$(SECONDS) SEED=$(SEED) $(tests) --lib --test it -- --nocapture fuzz \
 	  || { echo "the last statement:"; cat $$last; rm $$last; exit 1; }; rm $$last
 
-slow-test: ## Run the integration tests with the full number of rounds
-	@.ci/setup test
-	RUN_SLOW_TESTS=1 $(tests) --test it -- --nocapture
+slow-test: ## Run the integration tests with the full number of rounds; ONLY=words selects tests
+	@.ci/setup test stress
+	RUN_SLOW_TESTS=1 $(tests) --test it -- --nocapture $(ONLY)
 
 ##@ End-to-end tests without Kubernetes
 
@@ -199,6 +218,10 @@ terraform-test: suite-tools ## Test the RDS API with Terraform (1.3 GB, about fi
 packages-test: ## Install the output of `make packages` on a Debian without Rust and run a cluster; needs root
 	@e2e/packages.sh target/packages
 
+install-test: ## Install the last commit with `cargo install --git` and run a cluster; PROFILE=debug builds faster
+	@.ci/setup build e2e
+	@e2e/cargo_install.sh $(if $(filter debug,$(PROFILE)),--debug)
+
 faults: workspace ## Inject random faults under load and check consistency: MODE=single-master|multi-master|kubernetes, ROW_LOCKS=INSTANCE|CLUSTER, SECONDS=N, SEED=x
 	@if [ "$(MODE)" = kubernetes ] && [ -n "$(ROW_LOCKS)" ]; then echo "ROW_LOCKS needs a playground; use MODE=multi-master" >&2; exit 2; fi
 	@if [ "$(MODE)" = kubernetes ]; then FAULT_SECONDS=$(SECONDS) FAULT_SEED=$(SEED) e2e/run.sh faults; else \
@@ -222,7 +245,7 @@ kubernetes-tools: workspace
 	@.ci/setup e2e image browser
 	@$(stage) $@ 2700 e2e/run.sh build
 
-e2e: kubernetes-tools ## Test the operator on the cluster of KUBECONFIG, on kind, or (as root) on e2e/cluster; ONLY=names selects groups
+e2e: kubernetes-tools ## Test the operator on the cluster of KUBECONFIG, on kind, or (as root) on e2e/cluster; ONLY=names selects from e2e/groups.txt
 	@e2e/run.sh $(ONLY)
 
 e2e-versions: kubernetes-tools ## Run the kind quickstart and a smoke test on older Kubernetes versions and on IPv6; needs root
@@ -235,9 +258,8 @@ quickstart-test: workspace ## Run the kind quickstart as it is written, on kind 
 failovers: kubernetes-tools ## Measure N=100 failovers for each kind of fault on three zones; needs root
 	@FAILOVERS=$(or $(N),100) FAILOVER_DOCS=docs/internals e2e/run.sh failovers
 
-# Kubernetes versions before 1.37 reject the CRD of the previous release.
 upgrades: kubernetes-tools ## Upgrade from the previous release N=20 times under load; needs root
-	@KUBERNETES=1.37 UPGRADES=$(or $(N),20) e2e/run.sh former
+	@UPGRADES=$(or $(N),20) e2e/run.sh former
 
 ##@ Benchmarks
 
@@ -256,38 +278,14 @@ bench-zones: ## Compare with Galera when the three zones have a network delay be
 bench-options: ## Measure the cost of TLS between nodes and of a backtrack window
 	@bench/options.sh
 
-bench-bounds: ## Plot memory and disk use while the same rows are updated ten million times
-	@bench/bounds.sh
-
-bench-purge: ## Measure scan time and disk use while ROWS (ten million) pass through a queue table
-	@bench/purge.sh --rows $(or $(ROWS),10000000)
-
-bench-growth: ## Plot throughput by rows, instances, transactions and restarts, and compare an import with MariaDB
-	@bench/growth.sh
-
-bench-outdated: ## Measure the migration of 200,000 string keys that an earlier release stored
-	@bench/outdated.sh
-
 bench-analytics: ## Compare the 22 queries of CH-benCHmark with MySQL 8.0
 	@bench/analytics.sh
-
-bench-translation: workspace ## Measure the cost of statements that miss the statement cache; BESIDE=FILE compares with another borealis-node
-	@python3 bench/translation.py $(BESIDE) $(NODE)
-
-bench-readmission: ## Measure the time to rebuild two lost disks under load
-	@bench/readmission.sh
 
 bench-failover: ## Compare failover time after SIGKILL, SIGTERM and SIGSTOP with Galera
 	@bench/failover.sh
 
 bench-resume: ## Compare the time to resume from auto-pause with a cold start of MariaDB
 	@bench/resume.sh
-
-bench-console: ## Measure the console's overhead on a cluster under full load
-	@bench/console.sh
-
-bench-snapshots: ## Measure snapshots and clones of a cluster under write load
-	@bench/snapshots.sh
 
 # No target creates a file of its own name.
 .PHONY: $(shell grep -oE '^[a-z0-9-]+:' $(MAKEFILE_LIST) | tr -d :)

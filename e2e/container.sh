@@ -67,7 +67,7 @@ X
   # Also where this is a container itself.
   export TESTCONTAINERS_CONNECTION_MODE=docker_host TESTCONTAINERS_HOST_OVERRIDE=127.0.0.1
   # podman has systemd ask how containers are.
-  while sleep 0.5; do
+  while sleep 1; do
     podman ps --quiet --filter "ancestor=$image" | xargs -r -n 1 podman healthcheck run
   done >/dev/null 2>&1 &
   heart=$!

@@ -1,10 +1,10 @@
 # shellcheck shell=bash disable=SC2154,SC2034
 # Upgrades from a former release under load, sourced by run.sh: UPGRADES times its chart and a cluster of it are installed
 # anew, then the operator is upgraded to today's, and then the cluster. FORMER is its commit.
-# The group helm_upgrade upgrades only the operator, by default from a later release. FORMER_PROGRAMS names a directory
+# The group helm_upgrade upgrades only the operator. FORMER_PROGRAMS names a directory
 # with the release's borealis-node and borealis-operator, which are otherwise built.
 
-former=${FORMER:-07946d1}
+former=${FORMER:-b1a5f537}
 UPGRADE_BREAK_MS=1000 # The longest time without a write.
 
 load_former() { # image
@@ -18,11 +18,13 @@ chart() { # upgrade|install DIRECTORY IMAGE [arguments]
   "$helm" "$1" borealis "$2/charts/borealis-operator" -n "$system" --wait --timeout 120s \
     --set image.repository="${3%:*}" --set image.tag="${3##*:}" --set image.pullPolicy=IfNotPresent "${@:4}" >/dev/null
 }
+# Prints an example of the release without its archive, which takes CPU time.
+former_example() { sed '/^  backtrackWindow:/d' "$work/former/examples/$1.yaml"; }
 install_former() { # image
   "$helm" uninstall borealis -n "$system" --wait >/dev/null
   kubectl get crd -o name | grep '\.borealis\.dev$' | xargs -r kubectl delete --timeout=60s >/dev/null
   chart install "$work/former" "$1" || return 1
-  k apply -f "$work/former/examples/single-master.yaml" >/dev/null && becomes_ready shop || return 1
+  former_example single-master | k apply -f - >/dev/null && becomes_ready shop || return 1
   open_to_outside shop
   from_pod shop setup shop-cluster:3306
 }
@@ -127,8 +129,8 @@ former() {
 # --- helm_upgrade ------------------------------------------------------------------------------------------
 # The release's multi-master example, and its small example with an archive.
 apply_former_examples() {
-  k apply -f "$work/former/examples/multi-master.yaml" \
-    && sed '$a\  backtrackWindow: 1h' "$work/former/examples/small.yaml" | k apply -f - || return 1
+  former_example multi-master | k apply -f - \
+    && former_example small | sed '$a\  backtrackWindow: 1h' | k apply -f - || return 1
   becomes_ready orders && becomes_ready small && wait_until 60 "the archive of small works" has_restorable_time small
 }
 has_restorable_time() { [ -n "$(field "$1" .status.latestRestorableTime)" ]; }
@@ -147,7 +149,7 @@ pods_are_unchanged() { # since $work/pods-before
   grep -q '^pod ' "$work/pods-before" || return 1
   echo "$(grep -c '^pod ' "$work/pods-before") pods, $(grep -c '^template ' "$work/pods-before") templates"
 }
-reapply_former_examples() { k apply -f "$work/former/examples/single-master.yaml" && apply_former_examples && pods_are_unchanged; }
+reapply_former_examples() { former_example single-master | k apply -f - && apply_former_examples && pods_are_unchanged; }
 snapshot_by_annotation() { # CLUSTER
   k annotate auroracluster "$1" borealis.dev/snapshot=upgraded >/dev/null || return 1
   is_listed() { [[ $(field "$1" '.status.snapshots[*].name') == *upgraded* ]]; }
@@ -159,7 +161,7 @@ helm_upgrade() {
     say "left out: BOREALIS_IMAGE has no former release"
     return
   }
-  local former=${FORMER:-4134f1c5} writer
+  local writer
   expect "there is the release $former" load_former "${image%:*}:$former" || return
   expect "shop runs under the chart of $former" install_former "${image%:*}:$former" || return
   expect "orders and small run under the chart of $former" apply_former_examples || return

@@ -10,7 +10,10 @@ import_start_source() { # ADDRESS PORT
   openssl req -x509 "${new_key[@]}" -subj /CN=ca -keyout "$directory/ca.key" -out "$directory/ca.crt" \
     && openssl req -x509 "${new_key[@]}" -subj /CN=mysql -keyout "$directory/tls.key" -out "$directory/tls.crt" \
       -CA "$directory/ca.crt" -CAkey "$directory/ca.key" -addext "subjectAltName=IP:$1" -addext basicConstraints=CA:FALSE || return 1
-  local server=("$mysql_bin/mysqld" --no-defaults --user="$(id -un)" --datadir="$directory/data" --skip-log-bin --skip-innodb-doublewrite)
+  # Distribution packages install the server in sbin, and the other programs in bin.
+  local mysqld=$mysql_bin/mysqld
+  [ -x "$mysqld" ] || mysqld=$mysql_bin/../sbin/mysqld
+  local server=("$mysqld" --no-defaults --user="$(id -un)" --datadir="$directory/data" --skip-log-bin --skip-innodb-doublewrite)
   "${server[@]}" --initialize-insecure || return 1
   "${server[@]}" --daemonize --pid-file="$directory/pid" --log-error="$directory/log" --socket="$directory/socket" --mysqlx=OFF \
     --bind-address="$1" --port="$2" --skip-name-resolve --performance-schema=OFF --require-secure-transport \

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # usage: e2e/packages.sh FOLDER
 # Installs the .deb and the .tar.gz of a folder, each on a Debian of its own without Rust and without this checkout, and has
-# both run a cluster. It needs root, and mmdebstrap, which it installs.
+# both run a cluster through a failover. It needs root, and mmdebstrap, which it installs.
 set -euo pipefail
 packages=$(cd "$1" && pwd)
+checkout=$(cd "$(dirname "$0")/.." && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 command -v mmdebstrap >/dev/null || {
@@ -15,18 +16,13 @@ mmdebstrap --quiet --variant=minbase --include=default-mysql-client bookworm "$w
 
 cat >"$work/main-job.sh" <<'X'
 set -e
-! command -v rustc cargo
-cd /tmp
-borealis-node playground up --detach --data-dir /tmp/cluster >up.log
-trap 'borealis-node playground down --data-dir /tmp/cluster' EXIT
-# The line that it prints for another shell.
-ask() { eval "$(grep -m 1 -o 'MYSQL_PWD=.*\|mysql -h .*' up.log)" -N -B; }
-ask <<<'CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1), (99999), (100001)'
-found=$({ printf 'SELECT COUNT(*) FROM t WHERE id IN (0'; printf ',%d' {1..99999}; echo ')'; } | ask)
-[ "$found" = 2 ]
+if command -v rustc || command -v cargo; then
+  echo "this Debian has Rust, so it cannot show that the package needs none" >&2
+  exit 1
+fi
+/packages/smoke_test.sh
 kubectl-aurora --help >/dev/null
 borealis-operator crd >/dev/null
-echo "answers an IN with 100,000 values"
 X
 
 # in_debian NAME COMMAND: has a new one install, and do the main job. Whatever it began ends with it.
@@ -35,7 +31,7 @@ in_debian() {
   mkdir "$root"
   tar -C "$root" -xf "$work/root.tar" --exclude './dev/*'
   mkdir -p "$root/packages"
-  cp "$packages"/* "$work/main-job.sh" "$root/packages"
+  cp "$packages"/* "$work/main-job.sh" "$checkout/packages/smoke_test.sh" "$root/packages"
   for device in null urandom; do cp -a "/dev/$device" "$root/dev/"; done
   unshare --mount --pid --fork --kill-child --mount-proc="$root/proc" \
     chroot "$root" /bin/bash -c "set -e; $2; . /packages/main-job.sh" || exit 1

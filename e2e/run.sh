@@ -7,13 +7,7 @@
 # BOREALIS_IMAGE and BOREALIS_CLIENT_IMAGE, if set, are used as they are; otherwise both are made of the programs
 # in ${CARGO_TARGET_DIR:-target}/debug, into the folder E2E_IMAGES if they are not there, and loaded. E2E_KEEP=1 leaves everything
 # up.
-# `run.sh NAME...` runs only the named groups: manifests, releases, small, bookstore, multi_master, single_master, life, back, lost, volumes, stored, rds, upgrades,
-# faults (random ones, for FAULT_SECONDS in each mode, from FAULT_SEED), failovers (measured, FAILOVERS of each fault;
-# failovers.sh), and, only where they are named, former (UPGRADES from the release FORMER; former.sh), moments (MOMENTS random ones
-# to go back to; back.sh), helm_upgrade (former.sh), memory, policy and monitoring.
-# The group blocked (pods and volumes that cannot be created or started; blocked.sh) also runs only where it is named.
-# The groups settings (pod settings) and rds_full (the whole contract suite of the RDS API) also run only when they are named.
-# So do pause (auto-pause; pause.sh), setup_faults (interrupted init SQL, and users; setup.sh) and import_mysql (IMPORT_MB megabytes from MySQL; import.sh).
+# `run.sh NAME...` runs only the named groups, or sets of groups, of groups.txt. The default is the set `always`.
 # `run.sh versions` runs the kind quickstart (quickstart.sh) on the most used Kubernetes, and small on the oldest and the newest
 # and on one without IPv4. `run.sh build` only fetches or builds what all of them will run on (once per machine).
 set -uo pipefail
@@ -26,10 +20,22 @@ target=${CARGO_TARGET_DIR:-$root/target}/debug
 . "$root/e2e/skip.sh"
 namespace=borealis-e2e system=borealis-system
 image=${BOREALIS_IMAGE:-localhost/borealis:e2e} client_image=${BOREALIS_CLIENT_IMAGE:-localhost/borealis-client:e2e}
-groups=("$@")
-[ ${#groups[@]} -gt 0 ] || groups=(manifests releases small bookstore multi_master single_master life back lost volumes stored rds upgrades faults failovers)
+groups=()
+for name in "${@:-always}"; do
+  case $name in
+    build | versions) selected=$name ;;
+    *) selected=$(awk -v name="$name" '!/^#/ && ($1 == name || $2 == name) { print $1 }' "$here/groups.txt") ;;
+  esac
+  [ -n "$selected" ] || {
+    echo "$0: there is no group or set named '$name'; see e2e/groups.txt" >&2
+    exit 2
+  }
+  mapfile -t -O ${#groups[@]} groups <<<"$selected"
+done
 passed=0 failed=0 failures='' kind_name='' own='' outside=nodeport
 work=$(mktemp -d)
+# kubectl and Kubernetes spend much of their CPU time in garbage collection.
+export GOGC=400
 
 say() { printf '%s %s\n' "$(date +%T)" "$*"; }
 pass() {
@@ -222,7 +228,7 @@ now_ms() { date +%s%3N; }
 field() { k get auroracluster "$1" -o jsonpath="{$2}"; }
 # wait_until SECONDS WHAT COMMAND...: until the command succeeds; says what it waited for where it never does.
 wait_until() {
-  local end=$((SECONDS + $1)) what=$2
+  local end=$((SECONDS + $1)) what=$2 tenths=1
   shift 2
   until "$@" >/dev/null 2>&1; do
     [ "$SECONDS" -lt "$end" ] || {
@@ -231,11 +237,16 @@ wait_until() {
       k get events --field-selector type=Warning --sort-by .lastTimestamp | tail -n 8
       return 1
     }
-    sleep 0.1
+    # Each kubectl command takes a tenth of a second of CPU time, so frequent polls would delay what they wait for.
+    sleep "0.$tenths"
+    [ "$tenths" = 5 ] || tenths=$((tenths + 1))
   done
 }
-ready() { [ "$(field "$1" '.status.conditions[?(@.type=="Ready")].status')" = True ] \
-  && [ "$(field "$1" .status.observedGeneration)" = "$(field "$1" .metadata.generation)" ]; }
+ready() {
+  local generation observed
+  read -r generation observed < <(field "$1" '.metadata.generation} {.status.observedGeneration} {.status.conditions[?(@.type=="Ready")].status')
+  [ "$observed" = "$generation True" ]
+}
 becomes_ready() { # cluster
   local began
   began=$(now_ms)
@@ -246,11 +257,10 @@ becomes_ready() { # cluster
 apply_example() { sed '/^  backtrackWindow:/d' "$root/examples/$1.yaml" | k apply -f - && becomes_ready "$2"; }
 apply_small() { k apply -f "$root/examples/small.yaml" && becomes_ready small; }
 credentials() { # cluster: variables for the client
-  local key value
-  for key in username:BOREALIS_USER password:BOREALIS_PASSWORD database:BOREALIS_DATABASE; do
-    value=$(k get secret "$1-admin" -o jsonpath="{.data.${key%%:*}}" | base64 -d)
-    printf '%s=%s\n' "${key##*:}" "$value"
-  done
+  k get secret "$1-admin" -o go-template='BOREALIS_USER={{base64decode .data.username}}
+BOREALIS_PASSWORD={{base64decode .data.password}}
+BOREALIS_DATABASE={{with .data.database}}{{base64decode .}}{{end}}
+'
 }
 # in_pod NAME CLUSTER ARGUMENTS...: starts the client in a pod that meets the restricted security standard.
 in_pod() {
@@ -259,7 +269,7 @@ in_pod() {
   while read -r line; do variables+="{name: ${line%%=*}, value: \"${line#*=}\"},"; done < <(credentials "$cluster")
   arguments=$(printf '"%s",' "$@")
   k delete pod "$name" --ignore-not-found --now >/dev/null 2>&1
-  k apply -f - >/dev/null <<X
+  k create --validate=false -f - >/dev/null <<X
 apiVersion: v1
 kind: Pod
 metadata: {name: $name}
@@ -548,7 +558,8 @@ multi_master() {
   expect "orders: an instance is force-deleted and a survivor writes on" \
     survivor orders orders-0 k delete pod orders-2 --grace-period=0 --force
   expect "orders is Ready again" becomes_ready orders
-  expect "orders: kubectl aurora watch continues on another writer after a crash" watched_crash orders
+  expect "orders: kubectl aurora watch continues on another writer after a crash" watched_crash orders orders-2 orders-0
+  [ "$outside" != service ] || expect "orders: watch connects directly only to a verified server" watch_verifies_server orders
   expect "orders: deletion leaves only the volumes" delete_cluster orders
 }
 
@@ -583,6 +594,8 @@ single_master() {
   done
 
   expect "shop: kubectl aurora watch and port-forward follow a deleted writer" \
+    watched_failover shop Resigned aurora break delete shop
+  watch_option=--port-forward expect "shop: kubectl aurora watch follows a deleted writer through a tunnel" \
     watched_failover shop Resigned aurora break delete shop
   expect "shop: kubectl aurora watch and port-forward follow a crashed writer" \
     watched_failover shop "Disconnected|Silent" aurora break kill shop

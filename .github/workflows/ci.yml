@@ -1,4 +1,4 @@
-# The checks of .ci/run as parallel jobs, and the tests that need more time or real kind. The release workflow calls this one.
+# The checks of .ci/run and its whole rotation as parallel jobs, and the tests that need Docker. The release workflow calls this one.
 name: ci
 on:
   push:
@@ -13,24 +13,27 @@ concurrency:
 env:
   CARGO_INCREMENTAL: "0"
 jobs:
+  plan:
+    runs-on: ubuntu-24.04
+    outputs:
+      targets: ${{ steps.list.outputs.targets }}
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - id: list
+        name: List the arguments of make for each job
+        run: |
+          {
+            printf '%s\n' 'lint deny ADVISORIES=1' 'test stress-test' 'sim model SEEDS=2000' suites e2e e2e-versions
+            sed -nE 's/^[^# ]+ +[^ ]+ +//p' .ci/rotation.txt
+          } | jq --raw-input --null-input --raw-output '"targets=\([inputs])"' >>"$GITHUB_OUTPUT"
   check:
-    name: ${{ matrix.name }}
+    name: ${{ matrix.targets }}
+    needs: plan
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - {name: lint, targets: lint}
-          - {name: test, targets: test}
-          - {name: simulation, targets: sim model SEEDS=2000}
-          - {name: suites, targets: suites}
-          - {name: kubernetes, targets: e2e}
-          - {name: kubernetes-versions, targets: e2e-versions}
-          - {name: helm-upgrade, targets: e2e ONLY=helm_upgrade}
-          - {name: monitoring, targets: e2e ONLY=monitoring}
-          - {name: settings, targets: "e2e ONLY='settings rds_full blocked'"}
-          - {name: auto-pause, targets: e2e ONLY=pause}
-          - {name: aws-sdks, targets: sdks-test}
-          - {name: bootstrap, targets: "e2e ONLY='setup_faults import_mysql'"}
+        targets: ${{ fromJSON(needs.plan.outputs.targets) }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
@@ -38,12 +41,12 @@ jobs:
         with: {fetch-depth: 0, persist-credentials: false}
       - uses: mamba-org/setup-micromamba@v2
       - uses: Swatinem/rust-cache@v2
-        with: {key: "${{ matrix.name }}"}
+        with: {shared-key: workspace}
       # Ubuntu's chromium package installs a snap, so the runner's Chrome takes its place.
       - run: sudo ln -sf /usr/bin/google-chrome /usr/bin/chromium
       # These jobs need e2e/cluster, which e2e/run.sh uses only if kind is missing.
       - run: sudo rm "$(command -v kind)"
-        if: matrix.name == 'monitoring' || matrix.name == 'kubernetes-versions'
+        if: startsWith(matrix.targets, 'e2e') && matrix.targets != 'e2e'
       # Build without root, so that the cache can be saved.
       - run: make workspace
       # The tests mount file systems and create network namespaces.
@@ -67,7 +70,7 @@ jobs:
         with: {persist-credentials: false}
       # The runner has Docker, kind, kubectl, Helm and the mysql client.
       - name: Build the image and start a cluster, as a new user does
-        run: make kind
+        run: make kind BUILDER=container
       - run: make kind-down
       - name: Run the quickstart with that image
         run: IMAGE=localhost/borealis:dev e2e/quickstart.sh kind

@@ -55,6 +55,13 @@ if [ ! -x "$programs/kube-proxy" ]; then
   else build_kubernetes; fi
 fi
 if [ ! -x "$bin/helm" ] && can_install; then ln -sf "$("$here/../../.ci/conda" helm kubernetes-helm=3)/helm" "$bin/helm"; fi
+for package in etcd=3.4 coredns=1.8; do
+  program=${package%=*}
+  if [ ! -x "$bin/$program" ] && can_install && [ "$KUBERNETES" != $built ]; then
+    micromamba create --quiet --yes --prefix "$cache/conda/$program" --channel conda-forge "$package" >/dev/null
+    cp "$cache/conda/$program/bin/$program" "$bin"
+  fi
+done
 make_one "$bin/helm" "two minutes" helm.sh/helm/v3/cmd/helm
 make_one "$bin/etcd" "a minute" ./etcd
 make_one "$bin/coredns" "half a minute" ./coredns

@@ -196,12 +196,25 @@ nodeStatusUpdateFrequency: 2s
 evictionHard: {nodefs.available: "1%", imagefs.available: "1%", memory.available: "100Mi"}
 imageGCHighThresholdPercent: 100
 X
-  for c in /sys/fs/cgroup/*/; do mkdir -p "$c$ns" 2>/dev/null || true; done
-  [ -d "/sys/fs/cgroup/cpuset/$ns" ] && {
-    cat /sys/fs/cgroup/cpuset/cpuset.cpus >"/sys/fs/cgroup/cpuset/$ns/cpuset.cpus"
-    cat /sys/fs/cgroup/cpuset/cpuset.mems >"/sys/fs/cgroup/cpuset/$ns/cpuset.mems"
-  }
+  create_cgroup "$ns"
   boot "$i"
+}
+
+# The kubelet requires its root cgroup to exist with these controllers. cgroup v1 has a hierarchy for each of them.
+create_cgroup() { # NAME
+  local controller hierarchy
+  if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
+    for controller in cpu cpuset hugetlb io memory pids; do
+      ! grep -qw $controller /sys/fs/cgroup/cgroup.controllers || echo "+$controller" >/sys/fs/cgroup/cgroup.subtree_control
+    done
+    mkdir -p "/sys/fs/cgroup/$1"
+    return
+  fi
+  for hierarchy in /sys/fs/cgroup/*/; do mkdir -p "$hierarchy$1" 2>/dev/null || true; done
+  [ ! -d "/sys/fs/cgroup/cpuset/$1" ] || {
+    cat /sys/fs/cgroup/cpuset/cpuset.cpus >"/sys/fs/cgroup/cpuset/$1/cpuset.cpus"
+    cat /sys/fs/cgroup/cpuset/cpuset.mems >"/sys/fs/cgroup/cpuset/$1/cpuset.mems"
+  }
 }
 
 boot() {
@@ -266,15 +279,18 @@ policies() {
   done
 }
 empty() {
-  kubectl get persistentvolumes -o jsonpath='{range .items[?(@.spec.claimRef)]}{.metadata.name} {.spec.local.path} {.spec.claimRef.namespace} {.spec.claimRef.name}{"\n"}{end}' \
-    | while read -r volume place namespace claim; do
-      ! kubectl -n "$namespace" get persistentvolumeclaim "$claim" >/dev/null 2>&1 || continue
-      wait_for released "$volume"
-      find "$place" -mindepth 1 -delete
-      kubectl patch persistentvolume "$volume" --type merge -p '{"spec":{"claimRef":null}}' >/dev/null
-    done
+  local bound claims volume place claim volumes=() places=()
+  bound=$(kubectl get persistentvolumes -o jsonpath='{range .items[?(@.spec.claimRef)]}{.metadata.name} {.spec.claimRef.namespace}/{.spec.claimRef.name} {.spec.local.path}{"\n"}{end}')
+  claims=$(kubectl get persistentvolumeclaims -A -o jsonpath='{range .items[*]} {.metadata.namespace}/{.metadata.name} {end}')
+  while read -r volume claim place; do
+    [[ -z $place || $claims == *" $claim "* ]] || volumes+=("$volume") places+=("$place")
+  done <<<"$bound"
+  [ ${#volumes[@]} -gt 0 ] || return 0
+  wait_for released "${volumes[@]}"
+  find "${places[@]}" -mindepth 1 -delete
+  kubectl patch persistentvolume "${volumes[@]}" --type merge -p '{"spec":{"claimRef":null}}' >/dev/null
 }
-released() { [ "$(kubectl get persistentvolume "$1" -o jsonpath='{.status.phase}')" = Released ]; }
+released() { [ "$(kubectl get persistentvolume "$@" --no-headers -o custom-columns=:.status.phase | sort -u)" = Released ]; }
 
 processes_in() { find "$@" -name cgroup.procs -exec cat {} + 2>/dev/null; } # cgroups
 cut_node() { ip link set "vbnode$1" down; }
@@ -316,7 +332,7 @@ down() {
   done
   sleep 1
   awk -v d="$DIR/" 'index($2,d)==1{print $2}' /proc/mounts | sort -r | xargs -r umount -l
-  find /sys/fs/cgroup/*/bnode* -depth -type d -exec rmdir {} + 2>/dev/null
+  find /sys/fs/cgroup/{,*/}bnode* -depth -type d -exec rmdir {} + 2>/dev/null
   ip link del $BR
   ip link del borealis-svc
   [ ! -x "$K/kube-proxy" ] || "$K/kube-proxy" --cleanup

@@ -22,7 +22,7 @@ fn cluster_with_a_counter() -> PlaygroundFixture {
 fn read_sees_write_just_acknowledged_on_another_instance() {
     let cluster = cluster_with_a_counter();
     let mut connections = ["it-0", "it-1", "it-2"].map(|name| cluster.connect(name));
-    for round in 1..=10_000 {
+    for round in 1..=rounds(1_000, 10_000) {
         let write = format!("UPDATE counter SET n = {round} WHERE id = 1");
         run(&mut connections[round % 3], &write);
         let read = query_value(&mut connections[(round + 1) % 3], "SELECT n FROM counter WHERE id = 1");
@@ -49,9 +49,11 @@ fn an_insert_sees_what_another_instance_has_just_inserted_or_deleted() {
 /// One client's part in a race. It gets the race's number and a barrier shared with the other client.
 type RaceAction = fn(&mut Conn, usize, &Barrier) -> mysql::Result<()>;
 
-const RACES: usize = 1_000;
+fn race_count() -> usize {
+    rounds(200, 1_000)
+}
 
-/// Runs the same action a thousand times on two instances, starting both clients together each time. Returns
+/// Runs the same action many times on two instances, starting both clients together each time. Returns
 /// the outcomes.
 fn race(cluster: &PlaygroundFixture, act: RaceAction) -> Vec<[RaceOutcome; 2]> {
     race_between(cluster, [act; 2])
@@ -68,7 +70,7 @@ fn race_between(cluster: &PlaygroundFixture, [first, second]: [RaceAction; 2]) -
                 // Do not panic here, because the other client would wait at the barrier forever.
                 RaceOutcome::from_result(&act(&mut connection, race, &start))
             };
-            (0..RACES).map(once).collect()
+            (0..race_count()).map(once).collect()
         })
     });
     let [first, second] = clients.map(|one| one.join().expect("it does not panic"));
@@ -166,7 +168,7 @@ fn cluster_with_parents() -> PlaygroundFixture {
         let key = format!("FOREIGN KEY (parent) REFERENCES parent (id) ON DELETE {action}");
         run(&mut connection, &format!("CREATE TABLE {table} (id SERIAL, parent INT, {key})"));
     }
-    let parents: Vec<String> = (0..RACES).map(|id| format!("({id})")).collect();
+    let parents: Vec<String> = (0..race_count()).map(|id| format!("({id})")).collect();
     run(&mut connection, &format!("INSERT INTO parent VALUES {}", parents.join(", ")));
     cluster
 }
@@ -196,18 +198,18 @@ fn concurrent_parent_deletion_leaves_no_orphans() {
         assert!(fair, "duel {number}: {ends:?}");
     }
     let children = races.iter().filter(|[child, _]| *child == RaceOutcome::Committed).count();
-    println!("{RACES} duels: the child won {children}, its parent's deletion the others");
+    println!("{} duels: the child won {children}, its parent's deletion the others", races.len());
 
     let mut connection = cluster.connect("it-2");
     run(&mut connection, "DELETE FROM child");
     run(&mut connection, "DELETE FROM parent");
-    let parents: Vec<String> = (0..RACES).map(|id| format!("({id})")).collect();
+    let parents: Vec<String> = (0..race_count()).map(|id| format!("({id})")).collect();
     run(&mut connection, &format!("INSERT INTO parent VALUES {}", parents.join(", ")));
     let insert_heir: RaceAction = |connection, race, both| {
         once(connection, race, both, &format!("INSERT INTO heir (parent) VALUES ({race})"))
     };
     let races = race_between(&cluster, [insert_heir, delete_parent]);
-    assert!(committed(&races) >= i64::try_from(RACES).expect("few"), "one of the two commits");
+    assert!(committed(&races) >= i64::try_from(race_count()).expect("few"), "one of the two commits");
     let orphans =
         "SELECT COUNT(*) FROM heir LEFT JOIN parent ON parent.id = heir.parent WHERE parent.id IS NULL";
     assert_eq!(query_value(&mut connection, orphans), 0);
@@ -219,7 +221,7 @@ fn inserting_children_of_one_parent_does_not_conflict() {
     let races = race(&cluster, |connection, race, both| {
         once(connection, race, both, "INSERT INTO child (parent) VALUES (7)")
     });
-    assert_eq!(committed(&races), 2 * i64::try_from(RACES).expect("few"));
+    assert_eq!(committed(&races), 2 * i64::try_from(race_count()).expect("few"));
 }
 
 /// Runs statements that are separated by semicolons. Each must succeed.

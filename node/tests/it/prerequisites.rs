@@ -11,7 +11,7 @@ pub(crate) fn are_installed(programs: &[&str]) -> bool {
     let Some(missing) = programs.iter().find(|program| !is_installed(program)) else { return true };
     assert!(std::env::var_os("CI").is_none(), "{missing} is not installed, and CI must run every test");
     // Written directly, because the test harness hides what a passing test prints.
-    let notice = format!("skipped: {missing} is not installed; `make test` installs it\n");
+    let notice = format!("skipped: {missing} is not installed; `make setup` installs it\n");
     let _ = std::io::Write::write_all(&mut std::io::stderr(), notice.as_bytes());
     false
 }

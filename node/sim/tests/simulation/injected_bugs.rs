@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use node_core::injected_bugs::InjectedBug;
 use node_sim::{SimBug, SimConfig, Simulation};
 
-/// Number of seeds within which an injected bug must be detected. `make test` runs 3000 seeds without one.
+/// Number of seeds within which an injected bug must be detected. CI runs 2000 seeds without one.
 const SEEDS_MAX: u64 = 1_000;
 
 fn message(panic: &(dyn std::any::Any + Send)) -> String {

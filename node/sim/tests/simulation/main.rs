@@ -1,0 +1,15 @@
+//! The tests of the simulation and the model. They share one executable, which is quicker to build than several.
+
+mod archive;
+mod checkpoints;
+mod commit_cost;
+mod hot_rows;
+mod injected_bugs;
+mod lock_service;
+mod model;
+mod random;
+mod scenarios;
+
+/// With glibc's allocator, allocation takes a sixth of the simulation's CPU time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
