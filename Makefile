@@ -13,6 +13,7 @@ SECONDS ?= 60
 FULL ?=
 ONLY ?=
 N ?=
+SKIP ?=
 PROFILE ?=
 $(if $(filter-out debug release,$(PROFILE)),$(error PROFILE is "$(PROFILE)"; use debug or release))
 stage := .ci/stage.py
@@ -44,7 +45,7 @@ kind_binary = $(if $(IMAGE),,$(if $(PREBUILT)$(filter host,$(BUILDER)),$(TARGET)
 kind: ## Create a three-zone kind cluster, install the operator and apply MANIFEST; PROFILE=release builds for load tests
 	$(if $(filter-out host container,$(BUILDER)),$(error BUILDER is "$(BUILDER)"; use host or container))
 	@BINARY=$(kind_binary) examples/kind/kind.sh check
-	@$(if $(IMAGE)$(PREBUILT)$(filter release,$(PROFILE)),,echo "The first build takes about KINDMIN minutes on two cores, and needs 4 GB of memory.")
+	@$(if $(IMAGE)$(PREBUILT)$(filter release,$(PROFILE)),,echo "The first build takes about 12 minutes on two cores, and needs 4 GB of memory.")
 	@$(if $(kind_binary),.ci/setup image)
 	@$(if $(kind_binary),$(if $(PREBUILT),,$(call build,debug) -p packages --bins))
 	@BINARY=$(kind_binary) examples/kind/kind.sh up $(MANIFEST)
@@ -146,9 +147,9 @@ volume: workspace ## Save a volume of this build, with queries and results, for 
 
 ##@ Longer Rust tests
 
-stress-test: ## Run the integration tests that keep every core busy, move a lot of data or need sysbench
+stress-test: ## Run the integration tests that keep every core busy, move a lot of data or need sysbench; ONLY and SKIP filter by name
 	@.ci/setup test stress
-	$(tests) --test it -- stress::
+	$(tests) --test it -- $(or $(ONLY),stress::) $(addprefix --skip ,$(SKIP))
 
 sim: ## Simulate random faults for SEEDS=N seeds; SEED=x replays one, and SIM_TRACE=1 traces it
 	SEED=$(SEED) SEEDS=$(SEEDS) $(tests) --test simulation -- --nocapture random::
