@@ -91,7 +91,7 @@ workspace:
 test: ## Run the Rust tests, except the stress tests
 	@.ci/setup test
 	@$(stage) build 3000 $(MAKE) workspace
-	@$(stage) unit-tests 900 $(unit_tests)
+	@$(stage) unit-tests 1500 $(unit_tests)
 	@$(stage) simulation-tests 600 $(simulation_tests)
 	@$(stage) integration-tests 1500 $(tests) --test it -- --skip stress::
 

@@ -223,7 +223,5 @@ fn conditions_and_reasons_keep_their_spellings() {
 
 #[test]
 fn labels_and_annotations_keep_their_spellings() {
-    for (current, released) in [(names::ANNOTATION_RESUME, "borealis.dev/resume")] {
-        assert_eq!(current, released);
-    }
+    assert_eq!(names::ANNOTATION_RESUME, "borealis.dev/resume");
 }
