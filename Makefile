@@ -24,7 +24,7 @@ tests := cargo test --workspace --quiet
 test_directories := $(patsubst %/Cargo.toml,%/tests,$(wildcard */Cargo.toml node/*/Cargo.toml node/sql/*/Cargo.toml))
 test_files := $(wildcard $(test_directories:=/*.rs) $(test_directories:=/*/main.rs))
 test_targets := $(sort $(basename $(notdir $(test_files:/main.rs=))))
-unit_tests := $(tests) --lib $(addprefix --test ,$(filter-out it simulation,$(test_targets)))
+unit_tests := $(tests) --lib --bins $(addprefix --test ,$(filter-out it simulation,$(test_targets)))
 # `make sim` and `make model` run the two modules that are skipped here.
 simulation_tests := $(tests) --test simulation -- --skip random:: --skip model::
 
