@@ -6,7 +6,8 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use mysql::prelude::Queryable;
-use mysql::{Conn, OptsBuilder, Value};
+use mysql::{Conn, Value};
+use node_mysql_client::{ConnectionBuilder, TlsPolicy};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex, mpsc, oneshot};
@@ -17,8 +18,6 @@ const SESSIONS_MAX: usize = 32;
 pub(crate) const ROWS_MAX: usize = 200;
 /// A session is closed after it has been idle for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Timeout for connecting to an instance.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The administrator's credentials and the default database.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -123,16 +122,12 @@ impl SqlSessions {
             }
             let (sender, receiver) = mpsc::unbounded_channel();
             let _ = sender.send(queued);
-            let options = OptsBuilder::new()
-                .ip_or_hostname(Some(host))
-                .tcp_port(port)
-                .user(Some(&login.user))
-                .pass(Some(&login.password))
-                .db_name(Some(&login.database))
-                .prefer_socket(false)
+            // The certificate may be self-signed, and it does not name a pod's address.
+            let options = ConnectionBuilder::tcp(host, port, TlsPolicy::Required)
+                .login(&login.user, &login.password)
+                .database(Some(&login.database))
                 // The server ignores the handshake's character set if `character_set_client_handshake` is OFF.
-                .init(vec!["SET NAMES utf8mb4"])
-                .tcp_connect_timeout(Some(CONNECT_TIMEOUT));
+                .init_statements(&["SET NAMES utf8mb4"]);
             let thread = std::thread::Builder::new().name("console-sql".into());
             // For a session's last statement, the channel's sender is dropped instead of stored, so the
             // thread exits after running the statement.
@@ -149,14 +144,14 @@ impl SqlSessions {
 }
 
 /// Executes a session's statements until the connection is lost or the idle timeout expires.
-fn run_session(options: OptsBuilder, mut statements: mpsc::UnboundedReceiver<QueuedStatement>) {
+fn run_session(options: ConnectionBuilder, mut statements: mpsc::UnboundedReceiver<QueuedStatement>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     let Ok(runtime) = runtime else { return };
     let mut next = || {
         runtime.block_on(async { tokio::time::timeout(IDLE_TIMEOUT, statements.recv()).await.ok().flatten() })
     };
     let started_at = Instant::now();
-    let mut connection = match Conn::new(options) {
+    let mut connection = match options.connect() {
         Ok(connection) => connection,
         Err(error) => {
             if let Some((_, reply)) = next() {
@@ -169,7 +164,10 @@ fn run_session(options: OptsBuilder, mut statements: mpsc::UnboundedReceiver<Que
     let server: Option<String> = connection.query_first("SELECT @@aurora_server_id").ok().flatten();
     while let Some((sql, reply)) = next() {
         let started_at = Instant::now();
-        let mut response = execute(&mut connection, &sql).unwrap_or_else(|error| error_response(&error));
+        let mut response = SqlResponse::default();
+        if let Err(error) = execute(&mut connection, &sql, &mut response) {
+            response.error = error_response(&error).error;
+        }
         response.milliseconds = elapsed_ms(started_at);
         response.server.clone_from(&server);
         let disconnected = response.error.as_ref().is_some_and(|error| error.code.is_none());
@@ -180,17 +178,25 @@ fn run_session(options: OptsBuilder, mut statements: mpsc::UnboundedReceiver<Que
     }
 }
 
-fn execute(connection: &mut Conn, sql: &str) -> mysql::Result<SqlResponse> {
-    let mut result = connection.query_iter(sql)?;
-    let columns = result.columns().as_ref().iter().map(|column| column.name_str().into_owned()).collect();
-    let mut rows = Vec::new();
-    for row in result.by_ref() {
-        let row = row?;
-        if rows.len() < ROWS_MAX {
-            rows.push(row.unwrap().into_iter().map(text).collect());
+/// Reads every result of `sql` up to the first error. `response` gets the first result set and the total of the
+/// affected rows.
+fn execute(connection: &mut Conn, sql: &str, response: &mut SqlResponse) -> mysql::Result<()> {
+    let mut results = connection.query_iter(sql)?;
+    while let Some(result) = results.iter() {
+        response.affected += result.affected_rows();
+        let is_first = response.columns.is_empty();
+        if is_first {
+            response.columns =
+                result.columns().as_ref().iter().map(|column| column.name_str().into_owned()).collect();
+        }
+        for row in result {
+            let row = row?;
+            if is_first && response.rows.len() < ROWS_MAX {
+                response.rows.push(row.unwrap().into_iter().map(text).collect());
+            }
         }
     }
-    Ok(SqlResponse { columns, rows, affected: result.affected_rows(), ..SqlResponse::default() })
+    Ok(())
 }
 
 fn text(value: Value) -> Option<String> {

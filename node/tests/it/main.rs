@@ -7,6 +7,7 @@ mod auto_pause;
 mod certificates;
 mod cluster_locks;
 mod consistency;
+mod console;
 mod container;
 mod deep_statements;
 mod direct_links;

@@ -3,15 +3,13 @@
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
-use mysql::consts::CapabilityFlags;
 use mysql::prelude::Queryable;
-use mysql::{Conn, DriverError, Error, OptsBuilder, SslOpts};
+use mysql::{Conn, DriverError, Error};
+use node_mysql_client::{ConnectionBuilder, TlsPolicy};
 use serde_json::Value;
 
 use crate::error::ApiError;
 
-/// Timeout for connecting to the writer.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for one Data API call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(45);
 
@@ -31,21 +29,16 @@ pub(super) struct WriterLogin {
 
 impl WriterLogin {
     pub(super) fn connect(&self, database: Option<&str>) -> Result<Conn, ApiError> {
-        let options = OptsBuilder::new()
-            .ip_or_hostname(Some(&self.host))
-            .tcp_port(self.port)
-            .user(Some(&self.user))
-            .pass(Some(&self.password))
-            .db_name(database)
-            .prefer_socket(false)
-            // The cluster or the account may require TLS. The certificate is not verified: it may be
-            // self-signed, and it does not name the address that the platform reports for the writer.
-            .ssl_opts(SslOpts::default().with_danger_accept_invalid_certs(true))
-            .init(vec![SESSION_SETTINGS])
-            // Report matched rather than changed rows for UPDATE, as JDBC drivers do.
-            .additional_capabilities(CapabilityFlags::CLIENT_FOUND_ROWS)
-            .tcp_connect_timeout(Some(CONNECT_TIMEOUT));
-        Conn::new(options).map_err(|error| to_api_error(&error))
+        // The cluster or the account may require TLS. The certificate is not verified: it may be
+        // self-signed, and it does not name the address that the platform reports for the writer.
+        ConnectionBuilder::tcp(&self.host, self.port, TlsPolicy::Required)
+            .login(&self.user, &self.password)
+            .database(database)
+            .init_statements(&[SESSION_SETTINGS])
+            // JDBC drivers do the same.
+            .count_matched_rows()
+            .connect()
+            .map_err(|error| to_api_error(&error))
     }
 
     /// Aborts the statement that runs on a connection, using `KILL QUERY`.

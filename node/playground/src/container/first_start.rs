@@ -7,9 +7,10 @@ use std::sync::mpsc::Sender;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use mysql::Conn;
 use mysql::prelude::Queryable;
-use mysql::{Conn, OptsBuilder};
 use node_api::Role;
+use node_mysql_client::ConnectionBuilder;
 
 use super::settings::{ContainerInitSettings, RootPassword};
 use super::socket::ClientSocket;
@@ -80,13 +81,11 @@ impl ContainerInitializer {
         pending_endpoints: UnopenedEndpoints,
     ) -> InitResult {
         let Some(report) = self.wait_until_ready(&pending_endpoints)? else { return Ok(None) };
-        let login = OptsBuilder::new()
-            .socket(Some(self.socket.path.to_string_lossy()))
-            .user(Some(INTERNAL_USER))
-            .pass(Some(&self.password))
+        let login = ConnectionBuilder::unix_socket(&self.socket.path)
+            .login(INTERNAL_USER, &self.password)
             // The server's options must not change the meaning of the statements that follow.
-            .init(vec!["SET NAMES utf8mb4", "SET sql_mode = '', autocommit = 1"]);
-        let mut session = Conn::new(login).map_err(statement_error("connect"))?;
+            .init_statements(&["SET NAMES utf8mb4", "SET sql_mode = '', autocommit = 1"]);
+        let mut session = login.connect().map_err(statement_error("connect"))?;
         let version: Option<String> =
             session.query_first("SELECT VERSION()").map_err(statement_error("SELECT VERSION()"))?;
         let version = version.unwrap_or_default();
