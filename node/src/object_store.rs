@@ -167,7 +167,7 @@ pub(crate) async fn recover(args: RecoverArgs) -> Result<(), NodeRoleError> {
     let _ = std::fs::remove_dir_all(&archive);
     let restore_point = restore_point?;
     if let Some(name) = &args.restore_id {
-        let written = std::fs::write(&marker_file, name);
+        let written = node_atomic_file::write(&marker_file, name);
         written.map_err(|source| NodeRoleError::System { action: "record the completed restore", source })?;
     }
     println!("{}", restore_point.0);
@@ -186,7 +186,7 @@ fn adopt_copied_snapshot(
     }
     let left = node_storage::extract_snapshot(copied, args.snapshot.as_deref(), &args.into);
     let restore_point = left.map_err(|error| NodeRoleError::Role(Box::new(error)))?;
-    let written = std::fs::write(marker_file, name);
+    let written = node_atomic_file::write(marker_file, name);
     written
         .map_err(|source| NodeRoleError::System { action: "record which snapshot was restored", source })?;
     println!("{}", restore_point.0);

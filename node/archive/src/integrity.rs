@@ -133,9 +133,9 @@ impl ArchiveHead {
 
     /// Atomically replaces the `head` file, which records the volume's newest complete change log file.
     pub fn write(self, volume: &Path) -> Result<(), ArchiveError> {
-        let (path, new) = (volume.join(HEAD_FILE), volume.join("head.new"));
+        let path = volume.join(HEAD_FILE);
         let text = append_checksum(&format!("{} {}", self.number, self.last.0));
-        fs::write(&new, text).and_then(|()| fs::rename(&new, &path)).map_err(ArchiveError::io("write", &path))
+        node_atomic_file::write(&path, text).map_err(ArchiveError::io("write", &path))
     }
 
     pub(crate) fn path(volume: &Path) -> PathBuf {

@@ -183,7 +183,7 @@ impl ArchiveWriter {
         let written = file.write_all(&chunk.finish()).and_then(|()| file.sync_all());
         // The change log file's directory entry must be durable before the `head` file records it as the
         // newest complete file.
-        let written = written.and_then(|()| File::open(self.dir.join("chunks"))?.sync_all());
+        let written = written.and_then(|()| node_atomic_file::sync_dir(&self.dir.join("chunks")));
         written.map_err(ArchiveError::io("write", &path))?;
         self.completed = number;
         ArchiveHead {

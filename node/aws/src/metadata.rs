@@ -2,10 +2,9 @@
 //! clusters and instances. It is written in full to a [`MetadataStore`], such as a file, after each change.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io;
 use std::path::PathBuf;
 
 use jiff::Timestamp;
@@ -69,10 +68,7 @@ impl MetadataStore for FileMetadataStore {
     }
 
     fn save(&self, all: MetadataSections) -> io::Result<()> {
-        let new = self.0.with_extension("new");
-        let mut file = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&new)?;
-        file.write_all(&serde_json::to_vec(&all)?)?;
-        fs::rename(&new, &self.0)
+        node_atomic_file::write_private(&self.0, serde_json::to_vec(&all)?)
     }
 }
 

@@ -24,7 +24,7 @@ mod single_file_format;
 #[cfg(test)]
 mod tests;
 
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 pub use builder::BaseBackupBuilder;
@@ -122,11 +122,7 @@ impl BaseBackup {
     /// Records the source cluster's Kubernetes manifest in the base backup.
     pub fn set_cluster_manifest(&mut self, manifest: String) -> Result<(), BaseBackupError> {
         self.manifest.cluster_manifest = Some(manifest);
-        let (path, new) = (self.dir.join(MANIFEST_FILE), self.dir.join("seed.json.new"));
-        files::create_file(&new)?.write_all(&self.manifest.encode()).map_err(file_error("write", &new))?;
-        sync_all([new.clone()])?;
-        std::fs::rename(&new, &path).map_err(file_error("write", &path))?;
-        sync_all([self.dir.clone()])
+        self.manifest.write(&self.dir)
     }
     /// Returns the disk space that deleting this base backup would free: the size of the files that have no
     /// other hard link.

@@ -4,12 +4,11 @@
 //! one. The file is `{"seed":…,"xxh3":"…"}` plus a newline, where the checksum covers the first value. That
 //! value is an object with a `format` field.
 
-use std::io::Write;
 use std::path::{Component, Path};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::files::{checksum, create_file, file_error, sync_all};
+use crate::files::{checksum, file_error};
 use crate::{BaseBackupError, MANIFEST_FILE};
 
 /// The newest base backup format version. This build writes it.
@@ -84,8 +83,7 @@ impl BackupManifest {
     /// Writes the manifest into `dir` and syncs it, which makes the directory a valid base backup.
     pub(crate) fn write(&self, dir: &Path) -> Result<(), BaseBackupError> {
         let path = dir.join(MANIFEST_FILE);
-        create_file(&path)?.write_all(&self.encode()).map_err(file_error("write", &path))?;
-        sync_all([path, dir.to_owned()])
+        node_atomic_file::write(&path, self.encode()).map_err(file_error("write", &path))
     }
     /// Parses and validates a manifest. `path` is used only in error messages.
     pub fn parse(path: &Path, text: &[u8]) -> Result<BackupManifest, BaseBackupError> {

@@ -8,9 +8,8 @@
 //! from before it was copied, so at most one of the two can keep writing.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::hash::{BuildHasher, RandomState};
-use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -88,15 +87,9 @@ impl PrefixOwnershipState {
     }
 
     fn write(&self, archive: &Path) -> Result<(), ObjectStoreError> {
-        let (path, new) = (archive.join(STATE_FILE), archive.join("store.json.new"));
-        let write = || {
-            let mut file = File::create(&new)?;
-            file.write_all(&serde_json::to_vec(self).expect("the ownership state serializes to JSON"))?;
-            file.sync_all()?;
-            fs::rename(&new, &path)?;
-            File::open(archive)?.sync_all()
-        };
-        write().map_err(file_error("write", &path))
+        let path = archive.join(STATE_FILE);
+        let json = serde_json::to_vec(self).expect("the ownership state serializes to JSON");
+        node_atomic_file::write(&path, json).map_err(file_error("write", &path))
     }
 
     /// Returns the name of a volume's folder in the object store.

@@ -305,7 +305,7 @@ fn start(
     })?;
     health_check::mark_starting(args, layout);
     if first.is_some() {
-        std::fs::write(&unfinished, "").map_err(DataDirError::io("write", &unfinished))?;
+        node_atomic_file::write(&unfinished, "").map_err(DataDirError::io("write", &unfinished))?;
     }
     let ready = reserved.prepare(up, layout.clone(), INTERNAL_USER)?.with_grace_period(SHUTDOWN_GRACE_PERIOD);
     let socket = ClientSocket::start(sockets, mode, ready.routes());

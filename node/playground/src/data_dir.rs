@@ -20,9 +20,9 @@
 //! Other files are never removed.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::net::IpAddr;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -362,10 +362,9 @@ impl DataDir {
     }
 
     pub(crate) fn write_metadata(&self, record: &PlaygroundMetadata) -> Result<(), DataDirError> {
-        let (path, temporary) = (self.metadata_file(), self.root.join("playground.json.new"));
+        let path = self.metadata_file();
         let text = serde_json::to_vec_pretty(record).expect("a record of plain values serialises");
-        fs::write(&temporary, text).map_err(DataDirError::io("write", &temporary))?;
-        fs::rename(&temporary, &path).map_err(DataDirError::io("write", &path))
+        node_atomic_file::write(&path, text).map_err(DataDirError::io("write", &path))
     }
 
     /// Returns the path of the supervisor's control socket.
@@ -412,15 +411,8 @@ impl DataDir {
 
     /// Replaces the password file atomically, because running instances read it every second.
     pub(crate) fn write_password(&self, password: &str) -> Result<(), DataDirError> {
-        let (path, temporary) = (self.password_file(), self.root.join("password.new"));
-        OpenOptions::new()
-            .create(true)
-            .truncate(true)
-            .write(true)
-            .mode(0o600)
-            .open(&temporary)
-            .and_then(|mut file| file.write_all(format!("{password}\n").as_bytes()))
-            .and_then(|()| fs::rename(&temporary, &path))
+        let path = self.password_file();
+        node_atomic_file::write_private(&path, format!("{password}\n"))
             .map_err(DataDirError::io("write", &path))
     }
 
@@ -496,9 +488,11 @@ impl DataDir {
         for file in [
             "password",
             "password.new",
+            "password.part",
             "manifest.accepted",
             "playground.json",
             "playground.json.new",
+            "playground.json.part",
             "lock",
         ] {
             let path = self.root.join(file);
@@ -518,17 +512,14 @@ fn write_certificates(dir: &Path, texts: [String; 3]) -> Result<(), DataDirError
     // Write the key last, because its presence marks the set as complete.
     for (name, text) in ["ca.crt", "tls.crt", "tls.key"].into_iter().zip(texts) {
         let path = dir.join(name);
-        let mut options = OpenOptions::new();
-        options.create(true).truncate(true).write(true).mode(0o600);
-        let written = options.open(&path).and_then(|mut file| file.write_all(text.as_bytes()));
-        written.map_err(DataDirError::io("write", &path))?;
+        node_atomic_file::write_private(&path, text).map_err(DataDirError::io("write", &path))?;
     }
     Ok(())
 }
 
 /// Makes a directory's entries durable.
 pub(crate) fn sync_dir(dir: &Path) -> Result<(), DataDirError> {
-    File::open(dir).and_then(|dir| dir.sync_all()).map_err(DataDirError::io("write", dir))
+    node_atomic_file::sync_dir(dir).map_err(DataDirError::io("write", dir))
 }
 
 fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {

@@ -1,7 +1,6 @@
 //! Backups in an object store: the arguments passed to child processes, and bootstrapping a cluster from a
 //! backup.
 
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -69,8 +68,7 @@ fn set_restore_drill_marker(layout: &DataDir, drill: bool) -> io::Result<()> {
     let (dir, path) = (layout.archive_dir(), layout.archive_dir().join(DRILL_MARKER_FILE));
     if drill {
         std::fs::create_dir_all(&dir)?;
-        File::create(path)?.sync_all()?;
-        return File::open(dir)?.sync_all();
+        return node_atomic_file::write(&path, "");
     }
     if path.exists() { std::fs::remove_file(path) } else { Ok(()) }
 }

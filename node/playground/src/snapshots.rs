@@ -6,13 +6,13 @@
 //! ```
 //! A snapshot shares files with its source disk and with the disks restored from it, and outlives both.
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::{self, BufWriter};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crds::snapshots::is_valid_name;
+use node_atomic_file::AtomicFile;
 use node_base_backup::{BackupManifest, BaseBackup, BaseBackupError};
 use serde::Serialize;
 
@@ -261,21 +261,10 @@ pub(crate) fn write_snapshot_file(backup: &BaseBackup, path: &Path) -> Result<()
     if path.exists() {
         return Err(SnapshotError::FileExists(path.to_owned()));
     }
-    let part = path.with_added_extension("part");
     // Restrict the permissions, because the file contains password hashes.
-    let created = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&part);
-    let created = created.map_err(DataDirError::io("create", &part)).map_err(SnapshotError::from);
-    let packed = created.and_then(|file| {
-        backup.pack(path, &mut BufWriter::new(&file))?;
-        Ok(file.sync_all().map_err(DataDirError::io("write", path))?)
-    });
-    match packed {
-        Ok(()) => Ok(fs::rename(&part, path).map_err(DataDirError::io("create", path))?),
-        Err(error) => {
-            let _ = fs::remove_file(&part);
-            Err(error)
-        }
-    }
+    let file = AtomicFile::create_private(path).map_err(DataDirError::io("create", path))?;
+    backup.pack(path, &mut BufWriter::new(file.as_file()))?;
+    Ok(file.commit().map_err(DataDirError::io("write", path))?)
 }
 
 /// Reads the metadata of a snapshot file or directory.

@@ -10,7 +10,6 @@
 //! the previous volume has never voted in the new one, so it becomes a member immediately, and a write quorum
 //! of such disks can serve. An empty disk may replace one that has voted, so it is readmitted instead.
 
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -78,7 +77,8 @@ impl DiskBootstrap {
         if self.overwrite && current_volume == Some(volume) {
             // This disk has already joined the new volume by copying from its peers, so only record the
             // bootstrap as applied.
-            return write_durably(dir, APPLIED_BOOTSTRAPS_FILE, &applied_names).map_err(failed);
+            return node_atomic_file::write(&dir.join(APPLIED_BOOTSTRAPS_FILE), &applied_names)
+                .map_err(failed);
         }
         if self.overwrite && self.volume_formed {
             tracing::warn!(
@@ -88,7 +88,7 @@ impl DiskBootstrap {
             ignore_not_found(std::fs::remove_dir_all(dir.join(DOWNLOAD_DIR))).map_err(failed)?;
             let erased = remove_backtrack_volume_file(dir).and_then(|()| erase_disk(dir));
             return erased
-                .and_then(|()| write_durably(dir, APPLIED_BOOTSTRAPS_FILE, &applied_names))
+                .and_then(|()| node_atomic_file::write(&dir.join(APPLIED_BOOTSTRAPS_FILE), &applied_names))
                 .map_err(failed);
         }
         let (address, new) = (self.archive.clone(), dir.join(DOWNLOAD_DIR));
@@ -101,7 +101,7 @@ impl DiskBootstrap {
         // the previous volume's files, which prove that, are erased next, and this process may be
         // interrupted.
         if self.overwrite && current_volume.is_some() {
-            write_durably(dir, FOUNDER_FILE, &format!("{volume:016x}")).map_err(failed)?;
+            node_atomic_file::write(&dir.join(FOUNDER_FILE), format!("{volume:016x}")).map_err(failed)?;
         } else if backtrack_volume_id(dir).map_err(failed)? != Some(volume) {
             remove_backtrack_volume_file(dir).map_err(failed)?;
         }
@@ -132,7 +132,7 @@ fn install_base_backup(dir: &Path, new: &Path, applied_names: &str) -> io::Resul
     erase_disk(dir)?;
     std::fs::rename(new, dir.join(base_backup::BOOTSTRAP_DIR))?;
     sync_dir(dir)?;
-    write_durably(dir, APPLIED_BOOTSTRAPS_FILE, applied_names)
+    node_atomic_file::write(&dir.join(APPLIED_BOOTSTRAPS_FILE), applied_names)
 }
 
 fn erase_disk(dir: &Path) -> io::Result<()> {
@@ -147,12 +147,4 @@ fn erase_disk(dir: &Path) -> io::Result<()> {
         sync_dir(dir)?;
     }
     damage::clear_damage_marker(dir)
-}
-
-fn write_durably(dir: &Path, name: &str, text: &str) -> io::Result<()> {
-    let written = dir.join(format!("{name}.new"));
-    std::fs::write(&written, text)?;
-    File::open(&written)?.sync_all()?;
-    std::fs::rename(&written, dir.join(name))?;
-    sync_dir(dir)
 }

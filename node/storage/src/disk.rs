@@ -4,6 +4,7 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
+pub(crate) use node_atomic_file::sync_dir;
 use rustix::fs::{Advice, fadvise, statvfs};
 
 /// Upper limit of [`DiskSpace::reserve`].
@@ -59,11 +60,6 @@ pub(crate) fn lock_dir(dir: &Path) -> io::Result<File> {
         Err(TryLockError::WouldBlock) => Err(io::Error::other("the directory is locked by another process")),
         Err(TryLockError::Error(error)) => Err(error),
     }
-}
-
-/// Syncs a directory, making its entries durable.
-pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
 }
 
 pub struct DiskSpace {

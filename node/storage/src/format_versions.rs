@@ -155,7 +155,7 @@ pub(crate) fn write_rows_format(dir: &Path, format: u32) -> Result<(), FormatErr
     let path = dir.join(ROWS_FORMAT_FILE);
     let text = format!("{format}\n");
     if disk::read_if_exists(&path)?.is_none_or(|bytes| bytes != text.as_bytes()) {
-        std::fs::write(&path, text).map_err(file_error("write", &path))?;
+        node_atomic_file::write(&path, text).map_err(file_error("write", &path))?;
     }
     Ok(())
 }

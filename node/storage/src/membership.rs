@@ -1,8 +1,6 @@
 //! The membership file, which records which storage node a disk belongs to and whether it may vote
 //! (`node_core::membership`).
 
-use std::fs::File;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use node_core::ids::StorageId;
@@ -153,15 +151,7 @@ pub(crate) fn store(
     let bytes = serde_json::to_vec_pretty(&MembershipEnvelope { content, crc32c })
         .expect("the membership serializes to JSON");
     let path = dir.join(MEMBERSHIP_FILE);
-    let temporary = dir.join("volume.json.new");
-    let write = || {
-        let mut file = File::create(&temporary)?;
-        file.write_all(&bytes)?;
-        file.sync_all()?;
-        std::fs::rename(&temporary, &path)?;
-        disk::sync_dir(dir)
-    };
-    Ok(write().map_err(file_error("write", &path))?)
+    Ok(node_atomic_file::write(&path, bytes).map_err(file_error("write", &path))?)
 }
 
 fn checksum(content: &MembershipRecord) -> u32 {

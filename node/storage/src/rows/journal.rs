@@ -12,6 +12,8 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
+use node_atomic_file::AtomicFile;
+
 use crate::disk::sync_dir;
 
 /// Extension of the numbered journal files.
@@ -51,8 +53,7 @@ pub(super) fn trim_through_last_clear(dir: &Path) -> io::Result<()> {
             // keyspace" entry.
             files.iter().try_for_each(|(_, older)| fs::remove_file(older))?;
             sync_dir(dir)?;
-            remove_prefix(&path, from)?;
-            return sync_dir(dir);
+            return remove_prefix(&path, from);
         }
     }
     Ok(())
@@ -159,10 +160,8 @@ fn read_array<const N: usize>(file: &mut impl Read) -> io::Result<[u8; N]> {
 
 /// Atomically removes the first `from` bytes of a file.
 fn remove_prefix(path: &Path, from: u64) -> io::Result<()> {
-    let temp_path = path.with_extension("cut");
-    let (mut old, mut new) = (File::open(path)?, File::create(&temp_path)?);
+    let (mut old, new) = (File::open(path)?, AtomicFile::create(path)?);
     old.seek(SeekFrom::Start(from))?;
-    io::copy(&mut old, &mut new)?;
-    new.sync_all()?;
-    fs::rename(temp_path, path)
+    io::copy(&mut old, &mut new.as_file())?;
+    new.commit()
 }
