@@ -78,6 +78,9 @@ import_checks() { # ADDRESS PORT
   expect "import: it completes" import_completes || return
   expect "import: the cluster is Ready" becomes_ready copy
   expect "import: every table has the source's checksum" import_has_equal_checksums
+  expect "import: the status warns of skipped views, typed JSON and a generated column" setup_reports copy Imported \
+    "(was skipped.*){2}column .details., row ..note. = 'typed'.*column .day., row ..note. = 'decimal'"
+  expect "import: a view works without a declared definer" setup_returns copy-cluster 'SELECT n FROM shop.cart_count' 5000
   expect "import: writes after the snapshot are absent, and the script ran afterwards" \
     setup_returns copy-cluster 'SELECT id FROM copied_first.entries; SELECT COUNT(*) FROM copied_last.entries' "2 0"
   expect "import: views, routines, triggers, events, counters and collations are copied" setup_returns copy-cluster \

@@ -46,3 +46,18 @@ CREATE EVENT nightly ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO DELETE FROM 
 DELIMITER //
 CREATE PROCEDURE add_customer(new_id INT) BEGIN INSERT INTO customers VALUES (new_id, 'new'); END//
 DELIMITER ;
+
+-- Values that a plain INSERT would change, and views that cannot be created.
+SET sql_mode = 'ALLOW_INVALID_DATES', time_zone = '+02:00';
+ALTER TABLE changes ADD (details JSON, born DATE, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED, dropped INT);
+INSERT INTO changes (note, details, born, at) VALUES
+  ('decimal', JSON_OBJECT('price', 19.90, 'long', 12345678901234567890.0123456789), '2023-02-30', '2024-01-02 00:30:00'),
+  ('typed', JSON_ARRAY(DATE '2024-01-02'), NULL, NULL);
+CREATE VIEW stale AS SELECT dropped FROM changes;
+ALTER TABLE changes DROP dropped;
+CREATE DATABASE left_out;
+CREATE TABLE left_out.entries (id INT PRIMARY KEY);
+CREATE VIEW outside AS SELECT id FROM left_out.entries;
+CREATE USER migrations;
+GRANT SELECT ON shop.* TO migrations;
+CREATE DEFINER = migrations VIEW cart_count AS SELECT COUNT(*) AS n FROM carts;

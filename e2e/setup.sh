@@ -122,6 +122,11 @@ setup_users_follow_the_manifest() { # MODE
   expect "$1: changed grants are applied" becomes_ready init
   # shellcheck disable=SC2016 # The backticks quote SQL names.
   expect "$1: all other privileges are revoked" setup_returns "$writer" "$grants" 'GRANT USAGE ON *.* TO `app`@`%` GRANT SELECT ON `app`.* TO `app`@`%`'
+  setup_sql "$writer" 'CREATE TABLE app.gone (a INT); GRANT SELECT, UPDATE (a) ON app.gone TO app; DROP TABLE app.gone'
+  setup_apply "$1" "[{name: app, passwordSecretKeyRef: {name: app-password, key: password}}]"
+  # shellcheck disable=SC2016 # The backticks quote SQL names.
+  expect "$1: removing the field grants revokes everything, even on a dropped table" \
+    wait_until 60 "app has no privilege" setup_returns "$writer" "$grants" 'GRANT USAGE ON *.* TO `app`@`%`'
   setup_apply "$1" '[]'
   expect "$1: the user is removed" becomes_ready init
   setup_is_locked() { grep 'ERROR 3118' <<<"$(setup_as_app "new-$password" 'DO 0' 2>&1)"; }

@@ -7,6 +7,7 @@
 
 pub(crate) mod connection;
 mod databases;
+mod definers;
 mod grants;
 pub(crate) mod import;
 mod import_job;
@@ -74,6 +75,8 @@ pub(crate) struct SetupReport {
     pub(crate) interruption: Option<String>,
     pub(crate) completed_scripts: BTreeSet<String>,
     pub(crate) import: Option<ImportProgress>,
+    /// The name and the hash of the script that last stopped at an error, and the instance on which it did.
+    pub(crate) failed_script: Option<([String; 2], SetupTarget)>,
 }
 
 /// Returns a short hash of a spec.

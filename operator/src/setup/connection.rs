@@ -4,14 +4,11 @@
 //! address that it connects to, and the cluster's certificate covers 127.0.0.1 but no pod address. Dropping
 //! the relay also ends a blocking call that waits for an instance that has disappeared.
 
-use std::collections::HashMap;
-use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::fd::AsRawFd;
-use std::path::PathBuf;
 use std::time::Duration;
 
-use mysql::{Conn, OptsBuilder, SslOpts};
+use mysql::Conn;
+use node_mysql_client::{CONNECT_TIMEOUT, ConnectionBuilder, TlsPolicy};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ParsedCertificate;
@@ -21,9 +18,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::sql::{SqlError, execute};
 
-pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The largest packet of the MySQL protocol. The server enforces its own limit.
-pub(super) const PACKET_BYTES_MAX: usize = 1 << 30;
 /// The idle timeout makes the server release the locks of a client that has disappeared.
 const SESSION_SETTINGS: &str =
     "SET NAMES utf8mb4, autocommit = 1, wait_timeout = 120, max_execution_time = 0";
@@ -85,16 +79,16 @@ impl Connector {
         let credentials = &self.credentials;
         let ca_certificates =
             credentials.server_certificate.as_ref().and(credentials.ca_certificates.clone());
-        let tls = SslOpts::default()
-            .with_danger_accept_invalid_certs(ca_certificates.is_none())
-            .with_danger_skip_domain_validation(!credentials.certificate_covers_loopback());
-        let options =
-            OptsBuilder::new().ip_or_hostname(Some(self.relay.ip().to_string())).tcp_port(self.relay.port());
-        // The attribute keeps the periodic passes from preventing auto-pause.
-        let options = options.connect_attrs(Some(HashMap::from([("borealis_internal", "setup")])));
-        let mut connection = open(options, credentials, Some((tls, ca_certificates)))?;
-        execute(&mut connection, SESSION_SETTINGS)?;
-        Ok(connection)
+        let tls = match ca_certificates {
+            None => TlsPolicy::Required,
+            Some(pem) if credentials.certificate_covers_loopback() => TlsPolicy::VerifyIdentity(Some(pem)),
+            Some(pem) => TlsPolicy::VerifyCa(pem),
+        };
+        Ok(ConnectionBuilder::tcp(&self.relay.ip().to_string(), self.relay.port(), tls)
+            .login(&credentials.user, &credentials.password)
+            .background_task("setup")
+            .init_statements(&[SESSION_SETTINGS])
+            .connect()?)
     }
 
     /// Opens a session for statements that the operator writes, whose quoting depends on the SQL mode.
@@ -103,31 +97,6 @@ impl Connector {
         execute(&mut connection, "SET sql_mode = ''")?;
         Ok(connection)
     }
-}
-
-/// Logs in to a server. `tls` has the options and the CA certificates to trust.
-pub(crate) fn open(
-    options: OptsBuilder,
-    credentials: &Credentials,
-    tls: Option<(SslOpts, Option<String>)>,
-) -> Result<Conn, SqlError> {
-    // The driver reads CA certificates only from a path, and the pod has no writable file system.
-    let (reader, mut writer) = std::io::pipe().map_err(connection_error)?;
-    let tls = tls.map(|(tls, ca_certificates)| match ca_certificates {
-        Some(pem) => {
-            std::thread::spawn(move || writer.write_all(pem.as_bytes()));
-            tls.with_root_cert_path(Some(PathBuf::from(format!("/dev/fd/{}", reader.as_raw_fd()))))
-        }
-        None => tls,
-    });
-    let options = options
-        .user(Some(&credentials.user))
-        .pass(Some(&credentials.password))
-        .prefer_socket(false)
-        .tcp_connect_timeout(Some(CONNECT_TIMEOUT))
-        .max_allowed_packet(Some(PACKET_BYTES_MAX))
-        .ssl_opts(tls);
-    Ok(Conn::new(options)?)
 }
 
 /// Forwards a free port of the loopback interface to `server`. Dropping the handle closes all connections.

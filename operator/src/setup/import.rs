@@ -6,33 +6,42 @@
 //! Invariants:
 //! - Only databases that were empty when an attempt claimed them in the journal are ever dropped.
 //! - The import is complete only after the copy of every table has been read back with the source's checksum.
+//!   Only generated columns may differ, with a warning.
 //! - Triggers and events are created last, so that they do not change the copied rows.
 
 pub(super) mod journal;
 mod rows;
 mod schema;
+mod verify;
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use crds::setup::{ImportSource, ImportTlsMode};
-use mysql::{Conn, OptsBuilder, SslOpts};
+use mysql::Conn;
+use node_mysql_client::{ConnectionBuilder, TlsPolicy};
 use tracing::info;
 
-use super::connection::{self, Connector, Credentials};
+use super::connection::{Connector, Credentials};
+use super::definers;
 use super::sql::{self, SqlError, execute, quote_name, quote_text};
 pub(crate) use journal::is_complete;
-use journal::{ImportJournal, ImportStage};
-use rows::TableChecksum;
+use journal::{ImportJournal, ImportStage, WARNINGS_TABLE};
 use schema::{ObjectType, SourceSchema, StoredObject};
+use verify::TableChecksum;
 
 const LOCK: &str = "borealis_operator.import";
 /// Number of waits for the lock of an earlier attempt. Together they outlast that session's idle timeout.
 const LOCK_WAITS_MAX: usize = 150;
 /// Kubernetes keeps only the last 2 KiB of a failed container's log.
 const ERROR_CHARS_MAX: usize = 600;
+/// Maximum number of warnings, and of definers, in the cluster's status.
+const SUMMARY_ITEMS_MAX: usize = 10;
+/// The exit code for a copy that differs from its source. The Job gives up, because a retry would end in the same way.
+pub(crate) const MISMATCH_EXIT_CODE: u8 = 3;
 /// How long the source may send nothing.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(300);
 const SOURCE_SETTINGS: [&str; 5] = [
@@ -44,7 +53,8 @@ const SOURCE_SETTINGS: [&str; 5] = [
     "SAVEPOINT before_table",
 ];
 const TARGET_SETTINGS: &str = "SET collation_connection = utf8mb4_0900_ai_ci, time_zone = '+00:00', \
-                               sql_mode = 'NO_AUTO_VALUE_ON_ZERO', foreign_key_checks = 0, wait_timeout = 600";
+                               sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', \
+                               foreign_key_checks = 0, wait_timeout = 600";
 
 #[derive(clap::Args)]
 pub(crate) struct ImportArguments {
@@ -68,10 +78,8 @@ pub(crate) enum ImportError {
     Sql { action: String, error: SqlError },
     #[error("{0}")]
     Refused(String),
-    #[error(
-        "the copy of table {table} differs from the source: it has {copy}, and the source has {original}"
-    )]
-    Mismatch { table: String, original: TableChecksum, copy: TableChecksum },
+    #[error("the copy of table {table} differs from the source: {difference}")]
+    Mismatch { table: String, difference: String },
 }
 
 fn failed_to(action: impl Into<String>) -> impl FnOnce(SqlError) -> ImportError {
@@ -81,9 +89,12 @@ fn failed_to(action: impl Into<String>) -> impl FnOnce(SqlError) -> ImportError 
 /// Runs one attempt. An error is printed as the last line, which the operator shows in the cluster's status.
 pub(crate) async fn run(arguments: ImportArguments) -> ExitCode {
     let Err(error) = attempt(arguments).await else { return ExitCode::SUCCESS };
-    let line: String = error.to_string().replace('\n', " ").chars().take(ERROR_CHARS_MAX).collect();
-    eprintln!("{line}");
-    ExitCode::FAILURE
+    eprintln!("{}", shorten(&error.to_string()));
+    if matches!(error, ImportError::Mismatch { .. }) { MISMATCH_EXIT_CODE.into() } else { ExitCode::FAILURE }
+}
+
+fn shorten(message: &str) -> String {
+    message.replace('\n', " ").chars().take(ERROR_CHARS_MAX).collect()
 }
 
 async fn attempt(arguments: ImportArguments) -> Result<(), ImportError> {
@@ -120,17 +131,15 @@ fn lock_target(target: &mut Conn) -> Result<(), ImportError> {
 
 fn open_snapshot(source: &ImportSource, credentials: &Credentials) -> Result<Conn, SqlError> {
     let tls = match source.tls {
-        ImportTlsMode::VerifyIdentity => Some((SslOpts::default(), credentials.ca_certificates.clone())),
-        ImportTlsMode::Required => Some((SslOpts::default().with_danger_accept_invalid_certs(true), None)),
-        ImportTlsMode::Disabled => None,
+        ImportTlsMode::VerifyIdentity => TlsPolicy::VerifyIdentity(credentials.ca_certificates.clone()),
+        ImportTlsMode::Required => TlsPolicy::Required,
+        ImportTlsMode::Disabled => TlsPolicy::Disabled,
     };
-    let options = OptsBuilder::new()
-        .ip_or_hostname(Some(&source.host))
-        .tcp_port(u16::try_from(source.port).unwrap_or_default())
-        .read_timeout(Some(SOURCE_TIMEOUT));
-    let mut snapshot = connection::open(options, credentials, tls)?;
-    SOURCE_SETTINGS.iter().try_for_each(|statement| execute(&mut snapshot, statement))?;
-    Ok(snapshot)
+    Ok(ConnectionBuilder::tcp(&source.host, u16::try_from(source.port).unwrap_or_default(), tls)
+        .login(&credentials.user, &credentials.password)
+        .io_timeout(SOURCE_TIMEOUT)
+        .init_statements(&SOURCE_SETTINGS)
+        .connect()?)
 }
 
 fn import(
@@ -146,13 +155,14 @@ fn import(
     journal.progress.rows_estimated = schema.tables.iter().map(|table| table.rows_estimated).sum();
     journal.enter(target, ImportStage::CreatingSchema)?;
     create_schema(target, &schema)?;
+    journal.warnings = create_views(&mut snapshot, target, schema.objects_of(&[ObjectType::View]).collect())?;
 
     journal.enter(target, ImportStage::Copying)?;
     let mut checksums = Vec::new();
     for table in &schema.tables {
         let checksum = rows::copy(&mut snapshot, target, table, &mut journal)?;
         schema::release_metadata_locks(&mut snapshot)?;
-        info!(table = table.qualified_name(), %checksum, "copied a table");
+        info!(table = table.qualified_name(), rows = checksum.rows, "copied a table");
         checksums.push(checksum);
         journal.progress.tables_copied += 1;
         journal.save(target)?;
@@ -163,22 +173,57 @@ fn import(
             "a table of the source was created, altered or dropped during the import".to_owned(),
         ));
     }
-    drop(snapshot);
 
     journal.enter(target, ImportStage::Verifying)?;
+    verify_tables(snapshot, target, &schema, &checksums, &mut journal)?;
+    let placeholders = create_definers(target, &schema, &source.databases)?;
+    for object in schema.objects_of(&[ObjectType::Trigger, ObjectType::Event]) {
+        create_object(target, object, &object.definition)?;
+    }
+    journal.save_warnings(target).map_err(failed_to("record the warnings"))?;
+    journal.summary = summary(source, &journal, &placeholders);
+    journal.enter(target, ImportStage::Completed)
+}
+
+fn verify_tables(
+    mut snapshot: Conn,
+    target: &mut Conn,
+    schema: &SourceSchema,
+    checksums: &[TableChecksum],
+    journal: &mut ImportJournal,
+) -> Result<(), ImportError> {
     for (table, original) in schema.tables.iter().zip(checksums) {
-        let copy = rows::checksum(target, table)?;
-        if copy != original {
-            return Err(ImportError::Mismatch { table: table.qualified_name(), original, copy });
+        let (compared, table) =
+            (verify::compare(&mut snapshot, target, table, original), table.qualified_name());
+        // The snapshot only serves to name rows now, so its loss must not fail the import.
+        let _ = schema::release_metadata_locks(&mut snapshot);
+        match compared.map_err(failed_to(format!("verify table {table}")))? {
+            None => {}
+            Some(found) if found.is_only_generated => journal.warnings.push(format!(
+                "table {table}, {}: the generated value differs after it was computed again in UTC",
+                found.description
+            )),
+            Some(found) => return Err(ImportError::Mismatch { table, difference: found.description }),
         }
         journal.progress.tables_verified += 1;
         journal.save(target)?;
     }
-    for object in schema.objects_of(&[ObjectType::Trigger, ObjectType::Event]) {
-        create_object(target, object, &object.definition)?;
+    Ok(())
+}
+
+/// Creates placeholders for the definers that the cluster lacks, and returns those definers.
+fn create_definers<'a>(
+    target: &mut Conn,
+    schema: &'a SourceSchema,
+    databases: &[String],
+) -> Result<Vec<&'a str>, ImportError> {
+    let mut created = Vec::new();
+    for definer in schema.objects.iter().map(|object| object.definer.as_str()).collect::<BTreeSet<_>>() {
+        let is_new = definers::create_placeholder(target, definer, databases);
+        created
+            .extend(is_new.map_err(failed_to(format!("create the definer {definer}")))?.then_some(definer));
     }
-    journal.summary = summary(source, &schema, journal.progress.rows_copied);
-    journal.enter(target, ImportStage::Completed)
+    Ok(created)
 }
 
 /// Drops the databases of earlier attempts, and claims `databases` if they are empty or do not exist.
@@ -201,7 +246,7 @@ fn claim_databases(
     Ok(())
 }
 
-/// Creates everything that does not change rows, so that an unsupported definition fails before the long copy.
+/// Creates the databases, tables and routines, so that an unsupported definition fails before the long copy.
 fn create_schema(target: &mut Conn, schema: &SourceSchema) -> Result<(), ImportError> {
     for [database, collation] in &schema.databases {
         for verb in ["CREATE DATABASE IF NOT EXISTS", "ALTER DATABASE"] {
@@ -217,34 +262,65 @@ fn create_schema(target: &mut Conn, schema: &SourceSchema) -> Result<(), ImportE
     for routine in schema.objects_of(&[ObjectType::Function, ObjectType::Procedure]) {
         create_object(target, routine, &routine.definition)?;
     }
-    create_views(target, schema.objects_of(&[ObjectType::View]).collect())
+    Ok(())
 }
 
 /// A view cannot be defined on another view whose definer does not exist. Therefore all views first get the
 /// administrator as their definer, and then their own definers in the reverse order.
-fn create_views(target: &mut Conn, mut views: Vec<&StoredObject>) -> Result<(), ImportError> {
+///
+/// Returns a warning for each view that was skipped.
+fn create_views(
+    snapshot: &mut Conn,
+    target: &mut Conn,
+    mut views: Vec<&StoredObject>,
+) -> Result<Vec<String>, ImportError> {
     let mut created = Vec::new();
     // The dependencies are unknown, so repeat the failed views for as long as any succeeds.
-    while !views.is_empty() {
-        let (mut failed, mut failure) = (Vec::new(), Ok(()));
+    let failures = loop {
+        let mut failures = Vec::new();
         for view in &views {
             match create_object(target, view, &without_definer(&view.definition)) {
                 Ok(()) => created.push(*view),
-                Err(error) => {
-                    failed.push(*view);
-                    failure = failure.and(Err(error));
-                }
+                Err(error) => failures.push((*view, error)),
             }
         }
-        if failed.len() == views.len() {
-            return failure;
+        if failures.len() == views.len() {
+            break failures;
         }
-        views = failed;
+        views = failures.into_iter().map(|(view, _)| view).collect();
+    };
+    let mut warnings = Vec::new();
+    for (view, failure) in failures {
+        match failure {
+            ImportError::Sql { error, .. } if has_missing_dependency(snapshot, view, &error) => {
+                warnings.push(format!("view {}.{} was skipped: {error}", view.database, view.name));
+            }
+            failure => return Err(failure),
+        }
     }
+    schema::release_metadata_locks(snapshot)?;
     let replace = |view: &&StoredObject| {
         create_object(target, view, &view.definition.replacen("CREATE ", "CREATE OR REPLACE ", 1))
     };
-    created.iter().rev().try_for_each(replace)
+    created.iter().rev().try_for_each(replace)?;
+    Ok(warnings)
+}
+
+/// Returns whether a view failed because it needs an object that is not imported, or that the source lacks too.
+fn has_missing_dependency(snapshot: &mut Conn, view: &StoredObject, error: &SqlError) -> bool {
+    match error {
+        SqlError::Server { code: 1049 | 1146, .. } => true,
+        // An unsupported built-in function is reported as a missing function of the view's own database.
+        SqlError::Server { code: 1305, message } if !message.contains(&format!(" {}.", view.database)) => {
+            true
+        }
+        SqlError::Server { code: 1054 | 1305, .. } => {
+            let probe =
+                format!("SELECT 1 FROM {}.{} LIMIT 0", quote_name(&view.database), quote_name(&view.name));
+            matches!(execute(snapshot, &probe), Err(SqlError::Server { code: 1356, .. }))
+        }
+        _ => false,
+    }
 }
 
 /// Removes the DEFINER clause from the output of `SHOW CREATE VIEW`.
@@ -270,16 +346,18 @@ fn create_object(target: &mut Conn, object: &StoredObject, definition: &str) -> 
         .map_err(failed_to(format!("create {} {database}.{name}", object_type.keyword().to_lowercase())))
 }
 
-fn summary(source: &ImportSource, schema: &SourceSchema, rows: i64) -> String {
-    let mut summary =
-        format!("copied and verified {} tables with {rows} rows from {}", schema.tables.len(), source.host);
-    let definers: std::collections::BTreeSet<&str> =
-        schema.objects.iter().map(|object| object.definer.as_str()).collect();
-    if !definers.is_empty() {
-        let definers = Vec::from_iter(definers.into_iter().take(10)).join(", ");
-        summary += &format!(
-            "; the views and stored programs need their definers, which are not imported: {definers}"
-        );
+fn summary(source: &ImportSource, journal: &ImportJournal, placeholders: &[&str]) -> String {
+    let (tables, rows) = (journal.progress.tables, journal.progress.rows_copied);
+    let mut summary = format!("copied and verified {tables} tables with {rows} rows from {}", source.host);
+    if !placeholders.is_empty() {
+        let shown = placeholders[..placeholders.len().min(SUMMARY_ITEMS_MAX)].join(", ");
+        summary += &format!("; created locked accounts for the definers {shown}");
+    }
+    for warning in journal.warnings.iter().take(SUMMARY_ITEMS_MAX) {
+        summary += &format!("; warning: {}", shorten(warning));
+    }
+    if journal.warnings.len() > SUMMARY_ITEMS_MAX {
+        summary += &format!("; the table {WARNINGS_TABLE} has all {} warnings", journal.warnings.len());
     }
     summary
 }

@@ -9,6 +9,7 @@ use kube::api::{DeleteParams, ListParams, PostParams};
 use serde_json::Value;
 
 use super::StepState;
+use super::import::MISMATCH_EXIT_CODE;
 use super::sources::{SourceError, Sources};
 use super::sql::digest;
 use crate::child_cache::observe_pod;
@@ -105,7 +106,7 @@ fn exit_error(pod: &Pod) -> Option<String> {
     let exit = container.state.as_ref()?.terminated.as_ref().filter(|exit| exit.exit_code != 0)?;
     let last_line = exit.message.as_ref().and_then(|message| message.trim_end().lines().last());
     Some(match last_line {
-        Some(line) if exit.exit_code == 1 => line.to_owned(),
+        Some(line) if [1, MISMATCH_EXIT_CODE.into()].contains(&exit.exit_code) => line.to_owned(),
         _ => format!(
             "the pod exited with code {} ({})",
             exit.exit_code,

@@ -8,6 +8,7 @@
 
 use mysql::Conn;
 
+use super::definers;
 use super::script::{self, DdlRecovery, LostState, ParseError, Statement, StatementKind};
 use super::sql::{self, SqlError, digest, execute, query, query_row, quote_name, quote_text};
 
@@ -35,6 +36,10 @@ pub(super) enum ScriptError {
     Journal(#[from] SqlError),
     #[error("an earlier session is still running a script")]
     Locked,
+    #[error(
+        "it had failed, and a backtrack has undone it: correct or remove the script, or delete its row from {JOURNAL} to run it again unchanged"
+    )]
+    Undone,
     #[error(
         "its first {done} statements have already run, but have changed since: restore them, and make the correction in a later statement"
     )]
@@ -67,12 +72,27 @@ impl LoadedScript {
     pub(super) fn digest(&self) -> String {
         digest(&[self.text.as_bytes()])
     }
+
+    /// Returns the journal's `last_error` that keeps this version of the script from starting.
+    fn undone_marker(&self) -> String {
+        format!("a backtrack, which undid version {}", self.digest())
+    }
 }
 
 /// Returns the name of each completed script, and the hash of the text that it had.
 pub(super) fn completed_scripts(connection: &mut Conn) -> Result<Vec<[String; 2]>, SqlError> {
     sql::ensure_journal_table(connection, JOURNAL, JOURNAL_COLUMNS)?;
     query(connection, &format!("SELECT name, completed_digest FROM {JOURNAL} WHERE completed_digest <> ''"))
+}
+
+/// Keeps a failed script from starting again if the journal has lost its row. The script would otherwise repeat the
+/// changes that a backtrack was meant to undo.
+pub(super) fn hold_if_undone(connection: &mut Conn, script: &LoadedScript) -> Result<(), SqlError> {
+    let (name, marker) = (quote_text(&script.name), script.undone_marker());
+    execute(
+        connection,
+        &format!("INSERT IGNORE INTO {JOURNAL} (name, last_error) VALUES ({name}, '{marker}')"),
+    )
 }
 
 /// Runs the statements of a script that have not run yet, in a new session. The journal table must exist.
@@ -84,6 +104,9 @@ pub(super) fn run(mut connection: Conn, script: &LoadedScript, database: &str) -
     let entry = JournalEntry::read(&mut connection, &script.name)?;
     if entry.is_completed {
         return Ok(());
+    }
+    if entry.last_error == script.undone_marker() {
+        return Err(ScriptError::Undone);
     }
     match execute(&mut connection, &format!("USE {}", quote_name(database))) {
         // If the default database was dropped, the script has to select its own.
@@ -184,10 +207,9 @@ impl ScriptRunner<'_> {
         if next >= statements.len() {
             return Ok(statements.len());
         }
-        if let Some(lost) = script::find_lost_state(statements, next) {
-            return Err(ScriptError::LostState { lost, earlier: stopped_at(&entry.last_error) });
-        }
-        self.replay(&statements[..next])?;
+        let replayed = script::plan_replay(statements, next)
+            .map_err(|lost| ScriptError::LostState { lost, earlier: stopped_at(&entry.last_error) })?;
+        self.replay(&replayed)?;
         execute(&mut self.connection, &format!("DO LAST_INSERT_ID({})", entry.insert_id))?;
         let has_taken_effect = match recovery {
             DdlRecovery::Compare(show) => self.object_digest(show)? != entry.pending_object_digest,
@@ -200,9 +222,9 @@ impl ScriptRunner<'_> {
         Ok(next)
     }
 
-    fn replay(&mut self, completed: &[Statement<'_>]) -> Result<(), ScriptError> {
+    fn replay(&mut self, statements: &[&Statement<'_>]) -> Result<(), ScriptError> {
         let mut missing_database = None;
-        for statement in completed.iter().filter(|statement| statement.kind.is_replayed()) {
+        for statement in statements {
             match self.send(statement) {
                 Ok(()) if statement.selects_database => missing_database = None,
                 Ok(()) => {}
@@ -280,6 +302,11 @@ impl ScriptRunner<'_> {
 
     fn run_self_committing(&mut self, index: usize) -> Result<(), ScriptError> {
         let statement = &self.statements[index];
+        for account in &statement.created_accounts {
+            // Dropping an account commits the script's open transaction.
+            self.commit_progress(index)?;
+            definers::drop_placeholder(&mut self.connection, account).map_err(SqlError::redacted)?;
+        }
         let object = match &statement.kind {
             StatementKind::Ddl(DdlRecovery::Compare(show)) => self.object_digest(show)?,
             _ => String::new(),

@@ -122,7 +122,8 @@ impl Pass<'_> {
                 import_job::delete(self.sources, job).await?;
             }
             let summary = entry.map(|entry| entry.summary).filter(|summary| !summary.is_empty());
-            let summary = summary.unwrap_or_else(|| "the import has completed".to_owned());
+            let undone = "the import had completed, but a backtrack has undone it or its record was deleted";
+            let summary = summary.unwrap_or_else(|| undone.to_owned());
             (SetupComplete, format!("{summary}; changes to spec.bootstrap.import have no further effect"))
         } else {
             match import_job::ensure(self.sources, source, job, progress.as_ref()).await {
@@ -207,11 +208,8 @@ impl Pass<'_> {
             if is_complete {
                 // The ConfigMap or Secret of a completed script may be deleted.
                 let digest = self.sources.script(script).await.ok().map(|loaded| loaded.digest());
-                let has_changed = |[name, ran]: &[String; 2]| {
-                    *name == script.name && digest.as_ref().is_some_and(|now| now != ran)
-                };
-                if recorded.iter().any(has_changed) {
-                    message += &format!("; script {} has changed since, and does not run again", script.name);
+                if let Some(note) = completed_script_note(&script.name, digest.as_deref(), &recorded) {
+                    message += &format!("; script {} {note}", script.name);
                 }
                 continue;
             }
@@ -253,12 +251,25 @@ impl Pass<'_> {
         self.reporter.update(|report| report.interruption = None);
         let (connector, session, database) =
             (self.connector.clone(), self.session.clone(), self.task.database.clone());
+        let version = [script.name.clone(), loaded.digest()];
+        // A backtrack restarts the instance. On the same instance, only a person can have deleted the script's row.
+        let failed = self.reporter.report.borrow().failed_script.clone();
+        let may_be_undone =
+            failed.is_some_and(|(failed, target)| failed == version && target != self.task.target);
         let result = tokio::task::spawn_blocking(move || {
             // The operator's own session would time out during a long script.
             *session.lock() = None;
-            connector.connect_for_script().map(|connection| init_sql::run(connection, &loaded, &database))
+            let mut connection = connector.connect_for_script()?;
+            if may_be_undone {
+                init_sql::hold_if_undone(&mut connection, &loaded)?;
+            }
+            Ok::<_, SqlError>(init_sql::run(connection, &loaded, &database))
         });
-        match result.await?? {
+        let result = result.await??;
+        if result.as_ref().is_err_and(|error| !error.is_transient()) {
+            self.reporter.update(|report| report.failed_script = Some((version, self.task.target.clone())));
+        }
+        match result {
             Ok(()) => Ok(None),
             Err(error) if error.is_transient() => Err(format!("{label}: {error}").into()),
             Err(error @ ScriptError::OutcomeUnknown { .. }) => {
@@ -266,5 +277,28 @@ impl Pass<'_> {
             }
             Err(error) => Ok(Some((SetupFailed, format!("{label}: {error}")))),
         }
+    }
+}
+
+/// Says how a completed script differs from its entry in the journal, whose names and hashes are `recorded`.
+fn completed_script_note(name: &str, digest: Option<&str>, recorded: &[[String; 2]]) -> Option<&'static str> {
+    match recorded.iter().find(|[other, _]| other == name) {
+        None => Some("was undone by a backtrack, or its record was deleted: to run it again, rename it"),
+        Some([_, ran]) => {
+            digest.is_some_and(|now| now != ran).then_some("has changed since, and does not run again")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn completed_script_is_reported_if_it_was_undone_or_edited() {
+        let note = |name, digest| completed_script_note(name, digest, &[["v1", "hash"].map(str::to_owned)]);
+        assert_eq!([note("v1", Some("hash")), note("v1", None)], [None, None]);
+        assert!(note("v1", Some("other")).unwrap().starts_with("has changed"));
+        assert!(note("v2", None).unwrap().starts_with("was undone"));
     }
 }

@@ -9,7 +9,7 @@ use super::sql::digest;
 pub(super) use classify::{DdlRecovery, StatementKind};
 use lexer::{Lexer, Token};
 use session_state::StateAccess;
-pub(super) use session_state::{LostState, find_lost_state};
+pub(super) use session_state::{LostState, plan_replay};
 
 /// A script that cannot be run.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,6 +29,8 @@ pub(super) struct Statement<'a> {
     pub(super) digest: String,
     /// Whether the statement is `USE`.
     pub(super) selects_database: bool,
+    /// The accounts that a `CREATE USER` statement names, as SQL text.
+    pub(super) created_accounts: Vec<String>,
     state: StateAccess,
 }
 
@@ -44,7 +46,8 @@ pub(super) fn parse(script: &str) -> Result<Vec<Statement<'_>>, ParseError> {
         let earlier = statements.last().map_or("", |statement| &statement.digest);
         let digest = digest(&[earlier.as_bytes(), text.as_bytes()]);
         let (selects_database, state) = (tokens[0].is("USE"), StateAccess::of(&tokens, &kind));
-        statements.push(Statement { text, line, kind, digest, selects_database, state });
+        let created_accounts = classify::created_accounts(&tokens);
+        statements.push(Statement { text, line, kind, digest, selects_database, created_accounts, state });
     }
     Ok(statements)
 }

@@ -87,7 +87,7 @@ fn raw_row(row: Row) -> RawRow {
     row.unwrap_raw().into_iter().map(bytes).collect()
 }
 
-pub(super) fn execute(connection: &mut Conn, statement: &str) -> Result<(), SqlError> {
+pub(crate) fn execute(connection: &mut Conn, statement: &str) -> Result<(), SqlError> {
     for_each_row(connection, statement, |_| Ok(()))
 }
 

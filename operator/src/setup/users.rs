@@ -7,12 +7,16 @@
 use crds::setup::UserSpec;
 use mysql::Conn;
 
-use super::grants::Grants;
+use super::definers;
+use super::grants::{Grants, widen_revoke};
 use super::sql::{self, SqlError, digest, execute, query, query_bytes, quote_text};
 
 const JOURNAL: &str = "borealis_operator.users";
 const JOURNAL_COLUMNS: &str =
     "name VARCHAR(32), host VARCHAR(255), digest CHAR(64) NOT NULL, PRIMARY KEY (name, host)";
+/// The accounts whose privileges come from `grants`, and must be revoked when that field is removed.
+const GRANTS_JOURNAL: &str = "borealis_operator.managed_grants";
+const GRANTS_JOURNAL_COLUMNS: &str = "name VARCHAR(32), host VARCHAR(255), PRIMARY KEY (name, host)";
 
 /// A user's password. It has no `Debug`, so that it cannot be logged.
 pub(super) struct Password {
@@ -38,6 +42,7 @@ pub(super) fn lock_removed(
     administrator: &str,
 ) -> Result<Vec<[String; 3]>, SqlError> {
     sql::ensure_journal_table(connection, JOURNAL, JOURNAL_COLUMNS)?;
+    sql::ensure_journal_table(connection, GRANTS_JOURNAL, GRANTS_JOURNAL_COLUMNS)?;
     let managed = query(connection, &format!("SELECT name, host, digest FROM {JOURNAL}"))?;
     let is_listed =
         |[name, host, _]: &[String; 3]| users.iter().any(|user| user.name == *name && user.host == *host);
@@ -61,6 +66,11 @@ pub(super) fn apply(
 ) -> Result<(), UserError> {
     let (name, host) = (quote_text(&user.name), quote_text(&user.host));
     let account = format!("{name}@{host}");
+    let grants_entry = format!("{GRANTS_JOURNAL} WHERE name = {name} AND host = {host}");
+    let had_grants = !query::<1>(connection, &format!("SELECT 1 FROM {grants_entry}"))?.is_empty();
+    if user.grants.is_some() && !had_grants {
+        execute(connection, &format!("REPLACE INTO {GRANTS_JOURNAL} VALUES ({name}, {host})"))?;
+    }
     let current = account_digest(connection, &account, user, password)?;
     if managed.iter().any(|[_, _, recorded]| Some(recorded) == current.as_ref()) {
         return Ok(());
@@ -68,30 +78,51 @@ pub(super) fn apply(
     let record = |digest: &str| format!("REPLACE INTO {JOURNAL} VALUES ({name}, {host}, '{digest}')");
     // Record the account first, so that it is locked on removal even if this function is interrupted.
     execute(connection, &record(""))?;
+    let is_new = current.is_none() || definers::drop_placeholder(connection, &account)?;
     let (verb, tls) =
-        (if current.is_some() { "ALTER" } else { "CREATE" }, if user.require_tls { "SSL" } else { "NONE" });
+        (if is_new { "CREATE" } else { "ALTER" }, if user.require_tls { "SSL" } else { "NONE" });
     let login = format!(
         "{verb} USER {account} IDENTIFIED BY {} REQUIRE {tls} ACCOUNT UNLOCK",
         quote_text(&password.text)
     );
     execute(connection, &login).map_err(SqlError::redacted)?;
     if let Some(grants) = &user.grants {
+        apply_grants(connection, &account, &Grants::from_spec(grants))?;
+    } else if had_grants {
+        apply_grants(connection, &account, &Grants::default())?;
+        execute(connection, &format!("DELETE FROM {grants_entry}"))?;
+    }
+    let applied = account_digest(connection, &account, user, password)?;
+    Ok(execute(connection, &record(&applied.unwrap_or_default()))?)
+}
+
+fn apply_grants(connection: &mut Conn, account: &str, desired: &Grants) -> Result<(), UserError> {
+    // One grant that fails, such as on a table that does not exist yet, must not hold back the others.
+    let mut failure = None;
+    // The second round restores what a widened REVOKE has removed, and reports what it has not.
+    for may_widen in [true, false] {
         let lines = query(connection, &format!("SHOW GRANTS FOR {account}"))?;
-        let current = Grants::parse(lines.iter().map(|[line]| line.as_str()));
-        // One grant that fails, such as on a table that does not exist yet, must not hold back the others.
-        let mut failure = None;
-        for statement in current.changes_to(&Grants::from_spec(grants), &account) {
-            match execute(connection, &statement) {
+        let mut has_widened = false;
+        for statement in Grants::parse(lines.iter().map(|[line]| line.as_str())).changes_to(desired, account)
+        {
+            let mut result = execute(connection, &statement);
+            if may_widen
+                && let Some(wider) = result.as_ref().err().and_then(|error| widen_revoke(&statement, error))
+            {
+                (result, has_widened) = (execute(connection, &wider), true);
+            }
+            match result {
                 // An earlier REVOKE has already removed the privilege.
                 Ok(()) | Err(SqlError::Server { code: 1141 | 1147 | 1403, .. }) => {}
                 Err(error) if error.is_transient() => return Err(error.into()),
                 Err(error) => _ = failure.get_or_insert(UserError::Grant { statement, error }),
             }
         }
-        failure.map_or(Ok(()), Err)?;
+        if !has_widened {
+            break;
+        }
     }
-    let applied = account_digest(connection, &account, user, password)?;
-    Ok(execute(connection, &record(&applied.unwrap_or_default()))?)
+    failure.map_or(Ok(()), Err)
 }
 
 /// Returns a hash of the account and its spec, or `None` if the account does not exist.

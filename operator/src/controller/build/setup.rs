@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::{OwnerCluster, owned_metadata, pod, pod_settings};
 use crate::context::OperatorSettings;
+use crate::setup::import::MISMATCH_EXIT_CODE;
 
 /// Application name of the Job's pods. It differs from the cluster's, because they are not nodes.
 const IMPORT_APPLICATION: &str = "borealis-import";
@@ -73,11 +74,16 @@ pub(crate) fn import_job(
         ..PodTemplate::default()
     };
     pod_settings::apply_pod_settings(&mut template, &security);
+    let mismatch = json!({ "containerName": "import", "operator": "In", "values": [MISMATCH_EXIT_CODE] });
     json!({
         "apiVersion": "batch/v1",
         "kind": "Job",
         "metadata": owned_metadata(owner, &desired.name, &format!("{}-import", desired.name), &[]),
-        "spec": { "backoffLimit": IMPORT_RETRIES_MAX, "template": template },
+        "spec": {
+            "backoffLimit": IMPORT_RETRIES_MAX,
+            "podFailurePolicy": { "rules": [{ "action": "FailJob", "onExitCodes": mismatch }] },
+            "template": template,
+        },
     })
 }
 

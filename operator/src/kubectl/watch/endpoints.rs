@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::{Service, ServiceSpec};
-use mysql::{Conn, OptsBuilder, SslOpts};
+use mysql::Conn;
+use node_mysql_client::{ConnectionBuilder, TlsPolicy};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::kubectl::client::Kubectl;
 use crate::kubectl::error::PluginError;
 use crate::kubectl::forwarder::{Forwarder, StaleConnections, bind};
-use crate::setup::connection::{Credentials, open, start_relay};
+use crate::setup::connection::{Credentials, start_relay};
 use crate::setup::sql::SqlError;
 
 /// The timeout for a direct TCP connection. It is short, because a Service that still routes to a deleted pod drops
@@ -44,18 +45,16 @@ impl LocalEndpoint {
         database: Option<&str>,
         timeout: Duration,
     ) -> Result<Conn, SqlError> {
-        let options = OptsBuilder::new()
-            .ip_or_hostname(Some(Ipv4Addr::LOCALHOST.to_string()))
-            .tcp_port(self.port)
-            .db_name(database)
-            .read_timeout(Some(timeout))
-            .write_timeout(Some(timeout));
         let tls = match self.is_tunneled() {
             // Kubernetes has identified the pod, which may have a self-signed certificate.
-            true => (SslOpts::default().with_danger_accept_invalid_certs(true), None),
-            false => (SslOpts::default(), credentials.ca_certificates.clone()),
+            true => TlsPolicy::Required,
+            false => TlsPolicy::VerifyIdentity(credentials.ca_certificates.clone()),
         };
-        open(options, credentials, Some(tls))
+        Ok(ConnectionBuilder::tcp(&Ipv4Addr::LOCALHOST.to_string(), self.port, tls)
+            .login(&credentials.user, &credentials.password)
+            .database(database)
+            .io_timeout(timeout)
+            .connect()?)
     }
 }
 

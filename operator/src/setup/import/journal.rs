@@ -9,6 +9,8 @@ use crate::setup::sql::{self, SqlError, execute, query, quote_text};
 
 const JOURNAL: &str = "borealis_operator.import_progress";
 const JOURNAL_COLUMNS: &str = "id INT PRIMARY KEY, entry TEXT NOT NULL";
+pub(super) const WARNINGS_TABLE: &str = "borealis_operator.import_warnings";
+const WARNINGS_COLUMNS: &str = "id INT PRIMARY KEY, message TEXT NOT NULL";
 
 /// The stages of an attempt, in order. Their names appear in the status.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +29,9 @@ pub(crate) struct ImportJournal {
     pub(super) databases: Vec<String>,
     /// A description of the completed import.
     pub(crate) summary: String,
+    /// How the copy differs from the source. The warnings have their own table, because the entry has a size limit.
+    #[serde(skip)]
+    pub(super) warnings: Vec<String>,
 }
 
 pub(crate) fn is_complete(progress: &ImportProgress) -> bool {
@@ -49,7 +54,7 @@ impl ImportJournal {
         let earlier = earlier.unwrap_or_default();
         let progress =
             ImportProgress { attempts: earlier.progress.attempts + 1, ..ImportProgress::default() };
-        ImportJournal { progress, databases: earlier.databases, summary: String::new() }
+        ImportJournal { progress, databases: earlier.databases, ..ImportJournal::default() }
     }
 
     pub(super) fn enter(&mut self, target: &mut Conn, stage: ImportStage) -> Result<(), ImportError> {
@@ -57,6 +62,14 @@ impl ImportJournal {
             .map_err(failed_to("record the progress"))?;
         self.progress.stage = format!("{stage:?}");
         self.save(target)
+    }
+
+    pub(super) fn save_warnings(&self, target: &mut Conn) -> Result<(), SqlError> {
+        sql::ensure_journal_table(target, WARNINGS_TABLE, WARNINGS_COLUMNS)?;
+        execute(target, &format!("DELETE FROM {WARNINGS_TABLE}"))?;
+        self.warnings.iter().zip(1..).try_for_each(|(warning, id)| {
+            execute(target, &format!("INSERT INTO {WARNINGS_TABLE} VALUES ({id}, {})", quote_text(warning)))
+        })
     }
 
     pub(super) fn save(&self, target: &mut Conn) -> Result<(), ImportError> {

@@ -1,14 +1,14 @@
 //! Copies the rows of a table in batches, and computes their checksum. Memory use is bounded by one batch and
 //! one row.
 
-use std::fmt;
 use std::time::{Duration, Instant};
 
 use mysql::Conn;
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::journal::ImportJournal;
 use super::schema::Table;
+use super::verify::{TableChecksum, describe_row, identifying_columns};
 use super::{ImportError, failed_to};
 use crate::setup::sql::{RawRow, SqlError, execute, for_each_row, quote_name, quote_text};
 
@@ -16,45 +16,53 @@ use crate::setup::sql::{RawRow, SqlError, execute, for_each_row, quote_name, quo
 const BATCH_BYTES: usize = 1 << 20;
 const BATCH_ROWS: i64 = 2000;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+/// The whitespace with which JSON text must start for Borealis to keep its decimals, such as `19.90`, instead of
+/// rounding them to doubles. It equals `INTERNAL_JSON_PREFIX` in `node-sql-types`.
+const EXACT_JSON_PREFIX: &str = "\r\t\r\t";
 
 /// How a column's values are read and written without loss.
 #[derive(Debug)]
-enum ValueFormat {
+pub(super) enum ValueFormat {
     Number,
     Bit,
     /// Read as DOUBLE, because the server prints only six digits of a FLOAT.
     Float,
-    /// Text in UTF-8, including dates and JSON.
+    /// Text in UTF-8, including dates.
     Text,
+    Json,
     /// Bytes in this character set, which may be `binary`.
     Encoded(String),
 }
 
 #[derive(Debug)]
 pub(super) struct Column {
-    quoted_name: String,
-    format: ValueFormat,
-    is_generated: bool,
+    pub(super) quoted_name: String,
+    pub(super) format: ValueFormat,
+    pub(super) is_generated: bool,
+    /// Whether the column is part of the primary key.
+    pub(super) is_key: bool,
 }
 
 impl Column {
     /// The arguments are those of `information_schema.columns`.
-    pub(super) fn new(name: &str, data_type: &str, character_set: String, is_generated: bool) -> Column {
+    pub(super) fn new(name: &str, data_type: &str, character_set: String) -> Column {
         let format = match (data_type, character_set.as_str()) {
             ("tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "year", _) => {
                 ValueFormat::Number
             }
+            ("json", _) => ValueFormat::Json,
             ("bit", _) => ValueFormat::Bit,
             ("float" | "double", _) => ValueFormat::Float,
-            ("date" | "time" | "datetime" | "timestamp" | "json", _)
-            | (_, "utf8mb4" | "utf8mb3" | "utf8") => ValueFormat::Text,
+            ("date" | "time" | "datetime" | "timestamp", _) | (_, "utf8mb4" | "utf8mb3" | "utf8") => {
+                ValueFormat::Text
+            }
             (_, "") => ValueFormat::Encoded("binary".to_owned()),
             _ => ValueFormat::Encoded(character_set),
         };
-        Column { quoted_name: quote_name(name), format, is_generated }
+        Column { quoted_name: quote_name(name), format, is_generated: false, is_key: false }
     }
 
-    fn select_expression(&self) -> String {
+    pub(super) fn select_expression(&self) -> String {
         match &self.format {
             // The cast keeps the server from converting the text, which can lose characters.
             ValueFormat::Encoded(character_set) if character_set != "binary" => {
@@ -66,7 +74,23 @@ impl Column {
         }
     }
 
-    fn write_literal(&self, value: Option<&[u8]>, sql: &mut String) {
+    /// Returns a condition that is true for JSON with dates, times or binary values, which its text has as strings.
+    fn typed_json_condition(&self) -> String {
+        let (name, text) = (&self.quoted_name, format!("CAST({} AS CHAR)", self.quoted_name));
+        // Parsing the text also changes long decimals, but the copy keeps those.
+        let patterns = [r#""base64:type"#, r#""____-__-__""#, r#":__:__.______""#];
+        let has_candidate = patterns.map(|pattern| format!("{text} LIKE '%{pattern}%'")).join(" OR ");
+        format!("{name} <> CAST({text} AS JSON) AND ({has_candidate})")
+    }
+
+    pub(super) fn hash_value(&self, value: Option<&[u8]>) -> u64 {
+        // Servers may print the same floating-point number differently.
+        let float = value.filter(|_| matches!(self.format, ValueFormat::Float));
+        let float = float.and_then(|text| std::str::from_utf8(text).ok()?.parse().ok()).map(f64::to_le_bytes);
+        float.as_ref().map(|bytes| &bytes[..]).or(value).map_or(0, xxh3_64)
+    }
+
+    pub(super) fn write_literal(&self, value: Option<&[u8]>, sql: &mut String) {
         let Some(bytes) = value else { return sql.push_str("NULL") };
         let is_number = || bytes.iter().all(|byte| byte.is_ascii_digit() || b".e+-".contains(byte));
         let text = || std::str::from_utf8(bytes).ok();
@@ -79,6 +103,9 @@ impl Column {
                 }
                 (ValueFormat::Number | ValueFormat::Bit | ValueFormat::Float, Some(text)) if is_number() => {
                     sql.push_str(text)
+                }
+                (ValueFormat::Json, Some(text)) => {
+                    sql.push_str(&quote_text(&[EXACT_JSON_PREFIX, text].concat()))
                 }
                 (_, Some(text)) => sql.push_str(&quote_text(text)),
                 (_, None) => write_hex("binary", bytes, sql),
@@ -98,58 +125,15 @@ fn write_hex(character_set: &str, bytes: &[u8], sql: &mut String) {
     sql.push('\'');
 }
 
-/// The number of a table's rows and the sum of their hashes, which does not depend on their order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TableChecksum {
-    rows: u64,
-    sum: u64,
-}
-
-impl TableChecksum {
-    fn add(&mut self, columns: &[Column], row: &RawRow) {
-        let mut hash = Xxh3::new();
-        for (column, value) in columns.iter().zip(row) {
-            // Servers may print the same floating-point number differently.
-            let float = value.as_deref().filter(|_| matches!(column.format, ValueFormat::Float));
-            let float =
-                float.and_then(|text| std::str::from_utf8(text).ok()?.parse().ok()).map(f64::to_le_bytes);
-            let bytes = float.as_ref().map(|bytes| &bytes[..]).or(value.as_deref());
-            hash.update(&bytes.map_or(u64::MAX, |bytes| bytes.len() as u64).to_le_bytes());
-            hash.update(bytes.unwrap_or_default());
-        }
-        self.rows += 1;
-        self.sum = self.sum.wrapping_add(hash.digest());
-    }
-}
-
-impl fmt::Display for TableChecksum {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} rows with checksum {:016x}", self.rows, self.sum)
-    }
-}
-
-/// Passes each row to `visit`, and returns the table's checksum.
-fn scan(
+/// Passes the values of `expressions` for each row to `visit`.
+pub(super) fn scan(
     connection: &mut Conn,
     table: &Table,
-    mut visit: impl FnMut(&RawRow) -> Result<(), SqlError>,
-) -> Result<TableChecksum, SqlError> {
-    let expressions: Vec<String> = table.columns.iter().map(Column::select_expression).collect();
-    let mut checksum = TableChecksum::default();
-    for_each_row(
-        connection,
-        &format!("SELECT {} FROM {}", expressions.join(", "), table.qualified_name()),
-        |row| {
-            checksum.add(&table.columns, &row);
-            visit(&row)
-        },
-    )?;
-    Ok(checksum)
-}
-
-/// Reads a table of the cluster and returns its checksum.
-pub(super) fn checksum(target: &mut Conn, table: &Table) -> Result<TableChecksum, ImportError> {
-    scan(target, table, |_| Ok(())).map_err(failed_to(format!("verify table {}", table.qualified_name())))
+    expressions: impl Iterator<Item = String>,
+    visit: impl FnMut(RawRow) -> Result<(), SqlError>,
+) -> Result<(), SqlError> {
+    let expressions = expressions.collect::<Vec<_>>().join(", ");
+    for_each_row(connection, &format!("SELECT {expressions} FROM {}", table.qualified_name()), visit)
 }
 
 /// Copies a table's rows, and returns their checksum in the source.
@@ -173,8 +157,20 @@ pub(super) fn copy(
         Ok(())
     };
     let mut write_error = None;
-    let scanned = scan(snapshot, table, |row| {
-        batch.add(row);
+    let mut checksum = TableChecksum::new(&table.columns);
+    let json_columns = table.columns.iter().filter(|column| matches!(column.format, ValueFormat::Json));
+    let mut json_warnings = vec![None; json_columns.clone().count()];
+    let conditions = json_columns.clone().map(Column::typed_json_condition);
+    let expressions = table.columns.iter().map(Column::select_expression).chain(conditions);
+    let scanned = scan(snapshot, table, expressions, |row| {
+        let conditions = json_columns.clone().zip(row.iter().skip(table.columns.len()));
+        for ((column, is_typed), warning) in conditions.zip(&mut json_warnings) {
+            if is_typed.as_deref() == Some(b"1") {
+                warning.get_or_insert_with(|| typed_json_warning(table, column, &row));
+            }
+        }
+        checksum.add(&table.columns, &row);
+        batch.add(&row);
         if batch.sql.len() >= BATCH_BYTES || batch.rows >= BATCH_ROWS {
             write_error = send(std::mem::replace(&mut batch, InsertBatch::new(table))).err();
         }
@@ -183,12 +179,22 @@ pub(super) fn copy(
             .map_or(Ok(()), |_| Err(SqlError::UnexpectedResult("rows that cannot be written")))
     });
     write_error.map_or(Ok(()), Err)?;
-    let checksum =
-        scanned.map_err(failed_to(format!("read the source's table {}", table.qualified_name())))?;
+    scanned.map_err(failed_to(format!("read the source's table {}", table.qualified_name())))?;
     if batch.rows > 0 {
         send(batch)?;
     }
+    journal.warnings.extend(json_warnings.into_iter().flatten());
     Ok(checksum)
+}
+
+fn typed_json_warning(table: &Table, column: &Column, row: &RawRow) -> String {
+    let key = identifying_columns(&table.columns).into_iter().map(|at| (&table.columns[at], &row[at]));
+    format!(
+        "table {}, column {}, row {}: the dates, times and binary values in JSON became strings",
+        table.qualified_name(),
+        column.quoted_name,
+        describe_row(key)
+    )
 }
 
 struct InsertBatch<'a> {
@@ -224,7 +230,7 @@ mod tests {
     use super::*;
 
     fn column(data_type: &str, character_set: &str) -> Column {
-        Column::new("c", data_type, character_set.to_owned(), false)
+        Column::new("c", data_type, character_set.to_owned())
     }
 
     #[test]
@@ -235,27 +241,12 @@ mod tests {
             ("float", "", b"-0", "-0e0"),
             ("text", "utf8mb4", b"a\\'", r"'a\\'''"),
             ("varchar", "latin1", b"\xe9", "_latin1 X'E9'"),
+            ("json", "", b"[19.90]", "'\r\t\r\t[19.90]'"),
             ("geometry", "", b"\x00\x1f", "_binary X'001F'"),
         ] {
             let mut sql = String::new();
             column(data_type, character_set).write_literal(Some(value), &mut sql);
             assert_eq!(sql, expected);
         }
-    }
-
-    #[test]
-    fn checksum_ignores_order_and_float_spelling_but_not_values() {
-        let columns = [column("text", "utf8mb4"), column("double", "")];
-        let checksum = |rows: &[(Option<&str>, &str)]| {
-            let mut checksum = TableChecksum::default();
-            for (text, float) in rows {
-                checksum.add(&columns, &vec![text.map(Vec::from), Some(Vec::from(*float))]);
-            }
-            checksum
-        };
-        let (a, b) = ((Some("a"), "1e3"), (Some(""), "1"));
-        assert_eq!(checksum(&[a, b]), checksum(&[b, (Some("a"), "1000")]));
-        assert_ne!(checksum(&[a, b]), checksum(&[a, (None, "1")]));
-        assert_ne!(checksum(&[a, a]), checksum(&[b, b]));
     }
 }

@@ -147,13 +147,15 @@ impl SourceSchema {
 fn read_table(snapshot: &mut Conn, database: &str, name: String, rows: &str) -> Result<Table, SqlError> {
     let [_, definition] = query_row(snapshot, &format!("SHOW CREATE TABLE {}", quote_name(&name)))?;
     let columns = format!(
-        "SELECT column_name, data_type, character_set_name, generation_expression <> '' \
+        "SELECT column_name, data_type, character_set_name, generation_expression <> '', column_key \
          FROM information_schema.columns WHERE table_schema = {} AND table_name = {} ORDER BY ordinal_position",
         quote_text(database),
         quote_text(&name)
     );
-    let column = |[name, data_type, character_set, is_generated]: [String; 4]| {
-        Column::new(&name, &data_type, character_set, is_generated == "1")
+    let column = |[name, data_type, character_set, is_generated, key]: [String; 5]| Column {
+        is_generated: is_generated == "1",
+        is_key: key == "PRI",
+        ..Column::new(&name, &data_type, character_set)
     };
     let columns = query(snapshot, &columns)?.into_iter().map(column).collect();
     Ok(Table {

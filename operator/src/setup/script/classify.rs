@@ -73,9 +73,10 @@ const TRANSACTIONAL: &[&str] = &[
 const IDEMPOTENT: &[&str] = &["GRANT", "TRUNCATE", "ANALYZE", "OPTIMIZE", "REPAIR", "CHECK", "FLUSH"];
 /// Functions whose result depends only on their arguments, as far as dumps use them in `SET`.
 const PURE_FUNCTIONS: &[&str] = &["CONCAT", "REPLACE", "IF", "IFNULL"];
-/// Words and variables whose value differs in a later session.
+/// Words and variables whose value differs in a later session. A subquery is constant unless it reads a table.
 const VOLATILE: &[&str] = &[
-    "SELECT",
+    "FROM",
+    "TABLE",
     "CURRENT_TIMESTAMP",
     "CURRENT_DATE",
     "CURRENT_TIME",
@@ -195,6 +196,16 @@ fn ddl_recovery(tokens: &[Token<'_>]) -> Option<DdlRecovery> {
     };
     let name: String = qualified_name(name)?.iter().map(|token| token.text).collect();
     Some(DdlRecovery::Compare(format!("SHOW CREATE {} {name}", object_type.to_uppercase())))
+}
+
+pub(super) fn created_accounts(tokens: &[Token<'_>]) -> Vec<String> {
+    if !starts_with(tokens, &["CREATE", "USER"]) {
+        return Vec::new();
+    }
+    // DEFAULT ROLE starts a list of other accounts.
+    let list = skip_if_not_exists(&tokens[2..]).split(|token| token.is("DEFAULT")).next().unwrap_or_default();
+    let names = list.split(|token| token.is(",")).filter_map(qualified_name);
+    names.map(|name| name.iter().map(|token| token.text).collect()).collect()
 }
 
 pub(super) fn skip_if_not_exists<'t, 'a>(tokens: &'t [Token<'a>]) -> &'t [Token<'a>] {

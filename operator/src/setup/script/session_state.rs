@@ -7,11 +7,10 @@ use super::classify::{qualified_name, skip_if_not_exists};
 use super::lexer::{Token, TokenKind};
 use super::{Statement, StatementKind, starts_with};
 
-/// Stands for all system variables. Every statement depends on them.
-const SYSTEM_VARIABLES: &str = "@@";
+const SCOPES: &[&str] = &["SESSION", "LOCAL", "GLOBAL", "PERSIST", "PERSIST_ONLY"];
 
-/// The names of the session state that a statement may use: user variables with their `@`, temporary tables
-/// and prepared statements.
+/// The names of the session state that a statement may use: user variables with their `@`, system variables with
+/// their `@@`, temporary tables and prepared statements.
 #[derive(Debug, Default)]
 pub(super) struct StateAccess {
     reads: BTreeSet<String>,
@@ -31,18 +30,25 @@ impl StateAccess {
             tokens.get(1).filter(|_| tokens[0].is("PREPARE"))
         };
         let (mut depth, mut in_into_list) = (0_usize, false);
+        let mut scope = "";
         for (at, token) in tokens.iter().enumerate().skip(1) {
             let (previous, next) = (tokens[at - 1], tokens.get(at + 1));
             let is_variable = token.kind == TokenKind::UserVariable;
             depth = (depth + usize::from(token.is("("))).saturating_sub(usize::from(token.is(")")));
             in_into_list = token.is("INTO") || (in_into_list && (is_variable || token.is(",")));
-            let is_set_target = is_set && depth == 0 && (at == 1 || previous.is(","));
+            let is_set_target =
+                is_set && depth == 0 && (at == 1 || previous.is(",") || previous.is_any(SCOPES));
             let is_assigned = in_into_list || next.is_some_and(|next| next.is(":="));
             // A procedure's argument can be an output, and the body of a stored program runs later.
             let may_be_assigned = tokens[0].is("CALL")
                 || (matches!(kind, StatementKind::Ddl(_)) && next.is_some_and(|next| next.is("=")));
-            if is_set_target && !is_variable {
-                access.writes.insert(SYSTEM_VARIABLES.to_owned());
+            if is_set_target && token.is_any(SCOPES) {
+                // A scope keyword also applies to the later assignments of its statement.
+                scope = token.text;
+            } else if is_set_target && !is_variable {
+                access.writes.insert(system_variable_name(token, scope));
+            } else if token.kind == TokenKind::SystemVariable {
+                access.reads.insert(system_variable_name(token, scope));
             } else if is_variable && (is_set_target || is_assigned) {
                 access.writes.insert(token.name());
             } else if is_name(token) {
@@ -56,6 +62,17 @@ impl StateAccess {
         }
         access
     }
+}
+
+/// Returns `@@name` or `@@global.name` for any spelling of a variable. `scope` applies to a name without `@@`.
+fn system_variable_name(token: &Token<'_>, scope: &str) -> String {
+    let text = token.name();
+    let (scope, name) = match text.strip_prefix("@@") {
+        Some(rest) => rest.split_once('.').unwrap_or(("", rest)),
+        None => (scope, text.as_str()),
+    };
+    let is_session = ["", "session", "local"].iter().any(|word| scope.eq_ignore_ascii_case(word));
+    if is_session { format!("@@{name}") } else { format!("@@global.{name}") }
 }
 
 fn is_name(token: &Token<'_>) -> bool {
@@ -74,31 +91,48 @@ pub(crate) struct LostState {
     pub(crate) used_on_line: usize,
 }
 
-/// Returns the first use of lost state if a new session continues after the first `done` statements.
-pub(crate) fn find_lost_state(statements: &[Statement<'_>], done: usize) -> Option<LostState> {
-    let mut lost: BTreeMap<&str, usize> = BTreeMap::new();
-    for (index, Statement { line, kind, state, .. }) in statements.iter().enumerate() {
-        let lost_input = state.reads.iter().find_map(|name| lost.get(name.as_str())).copied();
+/// Returns the statements that a new session repeats before it continues after the first `done` statements, or the
+/// first use of lost state.
+pub(crate) fn plan_replay<'s, 'a>(
+    statements: &'s [Statement<'a>],
+    done: usize,
+) -> Result<Vec<&'s Statement<'a>>, LostState> {
+    let (mut lost, mut replayed) = (BTreeMap::<&str, usize>::new(), Vec::new());
+    let is_setting = |name: &str| name.starts_with("@@");
+    for (index, statement @ Statement { line, kind, state, .. }) in statements.iter().enumerate() {
+        // Any statement may depend on a system variable without naming it, so these must be restored first.
+        let needs_settings = if index < done {
+            *kind == StatementKind::Prepare
+        } else {
+            !state.writes.iter().any(|name| is_setting(name) && lost.contains_key(name.as_str()))
+        };
+        let lost_setting =
+            lost.iter().find(|(name, _)| needs_settings && is_setting(name)).map(|(_, line)| line);
+        let lost_input =
+            state.reads.iter().find_map(|name| lost.get(name.as_str())).or(lost_setting).copied();
         if index >= done
-            && let Some(set_on_line) = lost_input.or(lost.get(SYSTEM_VARIABLES).copied())
+            && let Some(set_on_line) = lost_input
         {
-            return Some(LostState { set_on_line, used_on_line: *line });
+            return Err(LostState { set_on_line, used_on_line: *line });
         }
-        let is_restored = index >= done || (kind.is_replayed() && lost_input.is_none());
+        // The name in USE is a database, even if a lost temporary table has the same name.
+        let is_replayed =
+            index < done && kind.is_replayed() && (lost_input.is_none() || statement.selects_database);
+        replayed.extend(is_replayed.then_some(statement));
         for name in &state.writes {
-            if !is_restored {
+            if index < done && !is_replayed {
                 lost.insert(name, *line);
-            } else if name != SYSTEM_VARIABLES && !matches!(kind, StatementKind::Ddl(_)) {
+            } else if !matches!(kind, StatementKind::Ddl(_)) {
                 lost.remove(name.as_str());
             }
         }
     }
-    None
+    Ok(replayed)
 }
 
 impl StatementKind {
     /// Returns whether a new session repeats the statement before the script continues.
-    pub(crate) fn is_replayed(&self) -> bool {
+    fn is_replayed(&self) -> bool {
         matches!(self, StatementKind::Session | StatementKind::SetAutocommit | StatementKind::Prepare)
     }
 }

@@ -117,7 +117,7 @@ fn digest_ignores_comments_between_statements_and_covers_earlier_statements() {
 fn script_continues_only_if_its_session_state_can_be_restored() {
     let lost = |done: &str, rest: &str| {
         let script = format!("{done};{rest}").replace(';', ";\n");
-        let lost = find_lost_state(&parse(&script).unwrap(), done.split(';').count());
+        let lost = plan_replay(&parse(&script).unwrap(), done.split(';').count()).err();
         lost.map(|lost| (lost.set_on_line, lost.used_on_line))
     };
     assert_eq!(lost("SET @a = 1; SET @b = @a, NAMES latin1", "DO @b"), None);
@@ -130,4 +130,33 @@ fn script_continues_only_if_its_session_state_can_be_restored() {
     assert_eq!(lost("DO @q := UUID(); PREPARE s FROM @q", "EXECUTE s"), Some((2, 3)));
     assert_eq!(lost("CREATE TEMPORARY TABLE app.t (a INT)", "DELETE FROM `t`"), Some((1, 2)));
     assert_eq!(lost("SET time_zone = (SELECT zone FROM t)", "DO 1"), Some((1, 2)));
+
+    assert_eq!(lost("SET sql_mode = (SELECT REPLACE(@@sql_mode, 'ONLY_FULL_GROUP_BY', ''))", "DO 1"), None);
+    let computed = "SET SESSION time_zone = (SELECT zone FROM t)";
+    assert_eq!(lost(computed, &format!("{computed}; DO 1")), None);
+    for restore in ["SET time_zone = 'UTC'", "SET @@local.TIME_ZONE = @@global.time_zone"] {
+        assert_eq!(lost(computed, &format!("{restore}; DO 1")), None, "{restore}");
+        assert_eq!(lost(&format!("{computed}; {restore}"), "DO 1"), None, "{restore}");
+    }
+    for other in ["SET sql_mode = ''", "SET GLOBAL a = 1, time_zone = 'UTC'", "SET time_zone = @@time_zone"] {
+        assert_eq!(lost(computed, other), Some((1, 2)), "{other}");
+    }
+    assert_eq!(lost("SET a = f(), b = f()", "SET a = 1; DO 1"), Some((1, 3)));
+    assert_eq!(lost("SET a = f(); SET @old = @@a", "SET a = 1; DO @old"), Some((2, 4)));
+    assert_eq!(lost("SET sql_mode = f(); PREPARE s FROM ''", "SET sql_mode = ''; EXECUTE s"), Some((2, 4)));
+}
+
+#[test]
+fn statement_with_a_lost_input_is_not_replayed() {
+    let statements = parse("USE a; SET @z = f(); SET time_zone = @z; SET time_zone = 'UTC'; DO 1").unwrap();
+    let replayed: Vec<&str> = plan_replay(&statements, 3).unwrap().iter().map(|one| one.text).collect();
+    assert_eq!(replayed, ["USE a"]);
+}
+
+#[test]
+fn create_user_names_its_accounts_but_not_their_roles() {
+    let script = "CREATE USER IF NOT EXISTS 'a'@'%' IDENTIFIED BY 'x,y', b DEFAULT ROLE c, d; DROP USER e";
+    let accounts: Vec<String> =
+        parse(script).unwrap().into_iter().flat_map(|one| one.created_accounts).collect();
+    assert_eq!(accounts, ["'a'@'%'", "b"]);
 }
