@@ -39,6 +39,8 @@ pub enum ConditionType {
     InitSQLApplied,
     /// The accounts match `spec.users`.
     UsersApplied,
+    /// The first setup has completed. The condition stays true if a later change of the setup fails.
+    Initialized,
 }
 
 /// The reason for a condition's status.

@@ -146,7 +146,8 @@ pub struct UserSpec {
     #[serde(default, rename = "requireTLS", skip_serializing_if = "std::ops::Not::not")]
     pub require_tls: bool,
     /// All privileges of the account; at most 64 entries. The operator revokes every other privilege and
-    /// role. If unset, the operator does not manage the account's privileges.
+    /// role. If unset, the operator does not manage the account's privileges. Removing this field revokes all
+    /// privileges once.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "k8s", schemars(length(max = ENTRIES_MAX)))]
     pub grants: Option<Vec<GrantSpec>>,

@@ -95,7 +95,7 @@ pub struct AuroraClusterStatus {
     pub credentials_secret: String,
     /// Latest observations of the cluster's state. The condition types are Ready, WriterAvailable,
     /// StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack, Bootstrapped,
-    /// Imported, DatabasesApplied, InitSQLApplied, UsersApplied,
+    /// Imported, DatabasesApplied, InitSQLApplied, UsersApplied, Initialized,
     /// Backup, Snapshots and ParametersIneffective.
     pub conditions: Vec<Condition>,
 }

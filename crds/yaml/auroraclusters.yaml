@@ -3234,7 +3234,8 @@ spec:
                     grants:
                       description: |-
                         All privileges of the account; at most 64 entries. The operator revokes every other privilege and
-                        role. If unset, the operator does not manage the account's privileges.
+                        role. If unset, the operator does not manage the account's privileges. Removing this field revokes all
+                        privileges once.
                       items:
                         description: Privileges on all databases, on one database or on one table.
                         properties:
@@ -3369,7 +3370,7 @@ spec:
                 description: |-
                   Latest observations of the cluster's state. The condition types are Ready, WriterAvailable,
                   StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack, Bootstrapped,
-                  Imported, DatabasesApplied, InitSQLApplied, UsersApplied,
+                  Imported, DatabasesApplied, InitSQLApplied, UsersApplied, Initialized,
                   Backup, Snapshots and ParametersIneffective.
                 items:
                   description: A condition describes one aspect of the resource's current state.

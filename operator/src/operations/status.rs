@@ -1,7 +1,7 @@
 //! Derives the status of an `AuroraSnapshot` or `AuroraBacktrack` from the status of its cluster.
 
 use crds::cluster::AuroraCluster;
-use crds::conditions::{ConditionReason, ConditionType};
+use crds::conditions::{ConditionReason, ConditionType, Phase};
 use crds::names::ANNOTATION_PAUSED;
 use crds::operations::{
     AuroraBacktrack, AuroraBacktrackStatus, AuroraSnapshot, AuroraSnapshotStatus, BacktrackRecord,
@@ -56,6 +56,22 @@ fn find_condition(cluster: &AuroraCluster, kind: ConditionType) -> Option<&Condi
     cluster.status.as_ref()?.conditions.iter().find(|one| one.condition_type == kind.to_string())
 }
 
+/// Returns whether the cluster is healthy and has completed its first setup, but a later change of the setup has
+/// failed. Operations do not wait for a person to correct that, because they may be the correction.
+pub(crate) fn has_only_setup_failure(cluster: &AuroraCluster) -> bool {
+    use ConditionReason::{OutcomeUnknown, SetupFailed, SetupPending, SetupRunning};
+    let Some(status) = &cluster.status else { return false };
+    let has_reason = |condition: &Condition, reasons: &[ConditionReason]| {
+        reasons.iter().any(|reason| reason.to_string() == condition.reason)
+    };
+    // `Ready` has the reason of a setup step only if all nodes are healthy. That step may wait for the failed one.
+    let is_healthy = find_condition(cluster, ConditionType::Ready)
+        .is_some_and(|ready| has_reason(ready, &[SetupFailed, OutcomeUnknown, SetupPending, SetupRunning]));
+    is_healthy
+        && status.phase != Phase::Creating.to_string()
+        && status.conditions.iter().any(|condition| has_reason(condition, &[SetupFailed, OutcomeUnknown]))
+}
+
 /// Returns whether an operation on the cluster may start.
 pub(crate) fn accepts_operations(cluster: &AuroraCluster) -> bool {
     require_ready(&cluster.name_any(), Some(cluster)).is_ok()
@@ -93,6 +109,7 @@ fn require_ready<'a>(
     ] {
         let cause = match find_condition(cluster, kind).filter(|_| is_current) {
             Some(condition) if condition.status == "True" => continue,
+            Some(_) if kind == ConditionType::Ready && has_only_setup_failure(cluster) => continue,
             Some(condition) => &condition.message,
             None => "the operator has not applied the cluster's spec yet",
         };

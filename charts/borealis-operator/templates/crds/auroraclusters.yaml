@@ -1,10 +1,10 @@
-{{- if and .Values.crds.create (include "operator.definition.ours" (list . "f5558e4a659ecbc0" "auroraclusters.borealis.dev")) }}
+{{- if and .Values.crds.create (include "operator.definition.ours" (list . "3f6f2c14dfb17939" "auroraclusters.borealis.dev")) }}
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    borealis.dev/fingerprint: "f5558e4a659ecbc0"
+    borealis.dev/fingerprint: "3f6f2c14dfb17939"
   name: auroraclusters.borealis.dev
 spec:
   group: borealis.dev
@@ -3238,7 +3238,8 @@ spec:
                     grants:
                       description: |-
                         All privileges of the account; at most 64 entries. The operator revokes every other privilege and
-                        role. If unset, the operator does not manage the account's privileges.
+                        role. If unset, the operator does not manage the account's privileges. Removing this field revokes all
+                        privileges once.
                       items:
                         description: Privileges on all databases, on one database or on one table.
                         properties:
@@ -3373,7 +3374,7 @@ spec:
                 description: |-
                   Latest observations of the cluster's state. The condition types are Ready, WriterAvailable,
                   StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack, Bootstrapped,
-                  Imported, DatabasesApplied, InitSQLApplied, UsersApplied,
+                  Imported, DatabasesApplied, InitSQLApplied, UsersApplied, Initialized,
                   Backup, Snapshots and ParametersIneffective.
                 items:
                   description: A condition describes one aspect of the resource's current state.

@@ -59,6 +59,8 @@ pub(super) enum BacktrackError {
     NoSnapshot(String),
     #[error("{0} is later than the creation of the AuroraBacktrack, but its target must be in the past")]
     AfterRequest(String),
+    #[error("the backtrack could not start within {minutes} minutes, and would now discard later writes too")]
+    Expired { minutes: i64 },
     #[error(
         "{to} is older than the AuroraCluster resource, created at {created}, so this backtrack may have run before; to run it anyway, use kubectl aurora backtrack"
     )]

@@ -3,6 +3,7 @@
 //!
 //! Invariants:
 //! - A backtrack starts and ends in the same status update that records it, so it runs at most once.
+//! - A backtrack starts soon after its request or never, because it discards every write up to its start.
 //! - A recreated cluster has lost its record. It therefore refuses a backtrack to a time before its creation,
 //!   and reads the names of its earlier snapshots from the archive's PVC.
 //! - No finalizer is used. A snapshot is deleted only if the record has its `Delete` policy and its resource
@@ -18,7 +19,7 @@ use crds::operations::{
 use crds::status::{BacktrackStage, RequestedBacktrack};
 use crds::target_time::format_unix_ms;
 use crds::validate::ValidatedCluster;
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -36,6 +37,8 @@ const ANNOTATION_TAKEN_SNAPSHOTS: &str = "borealis.dev/taken-snapshots";
 const RECORDS_MAX: usize = 200;
 /// Maximum length of a recorded failure message, in characters.
 const MESSAGE_CHARS_MAX: usize = 400;
+/// How long a backtrack may wait for its cluster.
+const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 fn archive_claim<'a>(
     desired: &ValidatedCluster,
@@ -158,16 +161,28 @@ pub(super) fn next_backtrack<'a>(
     let is_idle = observed.backtrack_to.is_none() && observed.status.requested_backtrack.is_none();
     let is_archive_reachable =
         observed.archive.as_ref().is_some_and(|archive| archive.live_status().is_some());
-    if !(operations.is_verified && operations.is_cluster_ready && is_idle && is_archive_reachable) {
-        return None;
-    }
     let resource = operations.backtracks.iter().find(|resource| {
         resource.phase() == OperationPhase::Pending
             && observed.status.operations.backtrack(resource).is_none()
     })?;
+    if is_idle && has_expired(observed, resource) {
+        return Some((&**resource, Err(BacktrackError::Expired { minutes: START_TIMEOUT.as_mins() })));
+    }
+    if !(operations.is_verified && operations.is_cluster_ready && is_idle && is_archive_reachable) {
+        return None;
+    }
     let request = validate_backtrack(desired, observed, resource);
     // A snapshot that is requested together with a backtrack must contain the data from before the backtrack.
     (request.is_err() || snapshots_to_take(desired, observed).is_empty()).then_some((&**resource, request))
+}
+
+/// The time that a resource spends in the queue behind a successful backtrack does not count.
+fn has_expired(observed: &ObservedCluster, resource: &AuroraBacktrack) -> bool {
+    let earlier =
+        observed.status.operations.backtracks.iter().filter(|one| one.phase == OperationPhase::Completed);
+    let completions = earlier.filter_map(|one| one.completion_time.as_ref()?.parse::<Timestamp>().ok());
+    let since = completions.chain(resource.creation_timestamp().map(|created| created.0)).max();
+    since.is_some_and(|since| observed.now.duration_since(since) > START_TIMEOUT)
 }
 
 fn validate_backtrack(

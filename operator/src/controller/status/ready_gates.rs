@@ -1,9 +1,9 @@
 //! Keeps `Ready` false until the setup that the spec asks for has finished, although all pods are ready.
 
-use crds::conditions::{ConditionType, Phase};
+use crds::conditions::{ConditionReason, ConditionType, Phase};
 use crds::status::{AuroraClusterStatus, Condition};
 
-use super::{find_condition, format_seconds, was_ready};
+use super::{ConditionDraft, find_condition, format_seconds, was_ready};
 use crate::controller::observe::ObservedCluster;
 
 /// The conditions that must be true, if they are present, before `Ready` is true.
@@ -22,12 +22,22 @@ pub(super) fn apply_gates(
     observed: &ObservedCluster,
 ) -> AuroraClusterStatus {
     let mut gates = READY_GATES.iter().map(|kind| find_condition(&status, *kind));
-    let Some(gate) = gates.find(|gate| !gate.status.is_empty() && gate.status != "True") else {
-        return status;
-    };
-    if find_condition(&status, ConditionType::Ready).status != "True" {
-        return status;
+    let gate = gates.find(|gate| !gate.status.is_empty() && gate.status != "True");
+    let is_healthy = find_condition(&status, ConditionType::Ready).status == "True";
+    // The phase alone does not tell, because it is `Creating` again after a backtrack or hibernation.
+    let is_initialized = find_condition(&observed.status, ConditionType::Initialized).status == "True"
+        || was_ready(&observed.status)
+        || (is_healthy && gate.is_none());
+    if is_initialized && status.setup.is_some() {
+        let draft = ConditionDraft {
+            kind: ConditionType::Initialized,
+            state: true,
+            reason: ConditionReason::SetupComplete,
+            message: "the first setup has completed".to_owned(),
+        };
+        status.conditions.push(draft.into_condition(&observed.status, observed.generation, observed.now));
     }
+    let Some(gate) = gate.filter(|_| is_healthy) else { return status };
     for (kind, state) in [(ConditionType::Ready, "False"), (ConditionType::Progressing, "True")] {
         let before = find_condition(&observed.status, kind);
         let since = (before.status == state).then_some(before.last_transition_time);
@@ -42,7 +52,7 @@ pub(super) fn apply_gates(
             };
         }
     }
-    if !was_ready(&observed.status) {
+    if !is_initialized {
         status.phase = Phase::Creating.to_string();
     }
     status

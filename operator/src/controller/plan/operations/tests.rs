@@ -1,10 +1,10 @@
 use std::sync::Arc;
 
 use crds::cluster::AuroraCluster;
+use crds::conditions::{ConditionReason, ConditionType};
 use crds::names::ANNOTATION_PAUSED;
 use crds::operations::{AuroraBacktrackSpec, AuroraSnapshotSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff::SignedDuration;
 use node_api::{ArchiveStatus, NodeStatus, SnapshotStatus};
 
 use super::*;
@@ -19,6 +19,7 @@ use crate::controller::status::next_status;
 use crate::node_status::ObservedNode;
 use crate::operations::Operation;
 use crate::operations::status::accepts_operations;
+use crate::setup::{SetupReport, StepState, revision};
 
 const NOTHING: [&str; 0] = [];
 
@@ -36,6 +37,8 @@ struct Simulation {
     /// The error with which the archive rejects requests.
     archive_error: Option<&'static str>,
     is_verified: bool,
+    /// The state of the declared users.
+    setup: ConditionReason,
     /// The snapshots that were taken or deleted, and the backtracks that replaced the disks.
     actions: Vec<String>,
 }
@@ -52,6 +55,7 @@ impl Simulation {
             instances: "Wrr",
             archive_error: None,
             is_verified: true,
+            setup: ConditionReason::SetupComplete,
             actions: vec![],
         };
         simulation.recreate_cluster();
@@ -115,6 +119,7 @@ impl Simulation {
         };
         let node = ObservedNode::with_status(Some(NodeStatus::Archive(archive)), true);
         let (name, annotations) = (desired.name.archive_claim(), self.claim_annotations.clone());
+        let step = StepState { reason: self.setup, message: String::new() };
         ObservedCluster {
             now: self.now,
             created: self.cluster.creation_timestamp().map(|created| created.0),
@@ -127,6 +132,11 @@ impl Simulation {
                 is_verified: self.is_verified,
                 is_cluster_ready: accepts_operations(&self.cluster),
             },
+            setup: SetupReport {
+                revision: revision(&desired.setup),
+                steps: [(ConditionType::UsersApplied, step)].into(),
+                ..SetupReport::default()
+            },
             ..observed_cluster(self.instances)
         }
     }
@@ -134,7 +144,10 @@ impl Simulation {
     /// Runs one reconciliation of the cluster. A backtrack skips the stages between its first and its last.
     fn reconcile(&mut self, writes_status: bool) {
         self.now += SignedDuration::from_secs(1);
-        let desired = shop(|spec| spec.backtrack_window = Some("24h".to_owned()));
+        let desired = shop(|spec| {
+            spec.backtrack_window = Some("24h".to_owned());
+            spec.users = serde_json::from_value(json!([{ "name": "web" }])).unwrap();
+        });
         let observed = self.observe(&desired);
         let plan = plan(&desired, &observed, vec![]);
         let mut outcome =
@@ -398,4 +411,50 @@ fn history_is_bounded_and_keeps_the_records_of_existing_resources() {
     let on_claim: BTreeMap<String, String> =
         serde_json::from_str(&simulation.claim_annotations[ANNOTATION_TAKEN_SNAPSHOTS]).unwrap();
     assert!(on_claim.len() == RECORDS_MAX && on_claim.contains_key("s0"));
+}
+
+#[test]
+fn only_a_failure_of_the_first_setup_holds_operations_back() {
+    let mut simulation = Simulation { setup: ConditionReason::SetupFailed, ..Simulation::new() };
+    simulation.create_snapshot("initial", DeletionPolicy::Retain);
+    assert_eq!(simulation.settle(), NOTHING);
+    simulation.setup = ConditionReason::SetupComplete;
+    assert_eq!(simulation.settle(), ["snapshot initial"]);
+    // The second round starts from a cluster that has not been ready since its backtrack.
+    for (name, failure) in [("a", ConditionReason::SetupFailed), ("b", ConditionReason::OutcomeUnknown)] {
+        simulation.setup = failure;
+        simulation.settle();
+        simulation.create_snapshot(name, DeletionPolicy::Retain);
+        simulation.create_backtrack(name, "initial");
+        assert_eq!(simulation.settle(), [&format!("snapshot {name}"), "backtrack initial"]);
+    }
+    simulation.instances = "Wr-";
+    simulation.settle();
+    assert!(!accepts_operations(&simulation.cluster));
+}
+
+#[test]
+fn backtrack_that_cannot_start_in_time_never_runs() {
+    // The ready cluster stands for an operator that was not running.
+    for instances in ["Wr-", "Wrr"] {
+        let mut simulation = Simulation { instances, ..Simulation::with_snapshots(&["monday"]) };
+        simulation.settle();
+        simulation.create_backtrack("first", "monday");
+        simulation.create_backtrack("second", "monday");
+        simulation.now += START_TIMEOUT;
+        assert_eq!(simulation.settle(), NOTHING);
+        simulation.assert_states(&["Failed Refused: the backtrack could not start within 5 minutes"; 2]);
+        simulation.instances = "Wrr";
+        assert_eq!(simulation.settle(), NOTHING);
+    }
+}
+
+#[test]
+fn backtrack_does_not_expire_behind_a_slow_one() {
+    let mut simulation = Simulation::with_snapshots(&["monday", "tuesday"]);
+    simulation.create_backtrack("first", "tuesday");
+    simulation.create_backtrack("second", "monday");
+    (0..2).for_each(|_| simulation.reconcile(true));
+    simulation.now += START_TIMEOUT;
+    assert_eq!(simulation.settle(), ["backtrack tuesday", "backtrack monday"]);
 }
