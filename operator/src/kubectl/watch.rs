@@ -30,7 +30,7 @@ use client::WatchClient;
 use endpoints::{LocalEndpoint, open_endpoints};
 use write_log::WriteLog;
 
-/// The pause after each write, whether the write succeeded or not.
+/// The minimum time from the start of one attempt to the start of the next.
 const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 const LIVE_LINE_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -124,12 +124,17 @@ fn insert_rows(
     let (started_at, mut log, mut session) = (Instant::now(), WriteLog::default(), None);
     let mut live_line = LiveLine { is_terminal: io::stdout().is_terminal(), drawn_at: started_at };
     for id in 1.. {
+        let (attempted_at, was_connected) = (Instant::now(), session.is_some());
         let result = client.insert(&mut session, table, id);
-        let now = started_at.elapsed();
-        kubectl.sleep(WRITE_INTERVAL);
+        let now = result.as_ref().map_or_else(|_| Instant::now(), |write| write.acknowledged_at) - started_at;
+        // A pause before the first reconnection would count toward the gap. A tunnel still needs it, so that Ctrl-C is
+        // noticed before the error that it causes is reported.
+        if result.is_ok() || !was_connected || client.endpoints.iter().any(LocalEndpoint::is_tunneled) {
+            kubectl.sleep(WRITE_INTERVAL.saturating_sub(attempted_at.elapsed()));
+        }
         let is_last = should_stop();
         let event = match result {
-            Ok(instance) => log.record_write(id, &instance, now),
+            Ok(write) => log.record_write(id, &write.instance, now),
             // Ctrl-C also stops the kubectl processes, so the last error says nothing about the cluster.
             Err(_) if is_last => None,
             Err(message) => log.record_error(message),

@@ -8,7 +8,7 @@ use mysql::prelude::Queryable;
 
 use super::endpoints::LocalEndpoint;
 use crate::setup::connection::Credentials;
-use crate::setup::sql::SqlError;
+use crate::setup::sql::{SqlError, execute};
 
 /// How long to wait for the response to a write before reconnecting.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -19,6 +19,11 @@ const TABLE_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) struct InstanceSession {
     connection: Conn,
     instance: String,
+}
+
+pub(super) struct AcknowledgedWrite {
+    pub(super) instance: String,
+    pub(super) acknowledged_at: Instant,
 }
 
 /// A failed connection attempt or statement, as the user sees it.
@@ -53,42 +58,51 @@ pub(super) struct WatchClient {
 }
 
 impl WatchClient {
-    fn connect(&self, timeout: Duration) -> Result<InstanceSession, ClientError> {
+    fn connect(&self, timeout: Duration) -> Result<Conn, ClientError> {
         let endpoint = &self.endpoints[0];
-        let connect = || -> Result<InstanceSession, SqlError> {
-            let mut connection = endpoint.connect(&self.credentials, Some(&self.database), timeout)?;
-            let (instance, autocommit): (String, bool) =
-                connection.query_first("SELECT @@aurora_server_id, @@autocommit")?.unwrap_or_default();
-            // Without autocommit, the response to an INSERT would not acknowledge a commit.
-            if !autocommit {
-                connection.query_drop("SET autocommit = 1")?;
-            }
-            Ok(InstanceSession { connection, instance })
-        };
-        connect().map_err(|error| ClientError::new(&endpoint.service, error, "cannot connect"))
+        let connection = endpoint.connect(&self.credentials, Some(&self.database), timeout);
+        connection.map_err(|error| ClientError::new(&endpoint.service, error, "cannot connect"))
     }
 
-    /// Inserts a row, and returns the instance that acknowledged the row. Connects first if `session` is empty.
+    /// Inserts a row. Connects first if `session` is empty, and empties it after an error.
     pub(super) fn insert(
         &mut self,
         session: &mut Option<InstanceSession>,
         table: &str,
         id: u64,
-    ) -> Result<String, String> {
-        let open = session.take().map_or_else(|| self.connect(WRITE_TIMEOUT), Ok);
-        let inserted = open.and_then(|mut open| {
-            let sent_at = Instant::now();
-            let Err(error) = open.connection.query_drop(format!("INSERT INTO {table} VALUES ({id})")) else {
-                return Ok(session.insert(open).instance.clone());
-            };
-            let timed_out = format!("no response within {} s", WRITE_TIMEOUT.as_secs());
-            let message = if sent_at.elapsed() >= WRITE_TIMEOUT { &timed_out } else { "connection lost" };
-            Err(ClientError::new(&open.instance, error, message))
-        });
-        inserted.map_err(|error| {
+    ) -> Result<AcknowledgedWrite, String> {
+        self.write(session, &format!("INSERT INTO {table} VALUES ({id})")).map_err(|error| {
             self.endpoints.rotate_left(1);
             error.to_string()
         })
+    }
+
+    /// On a new connection, the write is the first round trip, because any earlier one would count toward the gap.
+    fn write(
+        &self,
+        session: &mut Option<InstanceSession>,
+        statement: &str,
+    ) -> Result<AcknowledgedWrite, ClientError> {
+        let (mut connection, instance, settings) = match session.take() {
+            Some(open) => (open.connection, Some(open.instance), ""),
+            // Without autocommit, the response to an INSERT would not acknowledge a commit.
+            None => (self.connect(WRITE_TIMEOUT)?, None, "SET autocommit = 1; "),
+        };
+        let sent_at = Instant::now();
+        let result = execute(&mut connection, &format!("{settings}{statement}"));
+        let ended_at = Instant::now();
+        let has_responded = !matches!(result, Err(SqlError::Connection(_)));
+        let identified =
+            instance.or_else(|| has_responded.then(|| read_instance_name(&mut connection).ok())?);
+        let instance = identified.clone().unwrap_or_else(|| self.endpoints[0].service.clone());
+        if let Err(error) = result {
+            let timed_out = format!("no response within {} s", WRITE_TIMEOUT.as_secs());
+            let message = if ended_at - sent_at >= WRITE_TIMEOUT { &timed_out } else { "connection lost" };
+            return Err(ClientError::new(&instance, error, message));
+        }
+        // If the query for the name has failed, its late response could be mistaken for an acknowledgement.
+        *session = identified.map(|instance| InstanceSession { connection, instance });
+        Ok(AcknowledgedWrite { instance, acknowledged_at: ended_at })
     }
 
     /// Runs `statement` on a new connection, trying each endpoint once. Returns the last error if all fail.
@@ -108,7 +122,9 @@ impl WatchClient {
 
     /// Runs `statement` in a session that sees every acknowledged write. A stale read would report rows as lost.
     fn run_on_writer<T>(&self, statement: impl Fn(&mut Conn) -> mysql::Result<T>) -> Result<T, ClientError> {
-        let InstanceSession { mut connection, instance } = self.connect(TABLE_TIMEOUT)?;
+        let mut connection = self.connect(TABLE_TIMEOUT)?;
+        let instance = read_instance_name(&mut connection)
+            .map_err(|error| ClientError::new(&self.endpoints[0].service, error, "cannot connect"))?;
         let failed = |error: mysql::Error| ClientError::new(&instance, error, "connection lost");
         if self.mode == ClusterMode::MultiMaster {
             connection
@@ -120,4 +136,8 @@ impl WatchClient {
         }
         statement(&mut connection).map_err(failed)
     }
+}
+
+fn read_instance_name(connection: &mut Conn) -> mysql::Result<String> {
+    connection.query_first("SELECT @@aurora_server_id").map(Option::unwrap_or_default)
 }
