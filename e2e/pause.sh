@@ -59,6 +59,11 @@ pause_fails_over() {
   has_failed_over() { [ "$(field nap .status.lastFailover.reason)" = Resigned ]; }
   k annotate auroracluster nap borealis.dev/failover-to= && wait_until 90 "the failover ends" has_failed_over
 }
+pause_ends_with_an_uninstall() {
+  k patch auroracluster nap --type merge -p '{"spec":{"autoPause":{"after":"30s"}}}' \
+    && wait_until 90 "nap is active" pause_stage_is Active && wait_until 120 "nap is paused" pause_stage_is Paused \
+    && "$helm" uninstall borealis -n "$system" --wait && pause_returns nap-cluster 'SELECT id FROM kept' 7
+}
 pause_is_disabled() {
   is_direct() { [ -z "$(field nap .status.autoPause)$(k get endpointslice nap-0 --ignore-not-found -o name)" ]; }
   k patch auroracluster nap --type merge -p '{"spec":{"autoPause":null}}' && becomes_ready nap \
@@ -80,6 +85,8 @@ pause_single_master() {
   expect "nap: a backtrack works while it is paused" pause_backtracks
   expect "nap pauses again" pause_completes
   expect "nap: a failover request resumes it" pause_fails_over
+  expect "nap: uninstalling the operator resumes it" pause_ends_with_an_uninstall
+  expect "the operator is installed again" install
 }
 pause_multi_master() {
   expect "nap is Ready in multi-master mode" pause_create MultiMaster '' || return

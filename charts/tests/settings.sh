@@ -53,3 +53,6 @@ check "the deletion policy is left out if a newer Kubernetes lacks its API" hold
 check "auto-pause is passed on" holds "after: 5m" with_values "$cluster" "autoPause: {after: 5m}"
 check "auto-pause is refused together with a NetworkPolicy" prints "cannot be combined" \
   with_values "$cluster" "{autoPause: {after: 5m}, networkPolicy: {enabled: true}}"
+check "an uninstall resumes the clusters of the watched namespace" holds 'args: [--namespace, "shop"]' \
+  render borealis "$operator" --api-versions batch/v1/Job --set watchNamespace=shop
+check "helm template leaves the uninstall hook out" refused holds prepare-uninstall render borealis "$operator"

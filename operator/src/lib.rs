@@ -19,6 +19,7 @@ mod node_status;
 mod operations;
 mod requests;
 mod setup;
+mod uninstall;
 mod watches;
 mod zones;
 
@@ -69,6 +70,13 @@ enum OperatorCommand {
     /// Copy databases from a MySQL server into a cluster. The operator runs this command in a Job.
     #[command(hide = true)]
     Import(Box<setup::import::ImportArguments>),
+    /// Resume all auto-paused clusters. The Helm chart runs this command before it removes the operator.
+    #[command(hide = true)]
+    PrepareUninstall {
+        /// Namespace of the clusters. Defaults to all namespaces.
+        #[arg(long)]
+        namespace: Option<String>,
+    },
 }
 
 #[derive(clap::Args)]
@@ -125,6 +133,8 @@ enum OperatorError {
     Aws(#[source] aws::AwsError),
     #[error("leader election failed")]
     Election(#[source] election::ElectionError),
+    #[error("failed to resume the paused clusters")]
+    Uninstall(#[source] uninstall::UninstallError),
 }
 
 /// The executable names of the operator and of the kubectl plugin.
@@ -146,6 +156,7 @@ async fn run_operator() -> ExitCode {
         OperatorCommand::Crd { all } => print_crd(all).map_err(OperatorError::Print),
         OperatorCommand::Run(arguments) => run(*arguments).await,
         OperatorCommand::Aws(arguments) => serve_aws(arguments).await,
+        OperatorCommand::PrepareUninstall { namespace } => prepare_uninstall(namespace.as_deref()).await,
         OperatorCommand::Import(arguments) => return setup::import::run(*arguments).await,
     };
     match result {
@@ -171,6 +182,11 @@ fn print_crd(all: bool) -> std::io::Result<()> {
         serde_json::to_string_pretty(&crds::resource::definition())?
     };
     writeln!(std::io::stdout(), "{definition}")
+}
+
+async fn prepare_uninstall(namespace: Option<&str>) -> Result<(), OperatorError> {
+    let client = connect().await.map_err(|error| OperatorError::Client(Box::new(error)))?;
+    uninstall::resume_clusters(&client, namespace).await.map_err(OperatorError::Uninstall)
 }
 
 async fn serve_aws(arguments: aws::AwsArguments) -> Result<(), OperatorError> {

@@ -115,3 +115,17 @@ async fn invalid_spec_is_reported_once_and_creates_no_workloads() {
     assert_eq!(fixture.event_count("InvalidSpec"), 1);
     assert_eq!(fixture.stateful_sets().len(), 0);
 }
+
+#[tokio::test]
+async fn uninstall_asks_only_clusters_with_auto_pause_to_resume() {
+    let fixture = Fixture::new(json!({}));
+    let client = fixture.server.client();
+    crate::uninstall::resume_clusters(&client, Some("prod")).await.unwrap();
+    assert_eq!(fixture.server.requests_for(&cluster_path()), [] as [Method; 0]);
+
+    let paused = json!({ "stage": "Paused", "since": "", "generation": 1 });
+    fixture.server.write(&cluster_path(), json!({ "status": { "autoPause": paused } }));
+    let stages = crate::uninstall::request_resume(&client, Some("prod")).await.unwrap();
+    assert_eq!(stages, [("prod/shop".to_owned(), crds::auto_pause::AutoPauseStage::Paused)]);
+    assert_eq!(fixture.cluster()["metadata"]["annotations"][crds::names::ANNOTATION_RESUME], "true");
+}
