@@ -122,7 +122,6 @@ moments() { # a cluster that is used and broken is cloned at MOMENTS random ones
 
 back() {
   local end
-  ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
   operations_before_the_cluster
   shop_manifest | k apply -f - >/dev/null
   expect "shop is Ready" becomes_ready shop || return

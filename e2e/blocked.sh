@@ -87,7 +87,6 @@ blocked_clone_keeps_its_time() { # after blocked_source_deleted
 }
 
 blocked() {
-  ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
   expect "a missing StorageClass is reported" blocked_missing_class \
     && expect "Pending claims of a deleted cluster are reported, and the command removes them" blocked_leftover_claims
   k delete auroracluster classless --ignore-not-found --timeout=60s >/dev/null

@@ -121,7 +121,6 @@ former() {
     return
   }
   local number heir former_image=${image%:*}:$former
-  ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
   expect "there is the release $former" load_former "$former_image" || return
   for ((number = 1; number <= ${UPGRADES:-2}; number++)); do one_upgrade "$number" || return; done
 }

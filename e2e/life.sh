@@ -185,7 +185,6 @@ machine_lost() {
 }
 
 life() {
-  ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
   kubectl create priorityclass databases --value=1000 --dry-run=client -o yaml | kubectl apply -f - >/dev/null
   k apply -f - <<<"$(manifest shop '{instances: 2, storage: {nodes: 3, size: 1Gi}, parameters: {innodb_flush_log_at_trx_commit: "2"},
     storageTemplate: {priorityClassName: databases,

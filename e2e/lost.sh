@@ -67,7 +67,6 @@ lost_and_found() {
   write_numbers 2>/dev/null &
   writes=$!
   expect "shop: transactions are written" more_written 500 || return
-  ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
   expect "shop: a snapshot meanwhile" aurora snapshot shop monday || return
   kept="$(field shop '.status.snapshots[?(@.name=="monday")].time') + 1 second"
   more_written 100

@@ -34,7 +34,6 @@ every_row_changes() { # whole, or refused with what to raise; no pod is restarte
 
 memory() {
   local template='{resources: {limits: {memory: 256Mi}}}'
-  ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
   k apply -f - <<<"$(manifest small "{instances: 2, storage: {nodes: 3, size: 4Gi}, instanceTemplate: $template, storageTemplate: $template}")" >/dev/null
   expect "small, with 256 MiB for each pod, is Ready" becomes_ready small || return
   open_to_outside small

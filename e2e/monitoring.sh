@@ -83,7 +83,6 @@ monitoring() {
     skipped "Prometheus or SeaweedFS is not available" || flunk "Prometheus and SeaweedFS are available"
     return
   fi
-  ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
   render_operator_monitoring | yaml_to_json_lines | grep '"kind":"Service"' >"$work/metrics-service.json"
   kubectl apply -f "$work/metrics-service.json" >/dev/null
   start_store

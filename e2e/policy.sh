@@ -6,7 +6,6 @@ policy() {
     say "left out: only e2e/cluster is known to enforce NetworkPolicies"
     return
   }
-  ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
   "$helm" install shop "$root/charts/aurora-cluster" -n "$namespace" --set instances=2,storage.nodes=3,networkPolicy.enabled=true \
     --set 'networkPolicy.clients[0].podSelector.matchLabels.may=connect' >/dev/null
   expect "shop is Ready" becomes_ready shop || return

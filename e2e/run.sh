@@ -34,6 +34,7 @@ for name in "${@:-always}"; do
 done
 passed=0 failed=0 failures='' kind_name='' own='' outside=nodeport
 work=$(mktemp -d)
+ln -s "$target/borealis-operator" "$work/kubectl-aurora"
 # kubectl and Kubernetes spend much of their CPU time in garbage collection.
 export GOGC=400
 

@@ -34,7 +34,6 @@ reports_condition() { # cluster type text
 kill_spares_the_sidecar() {
   local writer
   writer=$(field pods .status.writer)
-  ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
   "$work/kubectl-aurora" -n "$namespace" break kill "$writer" || return 1
   restart_counts_are() { [ "$(k get pod "$writer" -o jsonpath='{.status.containerStatuses[*].restartCount}')" = "$1" ]; }
   # The kubelet lists the containers by name: agent, then instance.

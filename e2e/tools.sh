@@ -100,7 +100,6 @@ page_works() { # cluster: in a real browser
 }
 
 tools() { # cluster
-  ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
   local cluster=$1 writer other
   writer=$(field "$cluster" .status.writer)
   other=$cluster-0

@@ -93,7 +93,6 @@ upgrades() {
     return
   }
   local next=${image%:*}:next address client heir
-  ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
   expect "there is a new release" load_next "$next" || return
   expect "shop is Ready" fewer_pods || return
   open_to_outside shop

@@ -33,7 +33,6 @@ volumes() {
     say "left out: the storage that copies volumes is for e2e/cluster"
     return
   }
-  ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
   copying_class >/dev/null
   python3 "$here/volumes.py" "$(dirname "$KUBECONFIG")" 3 2>"$work/volumes.log" &
   local storage=$!

@@ -6,7 +6,6 @@ WATCH_EXTRA_GAP_MS=750
 
 # in_background LOG ARGUMENTS...: starts a plugin command. The caller's shell stops the command when it exits.
 in_background() {
-  ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
   : >"$work/$1"
   "$work/kubectl-aurora" -n "$namespace" "${@:2}" >"$work/$1" 2>&1 &
   trap 'jobs -p | xargs -r kill 2>/dev/null' EXIT

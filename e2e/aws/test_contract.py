@@ -257,9 +257,9 @@ def test_a_snapshot_restores_the_rows_of_its_time() -> None:
 @slow_on_kubernetes
 def test_clones_and_a_backtrack_return_to_a_point_in_time() -> None:
     rows = query(COUNT)
-    # Restorable times are whole seconds.
+    # Restorable times are whole seconds, and the operator updates the latest one only once a minute.
     good = datetime.now(UTC) + timedelta(seconds=1)
-    until(lambda: cluster().get("LatestRestorableTime", good) > good)
+    until(lambda: cluster().get("LatestRestorableTime", good) > good, 180)
     query("DELETE FROM app.numbers")
     for name, options, expected in (
         ("past", {"RestoreToTime": good}, rows),
