@@ -2,22 +2,26 @@
 //!
 //! A gap lock prevents other owners from inserting into a range. It never waits for other gap locks, only for
 //! owners that have inserted into the range. An insert waits for all gap locks that cover its key. These
-//! waits last until another owner finishes, and the woken owner must repeat its request.
+//! waits last until another owner finishes or undoes an insert, and the woken owner must repeat its request.
+//!
+//! InnoDB locks whole gaps between index records, which are wider than the range that a statement reads. Such
+//! *record gaps* block inserts too, but a commit is not validated against them.
 //!
 //! Queues are FIFO. An upgrade from shared to exclusive goes before all other waiters, because none of them
 //! could be granted first anyway. Each owner waits for at most one key. If a wait would close a cycle, the
-//! requester is the deadlock victim: it is the cheapest to find, and rolling it back always breaks the cycle.
+//! request is refused, and the caller rolls back the owner that [`LockTable::deadlock_victim`] selects.
 //!
 //! This module does not block. It returns the owners that may proceed, and the caller wakes them.
 //!
 //! With `borealis_row_locks = CLUSTER`, a [`server`] runs one more lock table for all instances, and each
 //! instance is its [`client`].
 
-use std::collections::{HashMap, VecDeque, hash_map};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque, hash_map};
 use std::hash::BuildHasher;
 
 use smallvec::SmallVec;
 
+use self::messages::ListedLock;
 use self::ranges::{GapLocks, InsertedKeys};
 use crate::ids::{Key, KeyMap};
 use crate::txn::{KeyRange, Txn};
@@ -27,7 +31,7 @@ pub mod messages;
 mod ranges;
 pub mod server;
 
-pub use self::ranges::KeySpan;
+pub use self::ranges::{KeySpan, RecordGap};
 
 /// Identifies the transaction that holds or requests a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -126,6 +130,8 @@ impl ShardedKeyLocks {
 }
 
 const SHARDS: usize = 1024;
+/// Only this many of an owner's most recent locks can be released singly, which bounds the search for one.
+const RECENT_LOCKS_MAX: usize = 1024;
 
 /// The keys that an owner has locked or inserted.
 #[derive(Debug, Default)]
@@ -140,9 +146,10 @@ pub struct LockTable {
     held: HashMap<LockOwner, OwnedLocks>,
     waiting: HashMap<LockOwner, Key>,
     gap_locks: HashMap<LockOwner, GapLocks>,
-    /// For each transaction that is blocked by a gap lock or an uncommitted insert, the transactions that
-    /// must finish first.
-    waiting_for_owners: HashMap<LockOwner, Vec<LockOwner>>,
+    record_gaps: HashMap<LockOwner, GapLocks>,
+    /// For each transaction that is blocked by a gap lock or an uncommitted insert, the key at which it
+    /// waits and the transactions that must finish first.
+    waiting_for_owners: HashMap<LockOwner, (Key, Vec<LockOwner>)>,
     /// The owners in the cycle of the most recent deadlock.
     last_deadlock: Vec<LockOwner>,
 }
@@ -157,13 +164,14 @@ impl LockTable {
         if mode != LockMode::Insert {
             return self.acquire_key(owner, key, mode);
         }
-        if !self.gap_locks.is_empty() {
+        if self.has_gap_locks() {
             let gap_holder = |(other, gap_locks): (&LockOwner, &GapLocks)| {
                 (*other != owner && gap_locks.contains(key)).then_some(*other)
             };
-            let gap_holders: Vec<LockOwner> = self.gap_locks.iter().filter_map(gap_holder).collect();
+            let gap_holders: Vec<LockOwner> =
+                self.gap_locks.iter().chain(&self.record_gaps).filter_map(gap_holder).collect();
             if !gap_holders.is_empty() {
-                return self.wait_for_owners(owner, gap_holders);
+                return self.wait_for_owners(owner, key, gap_holders);
             }
         }
         let acquired = self.acquire_key(owner, key, LockMode::Exclusive);
@@ -174,16 +182,29 @@ impl LockTable {
     }
 
     /// Waits for transactions that have inserted into the range and may still roll back. With `lock_gap`,
-    /// also takes a gap lock that lasts until the owner releases its locks.
+    /// also takes a gap lock that lasts until the owner releases its locks. While the request waits, that lock
+    /// ends at the first uncommitted insert.
     pub fn lock_range(&mut self, owner: LockOwner, range: KeySpan<'_>, lock_gap: bool) -> AcquireResult {
+        let others = self.held.iter().filter(|(other, _)| **other != owner);
+        let first_insert = others
+            .filter_map(|(other, held)| Some((held.inserted.first_within(range)?.clone(), *other)))
+            .min();
         if lock_gap {
-            self.gap_locks.entry(owner).or_default().add(range);
+            let end = first_insert.as_ref().map(|(key, _)| key).or(range.1);
+            self.gap_locks.entry(owner).or_default().add((range.0, end));
         }
-        let inserts = |(other, held): (&LockOwner, &OwnedLocks)| {
-            (*other != owner && held.inserted.may_overlap(range)).then_some(*other)
-        };
-        let inserters: Vec<LockOwner> = self.held.iter().filter_map(inserts).collect();
-        if inserters.is_empty() { AcquireResult::Granted } else { self.wait_for_owners(owner, inserters) }
+        match first_insert {
+            Some((key, inserter)) => self.wait_for_owners(owner, &key, vec![inserter]),
+            None => AcquireResult::Granted,
+        }
+    }
+
+    /// Blocks inserts into a gap between two committed records. Uncommitted inserts divide the gap, and only the
+    /// part around [`RecordGap::inside`] is locked. The request never waits.
+    pub fn lock_record_gap(&mut self, owner: LockOwner, gap: &RecordGap) {
+        let mut gap = gap.clone();
+        self.held.values().for_each(|held| held.inserted.narrow(&mut gap));
+        self.record_gaps.entry(owner).or_default().add((&gap.start, Some(&gap.end)));
     }
 
     /// Returns the number of ranges that the owner has gap-locked.
@@ -215,10 +236,11 @@ impl LockTable {
         })
     }
 
-    fn wait_for_owners(&mut self, owner: LockOwner, mut others: Vec<LockOwner>) -> AcquireResult {
+    fn wait_for_owners(&mut self, owner: LockOwner, key: &Key, mut others: Vec<LockOwner>) -> AcquireResult {
         // Sort, so that the cycle that deadlock detection finds does not depend on the order of a hash map.
         others.sort_unstable();
-        self.waiting_for_owners.insert(owner, others);
+        others.dedup();
+        self.waiting_for_owners.insert(owner, (key.clone(), others));
         if self.would_deadlock(owner) {
             self.waiting_for_owners.remove(&owner);
             return AcquireResult::Deadlock;
@@ -290,18 +312,28 @@ impl LockTable {
             self.held.insert(owner, held);
         } else {
             self.gap_locks.remove(&owner);
-            let over = self.waiting_for_owners.extract_if(|_, others| others.contains(&owner));
-            woken.extend(over.map(|(waiter, _)| waiter));
+            self.record_gaps.remove(&owner);
+            self.wake_range_waiters(owner, &mut woken);
         }
         (woken, more)
     }
 
-    /// Releases the lock on `key` if it is the owner's most recent one, and returns the owners to wake.
-    pub fn release_last(&mut self, owner: LockOwner, key: &Key) -> Option<Vec<LockOwner>> {
-        self.held.get_mut(&owner)?.keys.pop_back_if(|last| last == key)?;
+    /// Releases the lock on `key` if it is one of the owner's recent locks, and returns the owners to wake.
+    pub fn release_recent(&mut self, owner: LockOwner, key: &Key) -> Option<Vec<LockOwner>> {
+        let held = self.held.get_mut(&owner)?;
+        let age = held.keys.iter().rev().take(RECENT_LOCKS_MAX).position(|own| own == key)?;
+        held.keys.remove(held.keys.len() - 1 - age);
         let mut woken = Vec::new();
+        if held.inserted.remove(key) {
+            self.wake_range_waiters(owner, &mut woken);
+        }
         self.release_and_grant(key.clone(), Some(owner), &mut woken);
         Some(woken)
+    }
+
+    fn wake_range_waiters(&mut self, blocker: LockOwner, woken: &mut Vec<LockOwner>) {
+        let waiters = self.waiting_for_owners.extract_if(|_, (_, blockers)| blockers.contains(&blocker));
+        woken.extend(waiters.map(|(waiter, _)| waiter));
     }
 
     /// Releases the owner's locks on the sorted `keys`, and returns the owners to wake. Scans still wait for the
@@ -319,12 +351,12 @@ impl LockTable {
 
     /// Returns whether any gap lock is held.
     pub fn has_gap_locks(&self) -> bool {
-        !self.gap_locks.is_empty()
+        !self.gap_locks.is_empty() || !self.record_gaps.is_empty()
     }
 
     /// Returns whether any gap lock covers the key.
     pub fn is_gap_locked(&self, key: &Key) -> bool {
-        self.gap_locks.values().any(|gap_locks| gap_locks.contains(key))
+        self.gap_locks.values().chain(self.record_gaps.values()).any(|gap_locks| gap_locks.contains(key))
     }
 
     pub fn holders(&self, key: &[u8]) -> impl Iterator<Item = (LockOwner, LockMode)> + '_ {
@@ -344,14 +376,26 @@ impl LockTable {
         found
     }
 
-    /// Lists the holders (`true`) and waiters (`false`) of at most `limit` keys.
-    pub fn list(&self, limit: usize) -> Vec<(Key, LockOwner, LockMode, bool)> {
-        let locked = self.keys.shards.iter().flatten().take(limit);
-        let each = locked.flat_map(|(key, entry)| {
-            let holders = entry.holders.iter().map(|(owner, mode)| (key.clone(), *owner, *mode, true));
-            holders.chain(entry.queue.iter().map(|waiter| (key.clone(), waiter.owner, waiter.mode, false)))
-        });
-        each.collect()
+    /// Lists every wait with the locks that block it, and the holders of at most `limit` other keys.
+    pub fn list(&self, limit: usize) -> Vec<(LockOwner, ListedLock)> {
+        let awaited: BTreeMap<&Key, &KeyLock> =
+            self.waiting.values().filter_map(|key| self.keys.shard(key).get_key_value(key)).collect();
+        let others = self.keys.shards.iter().flatten().filter(|(_, entry)| entry.queue.is_empty());
+        let mut listed = Vec::new();
+        for (key, entry) in awaited.into_iter().chain(others.take(limit)) {
+            let lock = |mode, is_granted| ListedLock { key: key.clone(), mode, is_granted, is_gap: false };
+            listed.extend(entry.holders.iter().map(|(owner, mode)| (*owner, lock(*mode, true))));
+            listed.extend(entry.queue.iter().map(|waiter| (waiter.owner, lock(waiter.mode, false))));
+        }
+        // A conflict between an insert and a range is listed under the inserted key.
+        let mut gaps = BTreeSet::new();
+        for (waiter, (key, blockers)) in &self.waiting_for_owners {
+            gaps.extend(blockers.iter().chain([waiter]).map(|owner| (*owner, key, owner != waiter)));
+        }
+        listed.extend(gaps.into_iter().map(|(owner, key, is_granted)| {
+            (owner, ListedLock { key: key.clone(), mode: LockMode::Exclusive, is_granted, is_gap: true })
+        }));
+        listed
     }
 
     /// Returns the number of locked keys.
@@ -360,7 +404,7 @@ impl LockTable {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.held.is_empty() && self.waiting.is_empty() && self.gap_locks.is_empty()
+        self.held.is_empty() && self.waiting.is_empty() && !self.has_gap_locks()
     }
 
     /// Returns the number of waiting owners.
@@ -412,7 +456,8 @@ impl LockTable {
         let mut todo = VecDeque::from([start]);
         let mut walked: HashMap<&Key, usize> = HashMap::new();
         while let Some(owner) = todo.pop_front() {
-            let mut blockers = self.waiting_for_owners.get(&owner).cloned().unwrap_or_default();
+            let mut blockers =
+                self.waiting_for_owners.get(&owner).map_or_else(Vec::new, |(_, others)| others.clone());
             if let Some((key, entry)) =
                 self.waiting.get(&owner).and_then(|key| self.keys.shard(key).get_key_value(key))
                 && let Some(position) = entry.queue.iter().position(|waiter| waiter.owner == owner)
@@ -439,216 +484,25 @@ impl LockTable {
         None
     }
 
-    /// Returns the owners in the cycle that caused the most recent [`AcquireResult::Deadlock`].
-    fn last_deadlock(&self) -> &[LockOwner] {
-        &self.last_deadlock
+    /// Selects the owner to roll back after `requester` has received [`AcquireResult::Deadlock`]. As in InnoDB, it
+    /// is the lightest owner in the cycle, so short transactions cannot make a long one fail repeatedly. A tie goes
+    /// against `requester`. An owner without a `weight` weighs as much as it has locks.
+    pub fn deadlock_victim(
+        &self,
+        requester: LockOwner,
+        weight: impl Fn(LockOwner) -> Option<u64>,
+    ) -> LockOwner {
+        let rank = |owner: &LockOwner| {
+            (weight(*owner).unwrap_or_else(|| self.lock_count(*owner) as u64), *owner != requester)
+        };
+        self.last_deadlock.iter().copied().min_by_key(rank).unwrap_or(requester)
     }
 
     /// Returns the number of keys and ranges that the owner has locked.
     fn lock_count(&self, owner: LockOwner) -> usize {
         self.held.get(&owner).map_or(0, |held| held.keys.len()) + self.gap_locks(owner)
     }
-
-    /// Returns each owner that waits for gap locks or uncommitted inserts, with the owners that block it.
-    fn range_waits(&self) -> impl Iterator<Item = (LockOwner, &[LockOwner])> {
-        self.waiting_for_owners.iter().map(|(waiter, blockers)| (*waiter, &blockers[..]))
-    }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::collections::HashSet;
-
-    use proptest::prelude::*;
-
-    use super::*;
-
-    fn key(n: u8) -> Key {
-        Key::copy_from_slice(&[n])
-    }
-
-    #[test]
-    fn shared_locks_are_compatible_and_block_an_exclusive_lock() {
-        let mut table = LockTable::new();
-        assert_eq!(table.acquire(LockOwner(1), &key(1), LockMode::Shared), AcquireResult::Granted);
-        assert_eq!(table.acquire(LockOwner(2), &key(1), LockMode::Shared), AcquireResult::Granted);
-        assert_eq!(table.acquire(LockOwner(3), &key(1), LockMode::Exclusive), AcquireResult::Waiting);
-        assert!(table.release_all(LockOwner(1)).is_empty());
-        assert_eq!(table.release_all(LockOwner(2)), vec![LockOwner(3)]);
-    }
-
-    #[test]
-    fn waiters_are_granted_in_fifo_order() {
-        let mut table = LockTable::new();
-        table.acquire(LockOwner(1), &key(1), LockMode::Exclusive);
-        for owner in [2, 3, 4] {
-            let mode = if owner == 4 { LockMode::Exclusive } else { LockMode::Shared };
-            assert_eq!(table.acquire(LockOwner(owner), &key(1), mode), AcquireResult::Waiting);
-        }
-        // A later request does not overtake the exclusive waiter, even if it is compatible with the other
-        // locks.
-        assert_eq!(table.acquire(LockOwner(5), &key(1), LockMode::Shared), AcquireResult::Waiting);
-        assert_eq!(table.release_all(LockOwner(1)), vec![LockOwner(2), LockOwner(3)]);
-        assert!(table.release_all(LockOwner(2)).is_empty());
-        assert_eq!(table.release_all(LockOwner(3)), vec![LockOwner(4)]);
-        assert_eq!(table.release_all(LockOwner(4)), vec![LockOwner(5)]);
-        assert!(table.release_all(LockOwner(5)).is_empty());
-        assert!(table.is_empty() && table.held.is_empty() && table.waiting.is_empty());
-    }
-
-    #[test]
-    fn cancelled_waiter_unblocks_those_behind_it() {
-        let mut table = LockTable::new();
-        table.acquire(LockOwner(1), &key(1), LockMode::Shared);
-        assert_eq!(table.acquire(LockOwner(2), &key(1), LockMode::Exclusive), AcquireResult::Waiting);
-        assert_eq!(table.acquire(LockOwner(3), &key(1), LockMode::Shared), AcquireResult::Waiting);
-        assert_eq!(table.cancel(LockOwner(2)), Some(vec![LockOwner(3)]));
-        assert_eq!(table.cancel(LockOwner(3)), None);
-    }
-
-    #[test]
-    fn many_locks_are_released_in_batches() {
-        let mut table = LockTable::new();
-        for n in 0..5 {
-            assert_eq!(table.acquire(LockOwner(1), &key(n), LockMode::Exclusive), AcquireResult::Granted);
-        }
-        assert_eq!(table.acquire(LockOwner(2), &key(3), LockMode::Exclusive), AcquireResult::Waiting);
-        assert_eq!(table.release_up_to(LockOwner(1), 3), (vec![], true));
-        assert_eq!(table.acquire(LockOwner(3), &key(0), LockMode::Exclusive), AcquireResult::Granted);
-        assert_eq!(table.release_up_to(LockOwner(1), 3), (vec![LockOwner(2)], false));
-        assert_eq!(table.len(), 2);
-    }
-
-    #[test]
-    fn an_upgrade_goes_before_the_queue() {
-        let mut table = LockTable::new();
-        table.acquire(LockOwner(1), &key(1), LockMode::Shared);
-        assert_eq!(table.acquire(LockOwner(2), &key(1), LockMode::Exclusive), AcquireResult::Waiting);
-        assert_eq!(table.acquire(LockOwner(1), &key(1), LockMode::Exclusive), AcquireResult::Granted);
-        let mut table = LockTable::new();
-        table.acquire(LockOwner(1), &key(1), LockMode::Shared);
-        table.acquire(LockOwner(2), &key(1), LockMode::Shared);
-        assert_eq!(table.acquire(LockOwner(3), &key(1), LockMode::Exclusive), AcquireResult::Waiting);
-        assert_eq!(table.acquire(LockOwner(1), &key(1), LockMode::Exclusive), AcquireResult::Waiting);
-        assert_eq!(table.release_all(LockOwner(2)), vec![LockOwner(1)]);
-        assert_eq!(table.release_all(LockOwner(1)), vec![LockOwner(3)]);
-    }
-
-    #[test]
-    fn request_that_would_deadlock_is_refused() {
-        use LockMode::{Exclusive, Shared};
-        let cases = [
-            // Two owners that wait for each other.
-            (vec![(1, 1, Exclusive), (2, 2, Exclusive), (1, 2, Exclusive)], (2, 1, Exclusive)),
-            // Two upgrades of one key.
-            (vec![(1, 1, Shared), (2, 1, Shared), (1, 1, Exclusive)], (2, 1, Exclusive)),
-            // 3 is queued behind 2, and 2 waits for 1, so 1 must not wait for 3.
-            (vec![(1, 1, Shared), (3, 2, Exclusive), (2, 1, Exclusive), (3, 1, Shared)], (1, 2, Shared)),
-        ];
-        for (before, last) in cases {
-            let mut table = LockTable::new();
-            for (owner, at, mode) in before {
-                assert_ne!(table.acquire(LockOwner(owner), &key(at), mode), AcquireResult::Deadlock);
-            }
-            let (refused, at, mode) = last;
-            assert_eq!(table.acquire(LockOwner(refused), &key(at), mode), AcquireResult::Deadlock);
-            assert!(!table.waiting.contains_key(&LockOwner(refused)));
-            assert_eq!(table.release_all(LockOwner(refused)).len(), 1, "the key has a waiter");
-        }
-    }
-
-    #[test]
-    fn gap_lock_waits_for_inserters_and_blocks_new_inserts() {
-        use LockMode::{Exclusive, Insert};
-        let mut table = LockTable::new();
-        let range = (&key(3), Some(&key(6)));
-        assert_eq!(table.acquire(LockOwner(1), &key(4), Insert), AcquireResult::Granted);
-        assert_eq!(table.lock_range(LockOwner(2), range, true), AcquireResult::Waiting);
-        assert_eq!(table.release_all(LockOwner(1)), vec![LockOwner(2)]);
-        assert_eq!(table.lock_range(LockOwner(2), range, true), AcquireResult::Granted);
-        assert_eq!(
-            table.lock_range(LockOwner(3), range, true),
-            AcquireResult::Granted,
-            "they do not hold back each other"
-        );
-        assert_eq!(table.lock_range(LockOwner(4), range, false), AcquireResult::Granted);
-        for (at, mode) in [(2, Insert), (6, Insert), (4, Exclusive)] {
-            assert_eq!(table.acquire(LockOwner(4), &key(at), mode), AcquireResult::Granted, "{at}");
-        }
-        assert_eq!(table.acquire(LockOwner(4), &key(5), Insert), AcquireResult::Waiting);
-        assert_eq!(table.acquire(LockOwner(2), &key(5), Insert), AcquireResult::Waiting);
-        assert_eq!(table.acquire(LockOwner(3), &key(5), Insert), AcquireResult::Deadlock);
-        let mut woken = table.release_all(LockOwner(3));
-        woken.sort();
-        assert_eq!(woken, vec![LockOwner(2), LockOwner(4)]);
-        assert_eq!(table.acquire(LockOwner(2), &key(5), Insert), AcquireResult::Granted);
-        assert_eq!(table.acquire(LockOwner(4), &key(5), Insert), AcquireResult::Waiting);
-        assert_eq!((table.waiting(), table.cancel(LockOwner(4))), (1, Some(vec![])));
-        assert_eq!(table.cancel(LockOwner(4)), None);
-        [2, 4].into_iter().for_each(|owner| _ = table.release_all(LockOwner(owner)));
-        assert!(table.is_empty() && table.waiting_for_owners.is_empty());
-    }
-
-    /// Detects a deadlock independently of the table's own search. It repeatedly lets unblocked owners
-    /// finish; any waiter that remains is deadlocked.
-    fn has_deadlock(table: &LockTable) -> bool {
-        let entries: Vec<_> = table.keys.shards.iter().flat_map(KeyMap::values).collect();
-        let mut done: HashSet<LockOwner> = table.held.keys().copied().collect();
-        done.retain(|owner| !table.waiting.contains_key(owner));
-        loop {
-            let before = done.len();
-            for entry in &entries {
-                let mut free = true;
-                for (position, waiter) in entry.queue.iter().enumerate() {
-                    let ahead = entry.queue.iter().take(position).all(|other| done.contains(&other.owner));
-                    let holders = entry.holders.iter().all(|(holder, held)| {
-                        *holder == waiter.owner
-                            || held.is_compatible_with(waiter.mode)
-                            || done.contains(holder)
-                    });
-                    free &= ahead && holders;
-                    if free {
-                        done.insert(waiter.owner);
-                    }
-                }
-            }
-            if done.len() == before {
-                return table.waiting.keys().any(|owner| !done.contains(owner));
-            }
-        }
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
-        #[test]
-        fn locks_are_mutually_exclusive_and_never_deadlock(
-            steps in proptest::collection::vec((0u64..6, 0u8..4, 0u8..8), 1..80)
-        ) {
-            let mut table = LockTable::new();
-            for (owner, at, what) in steps {
-                let owner = LockOwner(owner);
-                match what {
-                    0 => { table.release_all(owner); }
-                    1 => { table.cancel(owner); }
-                    _ if table.waiting.contains_key(&owner) => {}
-                    _ => {
-                        let mode = if what < 5 { LockMode::Exclusive } else { LockMode::Shared };
-                        if table.acquire(owner, &key(at), mode) == AcquireResult::Deadlock {
-                            table.release_all(owner);
-                        }
-                    }
-                }
-                for entry in table.keys.shards.iter().flat_map(KeyMap::values) {
-                    let exclusive = entry.holders.iter().filter(|(_, m)| *m == LockMode::Exclusive).count();
-                    prop_assert!(exclusive == 0 || entry.holders.len() == 1);
-                    prop_assert!(!entry.holders.is_empty(), "a queue without a holder would never move");
-                }
-                prop_assert!(!has_deadlock(&table));
-            }
-            for owner in 0..6 {
-                table.release_all(LockOwner(owner));
-            }
-            prop_assert!(table.is_empty() && table.waiting.is_empty() && table.held.is_empty());
-        }
-    }
-}
+mod tests;

@@ -193,7 +193,10 @@ impl Client {
     /// Writes an OK or ERR packet for `result`.
     fn write_ok_or_error(&self, result: Result<(), MysqlError>, out: &mut PacketWriter) {
         match result {
-            Ok(()) => write_ok(out, &self.current_statement_outcome(), 0),
+            Ok(()) => {
+                let changes = self.handler.take_changes();
+                write_ok(out, &StatementOutcome { changes, ..self.current_statement_outcome() }, 0);
+            }
             Err(error) => write_error(out, &error),
         }
     }

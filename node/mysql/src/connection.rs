@@ -260,6 +260,7 @@ impl Connection {
                     (compression, Ok(client)) => {
                         let outcome = StatementOutcome {
                             status: client.handler.status(),
+                            changes: client.handler.take_changes(),
                             ..StatementOutcome::default()
                         };
                         write_ok(&mut self.writer, &outcome, 0);
@@ -292,6 +293,7 @@ impl Connection {
             host: self.transport.entry.host(),
             database: identity.database,
             collation: identity.collation,
+            tracks_session: identity.capabilities & capability::SESSION_TRACK != 0,
             found_rows: identity.capabilities & capability::FOUND_ROWS != 0,
             encryption: self.transport.encryption(),
             compression: identity.compression.or(self.writer.compression()).map(CompressionAlgorithm::name),

@@ -27,6 +27,7 @@ pub(crate) mod capability {
     /// The authentication response may be longer than 255 bytes.
     pub(crate) const PLUGIN_AUTH_LENENC_DATA: u32 = 1 << 21;
     /// OK packets replace EOF packets.
+    pub(crate) const SESSION_TRACK: u32 = 1 << 23;
     pub(crate) const DEPRECATE_EOF: u32 = 1 << 24;
 
     /// Traffic after login is compressed with zstd.
@@ -50,6 +51,7 @@ pub(crate) mod capability {
         | PLUGIN_AUTH
         | CONNECT_ATTRS
         | PLUGIN_AUTH_LENENC_DATA
+        | SESSION_TRACK
         | DEPRECATE_EOF
         | COMPRESS_ZSTD;
 }
@@ -65,6 +67,7 @@ pub(crate) mod status {
     pub(crate) const NO_BACKSLASH_ESCAPES: u16 = 1 << 9;
     /// The result set holds the OUT parameters of a CALL.
     pub(crate) const OUT_PARAMETERS: u16 = 1 << 12;
+    pub(crate) const SESSION_STATE_CHANGED: u16 = 1 << 14;
 }
 
 /// Column and parameter types (`MYSQL_TYPE_...`) that need special encoding.

@@ -3,8 +3,10 @@
 use std::io::Write;
 
 use crate::codec::{put_lenenc, put_lenenc_bytes};
+use crate::constants::status;
 use crate::constants::{capability, column_flag, column_type};
 use crate::error::MysqlError;
+use crate::handler::SessionChange;
 use crate::handler::StatementOutcome;
 use crate::packet::PacketWriter;
 use crate::temporal;
@@ -20,18 +22,48 @@ pub(crate) fn write_ok(out: &mut PacketWriter, outcome: &StatementOutcome, extra
 }
 
 fn write_outcome(out: &mut PacketWriter, header: u8, outcome: &StatementOutcome, extra: u16) {
+    let has_changes = !outcome.changes.is_empty();
+    let extra = if has_changes { extra | status::SESSION_STATE_CHANGED } else { extra };
     out.packet(|payload| {
         payload.push(header);
         put_lenenc(payload, outcome.affected_rows);
         put_lenenc(payload, outcome.last_insert_id);
         payload.extend_from_slice(&(outcome.status.flags() | extra).to_le_bytes());
         payload.extend_from_slice(&outcome.warnings.to_le_bytes());
-        if !outcome.info.is_empty() {
+        if has_changes || !outcome.info.is_empty() {
             // The specification requires the length prefix only with session tracking. MySQL always sends it,
             // and clients without session tracking print the message only if the prefix is present.
             put_lenenc_bytes(payload, outcome.info.as_bytes());
         }
+        if has_changes {
+            put_lenenc_bytes(payload, &encode_changes(&outcome.changes));
+        }
     });
+}
+
+fn encode_changes(changes: &[SessionChange]) -> Vec<u8> {
+    let mut encoded = Vec::new();
+    for change in changes {
+        let mut data = Vec::new();
+        let tracker = match change {
+            SessionChange::Variable(name, value) => {
+                put_lenenc_bytes(&mut data, name.as_bytes());
+                put_lenenc_bytes(&mut data, value.as_bytes());
+                0
+            }
+            SessionChange::Schema(name) => {
+                put_lenenc_bytes(&mut data, name.as_bytes());
+                1
+            }
+            SessionChange::State => {
+                data.push(b'1');
+                2
+            }
+        };
+        encoded.push(tracker);
+        put_lenenc_bytes(&mut encoded, &data);
+    }
+    encoded
 }
 
 pub(crate) fn write_error(out: &mut PacketWriter, error: &MysqlError) {
@@ -308,6 +340,7 @@ mod tests {
             warnings: 1,
             info: "abc".to_owned(),
             status,
+            changes: Vec::new(),
         };
         let column = Column {
             schema: "d",

@@ -25,6 +25,8 @@ pub struct ConnectionInfo {
     pub collation: u16,
     /// UPDATE counts rows matched instead of rows changed.
     pub found_rows: bool,
+    /// Whether OK packets may contain [`SessionChange`]s.
+    pub tracks_session: bool,
     pub encryption: Option<TlsInfo>,
     /// Compression algorithm of the connection: `zlib` or `zstd`, always at level 1.
     pub compression: Option<&'static str>,
@@ -107,6 +109,16 @@ pub struct StatementOutcome {
     /// Informational message, such as `Rows matched: 1  Changed: 1  Warnings: 0`.
     pub info: String,
     pub status: SessionStatus,
+    pub changes: Vec<SessionChange>,
+}
+
+/// A change of session state, for a client that has set `CLIENT_SESSION_TRACK`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SessionChange {
+    Variable(&'static str, String),
+    Schema(String),
+    /// Any state has changed that a connection pool would have to reset.
+    State,
 }
 
 /// Receives the results of a command in order. For each statement, call either [`ResultWriter::ok`], or
@@ -208,6 +220,10 @@ pub trait Handler: Send {
     fn set_multi_statements(&mut self, allowed: bool);
     /// Returns the session's current status flags.
     fn status(&self) -> SessionStatus;
+    /// Returns the changes that no OK packet has reported yet.
+    fn take_changes(&self) -> Vec<SessionChange> {
+        Vec::new()
+    }
     /// Returns the default database, for the process list.
     fn database(&self) -> Option<String>;
     /// Returns how long the connection may be idle: `@@wait_timeout` or `@@interactive_timeout`.

@@ -43,8 +43,8 @@ pub use auth::Account;
 pub use connection::reject_connection;
 pub use error::MysqlError;
 pub use handler::{
-    Backend, ConnectionInfo, Handler, Interrupt, PreparedMetadata, ResultWriter, SessionStatus,
-    StatementOutcome,
+    Backend, ConnectionInfo, Handler, Interrupt, PreparedMetadata, ResultWriter, SessionChange,
+    SessionStatus, StatementOutcome,
 };
 pub use peer_client::{PeerConnection, PeerError, PeerShutdownHandle};
 pub use registry::{ConnectionIdSequence, ConnectionRegistry, ProcessInfo};

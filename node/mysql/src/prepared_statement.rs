@@ -128,14 +128,18 @@ fn read_parameter<'a>(
         }
         column_type::FLOAT => Value::Double(f32::from_bits(reader.u32()?).into()),
         column_type::DOUBLE => Value::Double(f64::from_bits(reader.u64()?)),
-        column_type::DATE => return Ok(Parameter::Temporal(temporal::read_datetime(reader)?.0)),
+        column_type::DATE => return Ok(Parameter::Date(temporal::read_datetime(reader)?.0)),
         column_type::DATETIME | column_type::TIMESTAMP => {
             let (date, time) = temporal::read_datetime(reader)?;
-            return Ok(Parameter::Temporal(format!("{date} {time}")));
+            return Ok(Parameter::DateTime(format!("{date} {time}")));
         }
-        column_type::TIME => return Ok(Parameter::Temporal(temporal::read_time(reader)?)),
-        // DECIMAL, VARCHAR, BIT and all types from JSON upward are sent as strings.
-        0 | 15 | 16 | 245.. => Value::Bytes(reader.lenenc_bytes()?),
+        column_type::TIME => return Ok(Parameter::Time(temporal::read_time(reader)?)),
+        // The old and the current type code of DECIMAL.
+        0 | 246 => {
+            return Ok(Parameter::Decimal(String::from_utf8_lossy(reader.lenenc_bytes()?).into_owned()));
+        }
+        // VARCHAR, BIT and the other types from JSON upward are sent as strings.
+        15 | 16 | 245.. => Value::Bytes(reader.lenenc_bytes()?),
         _ => return Err(MalformedPacket),
     }))
 }

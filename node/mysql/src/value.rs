@@ -36,8 +36,11 @@ pub enum Value<'a> {
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Parameter<'a> {
-    /// A non-temporal value, exactly as the client sent it.
+    /// A number or a string, exactly as the client sent it.
     Value(Value<'a>),
-    /// A date, time or datetime in text form.
-    Temporal(String),
+    /// The digits of a DECIMAL.
+    Decimal(String),
+    Date(String),
+    Time(String),
+    DateTime(String),
 }

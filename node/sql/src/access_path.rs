@@ -25,6 +25,7 @@ pub(crate) enum ConstraintOp {
     /// `IS value`: NULL equals NULL.
     Is,
     IsNull,
+    IsNot,
     Gt,
     Ge,
     Lt,
@@ -75,6 +76,10 @@ pub(crate) struct AccessPath {
     pub(crate) in_position: u8,
     /// Bit mask of the equality columns that may match NULL.
     pub(crate) null_mask: u8,
+    /// Whether SQLite reads the key of each row that satisfies the query's conditions.
+    pub(crate) reports_matches: bool,
+    /// Whether the index entries determine all columns that the query reads.
+    pub(crate) is_covering: bool,
 }
 
 /// Pseudo index number for scanning the rows of a table without a primary key.
@@ -85,6 +90,7 @@ impl AccessPath {
     pub(crate) fn to_sqlite_idx_num(self) -> i32 {
         i32::from(self.index)
             | i32::from(self.equal) << 8
+            | i32::from(self.reports_matches) << 11
             | i32::from(self.low) << 12
             | i32::from(self.high) << 14
             | i32::from(self.descending) << 16
@@ -92,20 +98,23 @@ impl AccessPath {
             | i32::from(self.offset) << 18
             | i32::from(self.by_key) << 19
             | i32::from(self.in_position) << 20
+            | i32::from(self.is_covering) << 23
             | i32::from(self.null_mask & 0x7f) << 24
     }
     pub(crate) fn from_sqlite_idx_num(bits: i32) -> Self {
         let field = |shift: i32, mask: i32| (bits >> shift & mask) as u8;
         Self {
             index: field(0, 255),
-            equal: field(8, 15),
+            equal: field(8, 7),
+            reports_matches: field(11, 1) == 1,
             low: field(12, 3),
             high: field(14, 3),
             descending: field(16, 1) == 1,
             limit: field(17, 1) == 1,
             offset: field(18, 1) == 1,
             by_key: field(19, 1) == 1,
-            in_position: field(20, 15),
+            in_position: field(20, 7),
+            is_covering: field(23, 1) == 1,
             null_mask: field(24, 127),
         }
     }
@@ -207,8 +216,10 @@ pub(crate) fn choose_access_plan(
         Some(_) => IndexCandidate::new(0, table_rows).with_cost(1.0, order),
         None => IndexCandidate::new(ROWS_BY_HIDDEN_KEY, table_rows).with_cost(1.0, order),
     };
-    let is_locking = !matches!(access, TableAccess::Snapshot | TableAccess::DmlSource);
+    // A plain read locks too at SERIALIZABLE, and on a small table the index costs it nothing.
+    let is_locking = access != TableAccess::Snapshot || (statistics.rows() as f64) < table_rows;
     let avoids_full_scan = is_locking && best.equal.is_empty() && !best.has_range();
+
     let avoids_hiding_rows = access.skips_locked_rows() && !best.unique;
     for (position, index) in table
         .indexes
@@ -219,7 +230,10 @@ pub(crate) fn choose_access_plan(
     {
         let mut candidate = evaluate_index(table, index, position as u8, statistics, constraints, order);
         let narrows = !candidate.equal.is_empty() || candidate.has_range();
-        if avoids_full_scan && !candidate.equal.is_empty() || avoids_hiding_rows && narrows {
+        let may_stop_early = access != TableAccess::Snapshot && candidate.ordered && !order.is_empty();
+        if avoids_full_scan && (!candidate.equal.is_empty() || may_stop_early)
+            || avoids_hiding_rows && narrows
+        {
             candidate = candidate.with_cost(0.9, order);
         }
         let helps = narrows || candidate.ordered && !order.is_empty();
@@ -228,6 +242,20 @@ pub(crate) fn choose_access_plan(
         }
     }
     build_access_plan(table, best, statistics, constraints, order)
+}
+
+/// Returns whether a change of any column in SQLite's bit mask `used` also changes the row's entry in `index`.
+pub(crate) fn is_covering_index(table: &TableDef, index: &IndexDef, used: u64) -> bool {
+    let is_in_key = |position: &usize| {
+        [index]
+            .into_iter()
+            .chain(table.primary())
+            .any(|key| key.columns.contains(position) && key.prefixes.iter().all(Option::is_none))
+    };
+    // A key does not distinguish strings that are equal in their collation.
+    table.columns.iter().enumerate().all(|(position, column)| {
+        used >> position.min(63) & 1 == 0 || is_in_key(&position) && column.ty.collation().is_none()
+    })
 }
 
 fn evaluate_index(
@@ -356,15 +384,23 @@ fn build_access_plan(
         path.high = if constraints[high].op == ConstraintOp::Le { 1 } else { 2 };
     }
     let ordered = candidate.ordered;
-    // Push LIMIT down only if SQLite neither filters nor sorts the rows afterwards.
-    let all_taken = constraints
+    let match_marker = constraints
         .iter()
-        .enumerate()
-        .all(|(i, c)| matches!(c.op, ConstraintOp::Limit | ConstraintOp::Offset) || arguments.contains(&i));
+        .position(|c| c.usable && c.op == ConstraintOp::IsNot && c.column == table.columns.len());
+    path.reports_matches = match_marker.is_some();
+    // Push LIMIT down only if SQLite neither filters nor sorts the rows afterwards.
+    let all_taken = constraints.iter().enumerate().all(|(i, c)| {
+        matches!(c.op, ConstraintOp::Limit | ConstraintOp::Offset)
+            || arguments.contains(&i)
+            || match_marker == Some(i)
+    });
     if let Some(limit) = constraints.iter().position(|c| c.usable && c.op == ConstraintOp::Limit)
         && all_taken
         && (order.is_empty() || ordered)
     {
+        // Every row that the scan returns matches, so SQLite need not report that.
+        arguments.extend(match_marker);
+        path.reports_matches = false;
         arguments.push(limit);
         path.limit = true;
         if let Some(offset) = constraints.iter().position(|c| c.usable && c.op == ConstraintOp::Offset) {

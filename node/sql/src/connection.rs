@@ -14,6 +14,7 @@ use node_locks::Mutex;
 use node_sql_catalog::catalog::{Catalog, TableDef};
 use node_sql_catalog::column_conversion::{decimal_text, rounded_integer};
 use node_sql_catalog::context::{SessionContext, SessionState};
+use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::plan::{
     BindParameterSource, MAX_SQLITE_PARAMETERS, Query, Statement, StatementPlan, TableReference,
 };
@@ -49,6 +50,8 @@ pub(crate) struct BindValues<'a> {
     pub(crate) names: &'a [String],
     /// The parameters sent by the client.
     pub(crate) parameters: &'a [Value],
+    /// The types that the text values among `parameters` represent. A missing entry means a string.
+    pub(crate) declared_types: &'a [ParameterType],
     /// The existing row, for ON DUPLICATE KEY UPDATE.
     pub(crate) old: &'a [Value],
     /// The row that could not be inserted, for ON DUPLICATE KEY UPDATE.

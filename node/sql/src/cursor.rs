@@ -3,6 +3,8 @@
 
 mod adaptive_hash_join;
 mod hash_table;
+mod locking_reads;
+mod snapshot_reads;
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -10,19 +12,22 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::performance_schema::RowIoCounts;
-use node_sql_catalog::plan::TableAccess;
+
 use node_sql_catalog::storage::catalog_rows::{definition_key, key_after};
-use node_sql_catalog::storage::encoding::{Cell, ColumnOffsets, cell_at, decode_row, index_entry, push_key};
-use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreError, StoreTxn};
+use node_sql_catalog::storage::encoding::{Cell, ColumnOffsets, cell_at, push_key};
+use node_sql_catalog::storage::row_store::KeyRange;
+use node_sql_catalog::storage::row_store::{Key, ReadMode};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::format_timestamp_in_zone;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
 
+use self::locking_reads::LockingScan;
+use self::snapshot_reads::IndexOverlay;
 use crate::access_path::{
     AccessPath, KeyOrRange, ROWS_BY_HIDDEN_KEY, ScanConstraintValue, keys_and_ranges_to_read,
 };
-use crate::virtual_table::VirtualTableModule;
+use crate::virtual_table::{VirtualTableModule, utc_column_source};
 
 use self::adaptive_hash_join::AdaptiveHashJoinState;
 use self::hash_table::JoinHashTable;
@@ -32,8 +37,6 @@ const FIRST_BATCH_ROWS: usize = 8;
 const MAX_BATCH_ROWS: usize = 256;
 /// Target size of a batch; wide rows are read in smaller batches.
 const BATCH_BYTES: usize = 1 << 20;
-/// A scan that a LIMIT may end locks at most one row ahead for this many rows that it has examined.
-const EXAMINED_ROWS_PER_ROW_AHEAD: usize = 16;
 
 /// The state of one table scan.
 pub(crate) struct TableScan {
@@ -56,8 +59,9 @@ pub(crate) struct TableScan {
     /// The session's time zone.
     zone: SqlTimeZone,
     mode: ReadMode,
-    /// Whether the search of an UPDATE reads rows without locking them, like InnoDB's semi-consistent read.
-    peeks: bool,
+    locking: LockingScan,
+    /// The corrections to the snapshot of a secondary index, once they have been computed.
+    overlay: Option<IndexOverlay>,
     /// Buffer for a TIMESTAMP converted to the session's time zone.
     in_zone: String,
     started: bool,
@@ -156,7 +160,8 @@ impl TableScan {
             computed: SystemTableRows::default(),
             zone: SqlTimeZone::UTC,
             mode: ReadMode::Snapshot,
-            peeks: false,
+            locking: LockingScan::default(),
+            overlay: None,
             in_zone: String::new(),
             started: false,
             read: 0,
@@ -168,6 +173,7 @@ impl TableScan {
     /// Starts a scan. `arguments` holds the values of the access path's constraints, followed by LIMIT and
     /// OFFSET.
     pub(crate) fn start(&mut self, path: AccessPath, arguments: &[ScanConstraintValue]) -> SqlResult<()> {
+        self.release_unexamined_rows();
         self.at = 0;
         self.rows.clear();
         self.is_located = false;
@@ -183,11 +189,11 @@ impl TableScan {
         self.batch = FIRST_BATCH_ROWS;
         self.examined_rows = 0;
         let is_full_scan = path.equal + path.low + path.high == 0 && !path.by_key;
-        (self.zone, self.mode, self.peeks) = {
+        (self.zone, self.mode, self.locking) = {
             let mut slot = self.module.slot.lock();
             slot.touched.full_scans += u64::from(is_full_scan);
             self.may_end_early = slot.has_limit && !path.limit;
-            (slot.zone, slot.mode(self.module.access), slot.semi_consistent_read)
+            (slot.zone, slot.mode(self.module.access), LockingScan::new(&mut slot, &self.module, path))
         };
         self.spans = keys_and_ranges_to_read(&self.module.table, path, conditions, self.zone).into();
         self.fetch_batch()?;
@@ -195,6 +201,7 @@ impl TableScan {
             if self.at_end() {
                 break;
             }
+            self.locking.is_row_matched = true;
             self.advance()?;
         }
         Ok(())
@@ -236,6 +243,7 @@ impl TableScan {
             self.hash_table_mut().into_iter().for_each(JoinHashTable::advance);
             return Ok(());
         }
+        self.release_row_unless_matched();
         self.at += 1;
         self.is_located = false;
         if self.module.computed.is_none() && self.at >= self.rows.len() {
@@ -260,7 +268,12 @@ impl TableScan {
     fn stored_cell(&mut self, column: usize) -> SqlResult<Cell<'_>> {
         let module = &self.module;
         let Some((key, bytes)) = self.rows.get(self.at) else { return Ok(Cell::Null) };
-        let Some(before) = module.missing_column_values.get(column) else { return Ok(Cell::Bytes(key)) };
+        let (column, zone) = utc_column_source(&module.table, column)
+            .map_or((column, self.zone), |source| (source, SqlTimeZone::UTC));
+        let Some(before) = module.missing_column_values.get(column) else {
+            self.locking.is_row_matched = true;
+            return Ok(Cell::Bytes(key));
+        };
         if !self.is_located {
             self.located.reset(module.table.columns.len());
             self.is_located = true;
@@ -269,7 +282,7 @@ impl TableScan {
             0 => Cell::from(before),
             offset => cell_at(bytes, offset).unwrap_or(Cell::Null),
         };
-        Ok(cell_in_time_zone(cell, &module.table.columns[column].ty, self.zone, &mut self.in_zone))
+        Ok(cell_in_time_zone(cell, &module.table.columns[column].ty, zone, &mut self.in_zone))
     }
 
     /// Reads the next batch of rows, which is empty at the end of the scan.
@@ -278,12 +291,15 @@ impl TableScan {
         self.at = 0;
         let module = self.module.clone();
         let mut slot = module.slot.lock();
-        let for_update = self.mode == ReadMode::Update && !slot.searched.contains(&module.table.id);
+        let for_update = self.mode == ReadMode::Update && !self.locking.is_dml_target;
         let txn =
             slot.txn.as_mut().ok_or_else(|| SqlError::internal("a table was read outside a transaction"))?;
         while self.rows.is_empty() && self.remaining_rows > 0 {
             let Some(span) = self.spans.pop_front() else { break };
-            self.read(&module, span, &mut **txn)?;
+            match self.mode {
+                ReadMode::Snapshot => self.read_snapshot(&module.table, span, &mut **txn)?,
+                _ => self.read_with_locks(&module.table, span, &mut **txn)?,
+            }
         }
         self.rows.truncate(self.remaining_rows);
         let rewrites_rows = for_update && txn.has_other_writers() && !self.rows.is_empty();
@@ -306,124 +322,20 @@ impl TableScan {
         Ok(())
     }
 
-    /// Returns the size of the next batch of a scan that locks rows. A batch locks all of its rows and gaps
-    /// before SQLite examines the first row.
-    fn locking_batch_rows(&self) -> usize {
-        // Transactions that lock the same range queue for its first row. If the waiters already held the later
-        // gaps, an insert by the row's holder would deadlock. SKIP LOCKED must not hide unused rows from other
-        // workers.
-        if self.examined_rows == 0 || self.module.access.skips_locked_rows() {
-            1
-        } else if self.may_end_early {
-            (self.examined_rows / EXAMINED_ROWS_PER_ROW_AHEAD).clamp(1, self.batch)
-        } else {
-            self.batch
-        }
+    /// Returns the secondary index that the scan reads, or `None` if it reads the rows directly.
+    fn secondary_index<'t>(&self, table: &'t TableDef) -> Option<&'t IndexDef> {
+        let position = (self.path.index != ROWS_BY_HIDDEN_KEY).then_some(self.path.index)?;
+        table.indexes.get(usize::from(position)).filter(|index| !index.primary)
     }
 
-    fn read(
-        &mut self,
-        module: &VirtualTableModule,
-        span: KeyOrRange,
-        txn: &mut dyn StoreTxn,
-    ) -> SqlResult<()> {
-        let mode = self.mode;
-        let no_wait = module.access.is_nowait() || module.access.skips_locked_rows();
-        let index = match self.path.index {
-            ROWS_BY_HIDDEN_KEY => None,
-            position => module.table.indexes.get(usize::from(position)).filter(|i| !i.primary),
-        };
-        let mut range = match span {
-            KeyOrRange::Point(key) => {
-                if no_wait && !try_lock_row(txn, &key, module.access)? {
-                    return Ok(());
-                }
-                if let Some(row) = txn.get(&key, mode)? {
-                    self.rows.push((key, row));
-                }
-                return Ok(());
-            }
-            KeyOrRange::Range(range) => range,
-        };
-        let mode =
-            if module.access == TableAccess::Update && self.peeks { ReadMode::Optimistic } else { mode };
-        let is_unique_lookup = index.is_some_and(|index| self.path.is_unique_lookup(index));
-        let locks_range = !matches!(mode, ReadMode::Snapshot | ReadMode::Optimistic) && !is_unique_lookup;
-        let batch_rows =
-            if locks_range { self.locking_batch_rows() } else { self.batch }.min(self.remaining_rows);
-        // Index entries are read without locks; the rows are then locked and checked again.
-        let scan_mode = match module.access {
-            // SKIP LOCKED takes no gap lock, so it also skips rows that other transactions are inserting.
-            access if access.skips_locked_rows() => ReadMode::Latest,
-            access if access.is_nowait() => ReadMode::GapLockNoWait,
-            _ if mode == ReadMode::Optimistic => mode,
-            _ if index.is_some() && mode != ReadMode::Snapshot => ReadMode::GapLock,
-            _ => mode,
-        };
-        let mut found = Vec::new();
-        if mode != ReadMode::Snapshot && is_unique_lookup {
-            // An existing unique key already blocks inserts, so no gap lock is needed.
-            found = txn.scan(&range, false, batch_rows, ReadMode::Latest)?;
-            if let [(entry, row_key)] = &found[..]
-                && let Some(index) = index.filter(|_| !no_wait && mode != ReadMode::Optimistic)
-            {
-                if let Some(row) = fetch_indexed_row(module, index, txn, entry, row_key, mode)? {
-                    self.rows.push((row_key.clone(), row));
-                    return Ok(());
-                }
-                // The row lost its key before it was locked, so the gap lock is needed after all.
-                found.clear();
-            }
+    /// Queues the part of a range that follows the key `last` in scan order.
+    fn continue_after(&mut self, mut range: KeyRange, last: &Key) {
+        if self.path.descending {
+            range.end = Some(last.clone());
+        } else {
+            range.start = key_after(last);
         }
-        if found.is_empty() {
-            let scanned = txn.scan(&range, self.path.descending, batch_rows, scan_mode);
-            found = scanned.map_err(|error| map_lock_error(error, module.access))?;
-        }
-        if found.len() >= batch_rows
-            && let Some((last, _)) = found.last()
-        {
-            if self.path.descending {
-                range.end = Some(last.clone());
-            } else {
-                range.start = key_after(last);
-            }
-            self.spans.push_front(KeyOrRange::Range(range));
-        }
-        match index {
-            None if no_wait => {
-                for (key, _) in found {
-                    if try_lock_row(txn, &key, module.access)?
-                        && let Some(row) = txn.get(&key, mode)?
-                    {
-                        self.rows.push((key, row));
-                    }
-                }
-            }
-            None => self.rows = found,
-            Some(index) => {
-                if let Some(intent) = mode.lock_intent().filter(|_| !no_wait) {
-                    txn.request_locks(&mut found.iter().map(|(_, row_key)| (row_key, intent)))?;
-                }
-                for (entry, mut row_key) in found {
-                    while !no_wait || try_lock_row(txn, &row_key, module.access)? {
-                        if let Some(row) = fetch_indexed_row(module, index, txn, &entry, &row_key, mode)? {
-                            self.rows.push((row_key, row));
-                            break;
-                        }
-                        if mode == ReadMode::Snapshot || !index.unique {
-                            break;
-                        }
-                        // The transaction that removed the row may have given its unique value to another row.
-                        // That is not an insert into the index, so no gap lock has prevented it.
-                        match txn.get(&entry, ReadMode::Latest)? {
-                            Some(successor) if successor != row_key => row_key = successor,
-                            _ => break,
-                        }
-                    }
-                }
-            }
-        }
-        Ok(())
+        self.spans.push_front(KeyOrRange::Range(range));
     }
 }
 
@@ -449,40 +361,4 @@ fn cell_in_time_zone<'a>(
         }
         (cell, _) => cell,
     }
-}
-
-/// Locks a row without waiting. Returns false if the row is locked and SKIP LOCKED skips it.
-fn try_lock_row(txn: &mut dyn StoreTxn, key: &Key, access: TableAccess) -> SqlResult<bool> {
-    match txn.try_lock_row(key, access.is_exclusive()) {
-        Ok(()) => Ok(true),
-        Err(StoreError::LockTimeout) if access.skips_locked_rows() => Ok(false),
-        Err(error) => Err(map_lock_error(error, access)),
-    }
-}
-
-/// Converts a row store error to a SQL error. For a NOWAIT read, a lock timeout becomes MySQL's NOWAIT error.
-fn map_lock_error(error: StoreError, access: TableAccess) -> SqlError {
-    match error {
-        StoreError::LockTimeout if access.is_nowait() => SqlError::lock_nowait(),
-        error => error.into(),
-    }
-}
-
-/// Fetches the row that an index entry points to. A locking read sees the latest version of the row, and
-/// skips the row if that version no longer matches the entry.
-fn fetch_indexed_row(
-    module: &VirtualTableModule,
-    index: &IndexDef,
-    txn: &mut dyn StoreTxn,
-    entry: &Key,
-    row_key: &Key,
-    mode: ReadMode,
-) -> SqlResult<Option<Bytes>> {
-    let Some(row) = txn.get(row_key, mode)? else { return Ok(None) };
-    if mode == ReadMode::Snapshot {
-        return Ok(Some(row));
-    }
-    let values = decode_row(&module.table, &row)?;
-    let now = index_entry(&module.table, index, &values, row_key);
-    Ok((now.key == *entry).then_some(row))
 }

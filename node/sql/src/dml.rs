@@ -64,6 +64,8 @@ pub(crate) struct DmlExecutor<'a> {
     pub(crate) no_auto_value_on_zero: bool,
     /// Matched rows count as affected (the client's CLIENT_FOUND_ROWS).
     pub(crate) found_rows: bool,
+    /// Whether the transaction continues after the statement.
+    pub(crate) in_transaction: bool,
     /// The session's `foreign_key_checks` setting.
     pub(crate) foreign_key_checks: bool,
     /// The session's time zone.
@@ -90,6 +92,7 @@ impl<'a> DmlExecutor<'a> {
             row_limit_bytes: variables.transaction_limit().bytes(),
             no_auto_value_on_zero: sql_mode.contains(SqlMode::NO_AUTO_VALUE_ON_ZERO),
             found_rows: false,
+            in_transaction: true,
             foreign_key_checks: variables.get_int("foreign_key_checks") != 0,
             zone: variables.zone(),
             zeros: AllowedZeroDates::from_sql_mode(sql_mode),
@@ -192,7 +195,7 @@ impl<'a> DmlExecutor<'a> {
     where
         'a: 'b,
     {
-        RowWriter { store: &**self.store, slot: &self.engine.slot, table, wait: self.wait }
+        RowWriter { store: &**self.store, slot: &self.engine.slot, table, wait: self.wait, is_upsert: false }
     }
 
     /// Locks a table against schema changes, and ensures that the transaction commits only if the table still

@@ -13,7 +13,7 @@ use node_sql_catalog::catalog::{
 use node_sql_catalog::session::table_locks::MetadataLockMode;
 use node_sql_catalog::storage::catalog_rows::key_after as after_key;
 use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_prefix, prefix_range, push_key};
-use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreError, StoreTxn};
+use node_sql_catalog::storage::row_store::{GapLockKind, Key, KeyRange, ReadMode, StoreError, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_identifier;
 use node_sql_types::types::Value;
@@ -23,8 +23,6 @@ use crate::rows::with_txn;
 
 /// Maximum depth of cascading actions, as in MySQL.
 const CASCADES_MAX: usize = 15;
-/// Number of child rows read per scan.
-const BATCH: usize = 256;
 
 /// Formats a foreign key for an error message: `` (`db`.`child`, CONSTRAINT `name` FOREIGN KEY (…) REFERENCES
 /// `parent` (…)) ``.
@@ -90,13 +88,37 @@ pub(crate) fn has_parent(
         // Wait for another transaction that may have inserted the parent but not committed yet.
         found = txn.scan(&range, false, 1, ReadMode::GapLock)?;
     }
-    let Some((entry, row)) = found.into_iter().next() else { return Ok(false) };
+    let Some((entry, row)) = found.into_iter().next() else {
+        if locks {
+            txn.lock_gap(&range.start, GapLockKind::SearchEnd)?;
+        }
+        return Ok(false);
+    };
     // Lock the index entry too, because the parent's key may be updated.
     if !index.primary && txn.get(&entry, mode)?.is_none() {
         return Ok(false);
     }
     let row_key = if index.primary { entry } else { row };
     if locks { txn.lock_parent(&row_key) } else { Ok(txn.get(&row_key, mode)?.is_some()) }
+}
+
+/// Locks the first index entry in `rest`, which is the unprocessed part of `children`, and returns its row key.
+/// It waits for a transaction that is deleting the child or moving it to another parent.
+fn lock_next_child(
+    txn: &mut dyn StoreTxn,
+    index: &IndexDef,
+    children: &KeyRange,
+    rest: &mut KeyRange,
+) -> Result<Option<Key>, StoreError> {
+    while let Some((entry, _)) = txn.scan(rest, false, 1, ReadMode::Latest)?.pop() {
+        if let Some(value) = txn.get(&entry, ReadMode::Share)? {
+            rest.start = after_key(&entry);
+            return Ok(Some(if index.primary { entry } else { value }));
+        }
+        // The child may only have received another primary key, which can sort before the old one.
+        rest.start = children.start.clone();
+    }
+    txn.lock_gap(&rest.start, GapLockKind::SearchEnd).map(|()| None)
 }
 
 impl DmlExecutor<'_> {
@@ -111,10 +133,14 @@ impl DmlExecutor<'_> {
         if !self.foreign_key_checks {
             return Ok(());
         }
+        // A new primary key gives the row new entries in all indexes, so every foreign key is checked again.
+        let primary_key = table.primary().map_or(&[][..], |primary| &primary.columns);
         for key in &table.foreign_keys {
             let columns = column_ordinals(table, &key.columns);
             let values: Vec<Value> = columns.iter().map(|column| new[*column].clone()).collect();
-            let same = old.is_some_and(|old| columns.iter().all(|column| old[*column] == new[*column]));
+            let same = old.is_some_and(|old| {
+                columns.iter().chain(primary_key).all(|column| old[*column] == new[*column])
+            });
             if same || values.iter().any(Value::is_null) {
                 continue;
             }
@@ -186,18 +212,11 @@ impl DmlExecutor<'_> {
             return Err(row_referenced_error(child));
         };
         self.check_definition_at_commit(table, !table.has_current_sort_order(index))?;
-        let mut rest = prefix_range(index_key_prefix(table, index, before));
-        loop {
-            let found = with_txn(&self.engine.slot, |txn| txn.scan(&rest, false, BATCH, ReadMode::Latest))?;
-            // Continue after the rows that were already processed.
-            if let Some((last, _)) = found.last() {
-                rest.start = after_key(last);
-            }
-            let rows = found.into_iter().map(|(entry, row)| if index.primary { entry } else { row });
-            let rows: Vec<Key> = rows.collect();
-            if rows.is_empty() {
-                return Ok(());
-            }
+        let children = prefix_range(index_key_prefix(table, index, before));
+        let mut rest = children.clone();
+        while let Some(row_key) =
+            with_txn(&self.engine.slot, |txn| lock_next_child(txn, index, &children, &mut rest))?
+        {
             if !matches!(action, "CASCADE" | "SET NULL") {
                 return Err(row_referenced_error(child));
             }
@@ -207,29 +226,34 @@ impl DmlExecutor<'_> {
             }
             self.lock_table_definition(table)?;
             let writer = self.row_writer(table);
-            for row_key in rows {
-                let row = with_txn(&self.engine.slot, |txn| txn.get(&row_key, ReadMode::Update))?;
-                let Some(row) = row else { continue };
-                let old = decode_row(table, &row)?;
-                if action == "CASCADE" && after.is_none() {
-                    // Delete before cascading, because the row may be its own child.
-                    writer.delete(&row_key, &old)?;
-                    self.apply_referential_actions(table, (&row_key, &old), None, depth + 1)?;
-                    continue;
-                }
-                let mut new = old.clone();
-                for (position, column) in columns.iter().enumerate() {
-                    new[*column] = match (action, after) {
-                        ("CASCADE", Some(after)) => {
-                            self.convert_value(after[position].clone(), &table.columns[*column], 1, true)?
-                        }
-                        _ => Value::Null,
-                    };
-                }
-                self.apply_row_expressions(table, &mut new, 1, true)?;
-                writer.update(&row_key, &old, &new)?.map_err(|duplicate| duplicate.error)?;
-                self.apply_referential_actions(table, (&row_key, &old), Some(&new), depth + 1)?;
+
+            let row = with_txn(&self.engine.slot, |txn| txn.get(&row_key, ReadMode::Update))?;
+            let Some(row) = row else { continue };
+            let old = decode_row(table, &row)?;
+            // Locks do not reach other instances, where the row may have moved to another parent.
+            let referenced: Vec<Value> = columns.iter().map(|column| old[*column].clone()).collect();
+            if index_key_prefix(table, index, &referenced) != children.start {
+                continue;
             }
+            if action == "CASCADE" && after.is_none() {
+                // Delete before cascading, because the row may be its own child.
+                writer.delete(&row_key, &old)?;
+                self.apply_referential_actions(table, (&row_key, &old), None, depth + 1)?;
+                continue;
+            }
+            let mut new = old.clone();
+            for (position, column) in columns.iter().enumerate() {
+                new[*column] = match (action, after) {
+                    ("CASCADE", Some(after)) => {
+                        self.convert_value(after[position].clone(), &table.columns[*column], 1, true)?
+                    }
+                    _ => Value::Null,
+                };
+            }
+            self.apply_row_expressions(table, &mut new, 1, true)?;
+            writer.update(&row_key, &old, &new)?.map_err(|duplicate| duplicate.error)?;
+            self.apply_referential_actions(table, (&row_key, &old), Some(&new), depth + 1)?;
         }
+        Ok(())
     }
 }

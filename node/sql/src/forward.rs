@@ -7,6 +7,7 @@
 
 use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::context::{Warning, WarningLevel};
+use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::plan::IsolationLevel;
 use node_sql_catalog::storage::encoding::{push_values, read_values};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -43,6 +44,12 @@ pub(crate) struct ForwardRequest {
     pub(crate) read_only: bool,
     /// Number of leading values that are parameters. The rest are the values of system and user variables.
     pub(crate) parameters: usize,
+    /// The types that the text values among the parameters represent.
+    #[serde(default)]
+    pub(crate) declared_types: Vec<ParameterType>,
+    /// The user variables from which EXECUTE has taken the parameters.
+    #[serde(default)]
+    pub(crate) parameter_names: Vec<String>,
     pub(crate) variables: Vec<String>,
     pub(crate) carried: ForwardedSessionState,
     /// The replica's name and the session's connection id on it.
@@ -76,6 +83,9 @@ pub(crate) enum ForwardResponseChunk {
         /// Whether the session has an open transaction on the writer.
         open: bool,
         carried: ForwardedSessionState,
+        /// The system variables that the session has set, whose values follow those of the user variables.
+        #[serde(default)]
+        variables: Option<Vec<String>>,
     },
 }
 

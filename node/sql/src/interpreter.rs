@@ -77,6 +77,8 @@ pub(crate) trait StatementRunner {
         values: BindValues<'_>,
         on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<u64>;
+    /// Evaluates an expression of the program.
+    fn evaluate(&mut self, query: &Query, values: BindValues<'_>) -> SqlResult<Value>;
     /// Runs a statement that is not a query, or a query whose rows are sent to the client.
     fn run(&mut self, statement: &Statement, values: BindValues<'_>) -> SqlResult<()>;
     /// Waits until a failed statement of the program can be retried. If this returns a retryable error, the
@@ -140,11 +142,9 @@ pub(crate) fn call(
         }
         let mut value = Value::Null;
         if parameter.mode != ParameterMode::Out {
-            let read = runner.read(argument, values, &mut |row| {
-                value = row.first().cloned().unwrap_or(Value::Null);
-                Ok(())
-            });
-            read.map_err(|error| if has_side_effects { error.without_retry() } else { error })?;
+            value = runner
+                .evaluate(argument, values)
+                .map_err(|error| if has_side_effects { error.without_retry() } else { error })?;
             has_side_effects |= argument.calls_stored_functions;
         }
         locals.push(called.program.convert_for_variable(locals.len(), value, runner.context())?);
@@ -232,13 +232,15 @@ impl<'p> Interpreter<'p, '_> {
                 Some(flow) => Ok(flow),
                 None => self.run_statements(otherwise.as_deref().unwrap_or_default()),
             },
-            ProgramStatement::Case(arms, otherwise) => {
-                match (self.run_first_matching_branch(arms)?, otherwise) {
-                    (Some(flow), _) => Ok(flow),
-                    (None, Some(steps)) => self.run_statements(steps),
-                    (None, None) => {
-                        self.handle_error(SqlError::new(1339, "Case not found for CASE statement"))
-                    }
+            ProgramStatement::Case { selector, arms, otherwise } => {
+                let selected = self.evaluate(selector).and_then(|position| {
+                    let arm = position.text().parse::<usize>().ok().and_then(|position| arms.get(position));
+                    arm.or(otherwise.as_ref())
+                        .ok_or_else(|| SqlError::new(1339, "Case not found for CASE statement"))
+                });
+                match selected {
+                    Ok(steps) => self.run_statements(steps),
+                    Err(error) => self.handle_error(error),
                 }
             }
             ProgramStatement::Loop { label, condition, body, until } => {
@@ -585,12 +587,7 @@ impl<'p> Interpreter<'p, '_> {
     }
 
     fn query_single_value(&mut self, query: &Query) -> SqlResult<Value> {
-        let mut found = Value::Null;
-        self.runner.read(query, bind_locals(self.locals), &mut |row| {
-            found = row.first().cloned().unwrap_or(Value::Null);
-            Ok(())
-        })?;
-        Ok(found)
+        self.runner.evaluate(query, bind_locals(self.locals))
     }
 
     /// Evaluates an expression.

@@ -37,7 +37,9 @@ pub use node_sql_catalog::plan::IsolationLevel;
 pub use node_sql_catalog::session::cluster_locks;
 pub use node_sql_catalog::storage::export_filter::DroppedDataFilter;
 pub use node_sql_catalog::storage::{encoding, format_versions, row_store};
-pub use node_sql_catalog::{accounts, column_conversion, context, fault_injection, name_case, variables};
+pub use node_sql_catalog::{
+    accounts, column_conversion, context, fault_injection, name_case, parameters, variables,
+};
 pub use node_sql_parser::lexer::decode_statement;
 pub use node_sql_types::{charset, coercibility, collation, error, temporal, time_zone, types};
 

@@ -7,7 +7,7 @@ use node_sql_catalog::catalog::{Catalog, ColumnDef, ColumnDefault, TableDef};
 use node_sql_catalog::plan::Query;
 use node_sql_frontend::{translate_for_column, translate_row_expression};
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::types::{ColumnType, Value};
+use node_sql_types::types::Value;
 
 use crate::connection::{BindValues, QueryEngine, with_translate_context};
 
@@ -45,7 +45,7 @@ impl RowExpressions {
         };
         let for_column = |text: &str, column: &ColumnDef| {
             with_translate_context(&engine.context, catalog, |ctx| {
-                translate_for_column(text, table, Some(&column.ty), ctx)
+                translate_for_column(text, table, Some(column), ctx)
             })
         };
         let (mut defaults, mut generated, mut checks) = (Vec::new(), Vec::new(), Vec::new());
@@ -54,13 +54,7 @@ impl RowExpressions {
                 defaults.push((position, for_column(text, column)?));
             }
             if let Some(by) = &column.generated {
-                generated.push((
-                    position,
-                    match column.ty {
-                        ColumnType::Json => for_column(&by.expression, column)?,
-                        _ => translate(&by.expression)?,
-                    },
-                ));
+                generated.push((position, for_column(&by.expression, column)?));
             }
         }
         for check in table.checks.iter().filter(|check| check.enforced) {

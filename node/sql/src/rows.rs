@@ -1,15 +1,18 @@
 //! Applies single-row changes to a table's rows and index entries within a transaction.
 
+use bytes::Bytes;
 use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::column_conversion::auto_increment_value;
 use node_sql_catalog::performance_schema::RowIoCounts;
 use node_sql_catalog::schema::multi_valued;
+use node_sql_catalog::storage::catalog_rows::key_after;
 use node_sql_catalog::storage::encoding::{
     IndexEntry, ROW_INDEX, decode_row, encode_row, hidden_row_key, hidden_row_number, index_entries,
-    index_entry, index_range, row_key,
+    index_range, row_key,
 };
 use node_sql_catalog::storage::row_store::{
-    HIDDEN_ROW_COUNTER_FLAG, Key, LockWait, ReadMode, RowLockIntent, RowStore, StoreError, StoreTxn,
+    GapLockKind, HIDDEN_ROW_COUNTER_FLAG, Key, LockWait, ReadMode, RowLockIntent, RowStore, Savepoint,
+    StoreError, StoreTxn,
 };
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
@@ -27,6 +30,7 @@ pub(crate) struct DuplicateKey {
     pub(crate) error: SqlError,
     /// Whether the violated index contains the AUTO_INCREMENT column.
     pub(crate) includes_auto_increment: bool,
+    pub(crate) is_last_unique_index: bool,
 }
 
 /// Writes the rows of one table. The mutex around the session's transaction is locked for each operation
@@ -36,6 +40,31 @@ pub(crate) struct RowWriter<'a> {
     pub(crate) slot: &'a SharedTxnState,
     pub(crate) table: &'a TableDef,
     pub(crate) wait: LockWait,
+    /// Whether the statement changes the row that it duplicates, and therefore locks it exclusively.
+    pub(crate) is_upsert: bool,
+}
+
+/// The index entries that a row change deletes and inserts.
+#[derive(Default)]
+struct EntryChanges {
+    removed: Vec<IndexEntry>,
+    added: Vec<IndexEntry>,
+}
+
+impl EntryChanges {
+    /// Compares two sorted lists of entries. All entries change with the row's key, because they refer to it.
+    fn between(before: Vec<IndexEntry>, after: Vec<IndexEntry>, is_new_key: bool) -> Self {
+        if is_new_key {
+            return Self { removed: before, added: after };
+        }
+        let only_in = |all: &[IndexEntry], others: &[IndexEntry]| {
+            all.iter()
+                .filter(|entry| others.binary_search_by(|other| other.key.cmp(&entry.key)).is_err())
+                .cloned()
+                .collect()
+        };
+        Self { removed: only_in(&before, &after), added: only_in(&after, &before) }
+    }
 }
 
 /// Runs `body` with the open transaction.
@@ -62,12 +91,13 @@ pub(crate) fn delete_row(
     key: &Key,
     old: &[Value],
 ) -> Result<(), StoreError> {
+    txn.delete(key.clone())?;
     for index in table.indexes.iter().filter(|index| !index.primary) {
         for entry in index_entries(table, index, old, key) {
             txn.delete(entry.key)?;
         }
     }
-    txn.delete(key.clone())
+    Ok(())
 }
 
 impl RowWriter<'_> {
@@ -78,79 +108,155 @@ impl RowWriter<'_> {
         self.slot.lock().touched.record(self.table.id, if by_key { 0 } else { ROWS_BY_HIDDEN_KEY }, change);
     }
 
-    /// Returns the indexes whose entries are stored separately from the table's rows.
-    fn secondary_indexes(&self) -> impl Iterator<Item = &IndexDef> {
-        self.table.indexes.iter().filter(|i| !i.primary && !i.spatial)
+    /// Returns the indexes whose entries are stored separately from the table's rows, in the order in which MySQL
+    /// maintains them. The order decides which of several duplicates a statement finds.
+    fn secondary_indexes(&self) -> Vec<&IndexDef> {
+        let mut indexes: Vec<&IndexDef> =
+            self.table.indexes.iter().filter(|i| !i.primary && !i.spatial).collect();
+        indexes.sort_by_key(|index| match index.unique {
+            true => (
+                false,
+                index.columns.iter().any(|column| self.table.columns[*column].nullable),
+                index.prefixes.iter().any(Option::is_some),
+            ),
+            false => (true, false, false),
+        });
+        indexes
     }
 
     fn duplicate(&self, index: &IndexDef, row: &[Value], row_key: Key) -> DuplicateKey {
         let includes_auto_increment =
             index.columns.iter().any(|column| self.table.columns[*column].auto_increment);
-        DuplicateKey { row_key, error: duplicate_entry(self.table, index, row), includes_auto_increment }
+        let is_last_unique_index = self
+            .secondary_indexes()
+            .iter()
+            .rfind(|other| other.unique)
+            .is_none_or(|last| std::ptr::eq(*last, index));
+        DuplicateKey {
+            row_key,
+            error: duplicate_entry(self.table, index, row),
+            includes_auto_increment,
+            is_last_unique_index,
+        }
     }
 
-    fn lock(&self, key: &Key) -> SqlResult<Option<bytes::Bytes>> {
-        with_txn(self.slot, |txn| txn.lock(key, self.wait))
+    /// Locks a key that must be unique, and returns its value if it exists.
+    fn check_duplicate(&self, txn: &mut dyn StoreTxn, key: &Key) -> Result<Option<Bytes>, StoreError> {
+        if self.is_upsert { txn.lock(key, self.wait) } else { txn.lock_or_share(key, self.wait) }
     }
 
-    /// Returns a row's entries in a FULLTEXT or multi-valued index, sorted by key.
-    fn multiple_entries(&self, index: &IndexDef, row: &[Value], key: &Key) -> SqlResult<Vec<IndexEntry>> {
+    /// Returns a row's entries in an index, sorted by key.
+    fn entries(&self, index: &IndexDef, row: &[Value], key: &Key) -> SqlResult<Vec<IndexEntry>> {
         match index.indexes_array {
             true => multi_valued::entries(self.table, index, row, key),
             false => Ok(index_entries(self.table, index, row, key)),
         }
     }
 
-    /// Locks the unique ones among a row's new entries. Returns the key of the first row that already has one.
-    fn find_owner<'e>(&self, entries: impl Iterator<Item = &'e IndexEntry>) -> SqlResult<Option<Key>> {
-        let mut owners = entries.filter(|entry| entry.unique).map(|entry| self.lock(&entry.key));
-        owners.find_map(Result::transpose).transpose()
-    }
-
-    /// Inserts a complete row and returns its key. All unique keys are checked before anything is written.
-    pub(crate) fn insert(&self, row: &[Value]) -> SqlResult<Result<Key, DuplicateKey>> {
-        let key = match self.table.primary() {
-            Some(primary) => {
-                let key = row_key(self.table, primary, row);
-                if self.lock(&key)?.is_some() {
-                    return Ok(Err(self.duplicate(primary, row, key)));
-                }
-                key
+    /// Writes a row and its index entries in InnoDB's order, which determines the locks that a waiting or failing
+    /// statement holds. A duplicate undoes the writes. `check_parents` runs after the unique indexes.
+    fn write(
+        &self,
+        old: Option<(&Key, &[Value])>,
+        (key, row): (Key, &[Value]),
+        check_parents: &dyn Fn() -> SqlResult<()>,
+    ) -> SqlResult<Result<Key, DuplicateKey>> {
+        let is_new_key = old.is_none_or(|(old_key, _)| *old_key != key);
+        let (mark, duplicate) = with_txn(self.slot, |txn| {
+            let mark = txn.savepoint();
+            if let Some((old_key, _)) = old.filter(|_| is_new_key) {
+                txn.delete(old_key.clone())?;
             }
-            None => hidden_row_key(self.table.id, self.next_hidden_row_id()?),
-        };
-        let mut entries = Vec::with_capacity(self.table.indexes.len());
+            if let Some(primary) = self.table.primary().filter(|_| is_new_key)
+                && self.check_duplicate(txn, &key)?.is_some()
+            {
+                txn.rollback_to(mark);
+                return Ok((mark, Some(primary)));
+            }
+            txn.put(key.clone(), encode_row(self.table, row)).map(|()| (mark, None))
+        })?;
+        if let Some(primary) = duplicate {
+            return Ok(Err(self.duplicate(primary, row, key)));
+        }
+        let mut non_unique = EntryChanges::default();
         for index in self.secondary_indexes() {
-            if !index.is_ordered() {
-                let all = self.multiple_entries(index, row, &key)?;
-                if let Some(other) = self.find_owner(all.iter())? {
-                    return Ok(Err(self.duplicate(index, row, other)));
-                }
-                entries.extend(all);
+            if !is_new_key
+                && old.is_some_and(|(_, old)| index.columns.iter().all(|column| old[*column] == row[*column]))
+            {
                 continue;
             }
-            let entry = index_entry(self.table, index, row, &key);
-            if entry.unique
-                && let Some(other) = self.lock(&entry.key)?
+            let before =
+                old.map_or_else(Vec::new, |(old_key, old)| index_entries(self.table, index, old, old_key));
+            let changes = EntryChanges::between(before, self.entries(index, row, &key)?, is_new_key);
+            if !index.unique {
+                non_unique.removed.extend(changes.removed);
+                non_unique.added.extend(changes.added);
+            } else if let Some(owner) =
+                with_txn(self.slot, |txn| self.write_entries(txn, changes, &key, mark))?
             {
-                return Ok(Err(self.duplicate(index, row, other)));
+                return Ok(Err(self.duplicate(index, row, owner)));
             }
-            entries.push(entry);
         }
-        let value = encode_row(self.table, row);
+        check_parents()?;
         with_txn(self.slot, |txn| {
-            txn.put(key.clone(), value)?;
-            txn.request_locks(&mut entries.iter().map(|entry| (&entry.key, RowLockIntent::Insert)))?;
-            for entry in entries {
-                match entry.unique {
-                    true => txn.put(entry.key, key.clone())?,
-                    false => txn.put_index_entry(entry.key, key.clone())?,
+            let removed = non_unique.removed.iter().map(|entry| (&entry.key, RowLockIntent::Update));
+            txn.request_locks(
+                &mut removed.chain(non_unique.added.iter().map(|entry| (&entry.key, RowLockIntent::Insert))),
+            )?;
+            self.write_entries(txn, non_unique, &key, mark)
+        })?;
+        Ok(Ok(key))
+    }
+
+    /// Applies changes to a row's index entries. If another row has one of them, rolls back to `mark` and returns
+    /// that row's key.
+    fn write_entries(
+        &self,
+        txn: &mut dyn StoreTxn,
+        changes: EntryChanges,
+        row_key: &Key,
+        mark: Savepoint,
+    ) -> Result<Option<Key>, StoreError> {
+        changes.removed.iter().try_for_each(|entry| txn.delete(entry.key.clone()))?;
+        for entry in changes.added {
+            if !entry.unique {
+                txn.put_index_entry(entry.key, row_key.clone())?;
+                continue;
+            }
+            let was_deleted = txn.has_written(&entry.key);
+            let owner = self.check_duplicate(txn, &entry.key)?;
+            if owner.is_some() || was_deleted {
+                txn.lock_gap(&entry.key, GapLockKind::DuplicateCheck)?;
+            }
+            if owner.is_some() {
+                txn.rollback_to(mark);
+                return Ok(owner);
+            }
+            // InnoDB's duplicate check continues past a deleted entry.
+            if was_deleted {
+                let next = key_after(&entry.key);
+                txn.lock_gap(&next, GapLockKind::DuplicateCheck)?;
+                if self.is_upsert {
+                    txn.lock_neighbor(&next, false, true)?;
                 }
             }
-            Ok(())
-        })?;
-        self.record_row_io(RowIoCounts { inserted: 1, ..RowIoCounts::default() });
-        Ok(Ok(key))
+            txn.put(entry.key, row_key.clone())?;
+        }
+        Ok(None)
+    }
+
+    /// Inserts a complete row and returns its key.
+    pub(crate) fn insert(
+        &self,
+        row: &[Value],
+        check_parents: &dyn Fn() -> SqlResult<()>,
+    ) -> SqlResult<Result<Key, DuplicateKey>> {
+        let key = match self.table.primary() {
+            Some(primary) => row_key(self.table, primary, row),
+            None => hidden_row_key(self.table.id, self.next_hidden_row_id()?),
+        };
+        let written = self.write(None, (key, row), check_parents)?;
+        Ok(written.inspect(|_| self.record_row_io(RowIoCounts { inserted: 1, ..RowIoCounts::default() })))
     }
 
     fn next_hidden_row_id(&self) -> SqlResult<u64> {
@@ -187,75 +293,21 @@ impl RowWriter<'_> {
         old: &[Value],
         new: &[Value],
     ) -> SqlResult<Result<Key, DuplicateKey>> {
-        let new_key = match self.table.primary() {
-            Some(primary) => {
-                let new_key = row_key(self.table, primary, new);
-                if new_key != *key && self.lock(&new_key)?.is_some() {
-                    return Ok(Err(self.duplicate(primary, new, new_key)));
-                }
-                new_key
-            }
-            None => key.clone(),
-        };
+        self.update_with_parent_check(key, old, new, &|| Ok(()))
+    }
+
+    pub(crate) fn update_with_parent_check(
+        &self,
+        key: &Key,
+        old: &[Value],
+        new: &[Value],
+        check_parents: &dyn Fn() -> SqlResult<()>,
+    ) -> SqlResult<Result<Key, DuplicateKey>> {
+        let new_key =
+            self.table.primary().map_or_else(|| key.clone(), |primary| row_key(self.table, primary, new));
         self.prevent_auto_increment_reuse(old, Some(new))?;
-        let moved = new_key != *key;
-        let mut changes: Vec<(IndexEntry, IndexEntry)> = Vec::new();
-        let (mut removed, mut added) = (Vec::new(), Vec::new());
-        for index in self.secondary_indexes() {
-            if !index.is_ordered() {
-                if moved || index.columns.iter().any(|column| old[*column] != new[*column]) {
-                    let before = index_entries(self.table, index, old, key);
-                    let after = self.multiple_entries(index, new, &new_key)?;
-                    // The old and the new list of index entries are both sorted.
-                    let is_in = |all: &[IndexEntry], one: &IndexEntry| {
-                        all.binary_search_by(|it| it.key.cmp(&one.key)).is_ok()
-                    };
-                    removed
-                        .extend(before.iter().filter(|one| !is_in(&after, one)).map(|one| one.key.clone()));
-                    if let Some(other) = self.find_owner(after.iter().filter(|one| !is_in(&before, one)))? {
-                        return Ok(Err(self.duplicate(index, new, other)));
-                    }
-                    // A unique entry keeps its key when the row moves, but must refer to the new row key.
-                    let written = after.iter().filter(|one| moved || !is_in(&before, one));
-                    added.extend(written.map(|one| one.key.clone()));
-                }
-                continue;
-            }
-            let before = index_entry(self.table, index, old, key);
-            let after = index_entry(self.table, index, new, &new_key);
-            if before == after && !moved {
-                continue;
-            }
-            if after.unique
-                && after.key != before.key
-                && let Some(other) = self.lock(&after.key)?
-            {
-                return Ok(Err(self.duplicate(index, new, other)));
-            }
-            changes.push((before, after));
-        }
-        let value = encode_row(self.table, new);
-        with_txn(self.slot, |txn| {
-            let rekeyed = || changes.iter().filter(|(before, after)| before.key != after.key);
-            let deleted = removed.iter().chain(rekeyed().map(|(before, _)| &before.key));
-            let inserted = added.iter().chain(rekeyed().map(|(_, after)| &after.key));
-            let deleted = deleted.map(|entry| (entry, RowLockIntent::Update));
-            txn.request_locks(&mut deleted.chain(inserted.map(|entry| (entry, RowLockIntent::Insert))))?;
-            removed.into_iter().try_for_each(|entry| txn.delete(entry))?;
-            added.into_iter().try_for_each(|entry| txn.put(entry, new_key.clone()))?;
-            for (before, after) in changes {
-                if before.key != after.key {
-                    txn.delete(before.key)?;
-                }
-                txn.put(after.key, new_key.clone())?;
-            }
-            if moved {
-                txn.delete(key.clone())?;
-            }
-            txn.put(new_key.clone(), value)
-        })?;
-        self.record_row_io(RowIoCounts { updated: 1, ..RowIoCounts::default() });
-        Ok(Ok(new_key))
+        let written = self.write(Some((key, old)), (new_key, new), check_parents)?;
+        Ok(written.inspect(|_| self.record_row_io(RowIoCounts { updated: 1, ..RowIoCounts::default() })))
     }
 
     pub(crate) fn delete(&self, key: &Key, old: &[Value]) -> SqlResult<()> {

@@ -46,11 +46,13 @@ use node_sql_catalog::accounts::{Account, AccountName, AccountPolicy, Accounts};
 use node_sql_catalog::catalog::{Catalog, ColumnDef};
 use node_sql_catalog::context::{InstanceState, KillSignal, SessionContext, SessionState};
 use node_sql_catalog::name_case::{VolumeSettings, fold_name};
+use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::performance_schema::InstrumentedThread;
 use node_sql_catalog::plan::{InsertSource, IsolationLevel, Statement, TableName};
 use node_sql_catalog::session::forwarding::{WriteForwarder, WriteForwardingEndpoint};
 use node_sql_catalog::session::profiling::Profiles;
 use node_sql_catalog::session::retry::UserVariableUndo;
+use node_sql_catalog::session::tracking::{TrackedChanges, UnreportedChanges};
 use node_sql_catalog::session::xa::{XaBranch, XaState};
 use node_sql_catalog::status::StatusCounter;
 use node_sql_catalog::storage::row_store::{
@@ -65,7 +67,7 @@ use node_sql_types::types::{ColumnMeta, Value};
 use rusqlite::InterruptHandle;
 use serde::{Deserialize, Serialize};
 
-use crate::connection::{QueryEngine, translate_in_session};
+use crate::connection::{BindValues, QueryEngine, translate_in_session};
 use crate::rows::with_txn;
 use crate::schema::{SchemaCache, SchemaView};
 use crate::virtual_table::{SharedTxnState, SystemTableProvider};
@@ -115,6 +117,9 @@ pub trait ResultSink {
     /// Receives `@@net_read_timeout` and `@@net_write_timeout` before each statement.
     fn set_timeouts(&mut self, _read: Duration, _write: Duration) {}
 }
+
+/// See [`Session::change_tracker`].
+pub type ChangeTracker = Box<dyn Fn() -> Option<TrackedChanges> + Send>;
 
 /// The handle and metadata of a prepared statement.
 #[derive(Clone, Debug)]
@@ -260,8 +265,9 @@ impl SessionManager {
             bound_values: Arc::default(),
             temporary_tables: HashMap::new(),
             local_store: None,
-            saved_values: Vec::new(),
+            saved_values: HashMap::new(),
             profiles: Profiles::default(),
+            unreported: UnreportedChanges::default(),
             locked_tables: None,
             cluster_locks: Arc::default(),
         };
@@ -297,7 +303,7 @@ impl SessionManager {
             prepared: HashMap::new(),
             named: HashMap::new(),
             open_handlers: HashMap::new(),
-            execute_using: Vec::new(),
+
             next_handle: 1,
             next_temporary: 0,
             dropped_temporary_tables: Vec::new(),
@@ -307,7 +313,7 @@ impl SessionManager {
             forwarder: None,
             transaction_forwarded: false,
             has_forwarded_write: false,
-            is_text: false,
+
             thread,
             limits: None,
         })
@@ -352,7 +358,8 @@ pub struct Session {
     found_rows: bool,
     /// The transaction was started with BEGIN.
     explicit_transaction: bool,
-    savepoints: Vec<(String, Savepoint)>,
+    /// The savepoints by name. One that was set before the first access to a table has no position.
+    savepoints: Vec<(String, Option<Savepoint>)>,
     next_isolation: Option<IsolationLevel>,
     next_read_only: Option<bool>,
     /// The open transaction is READ ONLY.
@@ -368,8 +375,7 @@ pub struct Session {
     named: HashMap<String, Arc<PreparedStatementText>>,
     /// Tables opened with HANDLER, by alias.
     open_handlers: HashMap<String, handler_statement::OpenHandlerTable>,
-    /// The user variables from which EXECUTE takes the next statement's parameters.
-    execute_using: Vec<String>,
+
     next_handle: u64,
     next_temporary: u64,
     /// Internal names of dropped temporary tables that are still in the catalog.
@@ -385,9 +391,7 @@ pub struct Session {
     transaction_forwarded: bool,
     /// A forwarded write may not have been replicated to this instance yet.
     has_forwarded_write: bool,
-    /// Whether the next statement arrives as SQL text, so that its parser warnings are reported when it runs.
-    /// A prepared statement reports them when it is prepared.
-    is_text: bool,
+
     /// The session's `performance_schema` thread, if it is instrumented.
     thread: Option<Arc<InstrumentedThread>>,
     /// The client's account and its resource limits.
@@ -410,8 +414,7 @@ impl Session {
         }
         loop {
             if !first.trim().is_empty() {
-                self.is_text = true;
-                self.run(first, &[], sink)?;
+                self.run(first, None, sink)?;
             }
             if rest.trim().is_empty() {
                 return Ok(());
@@ -460,17 +463,27 @@ impl Session {
         let hidden = of_index.map(|column| ColumnMeta::expression(column.name.clone(), column.ty.clone()));
         Ok(prepared.columns.into_iter().chain(hidden).collect())
     }
-    /// Runs a prepared statement.
+    /// Runs a prepared statement. `declared_types` tells decimals and times from strings among the text values.
     ///
     /// # Errors
     ///
     /// Returns the statement's error, 1243 for an unknown handle, or 1210 for too few parameters.
-    pub fn execute(&mut self, handle: u64, parameters: &[Value], sink: &mut dyn ResultSink) -> SqlResult<()> {
+    pub fn execute(
+        &mut self,
+        handle: u64,
+        parameters: &[Value],
+        declared_types: &[ParameterType],
+        sink: &mut dyn ResultSink,
+    ) -> SqlResult<()> {
         let Some(prepared) = self.prepared.get(&handle).cloned() else {
             return Err(SqlError::unknown_statement(handle.to_string(), "mysqld_stmt_execute"));
         };
         self.with_default_database(&prepared.database, |session| {
-            session.run(&prepared.text, parameters, sink)
+            session.run(
+                &prepared.text,
+                Some(BindValues { parameters, declared_types, ..BindValues::default() }),
+                sink,
+            )
         })
     }
     /// Deallocates a prepared statement.
@@ -491,7 +504,13 @@ impl Session {
         let mut session = self.context.session.lock();
         session.variables.set_database_collation(found.collation);
         session.database = Some(found.name);
+        session.unreported.database = true;
         Ok(())
+    }
+    /// Returns a function that takes the session's tracked changes. It can be called while a statement runs.
+    pub fn change_tracker(&self) -> ChangeTracker {
+        let state = self.context.session.clone();
+        Box::new(move || state.lock().take_tracked_changes())
     }
     /// Returns the default database.
     pub fn database(&self) -> Option<String> {
@@ -639,6 +658,7 @@ impl Session {
             killed: session.kill.flag(),
             limit: variables.transaction_limit(),
             connection: session.connection_id,
+            deadlock_log: Some(self.context.instance.deadlock_log.clone()),
         }
     }
 

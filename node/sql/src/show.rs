@@ -127,8 +127,9 @@ pub(crate) fn run(
             match &found.view {
                 Some(view) => return Ok(show_create_view(&found, view, ctx)),
                 None => {
+                    let zone = ctx.session.lock().variables.zone();
                     let sql = create_table(
-                        &found,
+                        &found.in_time_zone(zone),
                         catalog.table_stats(&found)?.next_auto_increment,
                         has_mode(ctx, SqlMode::ANSI),
                     );
@@ -165,7 +166,7 @@ pub(crate) fn run(
                 &MetadataVisibility::for_session(catalog, ctx)?,
             )?,
         }],
-        Show::InnodbStatus => vec![vec!["InnoDB".into(), "".into(), innodb_status(catalog, ctx).into()]],
+        Show::InnodbStatus => vec![vec!["InnoDB".into(), "".into(), innodb_status(catalog, ctx)?.into()]],
         Show::Volume => {
             let nodes = ctx.instance.host.storage_nodes().to_string();
             ["Disks", "Nodes"].map(|name| vec![name.into(), nodes.as_str().into()]).to_vec()
@@ -178,8 +179,14 @@ pub(crate) fn run(
         }
         Show::Grants { account: who, using } => {
             let mut account = account(who.as_ref(), catalog, ctx)?;
-            for role in &resolve_roles(&RoleSelection::Listed(using.clone()), &account)? {
-                let found = catalog.accounts()?.get(role).cloned().unwrap_or_default();
+            let (mut pending, mut seen) =
+                (resolve_roles(&RoleSelection::Listed(using.clone()), &account)?, Vec::new());
+            while let Some(role) = pending.pop() {
+                let found = catalog.accounts()?.get(&role).cloned().unwrap_or_default();
+                seen.push(role);
+                pending.extend(
+                    found.roles.into_iter().map(|(nested, _)| nested).filter(|nested| !seen.contains(nested)),
+                );
                 found.grants.iter().for_each(|grant| account.grant(&grant.on, grant.privileges));
             }
             let rows = account.show_grants().into_iter().map(|line| vec![line.into()]).collect();

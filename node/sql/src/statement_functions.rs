@@ -52,5 +52,9 @@ fn call_stored_function(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 }
 
 /// Functions that every connection registers in addition to [`node_sql_functions`].
-pub(crate) const FUNCTIONS: &[(&str, ScalarFn)] =
-    &[("call_function", call_stored_function), ("match_rank", match_rank), ("match_rows", match_rows)];
+pub(crate) const FUNCTIONS: &[(&str, ScalarFn, bool)] = &[
+    ("call_function", call_stored_function, false),
+    ("call_deterministic_function", call_stored_function, true),
+    ("match_rank", match_rank, true),
+    ("match_rows", match_rows, true),
+];

@@ -1,5 +1,6 @@
 //! Execution of stored functions and triggers, which run inside a statement and its transaction.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use node_sql_catalog::accounts::AccountName;
@@ -26,18 +27,41 @@ pub(crate) struct FunctionOrTriggerRunner<'a> {
     view: &'a SchemaView,
     /// The savepoints that the stored function or trigger has created. It cannot see those of its caller.
     savepoints: Vec<(String, Savepoint)>,
+    /// The values that the calling expression has saved, in slots that this program's statements use too.
+    caller_values: HashMap<i64, Value>,
 }
 
 impl Drop for FunctionOrTriggerRunner<'_> {
     fn drop(&mut self) {
-        self.engine.context.session.lock().variables.exit_program();
+        let mut session = self.engine.context.session.lock();
+        session.variables.exit_program();
+        session.saved_values = std::mem::take(&mut self.caller_values);
     }
 }
 
 impl<'a> FunctionOrTriggerRunner<'a> {
     pub(crate) fn new(engine: &'a QueryEngine, view: &'a SchemaView) -> Self {
-        engine.context.session.lock().variables.enter_function();
-        Self { engine, view, savepoints: Vec::new() }
+        let mut session = engine.context.session.lock();
+        session.variables.enter_function();
+        Self {
+            engine,
+            view,
+            savepoints: Vec::new(),
+            caller_values: std::mem::take(&mut session.saved_values),
+        }
+    }
+
+    /// Runs `body` with the subqueries of an expression, or with the consistent reads of a SELECT statement.
+    fn with_expression_reads<T>(&self, is_expression: bool, body: impl FnOnce() -> T) -> T {
+        let outer = std::mem::replace(&mut self.engine.slot.lock().is_nested_expression, is_expression);
+        let result = body();
+        self.engine.slot.lock().is_nested_expression = outer;
+        result
+    }
+
+    fn evaluate_expression(&self, query: &Query, values: BindValues<'_>) -> SqlResult<Value> {
+        let row = self.with_expression_reads(true, || self.engine.query_one_row(query, values, true))?;
+        Ok(row.into_iter().next().unwrap_or(Value::Null))
     }
 
     fn set(&self, item: &SetItem, values: BindValues<'_>) -> SqlResult<()> {
@@ -46,10 +70,7 @@ impl<'a> FunctionOrTriggerRunner<'a> {
             Ok(match value {
                 SetValue::Constant(value) => Some(value.clone()),
                 SetValue::Default => None,
-                SetValue::Expression(query) => {
-                    let row = self.engine.query_one_row(query, values, true)?;
-                    Some(row.into_iter().next().unwrap_or(Value::Null))
-                }
+                SetValue::Expression(query) => Some(self.evaluate_expression(query, values)?),
             })
         };
         let session = || self.engine.context.session.lock();
@@ -169,7 +190,10 @@ impl StatementRunner for FunctionOrTriggerRunner<'_> {
         values: BindValues<'_>,
         on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<u64> {
-        self.engine.query(query, values, true, on_row)
+        self.with_expression_reads(false, || self.engine.query(query, values, true, on_row))
+    }
+    fn evaluate(&mut self, query: &Query, values: BindValues<'_>) -> SqlResult<Value> {
+        self.evaluate_expression(query, values)
     }
     fn run(&mut self, statement: &Statement, values: BindValues<'_>) -> SqlResult<()> {
         match statement {

@@ -240,11 +240,7 @@ impl MemoryTxn {
         wait: LockWait,
         request: &mut dyn FnMut(&mut LockTable) -> AcquireResult,
     ) -> Result<(), StoreError> {
-        let wait = match wait {
-            LockWait::UpTo(length) => length,
-            LockWait::NoWait => Duration::ZERO,
-        };
-        let until = Instant::now() + wait;
+        let until = Instant::now() + wait.timeout();
         let mut locks = self.store.locks.lock();
         loop {
             match request(&mut locks) {
@@ -398,7 +394,7 @@ impl StoreTxn for MemoryTxn {
         }
         if row.is_none() && matches!(mode, ReadMode::Share | ReadMode::Update) && *key >= catalog_end() {
             self.enter(key, Some(&key_after(key)), self.lock_wait_policy())?;
-            self.store.locks.lock().release_last(self.owner, key);
+            self.store.locks.lock().release_recent(self.owner, key);
             self.checks.remove(key);
         }
         Ok(row)
@@ -455,6 +451,19 @@ impl StoreTxn for MemoryTxn {
         self.acquire(key, mode, wait)?;
         Ok(self.read(key, u64::MAX))
     }
+    fn writes_over_newer_versions(
+        &mut self,
+        range: &KeyRange,
+    ) -> Result<Vec<(Key, Option<Bytes>)>, StoreError> {
+        let Some(snapshot) = self.snapshot else { return Ok(Vec::new()) };
+        let keys = self
+            .own
+            .range(bounds(range))
+            .map(|(key, _)| key)
+            .filter(|key| self.version(key, u64::MAX) > snapshot);
+        let in_snapshot = |key: &Key| at(self.store.versions.read().get(key)?, snapshot)?.1.clone();
+        Ok(keys.map(|key| (key.clone(), in_snapshot(key))).collect())
+    }
     fn try_lock_row(&mut self, key: &Key, is_exclusive: bool) -> Result<(), StoreError> {
         let mode = if is_exclusive { LockMode::Exclusive } else { LockMode::Shared };
         self.acquire(key, mode, LockWait::NoWait)
@@ -467,6 +476,9 @@ impl StoreTxn for MemoryTxn {
     }
     fn add_read_check(&mut self, key: &Key) -> Result<(), StoreError> {
         self.check_at_commit(key, LockMode::Shared)
+    }
+    fn has_written(&self, key: &Key) -> bool {
+        self.own.contains_key(key)
     }
     fn savepoint(&self) -> Savepoint {
         Savepoint(self.undo.len())

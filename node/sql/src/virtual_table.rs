@@ -16,22 +16,33 @@ use node_locks::Mutex;
 use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::context::{InstanceState, SessionContext};
 use node_sql_catalog::performance_schema::StatementTableIo;
-use node_sql_catalog::plan::{IsolationLevel, TableAccess};
+use node_sql_catalog::plan::{IsolationLevel, TableAccess, utc_column_name};
 use node_sql_catalog::storage::encoding::{Cell, ROW_INDEX, backfilled_value, index_range};
 use node_sql_catalog::storage::row_store::{ReadMode, RowStore, StoreTxn};
 use node_sql_functions::{MIN_SHARED_BYTES, set_large_result};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::time_zone::SqlTimeZone;
-use node_sql_types::types::{StorageClass, Value};
+use node_sql_types::types::{ColumnType, StorageClass, Value};
 
 use crate::access_path::{
     AccessPath, AccessPlan, Constraint, ConstraintOp, HashJoinKey, OrderTerm, ScanConstraintValue,
-    choose_access_plan,
+    choose_access_plan, is_covering_index,
 };
 use crate::cursor::TableScan;
 use crate::information_schema::{self, SchemaObjectFilter};
 use crate::schema::SchemaCache;
 use crate::schema::rds_configuration;
+
+/// The running UPDATE's or DELETE's search for its rows.
+#[derive(Default)]
+pub(crate) struct DmlSearch {
+    /// The IDs of the target tables, in which the search locks more rows than match its condition.
+    pub(crate) tables: Vec<u32>,
+    /// Whether an UPDATE at READ COMMITTED scans without locks, and waits only for the rows that it changes.
+    pub(crate) is_semi_consistent: bool,
+    /// The position of the index that the latest scan of a target table reads.
+    pub(crate) index: u8,
+}
 
 /// The open transaction and related state, shared between a session and its virtual tables.
 #[derive(Default)]
@@ -43,14 +54,14 @@ pub(crate) struct SessionTxnState {
     pub(crate) zone: SqlTimeZone,
     /// Isolation level of the open transaction. It is SERIALIZABLE only if plain reads take locks.
     pub(crate) isolation: IsolationLevel,
-    /// Whether an UPDATE under READ COMMITTED is scanning without locks, so that it waits only for the rows
-    /// that it changes.
-    pub(crate) semi_consistent_read: bool,
+
+    /// How the client's statement reads the tables that it does not change.
+    pub(crate) source_reads: SourceReads,
+    /// Whether a stored function or trigger is evaluating an expression, whose subqueries read as its caller does.
+    pub(crate) is_nested_expression: bool,
     /// Whether the running query has a LIMIT.
     pub(crate) has_limit: bool,
-    /// The IDs of the tables that the running UPDATE or DELETE is scanning. In these tables it locks more
-    /// rows than match its condition.
-    pub(crate) searched: Vec<u32>,
+    pub(crate) search: DmlSearch,
     /// The transaction is READ ONLY, which also applies to stored functions.
     pub(crate) read_only: bool,
     /// The statement can change only local temporary tables, because it runs on a replica. It reads the other
@@ -65,14 +76,34 @@ pub(crate) struct SessionTxnState {
     pub(crate) touched: StatementTableIo,
 }
 
+/// How a statement reads the tables that it does not change. In InnoDB, this depends on the kind of statement.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum SourceReads {
+    /// Queries.
+    #[default]
+    Snapshot,
+    /// INSERT … SELECT and single-table UPDATE, which take shared locks except at READ COMMITTED.
+    LockedIfRepeatable,
+    /// The other statements that change rows, which take shared locks at every isolation level.
+    Locked,
+}
+
 impl SessionTxnState {
     /// Returns the read mode for a kind of table access at the current isolation level.
     pub(crate) fn mode(&self, access: TableAccess) -> ReadMode {
         use IsolationLevel::{RepeatableRead, Serializable};
+        let inherits = self.is_nested_expression && self.source_reads != SourceReads::Snapshot;
+        let access =
+            if inherits && access == TableAccess::Snapshot { TableAccess::DmlSource } else { access };
         match (access, self.isolation) {
             (TableAccess::Share | TableAccess::ShareNoWait | TableAccess::ShareSkipLocked, _)
             | (TableAccess::Snapshot, Serializable) => ReadMode::Share,
             (TableAccess::DmlSource, RepeatableRead | Serializable) if !self.is_local_only => ReadMode::Share,
+            (TableAccess::DmlSource, _)
+                if self.source_reads == SourceReads::Locked && !self.is_local_only =>
+            {
+                ReadMode::Share
+            }
             (TableAccess::Snapshot | TableAccess::DmlSource, _) => ReadMode::Snapshot,
             (TableAccess::Update | TableAccess::NoWait | TableAccess::SkipLocked, _) => ReadMode::Update,
         }
@@ -144,6 +175,16 @@ impl VirtualTableModule {
     }
 }
 
+fn timestamp_columns(table: &TableDef) -> impl Iterator<Item = usize> {
+    (0..table.columns.len())
+        .filter(|position| matches!(table.columns[*position].ty, ColumnType::Timestamp(_)))
+}
+
+/// Returns the TIMESTAMP column whose UTC value a hidden column holds. Those columns follow the row key.
+pub(crate) fn utc_column_source(table: &TableDef, column: usize) -> Option<usize> {
+    timestamp_columns(table).nth(column.checked_sub(table.columns.len() + 1)?)
+}
+
 fn declaration(table: &TableDef) -> String {
     let mut sql = "CREATE TABLE x(".to_owned();
     for column in &table.columns {
@@ -158,8 +199,11 @@ fn declaration(table: &TableDef) -> String {
         }
         sql.push_str(", ");
     }
-    sql.push_str("_k BLOB HIDDEN PRIMARY KEY) WITHOUT ROWID");
-    sql
+    sql.push_str("_k BLOB HIDDEN PRIMARY KEY");
+    sql.extend(
+        timestamp_columns(table).map(|position| format!(r#", "{}" TEXT HIDDEN"#, utc_column_name(position))),
+    );
+    sql + ") WITHOUT ROWID"
 }
 
 #[repr(C)]
@@ -285,8 +329,11 @@ unsafe extern "C" fn open(table: *mut ffi::sqlite3_vtab, out: *mut *mut ffi::sql
 
 unsafe extern "C" fn close(cursor: *mut ffi::sqlite3_vtab_cursor) -> c_int {
     // SAFETY: created in `open`; SQLite calls this once.
-    drop(unsafe { Box::from_raw(cursor.cast::<TableCursor>()) });
-    ffi::SQLITE_OK
+    let cursor = unsafe { Box::from_raw(cursor.cast::<TableCursor>()) };
+    catch_panic(|| {
+        cursor.cursor.release_unexamined_rows();
+        ffi::SQLITE_OK
+    })
 }
 
 unsafe extern "C" fn best_index(table: *mut ffi::sqlite3_vtab, info: *mut ffi::sqlite3_index_info) -> c_int {
@@ -312,6 +359,7 @@ fn constraint_op(code: u8) -> ConstraintOp {
         ffi::SQLITE_INDEX_CONSTRAINT_EQ => ConstraintOp::Eq,
         ffi::SQLITE_INDEX_CONSTRAINT_IS => ConstraintOp::Is,
         ffi::SQLITE_INDEX_CONSTRAINT_ISNULL => ConstraintOp::IsNull,
+        ffi::SQLITE_INDEX_CONSTRAINT_ISNOT => ConstraintOp::IsNot,
         ffi::SQLITE_INDEX_CONSTRAINT_GT => ConstraintOp::Gt,
         ffi::SQLITE_INDEX_CONSTRAINT_GE => ConstraintOp::Ge,
         ffi::SQLITE_INDEX_CONSTRAINT_LT => ConstraintOp::Lt,
@@ -365,11 +413,19 @@ unsafe fn plan_scan(module: &VirtualTableModule, info: &mut ffi::sqlite3_index_i
     }
     let order: Vec<OrderTerm> = order_by
         .iter()
-        .map(|o| OrderTerm { column: column_of(o.iColumn), descending: o.desc != 0 })
+        .map(|o| OrderTerm {
+            column: utc_column_source(table, column_of(o.iColumn)).unwrap_or(column_of(o.iColumn)),
+            descending: o.desc != 0,
+        })
         .collect();
     let statistics = module.instance.statistics.get(table, &*module.store);
     let mut choice = choose_access_plan(table, &statistics, &constraints, &order, module.access);
-    if matches!(module.access, TableAccess::Snapshot | TableAccess::DmlSource) {
+    let index = table.indexes.get(usize::from(choice.path.index)).filter(|index| !index.primary);
+    let reads_utc_columns =
+        info.colUsed >> (table.columns.len() + 1).min(63) != 0 && timestamp_columns(table).next().is_some();
+    choice.path.is_covering =
+        !reads_utc_columns && index.is_some_and(|index| is_covering_index(table, index, info.colUsed));
+    if matches!(module.access, TableAccess::Snapshot | TableAccess::DmlSource) && !reads_utc_columns {
         HashJoinKey::extend_plan(table, &statistics, &constraints, info.colUsed, &mut choice);
     }
     // SAFETY: `info` and its arrays are valid during this call.

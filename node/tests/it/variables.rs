@@ -113,6 +113,10 @@ const SCENARIOS: &[(&[&str], Scenario)] = &[
     (&["borealis_max_transaction_bytes"], transactions_are_limited),
     (&["aurora_read_replica_read_committed"], replicas_can_ignore_read_committed),
     (&["init_connect"], connections_are_initialized),
+    (
+        &["session_track_schema", "session_track_state_change", "session_track_system_variables"],
+        session_changes_are_reported,
+    ),
     (&["character_set_results"], results_keep_their_own_bytes),
     (
         &[
@@ -453,6 +457,31 @@ fn results_keep_their_own_bytes(cluster: &PlaygroundFixture) {
         run(&mut session, &format!("SET character_set_results = {setting}"));
         let row: Option<(Vec<u8>, Vec<u8>)> = session.query_first("SELECT * FROM letters").expect("a row");
         assert_eq!(row, Some((vec![0xe9], "é".into())), "{setting}");
+    }
+}
+
+fn session_changes_are_reported(cluster: &PlaygroundFixture) {
+    use mysql::consts::{CapabilityFlags, SessionStateType};
+    let options = cluster.address("cluster").additional_capabilities(CapabilityFlags::CLIENT_SESSION_TRACK);
+    let mut session = Conn::new(options).expect("a connection");
+    let variable = |data| Some((SessionStateType::SESSION_TRACK_SYSTEM_VARIABLES, data));
+    let state = Some((SessionStateType::SESSION_TRACK_STATE_CHANGE, "1"));
+    for (statement, expected) in [
+        ("USE mysql", Some((SessionStateType::SESSION_TRACK_SCHEMA, "\x05mysql"))),
+        ("SET autocommit = 1", variable("\x0aautocommit\x02ON")),
+        ("SET @a = 1, session_track_schema = OFF, session_track_system_variables = 'sql_mode'", None),
+        ("USE mysql", None),
+        ("SET autocommit = 1, sql_mode = ''", variable("\x08sql_mode\0")),
+        ("SET session_track_state_change = ON", None),
+        ("SET @a = 2", state),
+        ("PREPARE s FROM 'DO 1'", state),
+        ("DO 1", None),
+    ] {
+        run(&mut session, statement);
+        let changes = session.session_state_changes().expect("valid changes");
+        let found: Vec<_> =
+            changes.iter().map(|it| (it.data_type(), str::from_utf8(it.data_ref()).expect("text"))).collect();
+        assert_eq!(found, Vec::from_iter(expected), "{statement}");
     }
 }
 

@@ -66,6 +66,7 @@ impl ClientTxn {
         match target {
             LockTarget::Key { key, mode } => self.keys.get(key).is_some_and(|held| held >= mode),
             LockTarget::Range { start, end, .. } => self.gaps.covers((start, end.as_ref())),
+            LockTarget::Gap(_) => false,
         }
     }
 
@@ -74,7 +75,8 @@ impl ClientTxn {
         match target {
             LockTarget::Key { key, mode } => _ = self.keys.insert(key, mode),
             LockTarget::Range { start, end, lock_gap: true } => self.gaps.add((&start, end.as_ref())),
-            LockTarget::Range { lock_gap: false, .. } => {}
+            // No result depends on a record gap, so it is not restored on another server.
+            LockTarget::Range { lock_gap: false, .. } | LockTarget::Gap(_) => {}
         }
     }
 
@@ -140,7 +142,8 @@ impl LockClient {
         mut targets: Vec<LockTarget>,
         may_wait: bool,
     ) -> Option<LockOutcome> {
-        let txn = self.txns.entry(identity.number).or_insert(ClientTxn { identity, ..ClientTxn::default() });
+        let txn = self.txns.entry(identity.number).or_default();
+        txn.identity = identity;
         targets.retain(|target| !txn.holds(target));
         if targets.is_empty() {
             return Some(LockOutcome::Granted);
@@ -167,9 +170,12 @@ impl LockClient {
         self.txns.entry(txn).and_modify(|txn| txn.request = None);
     }
 
-    /// Releases the transaction's most recent lock, which is on `key`.
+    /// Releases one of the transaction's recent locks.
     pub fn release_key(&mut self, txn: u64, key: Key) {
-        if self.txns.get_mut(&txn).is_some_and(|txn| txn.keys.remove(&key).is_some()) {
+        if let Some(own) = self.txns.get_mut(&txn)
+            && let Some(mode) = own.keys.remove(&key)
+        {
+            own.memory_bytes -= LockTarget::Key { key: key.clone(), mode }.memory_bytes();
             self.send(LockRequest::ReleaseKey { txn, key });
         }
     }

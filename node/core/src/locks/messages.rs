@@ -2,8 +2,9 @@
 //!
 //! The messages use a dedicated connection, which delivers them in order.
 
-use super::LockMode;
+use super::{LockMode, RecordGap};
 use crate::ids::{Key, VersionVector};
+use crate::wire::{DecodeError, Wire, WireReader, WireWriter};
 use crate::wire::{wire_enum, wire_struct};
 
 /// The approximate memory that a lock server needs for one lock, excluding the key.
@@ -19,21 +20,64 @@ pub enum LockTarget {
     /// A half-open key range. The request waits for uncommitted inserts into the range. With `lock_gap`, the
     /// request also blocks later inserts.
     Range { start: Key, end: Option<Key>, lock_gap: bool },
+    /// The gap between two index records. The request blocks later inserts, and never waits.
+    Gap(RecordGap),
 }
-wire_enum!(LockTarget { 1 => Key { key, mode }, 2 => Range { start, end, lock_gap } });
+wire_struct!(RecordGap { start, inside, end });
+
+impl Wire for LockTarget {
+    fn put(&self, out: &mut WireWriter<'_>) {
+        match self {
+            LockTarget::Key { key, mode } => {
+                1_u8.put(out);
+                key.put(out);
+                mode.put(out);
+            }
+            LockTarget::Range { start, end, lock_gap } => {
+                2_u8.put(out);
+                start.put(out);
+                end.put(out);
+                lock_gap.put(out);
+            }
+            LockTarget::Gap(gap) if out.version() >= 7 => {
+                3_u8.put(out);
+                gap.put(out);
+            }
+            // An earlier release gets an empty range, which locks nothing.
+            LockTarget::Gap(_) => {
+                LockTarget::Range { start: Key::new(), end: Some(Key::new()), lock_gap: false }.put(out)
+            }
+        }
+    }
+
+    fn get(from: &mut WireReader) -> Result<Self, DecodeError> {
+        Ok(match u8::get(from)? {
+            1 => LockTarget::Key { key: Wire::get(from)?, mode: Wire::get(from)? },
+            2 => LockTarget::Range {
+                start: Wire::get(from)?,
+                end: Wire::get(from)?,
+                lock_gap: Wire::get(from)?,
+            },
+            3 if from.version() >= 7 => LockTarget::Gap(Wire::get(from)?),
+            _ => return Err(DecodeError::Range { what: "a kind of lock" }),
+        })
+    }
+}
 
 impl LockTarget {
     /// Returns the approximate memory that a lock server needs while the lock is held.
     pub(super) fn memory_bytes(&self) -> usize {
         match self {
             LockTarget::Key { key, .. } => LOCK_BYTES + key.len(),
-            LockTarget::Range { start, lock_gap: true, .. } => LOCK_BYTES + 2 * start.len(),
+            LockTarget::Range { start, lock_gap: true, .. } | LockTarget::Gap(RecordGap { start, .. }) => {
+                LOCK_BYTES + 2 * start.len()
+            }
             LockTarget::Range { lock_gap: false, .. } => 0,
         }
     }
 }
 
-/// Identifies a transaction to a lock server. The fields other than `number` appear only in lock listings.
+/// Identifies a transaction to a lock server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LockingTxn {
     /// The transaction's number, which is unique within its instance.
@@ -44,8 +88,10 @@ pub struct LockingTxn {
     pub started_ms: u64,
     /// The isolation level, from 0 for READ UNCOMMITTED to 3 for SERIALIZABLE.
     pub isolation: u8,
+    /// How much work a rollback would undo, for choosing a deadlock victim. Earlier releases do not send it.
+    pub weight: Option<u64>,
 }
-wire_struct!(LockingTxn { number, connection, started_ms, isolation });
+wire_struct!(LockingTxn { number, connection, started_ms, isolation } since 7 { weight });
 
 /// How a lock request ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,7 +147,7 @@ pub enum LockRequest {
     Acquire { id: u64, txn: LockingTxn, targets: Vec<LockTarget>, may_wait: bool },
     /// Makes the transaction's request end with [`LockOutcome::Busy`] instead of waiting.
     StopWaiting { txn: u64 },
-    /// Releases the transaction's lock on the key, if that is its most recent lock.
+    /// Releases the transaction's lock on the key, if that is one of its recent locks.
     ReleaseKey { txn: u64, key: Key },
     /// Releases all locks of the transaction. `committed` covers the transaction's commit, if it committed.
     Release { txn: u64, committed: VersionVector },

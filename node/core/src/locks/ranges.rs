@@ -18,6 +18,15 @@ fn contains((start, end): KeySpan<'_>, key: &Key) -> bool {
     start <= key && end.is_none_or(|end| key < end)
 }
 
+/// The half-open range of keys between two adjacent records of an index.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordGap {
+    pub start: Key,
+    /// The key at which the gap was looked up. A record with this key ends the gap.
+    pub inside: Key,
+    pub end: Key,
+}
+
 /// An owner's gap locks, as disjoint ranges indexed by start key.
 #[derive(Debug, Default)]
 pub(super) struct GapLocks(BTreeMap<Key, Option<Key>>);
@@ -91,11 +100,27 @@ impl InsertedKeys {
             None => _ = self.spans.insert(Key::copy_from_slice(prefix), (key.clone(), key.clone())),
         }
     }
-    /// Returns whether any inserted key may lie in the range.
-    pub(super) fn may_overlap(&self, range: KeySpan<'_>) -> bool {
-        let mut spans = self.spans.values();
-        self.keys.iter().any(|key| contains(range, key))
-            || spans.any(|(first, last)| range.0 <= last && range.1.is_none_or(|end| first < end))
+    /// Forgets an undone insert, and returns whether it was known.
+    pub(super) fn remove(&mut self, key: &Key) -> bool {
+        self.keys.extract_if(.., |own| own == key).count() > 0
+    }
+
+    /// Returns the first key in the range that may have been inserted.
+    pub(super) fn first_within<'a>(&'a self, range: KeySpan<'a>) -> Option<&'a Key> {
+        let spans =
+            self.spans.values().filter(|(_, last)| range.0 <= last).map(|(first, _)| first.max(range.0));
+        self.keys.iter().chain(spans).filter(|key| contains(range, key)).min()
+    }
+
+    /// Moves the bounds of a gap to the nearest inserted keys.
+    pub(super) fn narrow(&self, gap: &mut RecordGap) {
+        for key in self.keys.iter().chain(self.spans.values().flat_map(|(first, last)| [first, last])) {
+            if contains((&gap.start, Some(&gap.inside)), key) {
+                gap.start = [&key[..], &[0]].concat().into();
+            } else if contains((&gap.inside, Some(&gap.end)), key) {
+                gap.end = key.clone();
+            }
+        }
     }
 }
 

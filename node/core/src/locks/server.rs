@@ -90,6 +90,7 @@ impl LockServer {
             }
             LockRequest::Acquire { id, txn, targets, may_wait } => {
                 if let Some(owner) = self.register(connection, txn) {
+                    self.txns.entry(owner).and_modify(|known| known.identity = txn);
                     self.set_request(owner, Some(PendingRequest { id, targets, granted_count: 0, may_wait }));
                     self.runnable.insert(owner);
                 }
@@ -97,7 +98,7 @@ impl LockServer {
             LockRequest::StopWaiting { txn } => self.stop_waiting(connection, txn),
             LockRequest::ReleaseKey { txn, key } => {
                 if let Some(owner) = self.owner(connection, txn)
-                    && let Some(woken) = self.table.release_last(owner, &key)
+                    && let Some(woken) = self.table.release_recent(owner, &key)
                 {
                     self.runnable.extend(woken);
                     self.uncharge(owner, LockTarget::Key { key, mode: LockMode::Shared }.memory_bytes());
@@ -258,6 +259,10 @@ impl LockServer {
         }
         let result = match target {
             LockTarget::Key { key, mode } => self.table.acquire(owner, key, *mode),
+            LockTarget::Gap(gap) => {
+                self.table.lock_record_gap(owner, gap);
+                AcquireResult::Granted
+            }
             LockTarget::Range { start, end, lock_gap } => {
                 self.table.lock_range(owner, (start, end.as_ref()), *lock_gap)
             }
@@ -303,14 +308,11 @@ impl LockServer {
         }
     }
 
-    /// Returns the transaction with the fewest locks in the cycle that `requester` would close. Short
-    /// transactions therefore cannot make a long transaction fail repeatedly. A tie goes against `requester`.
     fn deadlock_victim(&self, requester: LockOwner) -> LockOwner {
         if is_injected(InjectedBug::RequesterIsDeadlockVictim) {
             return requester;
         }
-        let weight = |owner: &LockOwner| (self.table.lock_count(*owner), *owner != requester);
-        self.table.last_deadlock().iter().copied().min_by_key(weight).unwrap_or(requester)
+        self.table.deadlock_victim(requester, |owner| self.txns.get(&owner)?.identity.weight)
     }
 
     fn finish_request(&mut self, owner: LockOwner, outcome: LockOutcome) {
@@ -326,25 +328,8 @@ impl LockServer {
 
     fn list(&self) -> Vec<ListedTxn> {
         let mut locks: BTreeMap<LockOwner, Vec<ListedLock>> = BTreeMap::new();
-        for (key, owner, mode, is_granted) in self.table.list(LISTED_KEYS_MAX) {
-            locks.entry(owner).or_default().push(ListedLock { key, mode, is_granted, is_gap: false });
-        }
-        // A conflict between an insert and a range is listed under the key at which the request waits.
-        for (waiter, blockers) in self.table.range_waits() {
-            let request = self.txns.get(&waiter).and_then(|txn| txn.request.as_ref());
-            let Some(LockTarget::Key { key, .. } | LockTarget::Range { start: key, .. }) =
-                request.and_then(|request| request.targets.get(request.granted_count))
-            else {
-                continue;
-            };
-            for owner in blockers.iter().copied().chain([waiter]) {
-                let (key, is_granted) = (key.clone(), owner != waiter);
-                let lock = ListedLock { key, mode: LockMode::Exclusive, is_granted, is_gap: true };
-                let listed = locks.entry(owner).or_default();
-                if !listed.contains(&lock) {
-                    listed.push(lock);
-                }
-            }
+        for (owner, lock) in self.table.list(LISTED_KEYS_MAX) {
+            locks.entry(owner).or_default().push(lock);
         }
         let listed = |(owner, txn): (&LockOwner, &ServerTxn)| ListedTxn {
             ordinal: txn.peer.ordinal,

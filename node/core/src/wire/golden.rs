@@ -277,7 +277,7 @@ fn newer_fields_and_messages_are_omitted_for_version_4() {
 fn lock_messages_round_trip_and_are_omitted_for_version_5() {
     use crate::locks::LockMode;
     use crate::locks::messages::*;
-    let txn = LockingTxn { number: 300, connection: 17, started_ms: 1 << 40, isolation: 2 };
+    let txn = LockingTxn { number: 300, connection: 17, started_ms: 1 << 40, isolation: 2, weight: None };
     let targets = vec![
         LockTarget::Key { key: key("a"), mode: LockMode::Insert },
         LockTarget::Range { start: key("a"), end: Some(key("b")), lock_gap: true },
@@ -321,4 +321,13 @@ fn purge_fields_and_messages_are_omitted_for_version_5() {
     let block = |purged| RowBlock { id: 1, start: key("a"), end: None, rows: rows(), at: up_to(5), purged };
     assert_eq!(block(true).encode_for_version(5), block(false).encode_for_version(4));
     assert_round_trip(&[block(true), block(false)], 6);
+}
+
+#[test]
+fn record_gap_becomes_an_empty_range_for_version_6() {
+    use crate::locks::RecordGap;
+    use crate::locks::messages::LockTarget;
+    let gap = LockTarget::Gap(RecordGap { start: key("a"), inside: key("b"), end: key("c") });
+    assert_eq!(gap.encode_for_version(6)[..], [2, 0, 1, 0, 0]);
+    assert_round_trip(&[gap], 7);
 }

@@ -110,14 +110,20 @@ impl EngineTxn {
     }
 
     /// Takes locks at the lock server, and waits until this instance has applied the previous holders' commits.
-    fn lock_in_cluster(&mut self, targets: Vec<LockTarget>, wait: Duration) -> Result<(), StoreError> {
+    pub(super) fn lock_in_cluster(
+        &mut self,
+        targets: Vec<LockTarget>,
+        wait: Duration,
+    ) -> Result<(), StoreError> {
         let Some((link, identity)) = self.register_with_lock_server() else { return Ok(()) };
+        let identity = LockingTxn { weight: Some(self.weight()), ..identity };
+        let first = targets.first().cloned();
         let response = link.acquire(identity, targets, !wait.is_zero());
         let (outcome, committed) = self
             .wait_for_response((&link, identity.number), &response, wait)
             .inspect_err(|_| link.abandon_request(identity.number))?;
         let warning = match outcome {
-            LockOutcome::Deadlock => return Err(self.abort(StoreError::Deadlock)),
+            LockOutcome::Deadlock => return Err(self.abort_as_deadlock_victim(first)),
             LockOutcome::Granted | LockOutcome::Busy => None,
             LockOutcome::OverLimit => Some(OVER_LIMIT_WARNING),
             LockOutcome::NoServer if link.needs_storage_upgrade() => Some(STORAGE_OUTDATED_WARNING),
@@ -146,6 +152,7 @@ impl EngineTxn {
                 connection: self.options.connection,
                 started_ms: unix_millis(),
                 isolation: level.map_or(0, |(number, _)| number),
+                weight: None,
             };
             self.cluster_locks = Some(ClusterRowLocks { link, identity, warning: None });
         }
@@ -179,7 +186,7 @@ impl EngineTxn {
         }
     }
 
-    /// Releases the transaction's most recent lock at the lock server, which is on `key`.
+    /// Releases one of the transaction's recent locks at the lock server.
     pub(super) fn release_key_in_cluster(&self, key: &Key) {
         if let Some(locks) = &self.cluster_locks {
             locks.link.release_key(locks.identity.number, key.clone());
@@ -224,6 +231,6 @@ impl Engine {
     }
 }
 
-fn to_row_lock(ListedLock { key, mode, is_granted, is_gap }: ListedLock) -> RowLock {
+pub(super) fn to_row_lock(ListedLock { key, mode, is_granted, is_gap }: ListedLock) -> RowLock {
     RowLock { key, exclusive: mode != LockMode::Shared, granted: is_granted, gap: is_gap }
 }

@@ -62,9 +62,9 @@ impl SharedCommitGroups {
 /// A transaction's part in commit groups.
 #[derive(Debug, Default)]
 pub(super) struct GroupParticipation {
-    is_allowed: bool,
+    pub(super) is_allowed: bool,
     /// Whether the transaction has waited for a row, which suggests that other transactions are waiting too.
-    is_contended: bool,
+    pub(super) is_contended: bool,
     /// The transaction's ID in the commit groups, once it has inherited a value or joined a group. The ID
     /// outlasts the transaction's locks.
     participant: Option<LockOwner>,
@@ -143,7 +143,7 @@ impl EngineTxn {
             }
             waited = true;
         };
-        self.engine.lock_manager.release_last(owner, key);
+        self.engine.lock_manager.release_recent(owner, key);
         Err(error)
     }
 
@@ -208,7 +208,7 @@ impl EngineTxn {
             self.engine.groups.update(|all, _| all.rebase(owner, &mut self.locked));
             return Ok(false);
         };
-        let keys = loop {
+        let mut keys = loop {
             self.compute_dependencies()?;
             // A commit is reported to lock holders before it is reported to the groups. With an empty inbox,
             // every conflicting commit is therefore still to be reported to the groups.
@@ -222,6 +222,9 @@ impl EngineTxn {
             }
         };
         self.grouping.participant = Some(owner);
+        // The next statement for the row may be waiting at the index entry through which this one found it.
+        keys.extend(self.unread_locks.keys().filter(|key| !self.locked.contains_key(*key)).cloned());
+        keys.sort_unstable();
         if !self.engine.lock_manager.release_keys(owner, &keys) {
             self.engine.groups.update(|all, _| all.on_last_member(owner));
         }

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use node_core::ids::{Height, Key, KeyVersion};
-use node_core::locks::{AcquireResult, KeySpan, LockMode, LockOwner, LockTable};
+use node_core::locks::{AcquireResult, KeySpan, LockMode, LockOwner, LockTable, RecordGap};
 use node_core::read_ranges;
 use node_core::txn::{KeyRange, ReadCheck, Txn};
 use node_locks::{Condvar, Mutex};
@@ -18,6 +18,7 @@ use node_sql::IsolationLevel;
 use node_sql::row_store::{OpenTransaction, RowLock, TxnOptions};
 
 use super::KILL_POLL;
+use super::cluster_row_locks::to_row_lock;
 use super::exact_conflicts::WrittenSpan;
 use super::snapshots::{OpenSnapshot, SnapshotRegistry};
 use crate::stats::LockWaitStats;
@@ -50,6 +51,8 @@ pub(super) struct LockedKeyChange {
 #[derive(Debug, Default)]
 struct TxnInboxState {
     granted: bool,
+    /// Whether another transaction has cancelled this one's wait to break a deadlock.
+    is_deadlock_victim: bool,
     changes: Vec<LockedKeyChange>,
     checked: Vec<Key>,
     any_checked: bool,
@@ -90,6 +93,8 @@ pub(super) struct TxnInbox {
     uses_lock_server: bool,
     /// When the transaction first requested a lock.
     begun: Option<Instant>,
+    /// The transaction's weight at its latest lock request, for choosing a deadlock victim.
+    pub(super) weight: AtomicU64,
     flags: AtomicU8,
     state: Mutex<TxnInboxState>,
     wake: Condvar,
@@ -161,6 +166,27 @@ struct LockManagerState {
 }
 
 impl LockManagerState {
+    /// Runs a request. If it would deadlock and another owner is the victim, ends that owner's wait and repeats it.
+    fn request_breaking_deadlocks(
+        &mut self,
+        owner: LockOwner,
+        request: &mut dyn FnMut(&mut LockTable) -> AcquireResult,
+    ) -> AcquireResult {
+        loop {
+            let result = request(&mut self.table);
+            if result != AcquireResult::Deadlock {
+                return result;
+            }
+            let weight = |member| Some(self.inboxes.get(&member)?.weight.load(Ordering::Relaxed));
+            let victim = self.table.deadlock_victim(owner, weight);
+            let Some(inbox) = self.inboxes.get(&victim).filter(|_| victim != owner) else { return result };
+            inbox.state.lock().is_deadlock_victim = true;
+            let mut woken = self.table.cancel(victim).unwrap_or_default();
+            woken.push(victim);
+            self.wake(&woken);
+        }
+    }
+
     fn wake(&self, owners: &[LockOwner]) {
         for inbox in owners.iter().filter_map(|owner| self.inboxes.get(owner)) {
             inbox.state.lock().granted = true;
@@ -195,6 +221,7 @@ impl LockManager {
             isolation: options.requested_isolation,
             uses_lock_server: options.cluster_row_locks,
             begun: Some(Instant::now()),
+            weight: AtomicU64::new(0),
             flags: AtomicU8::new(0),
             state: Mutex::default(),
             wake: Condvar::new(),
@@ -245,19 +272,28 @@ impl LockManager {
     ) -> LockWaitResult {
         let (mut deadline, mut recorded_wait) = (None, None);
         loop {
-            match request(&mut self.inner.lock().table) {
+            let mut inner = self.inner.lock();
+            if wait.is_zero() {
+                if request(&mut inner.table) == AcquireResult::Granted {
+                    return LockWaitResult::Granted(false);
+                }
+                // The request is withdrawn before others can see it, so it cannot be part of a deadlock.
+                let woken = inner.table.cancel(owner).unwrap_or_default();
+                inner.wake(&woken);
+                return LockWaitResult::Timeout;
+            }
+            match inner.request_breaking_deadlocks(owner, request) {
                 AcquireResult::Granted => return LockWaitResult::Granted(deadline.is_some()),
-                // A request that does not wait cannot be part of a deadlock.
-                AcquireResult::Deadlock if wait.is_zero() => return LockWaitResult::Timeout,
                 AcquireResult::Deadlock => return LockWaitResult::Deadlock,
-                AcquireResult::Waiting => {}
+                AcquireResult::Waiting => drop(inner),
             }
-            if !wait.is_zero() {
-                recorded_wait.get_or_insert_with(|| self.waits.begin(Instant::now()));
-            }
+            recorded_wait.get_or_insert_with(|| self.waits.begin(Instant::now()));
             let deadline = *deadline.get_or_insert_with(|| Instant::now() + wait);
             if let Some(reason) = self.wait_for_grant((owner, inbox), deadline, killed) {
                 return reason;
+            }
+            if inbox.state.lock().is_deadlock_victim {
+                return LockWaitResult::Deadlock;
             }
         }
     }
@@ -301,10 +337,16 @@ impl LockManager {
         }
     }
 
-    /// Releases the lock on `key` if it is the owner's most recent one. Returns whether it was released.
-    pub(super) fn release_last(&self, owner: LockOwner, key: &Key) -> bool {
+    pub(super) fn lock_record_gap(&self, owner: LockOwner, gap: &RecordGap) {
         let mut inner = self.inner.lock();
-        let woken = inner.table.release_last(owner, key);
+        inner.table.lock_record_gap(owner, gap);
+        self.any_gap_locks.store(true, Ordering::Relaxed);
+    }
+
+    /// Releases the lock on `key` if it is one of the owner's recent locks. Returns whether it was released.
+    pub(super) fn release_recent(&self, owner: LockOwner, key: &Key) -> bool {
+        let mut inner = self.inner.lock();
+        let woken = inner.table.release_recent(owner, key);
         inner.wake(woken.as_deref().unwrap_or_default());
         woken.is_some()
     }
@@ -445,9 +487,8 @@ impl LockManager {
     pub(super) fn list(&self) -> Vec<OpenTransaction> {
         let inner = self.inner.lock();
         let mut locks: HashMap<LockOwner, Vec<RowLock>> = HashMap::new();
-        for (key, owner, mode, granted) in inner.table.list(LISTED_MAX) {
-            let lock = RowLock { key, exclusive: mode != LockMode::Shared, granted, gap: false };
-            locks.entry(owner).or_default().push(lock);
+        for (owner, lock) in inner.table.list(LISTED_MAX) {
+            locks.entry(owner).or_default().push(to_row_lock(lock));
         }
         let transaction = |(owner, inbox): (&LockOwner, &Arc<TxnInbox>)| OpenTransaction {
             // MySQL has no transaction 0.

@@ -12,11 +12,13 @@ use std::time::Duration;
 
 use node_core::ids::{Height, Key, TxnId, VersionVector};
 use node_core::locked_keys;
+use node_core::locks::messages::LockTarget;
 use node_core::locks::{KeySpan, LockMode, LockOwner};
 use node_core::quorum::ClusterMode;
 use node_core::wire::RowVersion;
 use node_sql::row_store::{Isolation, StoreError};
 
+use super::deadlocks::LockGroup;
 use super::is_catalog_key;
 use super::lock_manager::{
     FENCED, LockWaitResult, LockedKeyChange, RESET, TxnInbox, TxnNotifications, UNKNOWN_HEIGHT,
@@ -172,6 +174,42 @@ impl EngineTxn {
         self.lock_and_read(key, LockMode::Insert, false, wait, None)
     }
 
+    /// Implements [`node_sql::row_store::StoreTxn::lock_or_share`].
+    pub(super) fn lock_for_duplicate_check(
+        &mut self,
+        key: &Key,
+        wait: Duration,
+    ) -> Result<Option<RowVersion>, StoreError> {
+        let exists = |version: &Option<RowVersion>| version.as_ref().is_some_and(|it| it.value.is_some());
+        let was_locked = self.holds_lock(key);
+        if self.write_set.get(key).is_some() {
+            return self.lock_for_insert(key, wait);
+        }
+        self.prepare_to_lock()?;
+        if !exists(&self.read_newest(key)?) {
+            match self.lock_and_read(key, LockMode::Insert, false, Duration::ZERO, None) {
+                Err(StoreError::LockTimeout) => {}
+                result => return result,
+            }
+        }
+        let (version, has_waited) =
+            match self.lock_and_read(key, LockMode::Shared, false, Duration::ZERO, None) {
+                Err(StoreError::LockTimeout) => {
+                    (self.lock_and_read(key, LockMode::Shared, false, wait, None)?, true)
+                }
+                result => (result?, false),
+            };
+        if exists(&version) {
+            self.lock_groups.add(key, LockGroup::Record, LockMode::Shared);
+            return Ok(version);
+        }
+        // As in InnoDB, the shared lock outlasts a row that disappears during the wait, so two such waiters deadlock.
+        if !has_waited && !was_locked {
+            self.release_lock(key);
+        }
+        self.lock_and_read(key, LockMode::Insert, false, wait, None)
+    }
+
     /// Replaces the row lock on a key that turned out not to exist. Under REPEATABLE READ it becomes a gap
     /// lock, which blocks inserts until the transaction ends. In multi-master mode the key stays locked
     /// instead, and the commit verifies it with one read check. With the lock server, a gap lock is used if the
@@ -191,31 +229,38 @@ impl EngineTxn {
             // An insert that committed before the gap lock is reported only as a change of the locked key.
             self.ensure_active()?;
         }
-        if self.owner.as_ref().is_some_and(|(owner, _)| self.engine.lock_manager.release_last(*owner, key)) {
-            self.forget_lock(key);
-            self.release_key_in_cluster(key);
-        }
+        self.release_lock(key);
         Ok(())
     }
 
-    fn forget_lock(&mut self, key: &Key) {
+    pub(super) fn forget_lock(&mut self, key: &Key) {
         if self.locked.remove(key).is_some() {
             self.locked_key_bytes -= key.len();
         }
     }
 
     /// Returns whether locking reads take gap locks on the ranges that they scan.
-    fn uses_gap_locks(&self) -> bool {
+    pub(super) fn uses_gap_locks(&self) -> bool {
         self.options.isolation == Isolation::RepeatableRead
     }
 
     /// Waits for uncommitted inserts in the range, and takes a gap lock if the isolation level requires one.
     pub(super) fn lock_range(&mut self, range: KeySpan<'_>, wait: Duration) -> Result<(), StoreError> {
+        self.request_range((range, self.uses_gap_locks()), wait)
+    }
+
+    /// Waits for uncommitted inserts in the range, and takes a gap lock if the flag is set.
+    pub(super) fn request_range(
+        &mut self,
+        range: (KeySpan<'_>, bool),
+        wait: Duration,
+    ) -> Result<(), StoreError> {
         self.prepare_to_lock()?;
-        let range = (range, self.uses_gap_locks());
         self.lock_range_in_cluster(range, wait)?;
         let mut gap_count = 0;
-        self.wait_for_lock(wait, &mut |txn, owner_and_inbox, left| {
+        let ((start, end), lock_gap) = range;
+        let target = || LockTarget::Range { start: start.clone(), end: end.cloned(), lock_gap };
+        self.wait_for_lock(wait, &target, &mut |txn, owner_and_inbox, left| {
             let waited;
             (waited, gap_count) =
                 txn.engine.lock_manager.lock_range(owner_and_inbox, range, left, &txn.options.killed);
@@ -308,14 +353,31 @@ impl EngineTxn {
 
     /// Acquires the lock and returns whether it had to wait.
     pub(super) fn acquire(&mut self, key: &Key, mode: LockMode, wait: Duration) -> Result<bool, StoreError> {
+        self.provisional_locks.confirm(key);
         if self.locked.get(key).is_some_and(|held| held.covers(mode)) && !self.needs_insert_lock(key, mode) {
             return Ok(false);
         }
+        let waited = self.request_key(key, mode, wait)?;
+        self.resolve_uncommitted_row((key, mode), wait, waited)
+    }
+
+    /// Requests a lock from the lock server and the lock table, and returns whether it had to wait.
+    pub(super) fn request_key(
+        &mut self,
+        key: &Key,
+        mode: LockMode,
+        wait: Duration,
+    ) -> Result<bool, StoreError> {
+        self.lock_groups.add(key, LockGroup::Table, mode);
         self.lock_key_in_cluster(key, mode, wait)?;
-        let waited = self.wait_for_lock(wait, &mut |txn, owner_and_inbox, left| {
+        let target = || LockTarget::Key { key: key.clone(), mode };
+        let waited = self.wait_for_lock(wait, &target, &mut |txn, owner_and_inbox, left| {
             txn.engine.lock_manager.acquire(owner_and_inbox, key, mode, left, &txn.options.killed)
         })?;
-        self.resolve_uncommitted_row((key, mode), wait, waited)
+        if !waited {
+            self.note_new_lock(key);
+        }
+        Ok(waited)
     }
 
     /// Returns whether the transaction is about to insert a key that a locking read found absent. The lock of
@@ -327,16 +389,22 @@ impl EngineTxn {
     }
 
     /// Runs a lock request until it is granted or fails. Returns whether it had to wait.
-    fn wait_for_lock(&mut self, wait: Duration, request: LockRequestFn<'_>) -> Result<bool, StoreError> {
+    fn wait_for_lock(
+        &mut self,
+        wait: Duration,
+        target: &dyn Fn() -> LockTarget,
+        request: LockRequestFn<'_>,
+    ) -> Result<bool, StoreError> {
         let (owner, inbox) =
             self.owner.get_or_insert_with(|| self.engine.lock_manager.register(&self.options));
         let (owner, inbox) = (*owner, inbox.clone());
+        inbox.weight.store(self.weight(), Ordering::Relaxed);
         let mut left = wait;
         loop {
             let began = std::time::Instant::now();
             match request(self, (owner, &inbox), left) {
                 LockWaitResult::Granted(waited) => return Ok(waited),
-                LockWaitResult::Deadlock => return Err(self.abort(StoreError::Deadlock)),
+                LockWaitResult::Deadlock => return Err(self.abort_as_deadlock_victim(Some(target()))),
                 LockWaitResult::Killed => return Err(StoreError::Killed),
                 LockWaitResult::Timeout => return Err(StoreError::LockTimeout),
                 // Keep waiting unless the notification dooms the transaction.
@@ -394,7 +462,11 @@ impl EngineTxn {
         if self.write_set.bytes() + locked + more > limit {
             return Err(StoreError::TooLarge { limit });
         }
-        let memory = self.write_set.bytes() + changed * CHANGE_BYTES + locked + more;
+        let memory = self.write_set.bytes()
+            + changed * CHANGE_BYTES
+            + self.unread_locks.len() * LOCK_BYTES
+            + locked
+            + more;
         if memory <= self.memory + MEMORY_STEP_BYTES {
             return Ok(());
         }

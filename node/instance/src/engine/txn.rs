@@ -1,6 +1,6 @@
 //! A transaction's snapshot, reads and writes.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -14,12 +14,14 @@ use node_core::quorum::ClusterMode;
 use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX, is_key_storable};
 use node_core::wire::RowVersion;
 use node_sql::row_store::{
-    Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, RowLockIntent, Savepoint, StoreError, StoreTxn,
-    TxnOptions,
+    GapLockKind, Isolation, KeyRange, LockWait, ReadFreshness, ReadMode, RowLockIntent, Savepoint,
+    StoreError, StoreTxn, TxnOptions,
 };
 
 use super::cache_miss_fetch::{HISTORY_GONE, ReadContext};
 use super::cluster_row_locks::ClusterRowLocks;
+use super::deadlocks::{LockGroup, LockGroups};
+use super::early_release::ProvisionalLocks;
 use super::grouping::GroupParticipation;
 use super::lock_manager::TxnInbox;
 use super::parent_locks::ParentRowLocks;
@@ -46,6 +48,12 @@ pub(super) struct EngineTxn {
     pub(super) locked: KeyMap<LockedKey>,
     /// New version numbers reported for keys that are locked but not yet recorded in `locked`.
     pub(super) notified_heights: HashMap<Key, Height>,
+    /// The keys that are locked although no result depends on their values.
+    pub(super) unread_locks: KeyMap<LockMode>,
+    pub(super) provisional_locks: ProvisionalLocks,
+    pub(super) lock_groups: LockGroups,
+    /// The keys that were written over a version that the snapshot does not see.
+    newer_than_snapshot: BTreeSet<Key>,
     pub(super) parents: ParentRowLocks,
     pub(super) cluster_locks: Option<ClusterRowLocks>,
     pub(super) grouping: GroupParticipation,
@@ -101,6 +109,10 @@ impl EngineTxn {
             write_set: WriteSet::default(),
             locked: KeyMap::default(),
             notified_heights: HashMap::new(),
+            unread_locks: KeyMap::default(),
+            provisional_locks: ProvisionalLocks::default(),
+            lock_groups: LockGroups::default(),
+            newer_than_snapshot: BTreeSet::new(),
             parents: ParentRowLocks::default(),
             cluster_locks: None,
             grouping: GroupParticipation::default(),
@@ -150,6 +162,7 @@ impl EngineTxn {
     fn release_resources(&mut self) {
         self.write_set.take();
         self.locked.clear();
+        self.unread_locks.clear();
         (self.locked_key_bytes, self.gap_lock_count) = (0, 0);
         self.notified_heights.clear();
         self.end_optimistic_read();
@@ -360,6 +373,8 @@ impl EngineTxn {
                 // Copy the key so that the lock does not keep the block's shared buffer alive.
                 let key = &Key::copy_from_slice(key);
                 let locked = self.lock_and_read(key, lock, true, self.options.lock_wait, known)?;
+                let group = if self.uses_gap_locks() { LockGroup::NextKey } else { LockGroup::Record };
+                self.lock_groups.add(key, group, lock);
                 Ok(locked.and_then(|version| version.value))
             }
             (None, ReadMode::Snapshot) => {
@@ -385,6 +400,10 @@ impl EngineTxn {
         }
     }
 
+    fn own_or_committed_value(&self, key: &Key, committed: Option<RowVersion>) -> Option<Bytes> {
+        self.write_set.get(key).map_or_else(|| committed?.value, Clone::clone)
+    }
+
     fn put_or_delete(&mut self, key: Key, value: Option<Bytes>) -> Result<(), StoreError> {
         let mode = if value.is_some() { LockMode::Insert } else { LockMode::Exclusive };
         self.write(key, value, mode)
@@ -404,6 +423,12 @@ impl EngineTxn {
         }
         self.lock_for_write(&key, mode)?;
         self.enforce_size_limits(write_bytes(&key, &value))?;
+        if let Some(snapshot) = &self.snapshot
+            && let Some(base) = self.locked.get(&key).and_then(|held| held.base)
+            && !snapshot.vector.sees(base.txn)
+        {
+            self.newer_than_snapshot.insert(key.clone());
+        }
         self.write_set.set(key, value);
         Ok(())
     }
@@ -447,6 +472,7 @@ fn merge_uncommitted(
 impl StoreTxn for EngineTxn {
     fn begin_statement(&mut self) -> Result<(), StoreError> {
         self.fresh = false;
+        self.provisional_locks.confirm_all();
         self.end_optimistic_read();
         self.prefetch = SCAN_BYTES;
         if self.options.isolation == Isolation::ReadCommitted
@@ -454,6 +480,7 @@ impl StoreTxn for EngineTxn {
             && let Some(snapshot) = self.snapshot.take()
         {
             self.engine.snapshots.release(snapshot);
+            self.newer_than_snapshot.clear();
         }
         self.ensure_readable()
     }
@@ -526,6 +553,7 @@ impl StoreTxn for EngineTxn {
                 return Ok(version.and_then(|version| version.value));
             }
         };
+        let is_new = !self.locked.get(key).is_some_and(|held| held.covers(lock));
         let version = self.lock_and_read(key, lock, true, self.options.lock_wait, None)?;
         if let Some(own) = self.write_set.get(key) {
             return Ok(own.clone());
@@ -539,7 +567,8 @@ impl StoreTxn for EngineTxn {
         let row = version.and_then(|version| version.value);
         if row.is_none() {
             self.lock_absent_key(key)?;
-            self.forget_unlocked_row(key);
+        } else if is_new {
+            self.lock_groups.add(key, LockGroup::Record, lock);
         }
         Ok(row)
     }
@@ -594,15 +623,51 @@ impl StoreTxn for EngineTxn {
 
     fn lock(&mut self, key: &Key, wait: LockWait) -> Result<Option<Bytes>, StoreError> {
         self.ensure_active()?;
-        let wait = match wait {
-            LockWait::UpTo(wait) => wait,
-            LockWait::NoWait => Duration::ZERO,
-        };
-        let version = self.lock_for_insert(key, wait)?;
-        match self.write_set.get(key) {
-            Some(own) => Ok(own.clone()),
-            None => Ok(version.and_then(|version| version.value)),
-        }
+        let version = self.lock_for_insert(key, wait.timeout())?;
+        Ok(self.own_or_committed_value(key, version))
+    }
+
+    fn lock_or_share(&mut self, key: &Key, wait: LockWait) -> Result<Option<Bytes>, StoreError> {
+        self.ensure_active()?;
+        let version = self.lock_for_duplicate_check(key, wait.timeout())?;
+        Ok(self.own_or_committed_value(key, version))
+    }
+
+    fn lock_unread(&mut self, key: &Key, is_exclusive: bool) -> Result<(), StoreError> {
+        self.lock_unread_key(key, is_exclusive)
+    }
+
+    fn lock_neighbor(
+        &mut self,
+        bound: &Key,
+        reverse: bool,
+        is_exclusive: bool,
+    ) -> Result<Option<(Key, Bytes)>, StoreError> {
+        self.lock_adjacent_record(bound, reverse, is_exclusive)
+    }
+
+    fn lock_gap(&mut self, key: &Key, kind: GapLockKind) -> Result<(), StoreError> {
+        self.lock_record_gap(key, kind)
+    }
+
+    fn set_provisional_locking(&mut self, is_enabled: bool) {
+        self.provisional_locks.set_enabled(is_enabled);
+    }
+
+    fn release_provisional_lock(&mut self, key: &Key) {
+        self.release_if_provisional(key);
+    }
+
+    fn writes_over_newer_versions(
+        &mut self,
+        range: &KeyRange,
+    ) -> Result<Vec<(Key, Option<Bytes>)>, StoreError> {
+        let keys = self.newer_than_snapshot.range::<Key, _>(&range.start..);
+        let keys: Vec<Key> =
+            keys.take_while(|key| range.end.as_ref().is_none_or(|end| *key < end)).cloned().collect();
+        keys.into_iter()
+            .map(|key| self.read_snapshot(&key).map(|version| (key, version.and_then(|it| it.value))))
+            .collect()
     }
 
     fn try_lock_row(&mut self, key: &Key, is_exclusive: bool) -> Result<(), StoreError> {
@@ -667,12 +732,17 @@ impl StoreTxn for EngineTxn {
         }
     }
 
+    fn has_written(&self, key: &Key) -> bool {
+        self.write_set.get(key).is_some()
+    }
+
     fn savepoint(&self) -> Savepoint {
         self.write_set.savepoint()
     }
 
     fn rollback_to(&mut self, mark: Savepoint) {
-        self.write_set.undo_to(mark);
+        let undone = self.write_set.undo_to(mark);
+        self.release_undone_inserts(&undone);
     }
 
     fn has_writes(&self) -> bool {

@@ -5,6 +5,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use node_core::ids::Key;
+use node_sql::encoding::is_row_key;
 use node_sql::row_store::Savepoint;
 
 /// The transaction's latest uncommitted value for each key. `None` is a deletion.
@@ -17,11 +18,14 @@ pub(super) struct WriteSet {
     bytes: usize,
     /// Total size of the keys in `rows`, in bytes.
     key_bytes: usize,
+    /// The number of entries in `undo` that belong to rows rather than index entries.
+    row_changes: u64,
 }
 
 impl WriteSet {
     pub(super) fn set(&mut self, key: Key, value: Option<Bytes>) {
         self.bytes += write_bytes(&key, &value);
+        self.row_changes += u64::from(is_row_key(&key));
         let before = self.rows.insert(key.clone(), value);
         if before.is_none() {
             self.key_bytes += key.len();
@@ -54,6 +58,9 @@ impl WriteSet {
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
+    pub(super) fn row_changes(&self) -> u64 {
+        self.row_changes
+    }
     pub(super) fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
@@ -61,24 +68,28 @@ impl WriteSet {
     pub(super) fn savepoint(&self) -> Savepoint {
         Savepoint(self.undo.len())
     }
-    /// Undoes all writes made after the savepoint.
-    pub(super) fn undo_to(&mut self, savepoint: Savepoint) {
+    /// Undoes all writes made after the savepoint. Returns the keys that are no longer written, newest first.
+    pub(super) fn undo_to(&mut self, savepoint: Savepoint) -> Vec<Key> {
+        let mut removed = Vec::new();
         while self.undo.len() > savepoint.0 {
-            let Some((key, before)) = self.undo.pop() else { return };
+            let Some((key, before)) = self.undo.pop() else { break };
+            self.row_changes -= u64::from(is_row_key(&key));
             let after = match before {
                 Some(value) => self.rows.insert(key.clone(), value),
                 None => {
                     self.key_bytes -= key.len();
+                    removed.push(key.clone());
                     self.rows.remove(&key)
                 }
             };
             self.bytes -= after.map_or(0, |value| write_bytes(&key, &value));
         }
+        removed
     }
     /// Removes and returns all writes, in key order.
     pub(super) fn take(&mut self) -> BTreeMap<Key, Option<Bytes>> {
         self.undo.clear();
-        (self.bytes, self.key_bytes) = (0, 0);
+        (self.bytes, self.key_bytes, self.row_changes) = (0, 0, 0);
         std::mem::take(&mut self.rows)
     }
 }

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use node_mysql::SessionChange;
 use node_mysql::{
     Column, ConnectionInfo, Handler, Interrupt, MysqlError, Parameter, PreparedMetadata, ResultWriter,
     SessionStatus, StatementOutcome,
@@ -13,11 +14,14 @@ use node_sql::charset::Charset;
 use node_sql::context::ProcessInfo;
 use node_sql::decode_statement;
 use node_sql::error::{SqlError, SqlResult};
+use node_sql::session::ChangeTracker;
 use node_sql::session::{ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion};
 use node_sql::types::{ColumnMeta, Value};
 
 use super::backend::{DiscardingResultSink, to_mysql_error};
-use super::values::{column_charsets, column_definition, from_protocol_value, to_protocol_value};
+use super::values::{
+    column_charsets, column_definition, declared_type, from_protocol_value, to_protocol_value,
+};
 use crate::role::ClientSessionGuard;
 use crate::stats::StatementStats;
 
@@ -25,6 +29,7 @@ pub(super) struct SqlHandler {
     sessions: Arc<SessionManager>,
     stats: Arc<StatementStats>,
     session: Session,
+    tracker: Option<ChangeTracker>,
     /// Whether the instance was a writer when the client connected.
     writable: bool,
     interrupt: Arc<CurrentSessionInterrupt>,
@@ -66,6 +71,7 @@ impl SqlHandler {
             writable: sessions.writable(),
             sessions,
             stats,
+            tracker: info.tracks_session.then(|| session.change_tracker()),
             session,
             interrupt,
             info,
@@ -82,7 +88,7 @@ impl SqlHandler {
         run: impl FnOnce(&mut Session, &mut dyn ResultSink) -> SqlResult<()>,
     ) -> Result<(), MysqlError> {
         let started = Instant::now();
-        let mut sink = ClientResultSink::new(out, &self.session, self.writable);
+        let mut sink = ClientResultSink::new(out, &self.session, self.tracker.as_ref(), self.writable);
         let result = run(&mut self.session, &mut sink);
         self.stats.latency.record(started.elapsed(), 1);
         sink.finish(result.inspect_err(|error| self.stats.record_error(error.code)))
@@ -92,6 +98,7 @@ impl SqlHandler {
     fn replace_session(&mut self, info: ConnectionInfo) -> Result<(), MysqlError> {
         self.session = open_session(&self.sessions, &info).map_err(to_mysql_error)?;
         *self.interrupt.0.lock() = self.session.interrupt();
+        self.tracker = info.tracks_session.then(|| self.session.change_tracker());
         self.info = info;
         self.statements.clear();
         Ok(())
@@ -111,6 +118,7 @@ fn open_session(sessions: &SessionManager, info: &ConnectionInfo) -> SqlResult<S
 /// Writes SQL results to the client.
 struct ClientResultSink<'a> {
     out: &'a mut dyn ResultWriter,
+    tracker: Option<&'a ChangeTracker>,
     /// The collation id reported for result strings, and its maximum bytes per character.
     collation: (u16, u32),
     /// The character set for strings, if it is not UTF-8.
@@ -126,9 +134,15 @@ struct ClientResultSink<'a> {
 }
 
 impl<'a> ClientResultSink<'a> {
-    fn new(out: &'a mut dyn ResultWriter, session: &Session, writable: bool) -> Self {
+    fn new(
+        out: &'a mut dyn ResultWriter,
+        session: &Session,
+        tracker: Option<&'a ChangeTracker>,
+        writable: bool,
+    ) -> Self {
         Self {
             out,
+            tracker,
             collation: session.results_collation(),
             charset: session.charsets().1,
             column_charsets: Vec::new(),
@@ -178,12 +192,22 @@ fn with_encoded_strings<T>(
     write(&encoded.collect::<Vec<_>>())
 }
 
+fn take_changes(tracker: Option<&ChangeTracker>) -> Vec<SessionChange> {
+    let Some(changes) = tracker.and_then(|take| take()) else { return Vec::new() };
+    let variables = changes.variables.into_iter().map(|(name, value)| SessionChange::Variable(name, value));
+    variables
+        .chain(changes.database.map(SessionChange::Schema))
+        .chain(changes.has_state_changed.then_some(SessionChange::State))
+        .collect()
+}
+
 fn outcome(completion: &StatementCompletion) -> StatementOutcome {
     StatementOutcome {
         affected_rows: completion.affected_rows,
         last_insert_id: completion.last_insert_id,
         warnings: completion.warnings,
         info: completion.info.clone(),
+        changes: Vec::new(),
         status: SessionStatus {
             autocommit: completion.autocommit,
             in_transaction: completion.in_transaction,
@@ -242,7 +266,7 @@ impl ResultSink for ClientResultSink<'_> {
         let result = if std::mem::take(&mut self.in_result_set) {
             self.out.end(&outcome)
         } else {
-            self.out.ok(&outcome)
+            self.out.ok(&StatementOutcome { changes: take_changes(self.tracker), ..outcome })
         };
         self.capture_protocol_error(result)
     }
@@ -306,7 +330,8 @@ impl Handler for SqlHandler {
         let values: Vec<Value> =
             parameters.iter().map(|parameter| from_protocol_value(parameter, client)).collect();
         let handle = statement.handle;
-        self.run_statement(out, |session, sink| session.execute(handle, &values, sink))
+        let types: Vec<_> = parameters.iter().map(declared_type).collect();
+        self.run_statement(out, |session, sink| session.execute(handle, &values, &types, sink))
     }
 
     fn close(&mut self, id: u32) {
@@ -373,6 +398,10 @@ impl Handler for SqlHandler {
             in_transaction: self.session.in_transaction(),
             no_backslash_escapes: self.session.no_backslash_escapes(),
         }
+    }
+
+    fn take_changes(&self) -> Vec<SessionChange> {
+        take_changes(self.tracker.as_ref())
     }
 
     fn database(&self) -> Option<String> {

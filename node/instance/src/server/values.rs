@@ -2,6 +2,7 @@
 
 use node_mysql::{Column, Parameter};
 use node_sql::charset::Charset;
+use node_sql::parameters::ParameterType;
 use node_sql::types::{ColumnMeta, ColumnType, Value};
 use node_sql::variables::UNCONVERTED_RESULTS;
 
@@ -82,7 +83,10 @@ pub(super) fn to_protocol_value(value: &Value) -> node_mysql::Value<'_> {
 /// the same way. `charset` is the client's character set, if it is not UTF-8.
 pub(super) fn from_protocol_value(parameter: &Parameter<'_>, charset: Option<Charset>) -> Value {
     match parameter {
-        Parameter::Temporal(text) => Value::Text(text.clone()),
+        Parameter::Decimal(text)
+        | Parameter::Date(text)
+        | Parameter::Time(text)
+        | Parameter::DateTime(text) => Value::Text(text.clone()),
         Parameter::Value(value) => match *value {
             node_mysql::Value::Null => Value::Null,
             node_mysql::Value::Int(number) => Value::Int(number),
@@ -94,6 +98,17 @@ pub(super) fn from_protocol_value(parameter: &Parameter<'_>, charset: Option<Cha
                 (None, Err(_)) => Value::Bytes(bytes.to_vec()),
             },
         },
+    }
+}
+
+/// Returns the type that a parameter represents if its value is text.
+pub(super) fn declared_type(parameter: &Parameter<'_>) -> ParameterType {
+    match parameter {
+        Parameter::Value(_) => ParameterType::Text,
+        Parameter::Decimal(_) => ParameterType::Decimal,
+        Parameter::Date(_) => ParameterType::Date,
+        Parameter::Time(_) => ParameterType::Time,
+        Parameter::DateTime(_) => ParameterType::DateTime,
     }
 }
 

@@ -307,7 +307,10 @@ impl Handler for Session {
         let sql = self.statements.get(&id).cloned().unwrap_or_default();
         let values = parameters.iter().map(|parameter| match parameter {
             Parameter::Value(value) => *value,
-            Parameter::Temporal(text) => Value::Bytes(text.as_bytes()),
+            Parameter::Decimal(text)
+            | Parameter::Date(text)
+            | Parameter::Time(text)
+            | Parameter::DateTime(text) => Value::Bytes(text.as_bytes()),
         });
         self.run(&sql, &values.collect::<Vec<_>>(), out)
     }

@@ -111,6 +111,7 @@ impl SimTxn {
                     self.reads.push((key, versions[key]));
                     self.writes.extend((*mode != LockMode::Shared).then_some(key));
                 }
+                LockTarget::Gap(_) => unreachable!("the workload locks no record gaps"),
                 LockTarget::Range { start, .. } => {
                     let inserted = (usize::from(start[0])..KEYS).filter(|key| key % 2 == 1);
                     self.reads.extend(inserted.map(|key| (key, versions[key])));

@@ -64,7 +64,7 @@ fn rolling_upgrade_to_next_wire_version() {
         for mode in [ClusterMode::SingleMaster, ClusterMode::MultiMaster] {
             println!("seed {seed}, {mode:?}");
             let (nodes, instances) = (if seed % 2 == 0 { 3 } else { 6 }, 3);
-            let from = if seed < SEEDS / 2 { WIRE_OLDEST } else { WIRE_VERSION - 1 };
+            let from = WIRE_OLDEST + (seed * u64::from(WIRE_VERSION - WIRE_OLDEST) / SEEDS) as u8;
             let mut world =
                 Simulation::with_wire_version(seed, SimConfig::fault_free(nodes, instances, mode), from);
             // With a history of a few dozen transactions, consecutive restarts can leave every node with a gap.

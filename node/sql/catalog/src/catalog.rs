@@ -1,9 +1,11 @@
 //! Table and database definitions, and the `Catalog` trait through which statements look them up.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
 use node_sql_types::types::{ColumnType, StorageClass, Value};
 use serde::{Deserialize, Serialize};
 
@@ -490,6 +492,20 @@ fn sort_order_version(collation: Collation) -> u8 {
 }
 
 impl TableDef {
+    /// Returns the definition as a session sees it, with the defaults of TIMESTAMP columns in its time zone.
+    pub fn in_time_zone(&self, zone: SqlTimeZone) -> Cow<'_, Self> {
+        let mut table = Cow::Borrowed(self);
+        for (position, column) in self.columns.iter().enumerate() {
+            if let (ColumnType::Timestamp(_), Some(ColumnDefault::Literal(text))) =
+                (&column.ty, &column.default)
+            {
+                let local = apply_utc_offset(text.into(), || zone).into_owned();
+                table.to_mut().columns[position].default = Some(ColumnDefault::Literal(local));
+            }
+        }
+        table
+    }
+
     /// Returns whether an index is sorted by the current collation rules, so that it can be used for string
     /// lookups. An earlier release may have sorted it differently.
     pub fn has_current_sort_order(&self, index: &IndexDef) -> bool {

@@ -23,11 +23,13 @@ use crate::plan::{LockedTable, VariableScope};
 use crate::schema::fulltext::RowCountCache;
 use crate::schema::statistics::StatisticsCache;
 use crate::session::cluster_locks::{ClusterLocks, SessionClusterLocks};
+use crate::session::deadlock_log::DeadlockLog;
 use crate::session::forwarding::{ForwardedSession, WriteForwarder, WriteForwardingEndpoint};
 use crate::session::named_locks::NamedLocks;
 use crate::session::profiling::Profiles;
 use crate::session::retry::UserVariableUndo;
 use crate::session::table_locks::MetadataLockManager;
+use crate::session::tracking::UnreportedChanges;
 use crate::session::xa::Xid;
 use crate::status::StatusCounters;
 use crate::storage::row_store::RowStore;
@@ -124,6 +126,7 @@ pub struct InstanceState {
     pub tables_in_ddl: Mutex<HashSet<u32>>,
     /// Database and name of each table that CREATE TABLE … SELECT is populating.
     pub tables_being_filled: Mutex<HashSet<(String, String)>>,
+    pub deadlock_log: Arc<DeadlockLog>,
     pub named_locks: NamedLocks,
     pub table_locks: MetadataLockManager,
     /// The locks that hold across instances. Set at startup, and only in multi-master mode.
@@ -144,6 +147,7 @@ impl InstanceState {
         let performance_schema_enabled =
             variables.get("performance_schema").is_ok_and(|on| on == Value::Int(1));
         Self {
+            deadlock_log: Arc::new(DeadlockLog::new(host.clone())),
             host,
             performance: PerformanceSchema::new(performance_schema_enabled),
             usage: AccountUsageTracker::default(),
@@ -319,7 +323,8 @@ pub struct SessionState {
     /// The session's own row store, once the session keeps temporary tables in memory.
     pub local_store: Option<Arc<dyn RowStore>>,
     /// Saved subexpression results of the expression being evaluated, by slot number.
-    pub saved_values: Vec<Value>,
+    pub saved_values: HashMap<i64, Value>,
+    pub unreported: UnreportedChanges,
     /// Statement history for SHOW PROFILES.
     pub profiles: Profiles,
     /// The tables that the session may use while LOCK TABLES is in effect.
@@ -367,7 +372,7 @@ impl SessionState {
         }
         if self.strict_dml
             && level == WarningLevel::Warning
-            && matches!(error.code, 1260 | 1264 | 1292 | 1301 | 1365 | 1411 | 1441 | 3020)
+            && matches!(error.code, 1260 | 1264 | 1292 | 1301 | 1365 | 1411 | 1441 | 3020 | 3156)
         {
             self.error.get_or_insert_with(|| error.clone());
         }

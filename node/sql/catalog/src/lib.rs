@@ -12,6 +12,7 @@ pub mod context;
 pub mod fault_injection;
 pub mod load_data;
 pub mod name_case;
+pub mod parameters;
 pub mod performance_schema;
 pub mod plan;
 pub mod schema;

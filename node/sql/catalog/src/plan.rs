@@ -21,6 +21,7 @@ use crate::accounts::Privileges;
 use crate::catalog::TableDef;
 use crate::fault_injection::InjectedFault;
 use crate::load_data::LoadDataFormat;
+use crate::parameters::ParameterContext;
 use crate::schema::stored_program::StoredProgram;
 use crate::session::xa::XaStatement;
 
@@ -114,6 +115,12 @@ pub fn module_name(database: &str, table: &str, access: TableAccess) -> String {
         TableAccess::ShareSkipLocked => "sk",
     };
     format!("{prefix}{}.{database}.{table}", database.len())
+}
+
+/// Returns the name of the hidden column that holds a TIMESTAMP column's value in UTC. No name in MySQL ends with
+/// a space.
+pub fn utc_column_name(position: usize) -> String {
+    format!("utc {position} ")
 }
 
 /// Maximum number of parameters in a SQLite query. SQLite compares each constant with all earlier ones, which
@@ -367,8 +374,8 @@ pub struct StatementPlan {
     /// Whether the plan can be reused while the catalog, default database and `sql_mode` are unchanged. False
     /// if variable values were inlined.
     pub cacheable: bool,
-    /// Whether a result type depends on the value of a `?` parameter, as in `SELECT ?`.
-    pub typed_by_parameters: bool,
+    /// The context of each `?` placeholder.
+    pub parameter_contexts: Vec<ParameterContext>,
     /// Warnings raised during translation.
     pub warnings: Vec<SqlError>,
 }
@@ -455,6 +462,8 @@ pub struct Update {
     /// Returns row keys and new values, reading the target tables with [`TableAccess::Update`].
     pub select: Query,
     pub targets: Vec<UpdateTarget>,
+    /// Whether the statement joins tables, even if it changes only one.
+    pub is_multi_table: bool,
     pub ignore: bool,
 }
 
@@ -467,6 +476,8 @@ pub struct UpdateTarget {
     pub key: usize,
     /// Pairs of table column ordinal and the result column that holds the new value.
     pub assignments: Vec<(usize, usize)>,
+    /// Whether the statement assigns a column that it does not read.
+    pub has_unread_column: bool,
     pub write_filter: Option<ViewOrPartitionChecks>,
 }
 
@@ -561,6 +572,22 @@ pub enum SetItem {
     /// SET NAMES (`literals` is true, as it also affects string literals) or SET CHARACTER SET. A `charset`
     /// of `None` means DEFAULT.
     Names { charset: Option<String>, collation: Option<String>, literals: bool },
+}
+
+impl SetItem {
+    pub fn value(&self) -> Option<&SetValue> {
+        match self {
+            Self::Variable { value, .. } | Self::User { value, .. } | Self::Local { value, .. } => {
+                Some(value)
+            }
+            Self::Names { .. } => None,
+        }
+    }
+
+    /// Returns the query that computes the assigned value.
+    pub fn query(&self) -> Option<&Query> {
+        if let SetValue::Expression(query) = self.value()? { Some(query) } else { None }
+    }
 }
 
 /// The right-hand side of a SET assignment.

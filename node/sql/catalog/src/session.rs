@@ -1,6 +1,7 @@
 //! State that sessions hold while they run statements: locks, XA transactions, retries and forwarding.
 
 pub mod cluster_locks;
+pub mod deadlock_log;
 pub mod forwarding;
 pub mod lock_listing;
 pub mod memory_reservation;
@@ -8,4 +9,5 @@ pub mod named_locks;
 pub mod profiling;
 pub mod retry;
 pub mod table_locks;
+pub mod tracking;
 pub mod xa;

@@ -5,7 +5,7 @@ mod definitions;
 mod ineffective_settings;
 mod stored_program_scope;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -33,6 +33,7 @@ const PLAN_AFFECTING_VARIABLES: &[&str] = &[
     "character_set_connection",
     "collation_connection",
     "collation_server",
+    "div_precision_increment",
     "explicit_defaults_for_timestamp",
     "group_concat_max_len",
     "max_join_size",
@@ -259,6 +260,8 @@ pub struct SessionVariables {
     plan_generation: u64,
     /// The stack of running stored programs, outermost first.
     program_scopes: Vec<ProgramVariableScope>,
+    /// The variables assigned since the last call of [`Self::take_assigned`].
+    assigned: BTreeSet<&'static str>,
 }
 
 /// The character sets of client statements and of results; `None` means UTF-8.
@@ -284,6 +287,7 @@ impl SessionVariables {
             results_encoding: (0, 0),
             plan_generation: 0,
             program_scopes: Vec::new(),
+            assigned: BTreeSet::new(),
         };
         all.refresh_cached_values();
         all
@@ -294,8 +298,10 @@ impl SessionVariables {
         self.read_only = self.is_enabled("transaction_read_only");
         self.profiling = self.is_enabled("profiling");
         let limit = u64::try_from(self.get_int("max_execution_time")).unwrap_or(0);
-        let charset = |name| Charset::by_name(&self.get_string(name));
-        self.charsets = (charset("character_set_client"), charset("character_set_results"));
+        self.charsets = (
+            Charset::by_name(&self.get_string("character_set_client")),
+            Charset::for_results(&self.get_string("character_set_results")),
+        );
         self.collation_connection =
             Collation::by_name(&self.get_string("collation_connection")).unwrap_or_default();
         let results = self.get_string("character_set_results");
@@ -339,6 +345,8 @@ impl SessionVariables {
         if own == self.overrides {
             return false;
         }
+        let names = own.keys().chain(self.overrides.keys());
+        self.assigned.extend(names.filter(|name| own.get(*name) != self.overrides.get(*name)));
         self.overrides = own;
         self.refresh_cached_values();
         true
@@ -431,7 +439,7 @@ impl SessionVariables {
             (AssignedValue::Default, VariableScope::Global) => self.globals.default_value(variable)?,
             (AssignedValue::Default, VariableScope::Session) => {
                 self.plan_generation += u64::from(PLAN_AFFECTING_VARIABLES.contains(&variable.name));
-                self.save_for_program_exit(variable.name);
+                self.record_assignment(variable.name);
                 self.overrides.remove(variable.name);
                 // DEFAULT means the current global value, not the one at session start.
                 let default = self.globals.value(variable.name);
@@ -459,7 +467,7 @@ impl SessionVariables {
         } else {
             let linked = linked_variable_assignment(variable.name, &value);
             for (name, value) in [(variable.name, value)].into_iter().chain(linked) {
-                self.save_for_program_exit(name);
+                self.record_assignment(name);
                 self.overrides.insert(name, value);
             }
         }
@@ -499,7 +507,7 @@ impl SessionVariables {
             return Err(SqlError::wrong_variable_value("character_set_client", &charset));
         }
         for name in ["character_set_client", "character_set_connection", "collation_connection"] {
-            self.save_for_program_exit(name);
+            self.record_assignment(name);
         }
         for name in ["character_set_client", "character_set_results"] {
             self.overrides.insert(name, chosen.info().charset.into());
@@ -539,10 +547,22 @@ impl SessionVariables {
         };
         definitions::all().iter().map(|d| (d.name, shown(d))).collect()
     }
+    /// Returns the variables assigned since the last call, with their values as SHOW VARIABLES displays them.
+    pub fn take_assigned(&mut self) -> Vec<(&'static str, String)> {
+        let names = std::mem::take(&mut self.assigned).into_iter();
+        names
+            .filter_map(|name| Some((name, display_value(definition(name).ok()?, &self.value(name)))))
+            .collect()
+    }
+    /// Call this before a session variable is assigned.
+    fn record_assignment(&mut self, name: &'static str) {
+        self.assigned.insert(name);
+        self.save_for_program_exit(name);
+    }
     pub fn is_enabled(&self, name: &'static str) -> bool {
         self.value(name) == Value::Int(1)
     }
-    fn get_string(&self, name: &'static str) -> String {
+    pub(crate) fn get_string(&self, name: &'static str) -> String {
         self.value(name).display().unwrap_or_default()
     }
     pub fn get_int(&self, name: &'static str) -> i64 {

@@ -13,6 +13,7 @@ use node_sql_catalog::schema::stored_program::LocalVariable;
 use node_sql_functions::OperandInfo;
 use node_sql_parser::ast::{Expr, ExprKind, IntoTarget, QualifiedName};
 use node_sql_parser::identifiers::canonical_database;
+use node_sql_types::charset::replace_unrepresentable;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -26,9 +27,11 @@ use super::scope::{Scope, SelectAliasPriority, qualified_name};
 use super::sql::{Sql, quote_identifier, sql};
 use crate::expression::aggregates::has_aggregate;
 use crate::expression::operator_chains::OperatorChain;
+use crate::expression::parameters::ParameterInference;
 use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::expression::user_variables::VariableAssignments;
+use crate::expression::volatility::Volatility;
 use crate::expression::windows::find_window_function;
 use crate::query::grouping::first_value_in_group;
 use crate::query::select::ColumnDependencies;
@@ -84,6 +87,8 @@ pub(crate) struct Binder<'a> {
     pub(crate) ctx: &'a TranslateContext<'a>,
     /// The source text, from which result column names are taken.
     pub(crate) text: Cow<'a, str>,
+    /// Whether the statement comes from a client, not from a stored program or a table definition.
+    pub(crate) is_client_statement: bool,
     /// Inside a view: the default database at the time the view was created.
     pub(crate) database: Option<Option<String>>,
     /// The local variables of the enclosing stored program.
@@ -115,8 +120,8 @@ pub(crate) struct Binder<'a> {
     /// Whether a LIMIT clause has been bound.
     pub(crate) has_limit: bool,
     pub(crate) cacheable: bool,
-    /// Whether the type of some expression depends on a parameter's value, as in `SELECT ?`.
-    pub(crate) typed_by_parameters: bool,
+    pub(crate) parameters: ParameterInference,
+    pub(crate) volatility: Volatility,
     pub(crate) in_aggregate: bool,
     /// A bit set of the query scopes whose columns have been referenced since the set was last cleared.
     pub(crate) referenced_scopes: u64,
@@ -161,6 +166,7 @@ impl<'a> Binder<'a> {
         Self {
             ctx,
             text: Cow::Borrowed(text),
+            is_client_statement: false,
             database: None,
             locals: Arc::default(),
             definer: None,
@@ -178,7 +184,8 @@ impl<'a> Binder<'a> {
             locking: false,
             has_limit: false,
             cacheable: true,
-            typed_by_parameters: false,
+            parameters: ParameterInference::default(),
+            volatility: Volatility::default(),
             invalid_number: None,
             explain_tables: None,
             load_data_fields: Vec::new(),
@@ -211,6 +218,26 @@ impl<'a> Binder<'a> {
     /// Returns which zero dates the session's `sql_mode` allows.
     pub(crate) fn zero_dates(&self) -> AllowedZeroDates {
         AllowedZeroDates::from_sql_mode(self.ctx.session.variables.sql_mode())
+    }
+
+    /// Returns whether the text being bound comes from the client, not from a stored definition.
+    pub(crate) fn is_client_text(&self) -> bool {
+        self.is_client_statement && self.view_depth == 0
+    }
+
+    /// Converts a string literal from the client's character set to the connection's.
+    pub(crate) fn convert_literal(&self, text: &str) -> String {
+        let charset = self.collation.info().charset;
+        let is_converted = charset != "utf8mb4"
+            && !text.is_ascii()
+            && self.is_client_text()
+            && self
+                .ctx
+                .session
+                .variables
+                .get("character_set_client")
+                .is_ok_and(|client| client.text() != charset);
+        if is_converted { replace_unrepresentable(charset, text).into_owned() } else { text.to_owned() }
     }
 
     /// Generates a unique alias for use in the SQLite query.

@@ -22,7 +22,9 @@ use node_sql_catalog::plan::{
     AlterAction, ColumnPosition, CreateTableSelect, Ddl, IndexSpec, InsertKind, TableAccess, TableName,
     TableReference,
 };
-use node_sql_catalog::schema::indexes::{build_index_def, check_key_part, non_redundant_indexes};
+use node_sql_catalog::schema::indexes::{
+    build_index_def, check_key_lengths, check_key_part, non_redundant_indexes,
+};
 use node_sql_catalog::schema::multi_valued;
 use node_sql_parser::ast::{
     AlterItem, CollationSpec, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignKeySpec, QualifiedName,
@@ -163,6 +165,7 @@ impl Binder<'_> {
             }
         }
         check_table_definition(&table, self.ctx)?;
+        check_key_lengths(&table, self.ctx.session.variables.is_strict())?;
         self.check_constraint_names_unique(&table, None)?;
         let CreateTable { if_not_exists, temporary, .. } = create;
         if temporary && !table.foreign_keys.is_empty() {

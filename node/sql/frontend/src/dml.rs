@@ -375,10 +375,11 @@ impl Binder<'_> {
             if has_aggregate(expr) {
                 return Err(SqlError::misused_aggregate());
             }
-            let assigned = self.bind_value_for_type(expr, ty)?;
+            let assigned = self.bind_value_for_column(expr, &table.columns[column])?;
+            let (assigned, saved) = self.split_assigned_value(assigned);
             if named {
                 // Later expressions in the same VALUES row may reference the value assigned to this column.
-                self.scope_mut().tables[0].columns[column].sql = assigned.as_stored_in_column(ty);
+                self.scope_mut().tables[0].columns[column].sql = saved.as_stored_in_column(ty);
             }
             if let Some(value) = assigned.literal_value() {
                 cells.push(InsertValue::Bound(BindParameterSource::Constant(value.clone())));
@@ -403,11 +404,12 @@ impl Binder<'_> {
             return Some(BindParameterSource::Parameter(field));
         }
         Some(BindParameterSource::Constant(match kind {
+            _ if self.may_exceed_client_charset(kind, ty) => return None,
             ExprKind::Param(n) => return Some(BindParameterSource::Parameter(*n)),
             ExprKind::Str(text) if type_class(ty) == TypeClass::Blob => {
                 Value::Bytes(self.encode_in_client_charset(text))
             }
-            ExprKind::Str(text) => Value::Text(text.clone()),
+            ExprKind::Str(text) => Value::Text(self.convert_literal(text)),
             ExprKind::Null => Value::Null,
             ExprKind::Using(text, charset) | ExprKind::Introduced(text, charset) if charset == "binary" => {
                 match &text.kind {
@@ -490,11 +492,12 @@ impl Binder<'_> {
                 true => TypedExpr::new(sql!("ifnull({},0)", assigned.sql()), assigned.ty),
                 false => assigned,
             };
+            let (assigned, saved) = self.split_assigned_value(assigned);
             list.push(assigned.sql());
             metas.push(ColumnMeta::expression(name.clone(), assigned.ty.clone()));
             ordinals.push(ordinal);
             let ty = &table.columns[ordinal].ty;
-            let column = TypedExpr::new(assigned.as_stored_in_column(ty), ty.clone());
+            let column = TypedExpr::new(saved.as_stored_in_column(ty), ty.clone());
             if let Some(row) = &mut self.duplicate {
                 row.assigned.push((ordinal, column.with_coercibility(Coercibility::Implicit)));
             }
@@ -528,12 +531,13 @@ impl Binder<'_> {
     }
 
     /// Binds `FROM … WHERE … ORDER BY … LIMIT …` and leaves the tables in scope. The tables at the indexes in
-    /// `changed` are read for update.
+    /// `changed` are read for update. With `has_side_effects`, the select list is evaluated after ORDER BY and LIMIT.
     fn bind_dml_clauses(
         &mut self,
         rows: &RowSelectionClauses,
         changed: Vec<usize>,
         statement: &'static str,
+        has_side_effects: bool,
     ) -> SqlResult<Sql> {
         self.access = TableAccess::DmlSource;
         self.scopes.push(Scope { targets: changed, statement, ..Scope::new() });
@@ -541,11 +545,12 @@ impl Binder<'_> {
         self.record_target_tables();
         self.enter_clause("where clause", SelectAliasPriority::No);
         let filter = rows.filter.as_ref().map(|filter| self.bind_filter(filter)).transpose()?;
+        let filter = self.add_match_markers(filter);
         self.enter_clause("order clause", SelectAliasPriority::No);
         let order = Sql::clause("ORDER BY", Some(&self.bind_order_terms(&rows.order_by)?));
         let sql = sql!(" FROM {}{}{}", from, Sql::clause("WHERE", filter.as_ref()), order);
         let limit = self.bind_limit(rows.limit.as_ref())?;
-        if !rows.assigns_variables || rows.order_by.is_empty() {
+        if !has_side_effects || rows.order_by.is_empty() {
             return Ok(sql!("{}{}", sql, limit.clause()));
         }
         // A statement with ORDER BY has only one table. Pass its row key through the sorting subquery as a
@@ -601,7 +606,7 @@ impl Binder<'_> {
         let with = self.bind_with_clause(&rows.with)?;
         self.check_view_is_updatable(&rows.tables, "DELETE")?;
         let changed = self.resolve_delete_targets(&rows.tables, names)?;
-        let from = self.bind_dml_clauses(rows, changed.clone(), "DELETE")?;
+        let from = self.bind_dml_clauses(rows, changed.clone(), "DELETE", false)?;
         self.target_tables.clear();
         let scope = self.scopes.pop().unwrap_or_default();
         let keyed = self.tables_checked_by_safe_updates(rows, &scope)?;

@@ -11,13 +11,16 @@ pub(crate) mod functions;
 pub(crate) mod operator_chains;
 mod operators;
 pub(crate) mod out_of_range;
+pub(crate) mod parameters;
 pub(crate) mod result_types;
 pub(crate) mod type_rules;
 pub(crate) mod typed_expr;
 pub(crate) mod user_variables;
+pub(crate) mod volatility;
 pub(crate) mod windows;
 
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault};
+use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::plan::VariableScope;
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Limit, Query, QueryBody};
 use node_sql_parser::literals::canonical_temporal_literal;
@@ -52,6 +55,10 @@ fn type_of_number(value: &Value) -> Option<ColumnType> {
 impl Binder<'_> {
     /// Binds a scalar expression.
     pub(crate) fn bind_expr(&mut self, expr: &Expr) -> SqlResult<TypedExpr> {
+        if let Some(value) = self.parameters.take_bound_operand(expr) {
+            self.operands.push(value.operand_properties());
+            return Ok(value);
+        }
         if let Some(column) = self.functional_index_column(expr) {
             return Ok(column);
         }
@@ -60,19 +67,20 @@ impl Binder<'_> {
         let is_grouping_term = self.rollup.as_ref().is_some_and(|rolled| rolled.grouped.contains(expr));
         let rolled = if is_grouping_term { self.rollup.take() } else { None };
         let operands = std::mem::take(&mut self.operands);
-        let value = self.bind_splitting_long_chain(expr, |binder| binder.bind_expr_kind(expr));
+        let volatile_calls = self.volatility.calls;
+        let value = self.bind_splitting_long_chain(expr, |binder| binder.bind_with_parameter_types(expr));
         let own_operands = std::mem::replace(&mut self.operands, operands);
         if is_grouping_term {
             self.rollup = rolled;
         }
-        let mut value = value?;
+        let mut value = self.evaluate_as_mysql(expr, value?, volatile_calls);
         result_types::infer_result_properties(
             expr,
             &mut value,
             &own_operands,
             self.ctx.session.variables.is_strict(),
         );
-        value.constant = result_types::is_constant(expr, &own_operands);
+        value.constant = result_types::is_constant(expr, &own_operands) && !value.is_volatile();
         self.operands.push(value.operand_properties());
         // Some operators repeat an operand in the generated SQL, so nested expressions can make the SQL grow
         // exponentially.
@@ -104,40 +112,6 @@ impl Binder<'_> {
         self.rollup.as_ref().is_some_and(|rolled| rolled.rolled_up.iter().any(same))
     }
 
-    fn untyped_parameter(&self, number: usize) -> TypedExpr {
-        TypedExpr::from_node(TypedExprKind::Parameter(number), varchar(255, self.collation))
-    }
-
-    /// Binds a parameter whose type cannot be inferred from its context, using the type of its current value.
-    fn parameter_typed_by_value(&mut self, number: usize) -> TypedExpr {
-        self.typed_by_parameters = true;
-        let ty = match self.ctx.parameters.get(number) {
-            Some(Value::Null) => Some(ColumnType::Null),
-            value_given => value_given.and_then(type_of_number),
-        };
-        match ty {
-            Some(ty) => TypedExpr::from_node(TypedExprKind::Parameter(number), ty),
-            None => self.untyped_parameter(number),
-        }
-    }
-
-    /// Binds an operand. A parameter stays untyped, so that it can take the type of the other operand.
-    pub(crate) fn bind_operand(&mut self, expr: &Expr) -> SqlResult<TypedExpr> {
-        match expr.kind {
-            ExprKind::Param(number) => Ok(self.untyped_parameter(number)),
-            _ => self.bind_expr(expr),
-        }
-    }
-
-    /// Binds an operand of a comparison. If all other operands are parameters, a parameter takes the type of
-    /// its value.
-    pub(crate) fn bind_comparison_operand(&mut self, expr: &Expr, others: &[&Expr]) -> SqlResult<TypedExpr> {
-        match others.iter().all(|other| matches!(other.kind, ExprKind::Param(_))) {
-            true => self.bind_expr(expr),
-            false => self.bind_operand(expr),
-        }
-    }
-
     fn bind_expr_kind(&mut self, expr: &Expr) -> SqlResult<TypedExpr> {
         let boolean = |sql: Sql| TypedExpr::new(sql, ColumnType::BIGINT).not_null();
         match &expr.kind {
@@ -148,7 +122,7 @@ impl Binder<'_> {
             ExprKind::Double(value) => Ok(TypedExpr::literal(Value::Double(*value), ColumnType::DOUBLE)),
             ExprKind::Str(text) => {
                 let ty = varchar(text.chars().count() as u32, self.collation);
-                Ok(TypedExpr::literal(Value::Text(text.clone()), ty))
+                Ok(TypedExpr::literal(Value::Text(self.convert_literal(text)), ty))
             }
             ExprKind::Bytes(bytes) => {
                 let ty = ColumnType::VarBinary(bytes.len() as u32);
@@ -159,7 +133,7 @@ impl Binder<'_> {
                 let text = canonical_temporal_literal(ty, &local, self.zero_dates())?;
                 Ok(TypedExpr::literal(Value::Text(text), ty.clone()))
             }
-            ExprKind::Param(number) => Ok(self.parameter_typed_by_value(*number)),
+            ExprKind::Param(number) => Ok(self.bind_parameter(*number)),
             kind @ (ExprKind::UserVar(_) | ExprKind::Column { .. }) if !self.load_data_fields.is_empty() => {
                 self.bind_load_data_reference(kind)
             }
@@ -278,6 +252,7 @@ impl Binder<'_> {
 
     /// Binds an expression that is used as a boolean.
     pub(crate) fn bind_condition(&mut self, expr: &Expr) -> SqlResult<Sql> {
+        self.expect_type(expr, ParameterType::Int);
         match self.bind_match_condition(expr)? {
             Some(found) => Ok(found),
             None => Ok(self.bind_expr(expr)?.as_boolean()),
@@ -286,6 +261,7 @@ impl Binder<'_> {
 
     /// Binds the condition of IF or CASE. A JSON value is converted to a number before it is tested.
     pub(crate) fn bind_branch_condition(&mut self, expr: &Expr) -> SqlResult<Sql> {
+        self.expect_type(expr, ParameterType::Int);
         if let Some(found) = self.bind_match_condition(expr)? {
             return Ok(found);
         }
@@ -296,7 +272,7 @@ impl Binder<'_> {
     /// Binds a column or user variable in the SET clause of LOAD DATA, where it can name an input field.
     fn bind_load_data_reference(&mut self, kind: &ExprKind) -> SqlResult<TypedExpr> {
         match (self.load_data_field_index(kind), kind) {
-            (Some(field), _) => Ok(self.untyped_parameter(field)),
+            (Some(field), _) => Ok(self.unconverted_parameter(field)),
             (None, ExprKind::Column { name, .. }) => Err(SqlError::unknown_column(name, "field list")),
             (None, ExprKind::UserVar(name)) => Ok(self.bind_user_variable(name)),
             _ => {

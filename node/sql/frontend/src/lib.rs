@@ -23,8 +23,9 @@ pub mod system_tables;
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::catalog::{Catalog, ColumnDef, TableDef};
 use node_sql_catalog::context::{SessionHost, SessionState};
+use node_sql_catalog::parameters::{ParameterBinding, ParameterContext};
 use node_sql_catalog::plan::{Query, Statement, StatementPlan, TableAccess};
 use node_sql_catalog::schema::stored_program::{SqlFragment, StoredProgram};
 use node_sql_parser::stack_guard::with_stack_for_statement;
@@ -57,8 +58,8 @@ pub struct TranslateContext<'a> {
     /// Evaluates a single-value SELECT without tables, for constant folding. Returns `None` if the result
     /// depends on anything other than the given parameter values.
     pub eval_constant: &'a dyn Fn(&str, &[Value]) -> Option<Value>,
-    /// The parameter values, if the statement is being translated for specific values.
-    pub parameters: &'a [Value],
+    /// How to treat each parameter. The list is empty when the statement is prepared.
+    pub parameters: &'a [ParameterBinding],
 }
 
 /// Translates one statement into a plan.
@@ -74,14 +75,16 @@ fn parse_and_bind(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<StatementP
     let mode = ctx.session.variables.sql_mode();
     let ParsedStatement { statement, parameters, warnings, assigned } = parse_statement(sql, mode)?;
     let mut binder = binder::Binder::new(ctx, sql);
+    binder.is_client_statement = true;
+    binder.parameters.contexts = vec![ParameterContext::AnyValue; parameters];
     binder.assignments.names = assigned;
     let time_limit = statement_time_limit(&statement);
     let mut statement = binder.plan_statement(statement)?;
     if let Statement::Query(query) | Statement::SelectInto(query, _) = &mut statement {
         query.time_limit = time_limit;
     }
-    let binder::Binder { cacheable, typed_by_parameters, .. } = binder;
-    Ok(StatementPlan { statement, parameter_count: parameters, cacheable, typed_by_parameters, warnings })
+    let (cacheable, parameter_contexts) = (binder.cacheable, binder.parameters.contexts);
+    Ok(StatementPlan { statement, parameter_count: parameters, cacheable, parameter_contexts, warnings })
 }
 
 /// Translates one statement or expression of a stored program.
@@ -115,7 +118,7 @@ fn parse_and_bind_program_statement(
         statement,
         parameter_count: parameters,
         cacheable,
-        typed_by_parameters: false,
+        parameter_contexts: Vec::new(),
         warnings: Vec::new(),
     })
 }
@@ -130,11 +133,11 @@ pub fn translate_row_expression(
     translate_for_column(text, table, None, ctx)
 }
 
-/// Translates an expression over the columns of one row, and coerces it for a column of type `ty`, if given.
+/// Translates an expression over the columns of one row, and coerces it for `column`, if given.
 pub fn translate_for_column(
     text: &str,
     table: &Arc<TableDef>,
-    ty: Option<&ColumnType>,
+    column: Option<&ColumnDef>,
     ctx: &TranslateContext<'_>,
 ) -> SqlResult<Query> {
     let expr = parse_expression_text(text)?;
@@ -145,7 +148,11 @@ pub fn translate_for_column(
     });
     binder.scopes.push(scope::Scope::new());
     let mut value = binder.bind_expr(&expr)?;
-    if let Some(ty) = ty {
+    // Only the JSON conversions apply to a generated column, whose stored values must not change between releases.
+    if let Some(ty) = column
+        .filter(|it| it.generated.is_none() || it.ty == ColumnType::Json || value.ty == ColumnType::Json)
+        .map(|it| &it.ty)
+    {
         value = value.coerce_for_assignment(ty);
     }
     // Check privileges, because a table created by an earlier release may have an expression that reads other

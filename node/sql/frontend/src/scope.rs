@@ -244,6 +244,10 @@ pub(crate) struct Scope {
     /// The number of leading tables and visible columns that the current ON clause cannot reference, because
     /// they precede its join.
     pub(crate) hidden_prefix: (usize, usize),
+    /// The SQL aliases of the stored tables that are read with explicit or exclusive locks.
+    pub(crate) locked_tables: Vec<String>,
+    /// Whether a join is in parentheses, inside which SQLite does not expose hidden columns such as row keys.
+    pub(crate) has_nested_join: bool,
     pub(crate) has_aggregates: bool,
     /// The position, within its clause, of the expression being bound.
     pub(crate) item_number: usize,

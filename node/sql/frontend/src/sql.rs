@@ -22,6 +22,8 @@ struct SqlTree {
     bytes: usize,
     /// Whether the fragment contains a COLLATE, which SQLite applies to the whole expression.
     has_collate: bool,
+    /// Whether the fragment contains a [`SqlPart::Volatile`].
+    is_volatile: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -34,6 +36,8 @@ enum SqlPart {
     /// one.
     InvalidNumber(Arc<str>),
     Sql(Sql),
+    /// A numbered expression that has side effects or a new value each time, so that a copy of it is not equivalent.
+    Volatile(usize, Sql),
 }
 
 /// Builds SQL from a template, substituting one argument for each `{}`.
@@ -69,6 +73,7 @@ impl SqlTree {
         let tree = &part.0;
         self.bytes = self.bytes.saturating_add(tree.bytes);
         self.has_collate |= tree.has_collate;
+        self.is_volatile |= tree.is_volatile;
         match tree.parts.len() <= MAX_INLINED_PARTS {
             true => self.parts.extend_from_slice(&tree.parts),
             false => self.parts.push(SqlPart::Sql(part)),
@@ -108,11 +113,17 @@ impl Sql {
     }
     pub(crate) fn from_shared_bind(bind: Arc<BindParameterSource>) -> Self {
         let parts = vec![SqlPart::Bind(bind)];
-        SqlTree { parts, bytes: 4, has_collate: false }.finish()
+        SqlTree { parts, bytes: 4, ..SqlTree::default() }.finish()
     }
     /// Returns ` COLLATE name`.
     pub(crate) fn collation(name: &'static str) -> Self {
-        SqlTree { parts: vec![SqlPart::Collate(name)], bytes: name.len() + 9, has_collate: true }.finish()
+        SqlTree {
+            parts: vec![SqlPart::Collate(name)],
+            bytes: name.len() + 9,
+            has_collate: true,
+            is_volatile: false,
+        }
+        .finish()
     }
     /// Records in the fragment that the string literal `text` is used as a number but is not a valid one.
     pub(crate) fn mark_invalid_numeric_literal(self, text: &str) -> Self {
@@ -138,7 +149,7 @@ impl Sql {
     pub(crate) fn trailing_collation(&self) -> Option<&'static str> {
         match self.0.parts.as_slice() {
             [.., SqlPart::Collate(name), SqlPart::Text(end)] if end == ")" => Some(name),
-            [SqlPart::Sql(only)] => only.trailing_collation(),
+            [SqlPart::Sql(only) | SqlPart::Volatile(_, only)] => only.trailing_collation(),
             _ => None,
         }
     }
@@ -163,6 +174,55 @@ impl Sql {
         writer.output.text.reserve(self.estimated_len());
         writer.write_sql(self);
         writer.output
+    }
+}
+
+impl Sql {
+    pub(crate) fn is_volatile(&self) -> bool {
+        self.0.is_volatile
+    }
+
+    /// Marks the whole fragment as one volatile expression.
+    pub(crate) fn mark_volatile(self, number: usize) -> Self {
+        let (bytes, has_collate) = (self.0.bytes, self.0.has_collate);
+        SqlTree {
+            parts: vec![SqlPart::Volatile(number, self.hide_volatile())],
+            bytes,
+            has_collate,
+            is_volatile: true,
+        }
+        .finish()
+    }
+
+    /// Replaces each outermost volatile expression, given its number and its SQL.
+    pub(crate) fn map_volatile(&self, replace: &mut dyn FnMut(usize, &Self) -> Self) -> Self {
+        if !self.is_volatile() {
+            return self.clone();
+        }
+        let mut tree = SqlTree {
+            parts: Vec::new(),
+            bytes: self.0.bytes,
+            has_collate: self.0.has_collate,
+            is_volatile: false,
+        };
+        for part in &self.0.parts {
+            let replaced = match part {
+                SqlPart::Volatile(number, sql) => replace(*number, sql),
+                SqlPart::Sql(sql) => sql.map_volatile(replace),
+                other => {
+                    tree.parts.push(other.clone());
+                    continue;
+                }
+            };
+            tree.is_volatile |= replaced.is_volatile();
+            tree.parts.push(SqlPart::Sql(replaced));
+        }
+        tree.finish()
+    }
+
+    /// Hides the volatile expressions of a query from enclosing expressions, which do not run once for each of its rows.
+    pub(crate) fn hide_volatile(self) -> Self {
+        self.map_volatile(&mut |_, sql| sql.clone())
     }
 }
 
@@ -199,7 +259,7 @@ impl SqlRenderer {
                 SqlPart::InvalidNumber(text) => {
                     self.output.invalid_number.get_or_insert_with(|| text.clone());
                 }
-                SqlPart::Sql(sql) => self.write_sql(sql),
+                SqlPart::Sql(sql) | SqlPart::Volatile(_, sql) => self.write_sql(sql),
             }
         }
     }

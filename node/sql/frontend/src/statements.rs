@@ -92,7 +92,7 @@ impl Binder<'_> {
             }
             Ast::Preplanned(ready) => self.finish_parser_built_plan(*ready)?,
             Ast::Grant { privileges, routine, on, accounts, grant_option: option, revoke } => {
-                let grants = self.resolve_grants(privileges, routine, &on, option)?;
+                let grants = self.resolve_grants(privileges, routine, &on, option, revoke)?;
                 self.finish_parser_built_plan(Statement::Ddl(Ddl::Accounts(match revoke {
                     true => AccountChange::Revoke { grants, from: accounts },
                     false => AccountChange::Grant { grants, to: accounts },

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use node_sql_catalog::context::{SessionContext, WarningLevel};
 use node_sql_catalog::storage::encoding::Cell;
-use node_sql_types::error::SqlError;
+
 use node_sql_types::interval::{Interval, add_interval, micros, parse_composite_interval, unit_components};
 use node_sql_types::numeric_order::parse_leading_double;
 use node_sql_types::sql_mode::SqlMode;
@@ -54,7 +54,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("date_operand", |args, ctx| {
         // Converts a value for comparison with a DATE. Midnight becomes a plain date, so that an index can be
         // used.
-        date_comparison_operand(args, ctx, "DATE", |d| {
+        date_comparison_operand(args, ctx, "date", |d| {
             if d.time_micros() == 0 { d.format_date() } else { d.format(6) }
         })
     }),
@@ -63,7 +63,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         // lose digits.
         let fsp = precision_arg(args, 1);
         let fits = |d: DateTime| d.round(fsp).micros == d.micros;
-        date_comparison_operand(args, ctx, "DATETIME", |d| d.format(if fits(d) { fsp } else { 6 }))
+        date_comparison_operand(args, ctx, "datetime", |d| d.format(if fits(d) { fsp } else { 6 }))
     }),
     // Converts a value to a datetime, for an expression that combines it with a date. An invalid string
     // becomes the zero date.
@@ -297,7 +297,11 @@ fn date_comparison_operand(
     let parsed = parse_datetime(&text).or_else(|| parse_zero_date(&text, AllowedZeroDates::ZEROS));
     match parsed.or_else(|| parse_allowed_invalid_date(args.get(0), &text, ctx)) {
         Some(parsed) => Ok(show(parsed).into()),
-        None => Err(SqlError::new(1525, format!("Incorrect {kind} value: '{text}'")).into()),
+        // Unlike an invalid literal, an invalid parameter causes only a warning.
+        None => {
+            super::warn_truncated(ctx, kind, &text);
+            Ok(show(parse_datetime_prefix(&text).map(|prefix| prefix.value).unwrap_or_default()).into())
+        }
     }
 }
 
@@ -458,7 +462,7 @@ fn timestamp_diff(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     }))
 }
 
-/// UNIX_TIMESTAMP(). The argument is interpreted in the session time zone.
+/// UNIX_TIMESTAMP(). The argument is in the session's time zone, or in UTC if a second argument follows.
 fn unix_timestamp(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     if args.is_empty() {
         return Ok(Value::Int(ctx.session.lock().statement_micros.div_euclid(MICROS_PER_SECOND)));
@@ -467,7 +471,8 @@ fn unix_timestamp(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let Some(at) = read_datetime(args, 0, ctx).ok().filter(|at| at.is_valid()) else {
         return Ok(Value::Int(0));
     };
-    let micros = session_zone(ctx).local_to_utc(at).to_micros().max(0);
+    let utc = if args.len() > 1 { at } else { session_zone(ctx).local_to_utc(at) };
+    let micros = utc.to_micros().max(0);
     match text.rsplit_once('.') {
         Some((integer_part, fraction))
             if (integer_part.contains(':') || integer_part.len() > 8) && !fraction.is_empty() =>

@@ -5,11 +5,14 @@ use std::collections::HashSet;
 use std::ffi::c_int;
 use std::fmt::{self, Write};
 
+use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::context::{KillSignal, SessionContext};
 use node_sql_catalog::session::memory_reservation;
 use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::{Json, JsonNumber, JsonObject, JsonParseError, TOO_DEEP, sorted_members};
+use node_sql_types::numeric_order::parse_leading_double;
+use node_sql_types::temporal::{parse_datetime_prefix, parse_time_prefix};
 use node_sql_types::types::Value;
 
 use super::hashing::base64;
@@ -116,6 +119,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
             _ => "0".into(),
         })
     }),
+    ("json_for_column", json_for_column),
     // `json_bytes(type number, bytes)`: MySQL's JSON representation of a binary value.
     ("json_bytes", |args, _| Ok(format!("base64:type{}:{}", args.int(0)?, base64(&args.bytes(1)?)).into())),
     ("scalar_weight", |args, _| match args.get(0) {
@@ -548,6 +552,39 @@ fn json_remove(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     json_result(args, &document)
 }
 
+/// `json_for_column(document, kind)`: converts a JSON scalar for a numeric or temporal column.
+fn json_for_column(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
+    let kind = args.text(1)?;
+    let is_number = matches!(&*kind, "INTEGER" | "DECIMAL" | "DOUBLE");
+    let (value, is_valid) = match document(args, 0)? {
+        Json::Bool(truth) if is_number => (truth.into(), true),
+        Json::Numeric(JsonNumber::Double(number)) if is_number => (Value::Double(number), true),
+        number @ Json::Numeric(_) if is_number => (number.to_string().into(), true),
+        Json::String(text) if kind == "INTEGER" => match text.trim_start().parse::<i128>() {
+            Ok(_) => (text.into(), true),
+            Err(_) => (Value::Double(parse_leading_double(&text).trunc()), false),
+        },
+        Json::String(text) if is_number => match text.trim_start().parse::<f64>() {
+            Ok(_) => (text.into(), true),
+            Err(_) => (Value::Double(parse_leading_double(&text)), false),
+        },
+        Json::String(text)
+            if parse_datetime_prefix(&text).is_some() || parse_time_prefix(&text).is_some() =>
+        {
+            (text.into(), true)
+        }
+        _ => (Value::Int(0), false),
+    };
+    if !is_valid {
+        ctx.session.lock().warn(
+            WarningLevel::Warning,
+            3156,
+            format!("Invalid JSON value for CAST to {kind}"),
+        );
+    }
+    Ok(value)
+}
+
 pub(super) fn json_equals(a: &Json, b: &Json) -> bool {
     match (a, b) {
         (Json::Object(a), Json::Object(b)) => {
@@ -557,7 +594,7 @@ pub(super) fn json_equals(a: &Json, b: &Json) -> bool {
         (Json::Array(a), Json::Array(b)) => {
             a.len() == b.len() && a.iter().zip(b).all(|(a, b)| json_equals(a, b))
         }
-        (Json::Numeric(a), Json::Numeric(b)) => a.as_f64() == b.as_f64(),
+        (Json::Numeric(_), Json::Numeric(_)) => json_sort_key(a) == json_sort_key(b),
         (a, b) => a == b,
     }
 }

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::fmt::Write;
 
 use boon::{
-    CompileError, Compiler, Draft, ErrorKind, SchemaIndex, Schemas, SchemeUrlLoader, ValidationError,
+    CompileError, Compiler, Draft, ErrorKind, Format, SchemaIndex, Schemas, SchemeUrlLoader, ValidationError,
 };
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::{Json, JsonNumber};
@@ -28,6 +28,8 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
 /// The URL under which the schema is compiled. Nothing is loaded from it.
 const SCHEMA_URL: &str = "json-schema:///schema";
 
+/// A format that rejects numbers such as `1.0`, which the validator counts as integers and MySQL does not.
+const INTEGER_FORMAT: &str = "mysql-integer";
 /// The keywords whose value is a schema or a list of schemas.
 const SCHEMA_KEYWORDS: &[&str] =
     &["additionalItems", "additionalProperties", "allOf", "anyOf", "items", "not", "oneOf"];
@@ -61,6 +63,7 @@ impl Violation {
             pointer = format!("{pointer}/{}", name.replace('~', "~0").replace('/', "~1"));
         }
         let keyword = match error.kind.keyword_path().map(|path| path.keyword) {
+            Some("format") => "type",
             Some("exclusiveMinimum") => "minimum",
             Some("exclusiveMaximum") => "maximum",
             other => other.unwrap_or("$ref"),
@@ -115,9 +118,13 @@ fn validate(args: &Args<'_>, name: &str) -> FunctionResult<Option<Violation>> {
 
 fn compile(schema: &Json, function: &str) -> SqlResult<(Schemas, SchemaIndex)> {
     let mut schema = to_document(schema);
-    remove_ignored_keywords(&mut schema);
+    adapt_to_mysql(&mut schema);
     let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
     compiler.set_default_draft(Draft::V4);
+    compiler.register_format(Format {
+        name: INTEGER_FORMAT,
+        func: |value| if value.is_f64() { Err("not an integer".into()) } else { Ok(()) },
+    });
     // The default loader would read the server's files.
     compiler.use_loader(Box::new(SchemeUrlLoader::new()));
     let to_sql_error = |error| match error {
@@ -135,9 +142,10 @@ fn compile(schema: &Json, function: &str) -> SqlResult<(Schemas, SchemaIndex)> {
 }
 
 /// Removes the keywords that MySQL ignores: `format`, identifiers, and forms that only later drafts allow.
-fn remove_ignored_keywords(schema: &mut Document) {
+/// Adds [`INTEGER_FORMAT`] where it applies.
+fn adapt_to_mysql(schema: &mut Document) {
     let members = match schema {
-        Document::Array(schemas) => return schemas.iter_mut().for_each(remove_ignored_keywords),
+        Document::Array(schemas) => return schemas.iter_mut().for_each(adapt_to_mysql),
         Document::Object(members) => members,
         _ => return,
     };
@@ -149,13 +157,21 @@ fn remove_ignored_keywords(schema: &mut Document) {
         "required" => value.as_array().is_some_and(|names| !names.is_empty()),
         _ => true,
     });
+    let allows = |name: &str| {
+        members
+            .get("type")
+            .is_some_and(|ty| ty == name || ty.as_array().is_some_and(|all| all.iter().any(|ty| ty == name)))
+    };
+    if allows("integer") && !allows("number") {
+        members.insert("format".to_owned(), INTEGER_FORMAT.into());
+    }
     for (keyword, value) in members {
         if SCHEMA_KEYWORDS.contains(&keyword.as_str()) {
-            remove_ignored_keywords(value);
+            adapt_to_mysql(value);
         } else if let (true, Document::Object(schemas)) =
             (SCHEMA_MAP_KEYWORDS.contains(&keyword.as_str()), value)
         {
-            schemas.values_mut().for_each(remove_ignored_keywords);
+            schemas.values_mut().for_each(adapt_to_mysql);
         }
     }
 }

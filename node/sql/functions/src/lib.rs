@@ -158,7 +158,8 @@ fn sqlite_builtin_overrides() -> &'static [&'static str] {
 }
 
 /// Additional SQL functions, with their names, that a caller registers only on its own SQLite connections.
-pub type ExtraFunctions = &'static [(&'static str, ScalarFn)];
+/// The flag says whether SQLite may evaluate a call with constant arguments only once.
+pub type ExtraFunctions = &'static [(&'static str, ScalarFn, bool)];
 
 /// The functions registered on a SQLite connection. They are registered on first use, because registering
 /// hundreds up front would dominate an idle session's memory.
@@ -212,9 +213,12 @@ impl RegisteredFunctions {
             }
             if let Some((name, _)) = function_registry().get_key_value(word) {
                 self.register(connection, context, name)?;
-            } else if let Some((name, call)) = self.extra_functions.iter().find(|(name, _)| *name == word) {
+            } else if let Some((name, call, is_deterministic)) =
+                self.extra_functions.iter().find(|(name, ..)| *name == word)
+            {
                 self.names.insert(name);
-                SqliteFunction::scalar(*call, DETERMINISTIC).register(connection, context, name)?;
+                SqliteFunction::scalar(*call, if *is_deterministic { DETERMINISTIC } else { 0 })
+                    .register(connection, context, name)?;
             }
         }
         Ok(self.names.len() > before)

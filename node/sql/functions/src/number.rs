@@ -186,6 +186,11 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
             _ => Ok(number(args, 0)?.to_f64().into()),
         }
     }),
+    // Like `my_num`, but preserves every unsigned 64-bit integer.
+    ("unsigned_num", |args, ctx| match args.text(0)?.trim_ascii().parse::<u64>() {
+        Ok(integer) => Ok(integer_value(integer.into())),
+        Err(_) => parse_numeric_prefix(args, ctx),
+    }),
     // Like `my_num`, but preserves an integer that a double cannot represent exactly.
     ("whole_num", |args, ctx| {
         let text = args.text(0)?;

@@ -68,7 +68,7 @@ pub(super) const VOLATILE: &[BuiltinFunction] = &[
 ];
 
 /// Internal SQL functions that the MySQL-to-SQLite translator calls in the SQL that it generates.
-pub(super) const HELPERS: &[(&str, ScalarFn)] = &[("next_level", next_level)];
+pub(super) const HELPERS: &[(&str, ScalarFn)] = &[("next_level", next_level), ("utf8mb3_text", utf8mb3_text)];
 
 /// Internal SQL functions that must be evaluated for every row.
 pub(super) const VOLATILE_HELPERS: &[(&str, ScalarFn)] = &[
@@ -85,16 +85,13 @@ pub(super) const VOLATILE_HELPERS: &[(&str, ScalarFn)] = &[
     // `keep(n, value)` saves a value in the session, and `kept(n)` reads it back. In `last_of(keep(1, value),
     // …, result)`, the `result` expression can therefore use the saved values.
     ("keep", |args, ctx| {
-        let (index, value) = (usize::try_from(args.int(0)?).unwrap_or(0), args.get(1).to_value());
-        let kept = &mut ctx.session.lock().saved_values;
-        kept.resize(kept.len().max(index + 1), Value::Null);
-        kept[index] = value;
-        Ok(Value::Null)
+        let value = args.get(1).to_value();
+        ctx.session.lock().saved_values.insert(args.int(0)?, value.clone());
+        Ok(value)
     }),
-    ("kept", |args, ctx| {
-        let index = usize::try_from(args.int(0)?).unwrap_or(0);
-        Ok(ctx.session.lock().saved_values.get(index).cloned().into())
-    }),
+    ("kept", |args, ctx| Ok(ctx.session.lock().saved_values.get(&args.int(0)?).cloned().into())),
+    ("is_kept", |args, ctx| Ok(ctx.session.lock().saved_values.contains_key(&args.int(0)?).into())),
+    ("forget", |args, ctx| Ok(ctx.session.lock().saved_values.remove(&args.int(0)?).is_some().into())),
     ("last_of", |args, _| Ok(args.get(args.len() - 1).to_value())),
     ("set_user_variable", |args, ctx| {
         let (name, value, decimal) = (args.text(0)?, args.get(1).to_value(), args.int(2)? != 0);
@@ -123,6 +120,24 @@ fn next_level(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         return Err(SqlError::cte_max_recursion_depth(level, advice).into());
     }
     Ok(level.to_string().into())
+}
+
+/// `utf8mb3_text(value, column)`: rejects the four-byte characters that a `utf8mb3` client assigns to a column.
+/// Outside strict mode, each of their bytes becomes a question mark.
+fn utf8mb3_text(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
+    let is_invalid = |c: char| c.len_utf8() > 3;
+    let value = args.get(0).to_value();
+    let Value::Text(text) = &value else { return Ok(value) };
+    let Some(invalid) = text.matches(is_invalid).next() else { return Ok(value) };
+    let bytes: Vec<String> = invalid.bytes().map(|byte| format!("\\x{byte:02X}")).collect();
+    let message =
+        format!("Incorrect string value: '{}' for column '{}' at row 1", bytes.concat(), args.text(1)?);
+    let (error, mut session) = (SqlError::new(1366, message), ctx.session.lock());
+    if session.strict_dml {
+        return Err(error.into());
+    }
+    session.add_warnings(&[error]);
+    Ok(text.replace(is_invalid, "????").into())
 }
 
 fn last_insert_id(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {

@@ -148,6 +148,7 @@ impl DdlExecutor<'_> {
             AccountChange::GrantRoles { roles, to, admin } => {
                 for role in roles {
                     self.lock_account(txn, role)?.ok_or_else(|| unknown(role))?;
+                    self.reject_role_cycle(txn, role, to)?;
                 }
                 self.alter_accounts(txn, to, unknown, |account| {
                     for role in roles {
@@ -172,6 +173,32 @@ impl DdlExecutor<'_> {
             }
         }
         Ok(Vec::new())
+    }
+
+    /// Fails if one of the grantees is `role`, or is granted to it directly or indirectly.
+    fn reject_role_cycle(
+        &self,
+        txn: &mut dyn StoreTxn,
+        role: &AccountName,
+        grantees: &[AccountName],
+    ) -> SqlResult<()> {
+        let (mut pending, mut seen) = (vec![role.clone()], Vec::new());
+        while let Some(next) = pending.pop() {
+            if grantees.contains(&next) {
+                let (grantee, role) = (next.quoted(), role.quoted());
+                return Err(SqlError::new(
+                    4027,
+                    format!(
+                        "User account {grantee} is directly or indirectly granted to the role {role}. The GRANT would create a loop in the role graph."
+                    ),
+                ));
+            }
+            let nested = self.lock_account(txn, &next)?.unwrap_or_default().roles;
+            seen.push(next);
+            pending
+                .extend(nested.into_iter().map(|(nested, _)| nested).filter(|nested| !seen.contains(nested)));
+        }
+        Ok(())
     }
 
     fn rename_account(&self, txn: &mut dyn StoreTxn, from: &AccountName, to: &AccountName) -> SqlResult<()> {

@@ -5,6 +5,7 @@ use node_sql_catalog::catalog::{
 };
 use node_sql_catalog::plan::{AlterAction, PartitionChange, TableName};
 use node_sql_catalog::schema::fulltext::TokenizerOptions;
+use node_sql_catalog::schema::indexes::check_key_lengths;
 use node_sql_catalog::storage::catalog_rows::{KeysPendingDeletion, database_key, key_after, table_key};
 use node_sql_catalog::storage::encoding::{IndexEntry, ROW_INDEX, decode_row, index_entries, index_range};
 use node_sql_catalog::storage::format_versions::TOKENIZER_OPTIONS;
@@ -377,6 +378,10 @@ impl DdlExecutor<'_> {
         request: &AlterRequest<'_>,
     ) -> SqlResult<()> {
         if draft != table {
+            // A table in which an earlier release has accepted longer keys can still be altered.
+            if check_key_lengths(table, self.strict).is_ok() {
+                check_key_lengths(draft, self.strict)?;
+            }
             self.update_own_constraints(table, &mut draft.clone())?;
             let context = &self.engine.context;
             with_translate_context(context, self.catalog, |ctx| check_table_definition(draft, ctx))?;

@@ -13,6 +13,8 @@ use node_sql_catalog::schema::indexes::{
 use node_sql_frontend::{check_auto_increment, name_check_constraints};
 use node_sql_parser::referenced_column_names;
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
+use node_sql_types::types::ColumnType;
 
 use super::alter::{find_check_constraint, set_columns};
 
@@ -149,6 +151,9 @@ fn keep_replaced_columns_indexed(old: &TableDef, table: &mut TableDef, actions: 
 /// Returns the value that a new column has in existing rows.
 fn value_for_existing_rows(column: &ColumnDef) -> Option<String> {
     match &column.default {
+        Some(ColumnDefault::Literal(text)) if matches!(column.ty, ColumnType::Timestamp(_)) => {
+            Some(apply_utc_offset(text.into(), || SqlTimeZone::UTC).into_owned())
+        }
         Some(ColumnDefault::Literal(text)) => Some(text.clone()),
         // Adding a column with one of these defaults rebuilds the table, which writes a value into every
         // existing row.

@@ -96,6 +96,14 @@ impl DdlExecutor<'_> {
                     let shown = |row: &[Value]| row_in_time_zone(new, row, self.zone).into_owned();
                     let mut fit =
                         |value, column: &ColumnDef| self.coerce_value(value, column, (number, zeros));
+                    for (position, column) in
+                        new.columns.iter().enumerate().filter(|(position, _)| sources[*position].is_none())
+                    {
+                        if let Some(ColumnDefault::Expression(_)) = column.default {
+                            cells[position] =
+                                fit(rules.evaluate_default(self.engine, position, &shown(&cells))?, column)?;
+                        }
+                    }
                     rules.apply(self.engine, new, &mut cells, &shown, &mut fit)?;
                 }
                 converted.push(cells);
@@ -138,9 +146,20 @@ impl DdlExecutor<'_> {
         if before.ty == column.ty && !may_be_refused && is_valid_for_type(value, &column.ty) {
             return Ok(value.clone());
         }
+        let is_number = !matches!(column.ty.storage_class(), StorageClass::Text | StorageClass::Blob);
         let value = match (&before.ty, value) {
             (ColumnType::Timestamp(fsp), Value::Text(text)) => {
                 Value::Text(format_timestamp_in_zone(text, *fsp, self.zone))
+            }
+            (ColumnType::Enum { labels, .. }, Value::Text(text)) if is_number => {
+                Value::Int((1..).zip(labels).find(|(_, label)| *label == text).map_or(0, |(index, _)| index))
+            }
+            (ColumnType::Set { labels, .. }, Value::Text(text)) if is_number => {
+                let members = labels
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, label)| text.split(',').any(|member| member == *label));
+                Value::UInt(members.map(|(bit, _)| 1 << bit).sum())
             }
             // Converting to a binary type keeps the string's bytes in its old character set.
             (ty, Value::Text(text)) if column.ty.storage_class() == StorageClass::Blob => {
@@ -178,6 +197,11 @@ impl DdlExecutor<'_> {
     }
 
     fn replace_null(&self, column: &ColumnDef) -> SqlResult<Value> {
+        if matches!(column.ty, ColumnType::Timestamp(_))
+            && !self.engine.context.session.lock().variables.is_enabled("explicit_defaults_for_timestamp")
+        {
+            return Ok(current_time(&column.ty, self.now_micros, self.zone));
+        }
         let error = SqlError::new(1138, "Invalid use of NULL value");
         if self.strict {
             return Err(error);
@@ -193,7 +217,8 @@ impl DdlExecutor<'_> {
             Some(ColumnDefault::CurrentTimestamp) => {
                 return Ok(current_time(&column.ty, self.now_micros, self.zone));
             }
-            Some(ColumnDefault::Expression(text)) => self.engine.evaluate_default(text, self.catalog)?,
+            // The expression may refer to other columns, so it is evaluated when the row is complete.
+            Some(ColumnDefault::Expression(_)) => return Ok(Value::Null),
             Some(ColumnDefault::Null) | None if column.nullable => return Ok(Value::Null),
             Some(ColumnDefault::Null) | None => return Ok(implicit_default(&column.ty)),
         };
@@ -207,8 +232,10 @@ impl DdlExecutor<'_> {
             let mut txn = self.store.begin(self.options.clone());
             txn.begin_statement()?;
             slot.lock().txn = Some(txn);
-            let writer = RowWriter { store: &**self.store, slot: &slot, table, wait: self.wait };
-            let write = |row: &Vec<Value>| writer.insert(row)?.map(drop).map_err(|found| found.error);
+            let writer =
+                RowWriter { store: &**self.store, slot: &slot, table, wait: self.wait, is_upsert: true };
+            let write =
+                |row: &Vec<Value>| writer.insert(row, &|| Ok(()))?.map(drop).map_err(|found| found.error);
             let written = rows.iter().try_for_each(write);
             let txn = slot.lock().txn.take();
             let result = match (written, txn) {

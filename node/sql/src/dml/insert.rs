@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef, TriggerEvent};
 use node_sql_catalog::column_conversion::{auto_increment_value, implicit_default, integer_value};
 use node_sql_catalog::load_data::LoadDataRowReader;
@@ -337,15 +338,23 @@ impl DmlExecutor<'_> {
         row: Vec<Value>,
         state: &mut InsertState,
     ) -> SqlResult<()> {
-        let writer = self.row_writer(&insert.table);
+        let is_upsert = insert.kind == InsertKind::Replace || insert.on_duplicate.is_some();
+        let writer = RowWriter { is_upsert, ..self.row_writer(&insert.table) };
+        let check_parents = || self.check_parents(&insert.table, None, &row);
+        // A row may be its own parent through a non-unique index, whose entry is written last.
+        let is_self_referencing =
+            insert.table.foreign_keys.iter().any(|key| key.parent_table == insert.table.name);
         let mut inserted = None;
         loop {
-            let duplicate = writer.insert(&row)?;
+            let duplicate =
+                writer.insert(&row, &|| if is_self_referencing { Ok(()) } else { check_parents() })?;
             let Err(duplicate) = duplicate.map(|key| inserted = Some(key)) else {
                 self.enforce_view_check_option(insert.write_filter.as_ref(), &inserted.unwrap_or_default())?;
                 state.affected += 1;
                 state.record_last_value(&insert.table, &row);
-                self.check_parents(&insert.table, None, &row)?;
+                if is_self_referencing {
+                    check_parents()?;
+                }
                 if state.generated.is_none()
                     && let Some(explicit) = self.advance_auto_increment(&insert.table, &row)
                 {
@@ -390,7 +399,12 @@ impl DmlExecutor<'_> {
                     if state.generated.is_some() && counter.is_some_and(|column| old[column] == row[column]) {
                         return Err(duplicate.error);
                     }
-                    if old == row && insert.table.triggers.is_empty() {
+                    // MySQL replaces the row in place only if nothing can observe a deletion.
+                    if old == row
+                        && insert.table.triggers.is_empty()
+                        && duplicate.is_last_unique_index
+                        && self.catalog.referencing_foreign_keys(&insert.table)?.is_empty()
+                    {
                         state.affected += 1;
                         return Ok(());
                     }

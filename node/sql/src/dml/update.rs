@@ -2,44 +2,95 @@
 
 use std::collections::HashSet;
 
+use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::catalog::TriggerEvent;
 use node_sql_catalog::plan::{Delete, IsolationLevel, Query, Update, UpdateTarget};
 use node_sql_catalog::storage::row_store::{Key, ReadMode};
 use node_sql_types::error::{RetryReason, SqlResult};
 use node_sql_types::types::Value;
 
+use super::has_before_trigger;
 use super::{DmlExecutor, DmlResult, generated_column_error};
 use crate::rows::with_txn;
 use crate::spill::row_buffer::{BufferedRow, RowBuffer};
+use crate::virtual_table::DmlSearch;
+
+/// A table that an UPDATE or DELETE changes. See [`UpdateTarget`] for the fields.
+struct Target<'a> {
+    table: &'a TableDef,
+    key: usize,
+    assignments: &'a [(usize, usize)],
+}
+
+impl Target<'_> {
+    /// Returns whether changing a row may move its entry in an index, where a scan could find it again.
+    fn may_move_row_in(&self, index: u8) -> bool {
+        let table = self.table;
+        let may_change = |position: &usize| {
+            let column = &table.columns[*position];
+            column.on_update_now
+                || column.generated.is_some()
+                || self.assignments.iter().any(|(assigned, _)| assigned == position)
+        };
+        let mut keys = table.indexes.get(usize::from(index)).into_iter().chain(table.primary());
+        !self.assignments.is_empty()
+            && (has_before_trigger(table, TriggerEvent::Update)
+                || keys.any(|key| key.columns.iter().any(may_change)))
+    }
+}
 
 impl DmlExecutor<'_> {
-    /// Collects the rows that an UPDATE or DELETE will change. For each target table, the caller passes the
-    /// result column that holds the row key, and the table's assignments.
-    fn collect_target_rows(
+    /// Calls `change` for each row that an UPDATE or DELETE selects, and returns their number. As in MySQL, a
+    /// single-table statement changes each row before it reads the next, unless that could affect its search.
+    fn for_each_target_row(
         &self,
         select: &Query,
-        tables: Vec<u32>,
-        targets: Vec<(usize, &[(usize, usize)])>,
-    ) -> SqlResult<RowBuffer> {
-        let outer = std::mem::replace(&mut self.engine.slot.lock().searched, tables);
-        let mut work = RowBuffer::default();
+        targets: &[Target<'_>],
+        mut search: DmlSearch,
+        change: &mut dyn FnMut(BufferedRow) -> SqlResult<()>,
+    ) -> SqlResult<u64> {
+        let swap = |search: &mut DmlSearch| std::mem::swap(&mut self.engine.slot.lock().search, search);
+        let several = targets.len() > 1 || select.tables.len() > 1;
+        // A semi-consistent search may be repeated, so it must not have run triggers.
+        let mut is_buffering = several || search.is_semi_consistent && !targets[0].table.triggers.is_empty();
+        search.tables = targets.iter().map(|target| target.table.id).collect();
+        swap(&mut search);
+        let (mut buffer, mut count) = (RowBuffer::default(), 0);
         // The set of rows already seen cannot grow without bound: the rows are locked, so they count towards
         // the transaction size limit.
         let mut seen = HashSet::new();
-        let several = targets.len() > 1 || select.tables.len() > 1;
         let found = self.engine.query(select, self.values, false, &mut |cells| {
-            for (position, &(key, assignments)) in targets.iter().enumerate() {
-                let Some(Value::Bytes(key)) = cells.get(key) else { continue };
+            for (position, target) in targets.iter().enumerate() {
+                let Some(Value::Bytes(key)) = cells.get(target.key) else { continue };
                 // A join may return a row several times; change it only once.
                 if several && !seen.insert((position, Key::copy_from_slice(key))) {
                     continue;
                 }
-                work.push(position, key, assignments.iter().map(|&(_, from)| &cells[from]))?;
+                count += 1;
+                let values = target.assignments.iter().map(|&(_, from)| &cells[from]);
+                is_buffering = is_buffering || target.may_move_row_in(self.engine.slot.lock().search.index);
+                if is_buffering {
+                    buffer.push(position, key, values)?;
+                    continue;
+                }
+                swap(&mut search);
+                let changed = change(BufferedRow {
+                    target: position,
+                    key: Key::copy_from_slice(key),
+                    values: values.cloned().collect(),
+                });
+                swap(&mut search);
+                changed?;
             }
             Ok(())
         });
-        self.engine.slot.lock().searched = outer;
-        found.map(|_| work)
+        swap(&mut search);
+        found?;
+        let mut rows = buffer.into_reader();
+        while let Some(row) = rows.next()? {
+            change(row)?;
+        }
+        Ok(count)
     }
 
     /// Executes an UPDATE. Under READ COMMITTED it searches without locks, like InnoDB's semi-consistent
@@ -73,29 +124,23 @@ impl DmlExecutor<'_> {
                 return Err(generated_column_error(&target.table, column));
             }
         }
-        let targets = update.targets.iter().map(|target| (target.key, &target.assignments[..])).collect();
-        let tables = update.targets.iter().map(|target| target.table.id).collect();
-        let work = match mode {
-            ReadMode::LockIfUnchanged => {
-                self.engine.slot.lock().semi_consistent_read = true;
-                let work = self.collect_target_rows(&update.select, tables, targets);
-                self.engine.slot.lock().semi_consistent_read = false;
-                work?
-            }
-            _ => self.collect_target_rows(&update.select, tables, targets)?,
-        };
+        let targets: Vec<_> = update
+            .targets
+            .iter()
+            .map(|target| Target { table: &target.table, key: target.key, assignments: &target.assignments })
+            .collect();
+        let search =
+            DmlSearch { is_semi_consistent: mode == ReadMode::LockIfUnchanged, ..DmlSearch::default() };
         let strict = self.strict && !update.ignore;
-        let matched = work.count();
         let (mut number, mut changed) = (0, 0);
-        let mut tasks = work.into_reader();
-        while let Some(BufferedRow { target, key, values }) = tasks.next()? {
+        let matched = self.for_each_target_row(&update.select, &targets, search, &mut |row| {
             number += 1;
-            let target = &update.targets[target];
-            let row = self.apply_with_ignore(update.ignore, || {
-                self.update_row(target, &key, values, mode, number, strict)
-            });
-            changed += u64::from(row? == Some(true));
-        }
+            let is_changed = self.apply_with_ignore(update.ignore, || {
+                self.update_row(&update.targets[row.target], &row.key, row.values, mode, number, strict)
+            })?;
+            changed += u64::from(is_changed == Some(true));
+            Ok(())
+        })?;
         let warnings = self.engine.context.session.lock().warning_count;
         Ok(DmlResult {
             affected: if self.found_rows { matched } else { changed },
@@ -129,11 +174,20 @@ impl DmlExecutor<'_> {
         self.finalize_row(table, &mut new, (number, strict))?;
         let changes = new != old;
         if changes {
-            let new_key = writer.update(key, &old, &new)?.map_err(|duplicate| duplicate.error)?;
+            let check_parents = || self.check_parents(table, Some(&old), &new);
+            let new_key =
+                writer.update_with_parent_check(key, &old, &new, &check_parents)?.or_else(|duplicate| {
+                    // InnoDB checks the children of the old key before it inserts the new one.
+                    self.apply_referential_actions(table, (key, &old), Some(&new), 0)?;
+                    Err(duplicate.error)
+                })?;
             self.advance_auto_increment(table, &new);
             self.enforce_view_check_option(target.write_filter.as_ref(), &new_key)?;
-            self.check_parents(table, Some(&old), &new)?;
+
             self.apply_referential_actions(table, (key, &old), Some(&new), 0)?;
+        } else if target.has_unread_column && self.in_transaction {
+            // MySQL cannot compare the rows then. It writes a new version, which the transaction's snapshot sees.
+            writer.update(key, &old, &new)?.map_err(|duplicate| duplicate.error)?;
         }
         self.fire_triggers(table, (TriggerEvent::Update, false), &old, &mut new, number)?;
         Ok(changes)
@@ -144,22 +198,30 @@ impl DmlExecutor<'_> {
         for target in &delete.targets {
             self.lock_table_definition(&target.table)?;
         }
-        let targets = delete.targets.iter().map(|target| (target.key, &[][..])).collect();
-        let tables = delete.targets.iter().map(|target| target.table.id).collect();
-        let mut tasks = self.collect_target_rows(&delete.select, tables, targets)?.into_reader();
+        let targets: Vec<_> = delete
+            .targets
+            .iter()
+            .map(|target| Target { table: &target.table, key: target.key, assignments: &[] })
+            .collect();
         let mut affected = 0;
-        while let Some(BufferedRow { target, key, .. }) = tasks.next()? {
-            let table = &delete.targets[target].table;
-            let writer = self.row_writer(table);
-            let Some(old) = writer.read(&key)? else { continue };
-            let deleted = self.apply_with_ignore(delete.ignore, || {
-                self.fire_triggers(table, (TriggerEvent::Delete, true), &old, &mut [], 1)?;
-                writer.delete(&key, &old)?;
-                self.apply_referential_actions(table, (&key, &old), None, 0)?;
-                self.fire_triggers(table, (TriggerEvent::Delete, false), &old, &mut [], 1)
-            });
-            affected += u64::from(deleted?.is_some());
-        }
+        self.for_each_target_row(
+            &delete.select,
+            &targets,
+            DmlSearch::default(),
+            &mut |BufferedRow { target, key, .. }| {
+                let table = &delete.targets[target].table;
+                let writer = self.row_writer(table);
+                let Some(old) = writer.read(&key)? else { return Ok(()) };
+                let deleted = self.apply_with_ignore(delete.ignore, || {
+                    self.fire_triggers(table, (TriggerEvent::Delete, true), &old, &mut [], 1)?;
+                    writer.delete(&key, &old)?;
+                    self.apply_referential_actions(table, (&key, &old), None, 0)?;
+                    self.fire_triggers(table, (TriggerEvent::Delete, false), &old, &mut [], 1)
+                });
+                affected += u64::from(deleted?.is_some());
+                Ok(())
+            },
+        )?;
         Ok(DmlResult { affected, ..DmlResult::default() })
     }
 }

@@ -10,7 +10,7 @@ use super::{MetadataVisibility, datetime_from_seconds, row_from_cells, text};
 
 /// Returns all accounts if the session may read `mysql.user`, and otherwise only its own.
 pub(super) fn visible_accounts(catalog: &dyn Catalog, ctx: &SessionContext) -> SqlResult<Vec<Account>> {
-    let MetadataVisibility { account: own, privileges: rights } =
+    let MetadataVisibility { account: own, privileges: rights, .. } =
         MetadataVisibility::for_session(catalog, ctx)?;
     let all = rights.on_database("mysql").contains(Privileges::SELECT);
     Ok(catalog.accounts()?.iter().filter(|account| all || account.name == own).cloned().collect())
@@ -21,7 +21,7 @@ pub(super) fn accounts_with_visible_attributes(
     catalog: &dyn Catalog,
     ctx: &SessionContext,
 ) -> SqlResult<Vec<Account>> {
-    let MetadataVisibility { account: own, privileges: rights } =
+    let MetadataVisibility { account: own, privileges: rights, .. } =
         MetadataVisibility::for_session(catalog, ctx)?;
     let (accounts, global) = (catalog.accounts()?, rights.global());
     let all = rights.on_database("mysql").intersects(Privileges::SELECT.union(Privileges::UPDATE));

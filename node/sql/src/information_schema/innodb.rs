@@ -8,6 +8,7 @@ use node_sql_catalog::catalog::{Catalog, TableDef, TableStats};
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::status;
 use node_sql_catalog::storage::row_store::OpenTransaction;
+use node_sql_types::error::SqlResult;
 use node_sql_types::types::{StorageClass, Value};
 
 use super::{count, datetime_from_seconds, row_with_zero_defaults, size_estimate_cells, text};
@@ -276,7 +277,7 @@ pub(super) fn buffer_pool_row(system_table: &TableDef, ctx: &SessionContext) -> 
 
 /// Returns the text of SHOW ENGINE INNODB STATUS, limited to the sections that monitoring tools parse and
 /// that apply to Borealis.
-pub(crate) fn status(catalog: &dyn Catalog, ctx: &SessionContext) -> String {
+pub(crate) fn status(catalog: &dyn Catalog, ctx: &SessionContext) -> SqlResult<String> {
     let counters = counters(ctx);
     let counter = |name: &str| counters.get(&format!("Innodb_{name}")).map_or("0", String::as_str);
     let mut open = catalog.open_transactions();
@@ -309,8 +310,10 @@ pub(crate) fn status(catalog: &dyn Catalog, ctx: &SessionContext) -> String {
         ("ROW OPERATIONS", rows),
         ("END OF INNODB MONITOR OUTPUT", String::new()),
     ];
-    sections.into_iter().fold("\n".to_owned(), |all, (title, lines)| {
+    let deadlock =
+        super::locks::latest_deadlock(catalog, ctx)?.map(|text| ("LATEST DETECTED DEADLOCK", text));
+    Ok(deadlock.into_iter().chain(sections).fold("\n".to_owned(), |all, (title, lines)| {
         let rule = "-".repeat(title.len());
         format!("{all}{rule}\n{title}\n{rule}\n{lines}")
-    })
+    }))
 }

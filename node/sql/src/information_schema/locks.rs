@@ -10,7 +10,9 @@ use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::plan::IsolationLevel;
 use node_sql_catalog::storage::encoding::index_prefix;
 use node_sql_catalog::storage::row_store::{Key, OpenTransaction, RowLock};
+use node_sql_parser::redaction::redact_passwords;
 use node_sql_types::error::SqlResult;
+use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::Value;
 
@@ -216,4 +218,37 @@ fn isolation_level_name(level: IsolationLevel) -> &'static str {
         IsolationLevel::RepeatableRead => "REPEATABLE READ",
         IsolationLevel::Serializable => "SERIALIZABLE",
     }
+}
+
+/// Returns the section of SHOW ENGINE INNODB STATUS that describes the latest deadlock.
+pub(super) fn latest_deadlock(catalog: &dyn Catalog, ctx: &SessionContext) -> SqlResult<Option<String>> {
+    let Some(report) = ctx.instance.deadlock_log.latest() else { return Ok(None) };
+    let tables = tables_by_id(catalog)?;
+    let micros = report.detected_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
+    let mut lines = vec![DateTime::from_micros(i64::try_from(micros).unwrap_or(0)).format(0)];
+    for (number, (txn, process)) in (1..).zip(report.transactions.iter().rev()) {
+        lines.push(format!("*** ({number}) TRANSACTION:"));
+        lines.push(format!("TRANSACTION {}, ACTIVE {} sec", txn.id, txn.age.as_secs()));
+        lines.push(format!("MySQL thread id {}", txn.connection));
+        let statement = process.as_ref().and_then(|process| process.info.as_deref());
+        lines.extend(statement.map(|sql| redact_passwords(sql, SqlMode::default()).to_string()));
+        for (granted, title, suffix) in
+            [(true, "HOLDS THE LOCK(S)", ""), (false, "WAITING FOR THIS LOCK TO BE GRANTED", " waiting")]
+        {
+            lines.push(format!("*** ({number}) {title}:"));
+            let locks = txn.locks.iter().filter(|lock| lock.granted == granted);
+            lines.extend(locks.filter_map(|lock| Some(describe_lock(&tables, txn.id, lock)? + suffix)));
+        }
+    }
+    lines.push(format!("*** WE ROLL BACK TRANSACTION ({})\n", report.transactions.len()));
+    Ok(Some(lines.join("\n")))
+}
+
+fn describe_lock(tables: &TablesById, transaction: u64, lock: &RowLock) -> Option<String> {
+    let table = locked_table(tables, lock)?;
+    let index = locked_index(table, lock).unwrap_or("PRIMARY");
+    let mode = if lock.exclusive { "lock_mode X" } else { "lock mode S" };
+    let extent = if lock.gap { "gap before rec" } else { "rec but not gap" };
+    let name = format!("`{}`.`{}`", table.database, table.name);
+    Some(format!("RECORD LOCKS index {index} of table {name} trx id {transaction} {mode} locks {extent}"))
 }

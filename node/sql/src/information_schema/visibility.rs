@@ -6,20 +6,22 @@ use node_sql_catalog::accounts::{AccountName, EffectivePrivileges, Privileges};
 use node_sql_catalog::catalog::{Catalog, Routine, TableDef};
 use node_sql_catalog::context::SessionContext;
 use node_sql_types::error::SqlResult;
+use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
 
 pub(crate) struct MetadataVisibility {
     pub(crate) account: AccountName,
     pub(crate) privileges: Arc<EffectivePrivileges>,
+    pub(crate) zone: SqlTimeZone,
 }
 
 impl MetadataVisibility {
     pub(crate) fn for_session(catalog: &dyn Catalog, ctx: &SessionContext) -> SqlResult<Self> {
-        let (account, roles) = {
+        let (account, roles, zone) = {
             let session = ctx.session.lock();
-            (session.account.clone(), session.roles.clone())
+            (session.account.clone(), session.roles.clone(), session.variables.zone())
         };
-        Ok(Self { privileges: catalog.effective_privileges(&account, &roles)?, account })
+        Ok(Self { privileges: catalog.effective_privileges(&account, &roles)?, account, zone })
     }
 
     /// Returns the account's privileges on a column. System tables hide a column on which the account has no

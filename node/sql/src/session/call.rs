@@ -58,6 +58,8 @@ impl ResultSink for ResultSetsOnlySink<'_> {
 
 impl StatementRunner for ProcedureRunner<'_> {
     fn translate(&mut self, program: &StoredProgram, piece: &SqlFragment) -> SqlResult<Arc<StatementPlan>> {
+        // Each statement of a procedure has its own start time, unlike those of functions and triggers.
+        self.session.set_statement_time();
         let version = self.session.store.catalog_version();
         self.session.catalog_at_plan = version;
         let view = self.session.schema_view();
@@ -74,6 +76,9 @@ impl StatementRunner for ProcedureRunner<'_> {
         on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<u64> {
         self.session.run_query(query, values, on_row)
+    }
+    fn evaluate(&mut self, query: &Query, values: BindValues<'_>) -> SqlResult<Value> {
+        self.session.query_scalar(query, values)
     }
     fn run(&mut self, statement: &Statement, values: BindValues<'_>) -> SqlResult<()> {
         match statement {

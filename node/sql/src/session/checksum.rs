@@ -86,6 +86,9 @@ fn row_checksum(table: &TableDef, row: &[Value]) -> u32 {
 /// Encodes a value in MySQL's in-memory format. NULL is encoded as the column's default.
 fn encode_value(column: &ColumnDef, value: &Value) -> Vec<u8> {
     let default = match &column.default {
+        Some(ColumnDefault::Literal(text)) if matches!(column.ty, ColumnType::Timestamp(_)) => {
+            Some(text.trim_end_matches("+00:00"))
+        }
         Some(ColumnDefault::Literal(text)) => Some(text.as_str()),
         _ => None,
     };

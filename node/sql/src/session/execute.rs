@@ -9,6 +9,7 @@ use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::fault_injection::InjectedFault;
+use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::plan::{
     AssignmentTarget, BindParameterSource, Delete, ExplainFormat, ExplainStatement, GetDiagnostics,
     HandlerStatement, Insert, InsertKind, InsertSource, Query, RoleSelection, Show, Statement,
@@ -33,6 +34,7 @@ use crate::explain;
 use crate::interpreter::no_data_condition;
 use crate::rows::with_txn;
 use crate::schema::rds_configuration::RdsConfiguration;
+use crate::virtual_table::SourceReads;
 
 const ER_DUP_ENTRY: u16 = 1062;
 
@@ -97,6 +99,7 @@ impl Session {
             Statement::Prepare { name, text } => self.prepare_named_statement(name, text)?,
             Statement::Deallocate(name) => {
                 let known = self.named.remove(name);
+                self.context.session.lock().unreported.other = true;
                 known.ok_or_else(|| SqlError::unknown_statement(name, "DEALLOCATE PREPARE"))?;
             }
             Statement::Do(query) => {
@@ -526,9 +529,19 @@ impl Session {
             _ => {}
         }
         let view = self.schema_view();
-        let change =
-            DmlExecutor { found_rows: self.found_rows, ..DmlExecutor::new(&self.engine, &view, values) };
-        change.execute(statement)
+        let change = DmlExecutor {
+            found_rows: self.found_rows,
+            in_transaction: self.keeps_transaction_open(),
+            ..DmlExecutor::new(&self.engine, &view, values)
+        };
+        self.slot.lock().source_reads = match statement {
+            Statement::Insert(Insert { source: InsertSource::Select(_), .. })
+            | Statement::Update(Update { is_multi_table: false, .. }) => SourceReads::LockedIfRepeatable,
+            _ => SourceReads::Locked,
+        };
+        let result = change.execute(statement);
+        self.slot.lock().source_reads = SourceReads::Snapshot;
+        result
     }
 
     // ---- PREPARE and EXECUTE ----
@@ -547,6 +560,7 @@ impl Session {
         self.context.session.lock().add_warnings(&plan.translated.warnings);
         let prepared = PreparedStatementText { text: first.to_owned(), database: self.database() };
         self.named.insert(name.to_owned(), Arc::new(prepared));
+        self.context.session.lock().unreported.other = true;
         Ok(())
     }
 
@@ -582,8 +596,14 @@ impl Session {
         if plan.translated.parameter_count != parameters.len() {
             return Err(SqlError::wrong_arguments("EXECUTE"));
         }
-        self.execute_using = using.to_vec();
-        self.run_with_retry(text, parameters, sink)
+        let declared_type = |name| match self.context.session.lock().decimal_variables.contains(name) {
+            true => ParameterType::Decimal,
+            false => ParameterType::Text,
+        };
+        let declared_types: Vec<_> = using.iter().map(declared_type).collect();
+        let bound =
+            BindValues { names: using, parameters, declared_types: &declared_types, ..BindValues::default() };
+        self.run_with_retry(text, Some(bound), sink)
     }
 }
 

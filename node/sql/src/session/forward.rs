@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use node_sql_catalog::context::{SessionState, Warning, WarningLevel};
-use node_sql_catalog::plan::{Ddl, Statement, Transaction};
+use node_sql_catalog::plan::{Ddl, Query, SetItem, Statement, Transaction, VariableScope};
 use node_sql_catalog::session::forwarding::{
     ForwardRequestError, ForwardedSession, WriteForwarder, WriteForwardingEndpoint,
 };
@@ -19,11 +19,15 @@ use super::locks::statement_tables;
 use super::plan_cache::PlanCache;
 use super::temporary::changes_only_local_tables;
 use super::{ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion};
+use crate::connection::BindValues;
 use crate::forward::{
     ForwardRequest, ForwardResponseChunk, ForwardedCondition, ForwardedSessionState, decode_message,
     encode_message,
 };
 use crate::session::store::is_local_id;
+
+/// The variable that enables write forwarding. The writer does not get it, so it never forwards a statement again.
+const READ_CONSISTENCY: &str = "aurora_replica_read_consistency";
 
 fn not_forwardable_error() -> SqlError {
     SqlError::unsupported("operation with write forwarding")
@@ -66,6 +70,11 @@ impl Session {
         if refused {
             return Err(not_forwardable_error());
         }
+        let needs_writer = |query: &Query| {
+            query.locking
+                || query.calls_stored_functions
+                || self.transaction_forwarded && !query.tables.is_empty()
+        };
         Ok(match statement {
             Statement::Insert(_)
             | Statement::Update(_)
@@ -73,9 +82,14 @@ impl Session {
             | Statement::SetRdsConfiguration(_)
             | Statement::CallProcedure(_) => true,
             Statement::Query(query) | Statement::SelectInto(query, _) | Statement::Do(query) => {
-                query.locking
-                    || query.calls_stored_functions
-                    || self.transaction_forwarded && !query.tables.is_empty()
+                needs_writer(query)
+            }
+            Statement::Set(items) if items.iter().filter_map(SetItem::query).any(needs_writer) => {
+                let is_local = |item: &SetItem| matches!(item, SetItem::Variable { scope, name, .. } if *scope == VariableScope::Global || name == READ_CONSISTENCY);
+                if items.iter().any(is_local) {
+                    return Err(not_forwardable_error());
+                }
+                true
             }
             _ => false,
         })
@@ -95,6 +109,19 @@ impl Session {
             },
             _ if !self.has_local_tables() => return Ok(false),
             Statement::CallProcedure(_) => self.transaction_forwarded,
+            Statement::Set(items) => {
+                let is_local = |query: &Query| {
+                    query.calls_stored_functions || query.tables.iter().any(|used| is_local_id(used.table.id))
+                };
+                let is_shared = |query: &Query| {
+                    query.calls_stored_functions || query.tables.iter().any(|used| is_stored(used.table.id))
+                };
+                let queries = || items.iter().filter_map(SetItem::query);
+                if !queries().any(is_local) {
+                    return Ok(false);
+                }
+                self.transaction_forwarded && queries().any(is_shared)
+            }
             Statement::Query(query) | Statement::SelectInto(query, _) | Statement::Do(query)
                 if query.calls_stored_functions =>
             {
@@ -118,10 +145,10 @@ impl Session {
     pub(super) fn forward(
         &mut self,
         sql: &str,
-        parameters: &[Value],
+        bound: BindValues<'_>,
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
-        let request = self.encode_request(sql, parameters)?;
+        let request = self.encode_request(sql, bound)?;
         let (kill, mut end) = (self.context.session.lock().kill.clone(), None);
         let result = loop {
             let is_new = self.forwarder.is_none();
@@ -156,24 +183,23 @@ impl Session {
                         warning_count,
                         open,
                         carried: session_state,
+                        variables,
                     },
-                    values,
+                    mut values,
                 )),
             ) => {
+                let settings = values.split_off(session_state.user_variables.len().min(values.len()));
                 self.apply_forwarded_state(session_state, values)?;
-                let open = open && self.keeps_transaction_open();
-                let was_open = std::mem::replace(&mut self.transaction_forwarded, open);
+                if let Some(names) = variables {
+                    self.adopt_variables(names.into_iter().zip(settings));
+                }
+                self.follow_writer_transaction(open);
                 let mut session = self.context.session.lock();
                 session.warnings = warnings.into_iter().map(ForwardedCondition::into_warning).collect();
                 session.warning_count = warning_count;
                 drop(session);
                 self.has_forwarded_write = true;
-                let Some(error) = error.map(ForwardedCondition::into_error) else { return Ok(()) };
-                // The error may have rolled back the transaction on the writer.
-                if was_open && !self.transaction_forwarded {
-                    self.reset_transaction();
-                }
-                Err(error)
+                error.map_or(Ok(()), |error| Err(error.into_error()))
             }
             (result, _) => {
                 self.forwarder = None;
@@ -197,6 +223,28 @@ impl Session {
         }
     }
 
+    /// Adopts the writer's transaction state, which an error or a stored procedure may have changed.
+    fn follow_writer_transaction(&mut self, is_open: bool) {
+        let was_open = std::mem::replace(&mut self.transaction_forwarded, is_open);
+        if is_open && !self.keeps_transaction_open() {
+            self.start_transaction(None);
+        } else if !is_open && (was_open || self.explicit_transaction || !self.in_transaction()) {
+            self.reset_transaction();
+        }
+    }
+
+    /// Replaces the session's system variables with those of the session at the other end.
+    fn adopt_variables(&mut self, settings: impl Iterator<Item = (String, Value)>) {
+        let variables = &mut self.context.session.lock().variables;
+        let own = variables
+            .overrides()
+            .find(|(name, _)| *name == READ_CONSISTENCY)
+            .map(|(name, value)| (name.to_owned(), value.clone()));
+        if variables.replace_overrides(settings.chain(own)) {
+            self.plans = PlanCache::default();
+        }
+    }
+
     fn forwarder(&mut self) -> SqlResult<&mut dyn WriteForwarder> {
         let forwarder = match self.forwarder.take() {
             Some(forwarder) => forwarder,
@@ -209,12 +257,10 @@ impl Session {
         Ok(&mut **self.forwarder.insert(forwarder))
     }
 
-    fn encode_request(&self, sql: &str, parameters: &[Value]) -> SqlResult<Vec<u8>> {
+    fn encode_request(&self, sql: &str, bound: BindValues<'_>) -> SqlResult<Vec<u8>> {
         let session = self.context.session.lock();
-        // Omit `aurora_replica_read_consistency`, which enables write forwarding, so that the receiving
-        // instance does not forward the statement again.
-        let own =
-            session.variables.overrides().filter(|(name, _)| *name != "aurora_replica_read_consistency");
+
+        let own = session.variables.overrides().filter(|(name, _)| *name != READ_CONSISTENCY);
         let (variables, own): (Vec<_>, Vec<_>) = own.unzip();
         let (carried, users) = session_state(&session);
         let request = ForwardRequest {
@@ -227,12 +273,14 @@ impl Session {
             explicit: self.explicit_transaction,
             isolation: self.next_isolation.unwrap_or_else(|| session.variables.isolation()),
             read_only: self.read_only,
-            parameters: parameters.len(),
+            parameters: bound.parameters.len(),
+            declared_types: bound.declared_types.to_vec(),
+            parameter_names: bound.names.to_vec(),
             variables: variables.into_iter().map(str::to_owned).collect(),
             carried,
             from: (self.context.instance.host.server_id(), session.connection_id),
         };
-        encode_message(&request, parameters.iter().chain(own).chain(users))
+        encode_message(&request, bound.parameters.iter().chain(own).chain(users))
     }
 
     fn apply_forwarded_state(
@@ -253,7 +301,7 @@ impl Session {
 
     /// Commits or rolls back the transaction that the writer has open for this session.
     pub(super) fn end_forwarded_transaction(&mut self, statement: &str) -> SqlResult<()> {
-        let request = self.encode_request(statement, &[]);
+        let request = self.encode_request(statement, BindValues::default());
         // This session's transaction has ended, whether or not the writer responds successfully.
         self.transaction_forwarded = false;
         let kill = self.context.session.lock().kill.clone();
@@ -356,7 +404,13 @@ impl ForwardedStatementHandler {
         };
         let forwarded = &self.sessions.instance.forwarded_sessions;
         forwarded.lock().insert(self.connection_id, origin);
-        let result = session.run(&request.sql, &values, &mut ResponseChunkSink(send));
+        let bound = BindValues {
+            names: &request.parameter_names,
+            parameters: &values,
+            declared_types: &request.declared_types,
+            ..BindValues::default()
+        };
+        let result = session.run(&request.sql, Some(bound), &mut ResponseChunkSink(send));
         if let Some(origin) = forwarded.lock().get_mut(&self.connection_id) {
             origin.sql = None;
         }
@@ -369,9 +423,18 @@ impl ForwardedStatementHandler {
             let warnings = state.warnings.iter().map(ForwardedCondition::from_warning).collect();
             let (carried, users) = session_state(&state);
             let warning_count = state.warning_count;
+            let (names, settings): (Vec<_>, Vec<_>) =
+                state.variables.overrides().map(|(name, value)| (name.to_owned(), value)).unzip();
             encode_message(
-                &ForwardResponseChunk::End { error, warnings, warning_count, open, carried },
-                users,
+                &ForwardResponseChunk::End {
+                    error,
+                    warnings,
+                    warning_count,
+                    open,
+                    carried,
+                    variables: Some(names),
+                },
+                users.into_iter().chain(settings),
             )?
         };
         send(&end)
@@ -399,13 +462,8 @@ impl Session {
             }
         }
         self.found_rows = request.matched_rows_count;
-        {
-            let mut session = self.context.session.lock();
-            session.roles.clone_from(&request.roles);
-            if session.variables.replace_overrides(request.variables.iter().cloned().zip(own)) {
-                self.plans = PlanCache::default();
-            }
-        }
+        self.context.session.lock().roles.clone_from(&request.roles);
+        self.adopt_variables(request.variables.iter().cloned().zip(own));
         self.apply_forwarded_state(request.carried.clone(), users)?;
         if !self.in_transaction() {
             self.next_isolation = Some(request.isolation);

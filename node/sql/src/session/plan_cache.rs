@@ -1,17 +1,17 @@
 //! A session's plan cache. A repeated SQL text is neither parsed nor translated again.
 
 use std::collections::HashMap;
-use std::mem::{Discriminant, discriminant};
+
 use std::sync::Arc;
 
 use node_locks::Mutex;
 use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::context::SessionState;
+use node_sql_catalog::parameters::ParameterBinding;
 use node_sql_catalog::performance_schema::Digest;
 use node_sql_catalog::plan::StatementPlan;
 use node_sql_catalog::status::StatusCounter;
 use node_sql_types::sql_mode::SqlMode;
-use node_sql_types::types::Value;
 
 /// Maximum number of cached plans, and maximum length of a cached text. Long texts contain literal values and
 /// rarely repeat.
@@ -26,14 +26,7 @@ pub(super) struct CachedPlan {
     /// The statement digest, if the session is instrumented.
     pub(super) digest: Option<Arc<Digest>>,
     /// The last plan specialized for parameter types, for statements where the types matter.
-    pub(super) typed: Mutex<Option<(Vec<ParameterKind>, Arc<StatementPlan>)>>,
-}
-
-/// A parameter's type for planning: a numeric type or NULL, or `None` for strings.
-pub(super) type ParameterKind = Option<Discriminant<Value>>;
-
-pub(super) fn parameter_kind(value: &Value) -> ParameterKind {
-    (!matches!(value, Value::Text(_) | Value::Bytes(_))).then(|| discriminant(value))
+    pub(super) typed: Mutex<Option<(Vec<ParameterBinding>, Arc<StatementPlan>)>>,
 }
 
 /// The session and catalog state for which a plan is valid.

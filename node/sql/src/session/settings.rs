@@ -20,6 +20,8 @@ impl Session {
             if follows_client { requested } else { variables.server_collation().info().id }
         };
         self.set_collation(id);
+        // The client knows its own character set, so the login does not report it as a change.
+        self.context.session.lock().variables.take_assigned();
     }
 
     /// Runs the statements of `init_connect`. Administrators skip them, so that they can repair a value that
@@ -41,25 +43,34 @@ impl Session {
         self.query(&statements, true, sink)
     }
 
+    /// Executes SET. As in MySQL, all values are evaluated before the first one is assigned.
     pub(super) fn set(&mut self, items: &[SetItem], values: BindValues<'_>) -> SqlResult<()> {
-        let mut has_side_effects = false;
+        let (mut assigned, mut has_side_effects) = (Vec::with_capacity(items.len()), false);
         for item in items {
-            let set = self.set_item(item, values);
-            set.map_err(|error| if has_side_effects { error.without_retry() } else { error })?;
-            has_side_effects |= item.has_irreversible_effects();
+            let value = item.value().map_or(Ok(None), |value| self.evaluate_set_value(value, values));
+            assigned
+                .push(value.map_err(|error| if has_side_effects { error.without_retry() } else { error })?);
+            has_side_effects |= item.query().is_some_and(|query| query.calls_stored_functions);
         }
-        Ok(())
+        items
+            .iter()
+            .zip(assigned)
+            .try_for_each(|(item, value)| self.set_item(item, value))
+            .map_err(SqlError::without_retry)
     }
 
-    fn set_item(&mut self, item: &SetItem, values: BindValues<'_>) -> SqlResult<()> {
+    fn set_item(&mut self, item: &SetItem, assigned: Option<Value>) -> SqlResult<()> {
         match item {
-            SetItem::Variable { scope, name, value } => {
-                let value = self.evaluate_set_value(value, values)?;
-                self.set_variable(*scope, name, value.map_or(AssignedValue::Default, AssignedValue::Value))?;
+            SetItem::Variable { scope, name, .. } => {
+                self.set_variable(
+                    *scope,
+                    name,
+                    assigned.map_or(AssignedValue::Default, AssignedValue::Value),
+                )?;
             }
             SetItem::User { name, value } => {
                 let decimal = value.is_decimal();
-                let value = self.evaluate_set_value(value, values)?.unwrap_or(Value::Null);
+                let value = assigned.unwrap_or(Value::Null);
                 self.context.session.lock().set_user_variable(name, value, decimal)?;
             }
             // The interpreter assigns a stored program's local variables.

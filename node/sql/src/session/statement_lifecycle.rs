@@ -5,15 +5,15 @@ use std::time::{Duration, Instant};
 
 use node_locks::memory_budget;
 use node_sql_catalog::context::WarningLevel;
+use node_sql_catalog::parameters::{ParameterBinding, ParameterConverter};
 use node_sql_catalog::plan::StatementPlan;
 use node_sql_catalog::session::retry::MAX_ATTEMPTS;
 use node_sql_catalog::status::StatusCounter;
 use node_sql_frontend::{TranslateContext, out_of_range_expression, translate};
 use node_sql_parser::lexer::unexpected_parameter_error;
 use node_sql_types::error::{RetryReason, SqlError, SqlResult};
-use node_sql_types::types::Value;
 
-use super::plan_cache::{CachedPlan, ParameterKind, parameter_kind};
+use super::plan_cache::CachedPlan;
 use super::{ResultSink, Session};
 use crate::connection::{BindValues, with_translate_context};
 
@@ -22,11 +22,11 @@ const ER_DATA_OUT_OF_RANGE: u16 = 1690;
 const EXPRESSION_PLACEHOLDER: &str = "'the expression'";
 
 impl Session {
-    /// Runs one statement.
+    /// Runs one statement. `bound` has the parameters of a prepared statement, and is `None` for SQL text.
     pub(super) fn run(
         &mut self,
         sql: &str,
-        parameters: &[Value],
+        bound: Option<BindValues<'_>>,
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
         self.set_statement_time();
@@ -39,7 +39,7 @@ impl Session {
             session.variables.profiling().then(Instant::now)
         };
         let result = self
-            .run_with_retry(sql, parameters, sink)
+            .run_with_retry(sql, bound, sink)
             .map_err(|error| self.add_expression_to_range_error(error, sql));
         memory_budget::end_statement();
         if let Some(begun) = profiled.filter(|_| !is_show_profile(sql)) {
@@ -81,16 +81,13 @@ impl Session {
     pub(super) fn run_with_retry(
         &mut self,
         sql: &str,
-        parameters: &[Value],
+        bound: Option<BindValues<'_>>,
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
-        let names = std::mem::take(&mut self.execute_using);
-        let is_text = std::mem::take(&mut self.is_text);
-        let values = BindValues { parameters, names: &names, ..BindValues::default() };
         self.context.session.lock().begin_retry_scope();
         let mut tries = 0;
         let result = loop {
-            let failed = match self.run_once(sql, values, is_text, sink) {
+            let failed = match self.run_once(sql, bound, sink) {
                 Err(failed) => failed,
                 done => break done,
             };
@@ -113,10 +110,10 @@ impl Session {
     fn run_once(
         &mut self,
         sql: &str,
-        values: BindValues<'_>,
-        is_text: bool,
+        bound: Option<BindValues<'_>>,
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
+        let values = bound.unwrap_or_default();
         let plan = self.plan(sql);
         self.record_statement_type(sql, plan.as_deref());
         self.context.instance.counters.record_statement(plan.as_ref().ok().and_then(|plan| plan.counter));
@@ -138,40 +135,45 @@ impl Session {
             session.clear_warnings();
             session.last_insert_id_expr = None;
             session.rand_states.clear();
-            if is_text {
+            // A prepared statement has reported these warnings when it was prepared.
+            if bound.is_none() {
                 session.add_warnings(&plan.translated.warnings);
             }
         }
         if self.should_forward(&plan.translated.statement)? {
-            return self.forward(sql, values.parameters, sink);
+            return self.forward(sql, values, sink);
         }
-        let typed = self.plan_for_parameter_types(sql, &plan, values.parameters)?;
+        let converter = {
+            let variables = &self.context.session.lock().variables;
+            ParameterConverter { zone: variables.zone(), charset: variables.charsets().0 }
+        };
+        let (parameters, bindings) =
+            converter.resolve(&plan.translated.parameter_contexts, values.parameters, values.declared_types);
+        let values = BindValues { parameters: &parameters, ..values };
+        let typed = self.plan_for_parameter_types(sql, &plan, bindings)?;
         self.execute_statement(&typed.as_deref().unwrap_or(&plan.translated).statement, values, sink)
     }
 
-    /// Returns a plan specialized for the parameter types, if the statement depends on them.
+    /// Returns a plan for parameters that do not have the types that PREPARE has derived.
     fn plan_for_parameter_types(
         &self,
         sql: &str,
         plan: &CachedPlan,
-        parameters: &[Value],
+        bindings: Vec<ParameterBinding>,
     ) -> SqlResult<Option<Arc<StatementPlan>>> {
-        if !plan.translated.typed_by_parameters
-            || parameters.iter().all(|value| parameter_kind(value).is_none())
-        {
+        if bindings.is_empty() {
             return Ok(None);
         }
-        let kinds: Vec<ParameterKind> = parameters.iter().map(parameter_kind).collect();
         let mut last = plan.typed.lock();
         if let Some((known, translated)) = &*last
-            && *known == kinds
+            && *known == bindings
         {
             return Ok(Some(translated.clone()));
         }
         let translated = with_translate_context(&self.context, &self.schema_view(), |ctx| {
-            translate(sql, &TranslateContext { parameters, ..*ctx })
+            translate(sql, &TranslateContext { parameters: &bindings, ..*ctx })
         })?;
-        Ok(Some(last.insert((kinds, Arc::new(translated))).1.clone()))
+        Ok(Some(last.insert((bindings, Arc::new(translated))).1.clone()))
     }
 
     /// Waits until a statement can be retried.

@@ -43,8 +43,11 @@ impl Session {
                 let position = self.savepoint_position(name)?;
                 let mark = self.savepoints[position].1;
                 self.savepoints.truncate(position + 1);
-                if let Some(txn) = self.slot.lock().txn.as_mut() {
-                    txn.rollback_to(mark);
+                let txn = &mut self.slot.lock().txn;
+                match (mark, txn.as_mut()) {
+                    (Some(mark), Some(txn)) => txn.rollback_to(mark),
+                    // As in InnoDB, this also releases all row locks and the snapshot.
+                    _ => *txn = None,
                 }
             }
             Transaction::Release(name) => {
@@ -74,9 +77,12 @@ impl Session {
         if !self.keeps_transaction_open() {
             return Ok(());
         }
-        self.begin_statement()?;
+        let has_begun = !self.explicit_transaction || self.branch.is_some() || self.slot.lock().txn.is_some();
+        if has_begun {
+            self.begin_statement()?;
+        }
         self.savepoints.retain(|(other, _)| !other.eq_ignore_ascii_case(name));
-        let mark = with_txn(&self.slot, |txn| Ok(txn.savepoint()))?;
+        let mark = self.slot.lock().txn.as_ref().map(|txn| txn.savepoint());
         self.savepoints.push((name.to_owned(), mark));
         Ok(())
     }

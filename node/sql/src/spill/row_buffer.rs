@@ -41,7 +41,6 @@ pub(crate) struct RowBuffer {
     lengths: Vec<usize>,
     /// The block being filled.
     block: Vec<u8>,
-    count: u64,
 }
 
 impl RowBuffer {
@@ -51,7 +50,6 @@ impl RowBuffer {
         key: &[u8],
         values: impl IntoIterator<Item = &'a Value>,
     ) -> SqlResult<()> {
-        self.count += 1;
         self.block.put_u64(target as u64);
         put_bytes(&mut self.block, key);
         for value in values {
@@ -64,9 +62,7 @@ impl RowBuffer {
             Ok(())
         }
     }
-    pub(crate) fn count(&self) -> u64 {
-        self.count
-    }
+
     /// Returns a reader that yields the rows in insertion order.
     pub(crate) fn into_reader(self) -> RowBufferReader {
         let Self { file, lengths, block, .. } = self;
@@ -198,7 +194,7 @@ mod tests {
                 let key = number.to_be_bytes();
                 work.push(number as usize % 3, &key, &row(number)).expect("there is room");
             }
-            assert_eq!(work.count(), count as u64);
+
             assert_eq!(work.file.is_some(), count == 10_000, "only what is much goes to a file");
             assert!(work.block.len() < BLOCK_BYTES);
             let mut tasks = work.into_reader();

@@ -210,7 +210,7 @@ impl TestClient {
     pub(crate) fn execute(&mut self, sql: &str, parameters: &[Value]) -> SqlResult<CollectedResults> {
         let prepared = self.0.prepare(sql)?;
         let mut answer = CollectedResults::default();
-        let result = self.0.execute(prepared.handle, parameters, &mut answer);
+        let result = self.0.execute(prepared.handle, parameters, &[], &mut answer);
         self.0.close(prepared.handle);
         result.map(|()| answer)
     }

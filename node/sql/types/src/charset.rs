@@ -21,6 +21,10 @@ pub enum CharsetEncoding {
         surrogates: bool,
     },
     Utf32,
+    /// UTF-8 without the characters that need more than this many bytes.
+    Utf8 {
+        max_bytes: usize,
+    },
 }
 
 const fn table(first: u8, table: &'static str) -> CharsetEncoding {
@@ -30,7 +34,7 @@ const fn table(first: u8, table: &'static str) -> CharsetEncoding {
 impl CharsetEncoding {
     /// Returns whether ASCII characters encode as themselves.
     fn is_ascii_compatible(self) -> bool {
-        matches!(self, Self::Library(_) | Self::SingleByte { first: 0x80.., .. })
+        matches!(self, Self::Library(_) | Self::Utf8 { .. } | Self::SingleByte { first: 0x80.., .. })
     }
     /// Appends the encoded bytes of a character, and returns false if it cannot be encoded. Not for
     /// [`CharsetEncoding::Library`], which an external crate encodes.
@@ -49,6 +53,8 @@ impl CharsetEncoding {
                     |unit: &mut u16| if little_endian { unit.to_le_bytes() } else { unit.to_be_bytes() };
                 out.extend(c.encode_utf16(&mut [0; 2]).iter_mut().flat_map(bytes));
             }
+            Self::Utf8 { max_bytes } if c.len_utf8() > max_bytes => return false,
+            Self::Utf8 { .. } => out.extend(c.encode_utf8(&mut [0; 4]).bytes()),
             Self::Utf32 => out.extend(u32::from(c).to_be_bytes()),
             Self::Library(_) => return false,
         }
@@ -108,11 +114,21 @@ impl Charset {
     pub fn by_name(name: &str) -> Option<Charset> {
         NON_UTF8_CHARSETS.iter().find(|(known, ..)| *known == name).map(|(_, form, ..)| Charset(*form))
     }
+    /// Like [`Charset::by_name`], but also for the subsets of UTF-8, which cannot represent every result.
+    pub fn for_results(name: &str) -> Option<Charset> {
+        match name {
+            "ascii" => Some(Charset(CharsetEncoding::Utf8 { max_bytes: 1 })),
+            "utf8mb3" => Some(Charset(CharsetEncoding::Utf8 { max_bytes: 3 })),
+            _ => Self::by_name(name),
+        }
+    }
+
     /// Decodes bytes to a UTF-8 string.
     pub fn decode(self, bytes: &[u8]) -> Cow<'_, str> {
         let (first, table) = match self.0 {
             CharsetEncoding::Library(encoding) => return encoding.decode_without_bom_handling(bytes).0,
             CharsetEncoding::SingleByte { first, table } => (first, table),
+            CharsetEncoding::Utf8 { .. } => return String::from_utf8_lossy(bytes),
             CharsetEncoding::Utf16 { little_endian, .. } => {
                 // If the input has an odd number of bytes, prepend a zero byte to complete the first 16-bit
                 // unit.

@@ -27,6 +27,8 @@ pub fn column_ordinal(table: &TableDef, name: &str) -> SqlResult<usize> {
 /// Maximum length of an index key, as in InnoDB.
 const KEY_BYTES_MAX: usize = 3072;
 
+/// Maximum length of a key part in the row formats COMPACT and REDUNDANT.
+const COMPACT_KEY_PART_BYTES_MAX: usize = 767;
 /// Maximum number of columns in an index.
 const KEY_PARTS_MAX: usize = 16;
 
@@ -118,6 +120,33 @@ fn check_key_parts(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> Sql
         }
     }
     if bytes > KEY_BYTES_MAX { Err(key_too_long_error(KEY_BYTES_MAX)) } else { Ok(()) }
+}
+
+/// Checks the key lengths of all indexes, which change with their columns and with the table's row format.
+/// Outside strict mode, MySQL shortens the part of a non-unique key that is too long for the row format.
+pub fn check_key_lengths(table: &TableDef, is_strict: bool) -> SqlResult<()> {
+    let is_old_format = table
+        .options
+        .iter()
+        .any(|(name, value)| name == "ROW_FORMAT" && matches!(&**value, "COMPACT" | "REDUNDANT"));
+    for index in table.indexes.iter().filter(|index| index.is_ordered()) {
+        let mut total = 0;
+        for (part, column) in index.columns.iter().map(|column| &table.columns[*column]).enumerate() {
+            // A prefix that no longer applies to its column means the whole column.
+            let bytes =
+                check_key_part(column, index.prefixes.get(part).copied().flatten()).or_else(|error| {
+                    if error.code == 1089 { check_key_part(column, None) } else { Err(error) }
+                })?;
+            if is_old_format && (is_strict || index.unique) && bytes > COMPACT_KEY_PART_BYTES_MAX {
+                return Err(key_too_long_error(COMPACT_KEY_PART_BYTES_MAX));
+            }
+            total += bytes;
+        }
+        if total > KEY_BYTES_MAX {
+            return Err(key_too_long_error(KEY_BYTES_MAX));
+        }
+    }
+    Ok(())
 }
 
 /// Checks that a SPATIAL index has exactly one NOT NULL geometry column.

@@ -28,6 +28,8 @@ pub fn element_type(ty: &ColumnType) -> SqlResult<ColumnType> {
         ColumnType::Double { .. } => unsupported("DOUBLE"),
         ColumnType::Float { .. } => unsupported("FLOAT"),
         ColumnType::Binary(length) => Ok(ColumnType::VarBinary(*length)),
+        // Trailing spaces are significant.
+        &ColumnType::Char { length, collation } => Ok(ColumnType::VarChar { length, collation }),
         other => Ok(other.clone()),
     }
 }

@@ -66,7 +66,12 @@ pub enum ProgramStatement {
     /// IF: each condition with its statements, and the ELSE branch.
     If(Vec<(SqlFragment, Vec<ProgramStatement>)>, Option<Vec<ProgramStatement>>),
     /// CASE: like `If`, but it is an error if no branch matches.
-    Case(Vec<(SqlFragment, Vec<ProgramStatement>)>, Option<Vec<ProgramStatement>>),
+    Case {
+        /// Evaluates the operand once, and returns the position of the matching arm or NULL.
+        selector: SqlFragment,
+        arms: Vec<Vec<ProgramStatement>>,
+        otherwise: Option<Vec<ProgramStatement>>,
+    },
     /// LOOP, WHILE and REPEAT.
     Loop {
         label: Option<String>,
@@ -183,7 +188,11 @@ impl ProgramStatement {
                 block.handlers.iter().for_each(|handler| handler.step.for_each_fragment(each));
                 block.body.iter().for_each(|step| step.for_each_fragment(each));
             }
-            Self::If(arms, otherwise) | Self::Case(arms, otherwise) => {
+            Self::Case { selector, arms, otherwise } => {
+                each(selector);
+                arms.iter().chain(otherwise).flatten().for_each(|step| step.for_each_fragment(each));
+            }
+            Self::If(arms, otherwise) => {
                 for (condition, steps) in arms {
                     each(condition);
                     steps.iter().for_each(|step| step.for_each_fragment(each));

@@ -83,6 +83,7 @@ impl SessionState {
         self.reserve_variable_memory(name, &value)?;
         let before = self.put_user_variable(name, value, decimal);
         self.variable_undo.record(name, before);
+        self.unreported.other = true;
         Ok(())
     }
     fn put_user_variable(&mut self, name: &str, value: Value, decimal: bool) -> Option<(Value, bool)> {

@@ -76,6 +76,18 @@ pub fn index_range(table: u32, index: u32) -> KeyRange {
     prefix_range(index_prefix(table, index))
 }
 
+/// Returns the IDs of the table and the index to which a key belongs, or `None` for a key of the catalog.
+pub fn index_of_key(key: &[u8]) -> Option<(u32, u32)> {
+    let (table, rest) = key.split_first_chunk()?;
+    Some((u32::from_be_bytes(*table), u16::from_be_bytes(*rest.first_chunk()?).into()))
+        .filter(|(table, _)| *table != 0)
+}
+
+/// Returns whether a key belongs to a table's row.
+pub fn is_row_key(key: &[u8]) -> bool {
+    matches!(index_of_key(key), Some((_, ROW_INDEX)))
+}
+
 /// Returns the key range of a table, including all its indexes.
 pub fn table_range(table: u32) -> KeyRange {
     prefix_range(table.to_be_bytes().to_vec())

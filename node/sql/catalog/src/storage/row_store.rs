@@ -12,6 +12,7 @@ use bytes::Bytes;
 use node_sql_types::error::{ErrorTransactionEffect, RetryReason, SqlError};
 
 use crate::plan::IsolationLevel;
+use crate::session::deadlock_log::DeadlockLog;
 
 /// The encoded key of a row or index entry. The `encoding` module describes the format.
 pub type Key = Bytes;
@@ -140,6 +141,17 @@ pub enum RowLockIntent {
     Insert,
 }
 
+/// Why a statement locks the gap between two index records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GapLockKind {
+    /// The gap belongs to a next-key lock, whose record is locked too.
+    NextKey,
+    /// A search has ended in the gap.
+    SearchEnd,
+    /// A unique index was checked for a duplicate. This is the only gap lock of READ COMMITTED.
+    DuplicateCheck,
+}
+
 /// What to do when another transaction holds a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockWait {
@@ -147,6 +159,15 @@ pub enum LockWait {
     UpTo(Duration),
     /// Fail immediately with [`StoreError::LockTimeout`] (`NOWAIT`).
     NoWait,
+}
+
+impl LockWait {
+    pub fn timeout(self) -> Duration {
+        match self {
+            Self::UpTo(timeout) => timeout,
+            Self::NoWait => Duration::ZERO,
+        }
+    }
 }
 
 /// A half-open range of keys.
@@ -206,6 +227,8 @@ pub struct TxnOptions {
     pub limit: TransactionSizeLimit,
     /// The session's connection ID, reported in lock diagnostics.
     pub connection: u64,
+    /// Receives a report if the transaction becomes a deadlock victim.
+    pub deadlock_log: Option<Arc<DeadlockLog>>,
 }
 
 /// A transaction that holds or is waiting for a lock.
@@ -415,6 +438,41 @@ pub trait StoreTxn: Send {
     /// Locks a key for insertion, whether or not it exists, and returns its latest value, including the
     /// transaction's own change.
     fn lock(&mut self, key: &Key, wait: LockWait) -> Result<Option<Bytes>, StoreError>;
+    /// Like [`StoreTxn::lock`], but takes only a shared lock if the key exists.
+    fn lock_or_share(&mut self, key: &Key, wait: LockWait) -> Result<Option<Bytes>, StoreError> {
+        self.lock(key, wait)
+    }
+    /// Locks a key because InnoDB would, although no result depends on its value. Other transactions wait for
+    /// the lock, but the commit does not validate it.
+    fn lock_unread(&mut self, _key: &Key, _is_exclusive: bool) -> Result<(), StoreError> {
+        Ok(())
+    }
+    /// Like [`StoreTxn::lock_unread`], for the first record of an index at or after `bound`, or the last one
+    /// before it if `reverse`. Returns that record.
+    fn lock_neighbor(
+        &mut self,
+        _bound: &Key,
+        _reverse: bool,
+        _is_exclusive: bool,
+    ) -> Result<Option<(Key, Bytes)>, StoreError> {
+        Ok(None)
+    }
+    /// Blocks inserts between the last record of an index before `key` and the first one at or after it. Like
+    /// [`StoreTxn::lock_unread`], the lock is not validated.
+    fn lock_gap(&mut self, _key: &Key, _kind: GapLockKind) -> Result<(), StoreError> {
+        Ok(())
+    }
+    /// Starts or stops taking provisional locks. A new lock that is granted without a wait stays provisional
+    /// until the statement ends or another read locks the same key.
+    fn set_provisional_locking(&mut self, _is_enabled: bool) {}
+    /// Releases the lock on a key if it is provisional.
+    fn release_provisional_lock(&mut self, _key: &Key) {}
+    /// Returns the keys in a range that the transaction has written over a version that its snapshot does not
+    /// see, each with its value in the snapshot.
+    fn writes_over_newer_versions(
+        &mut self,
+        range: &KeyRange,
+    ) -> Result<Vec<(Key, Option<Bytes>)>, StoreError>;
     /// Takes the row lock that a following [`StoreTxn::get`] needs, without waiting.
     ///
     /// # Errors
@@ -471,9 +529,11 @@ pub trait StoreTxn: Send {
     /// writes anything, it also rewrites this row unchanged, so that only one of two concurrent transactions
     /// that locked the row can commit.
     fn intend_write(&mut self, _key: &Key) {}
+    /// Returns whether the transaction has written or deleted a key.
+    fn has_written(&self, key: &Key) -> bool;
     /// Returns a savepoint at the transaction's current state.
     fn savepoint(&self) -> Savepoint;
-    /// Undoes every change made since the savepoint. Locks are kept.
+    /// Undoes every change made since the savepoint. Locks are kept, except those of undone inserts.
     fn rollback_to(&mut self, savepoint: Savepoint);
     /// Returns true if the transaction has changes, or was aborted externally. In the latter case committing
     /// fails, because its changes are lost.

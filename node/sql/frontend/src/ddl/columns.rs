@@ -10,7 +10,7 @@ use node_sql_parser::identifiers::{check_name, contains_ignore_case};
 use node_sql_types::collation::{Collation, push_weights};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::AllowedZeroDates;
-use node_sql_types::time_zone::SqlTimeZone;
+use node_sql_types::temporal::is_zero_date;
 use node_sql_types::types::{ColumnMeta, ColumnType, LobKind, Value, flags, format_float};
 
 use crate::binder::Binder;
@@ -167,7 +167,7 @@ impl Binder<'_> {
         let mut conversion = ColumnConverter {
             strict: true,
             row: 1,
-            zone: SqlTimeZone::UTC,
+            zone: variables.zone(),
             zero_dates: zeros,
             warn: &mut |_, _| {},
         };
@@ -176,6 +176,10 @@ impl Binder<'_> {
         Ok(Some(ColumnDefault::Literal(match value.map_err(|_| SqlError::invalid_default(name))? {
             Value::Int(0) if column.ty == ColumnType::Year => "0000".to_owned(),
             Value::Bytes(_) | Value::Null => text.clone(),
+            // The offset makes the default the same instant in every session.
+            Value::Text(utc) if matches!(column.ty, ColumnType::Timestamp(_)) && !is_zero_date(&utc) => {
+                utc + "+00:00"
+            }
             value if column.ty.collation().is_none() => format_default_value(&value, &column.ty),
             // Store the converted string, in which excess spaces are removed and SET members are sorted.
             Value::Text(normalized) => normalized,

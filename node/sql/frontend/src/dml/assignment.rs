@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::catalog::{ColumnDef, TableDef};
 use node_sql_catalog::column_conversion::u64_from_be_bytes;
 use node_sql_parser::ast::{Expr, ExprKind, Query, QueryBody, SelectListItem};
+use node_sql_types::charset::first_unrepresentable;
 use node_sql_types::error::SqlResult;
 use node_sql_types::json;
 use node_sql_types::types::{ColumnType, Value};
@@ -12,6 +13,7 @@ use node_sql_types::types::{ColumnType, Value};
 use super::super::binder::Binder;
 use super::super::sql::{Sql, quote_text, sql};
 use crate::expression::coerce::integer_literal;
+use crate::expression::parameters::parameter_type;
 use crate::expression::type_rules::{
     TypeClass, decimal, fsp, is_enum_or_set, max_char_length, type_class, varchar,
 };
@@ -29,17 +31,41 @@ impl Binder<'_> {
         let column = &table.columns[ordinal];
         match value.kind {
             ExprKind::Default(None) => self.bind_column_default(column, &column.ty),
-            _ => self.bind_value_for_type(value, &column.ty),
+            _ => self.bind_value_for_column(value, column),
         }
     }
 
-    /// Binds an expression and coerces it for a column of type `ty`.
-    pub(super) fn bind_value_for_type(&mut self, value: &Expr, ty: &ColumnType) -> SqlResult<TypedExpr> {
-        let assigned = self.bind_operand(value)?;
+    /// Binds an expression and coerces it for a column.
+    pub(super) fn bind_value_for_column(&mut self, value: &Expr, column: &ColumnDef) -> SqlResult<TypedExpr> {
+        let ty = &column.ty;
+        let assigned = match value.kind {
+            ExprKind::Param(number) => self.unconverted_parameter(number),
+            _ => {
+                self.expect_type(value, parameter_type(ty));
+                self.bind_expr(value)?
+            }
+        };
+        if self.may_exceed_client_charset(&value.kind, ty) {
+            let checked = sql!("utf8mb3_text({},{})", assigned.sql(), quote_text(&column.name));
+            return Ok(assigned.with_sql(checked));
+        }
         let is_column = assigned.is_column() || matches!(value.kind, ExprKind::Column { .. });
         Ok(self
             .coerce_temporal_for_assignment(assigned, returns_operand_unchanged(value), is_column, ty)
             .coerce_for_assignment(ty))
+    }
+
+    /// Returns whether a value for a string column may have four-byte characters although the client has declared
+    /// `utf8mb3`.
+    pub(super) fn may_exceed_client_charset(&self, value: &ExprKind, ty: &ColumnType) -> bool {
+        self.collation.max_char_bytes() == 3
+            && self.is_client_text()
+            && type_class(ty) == TypeClass::Text
+            && *ty != ColumnType::Json
+            && match value {
+                ExprKind::Str(text) => first_unrepresentable("utf8mb3", text).is_some(),
+                other => matches!(other, ExprKind::Param(_)),
+            }
     }
 
     /// Coerces a date or time value that is assigned to a column of another type. The result of a conditional
@@ -97,7 +123,15 @@ impl Binder<'_> {
         }
         match same {
             true => selected.sql.clone(),
-            false => sql!("SELECT {} FROM ({}) AS {}", Sql::join(list, ","), &selected.sql, alias),
+            false => {
+                // A conversion may repeat its operand.
+                let rows = if self.volatility.calls > 0 {
+                    self.materialize(&selected.sql)
+                } else {
+                    selected.sql.clone()
+                };
+                sql!("SELECT {} FROM ({}) AS {}", Sql::join(list, ","), rows, alias)
+            }
         }
     }
 }
@@ -118,6 +152,11 @@ impl TypedExpr {
             return integer_literal(u64_from_be_bytes(bytes));
         }
         let value = self.unrounded();
+        if value.ty == ColumnType::Json
+            && let Some(kind) = json_conversion_kind(ty)
+        {
+            return Self::new(sql!("json_for_column({},'{}')", value.sql(), kind), ColumnType::varchar(255));
+        }
         match (type_class(&value.ty), type_class(ty)) {
             (TypeClass::Decimal, _) if matches!(ty, ColumnType::Bit(_) | ColumnType::Year) => {
                 value.cast(&ColumnType::BIGINT)
@@ -161,7 +200,7 @@ impl TypedExpr {
     pub(super) fn as_stored_in_column(&self, ty: &ColumnType) -> Sql {
         match type_class(ty) {
             _ if *ty == ColumnType::Json => self.cast(ty).sql(),
-            _ if self.ty == *ty || self.is_parameter() => self.sql(),
+            _ if self.ty == *ty => self.sql(),
             // A BIT column stores the integer part of a floating-point value.
             TypeClass::Int if matches!(ty, ColumnType::Bit(_)) => match type_class(&self.ty) {
                 TypeClass::Double => sql!("CAST({} AS INTEGER)", self.sql()),
@@ -172,6 +211,17 @@ impl TypedExpr {
             _ => self.coerce_to(ty),
         }
     }
+}
+
+/// Returns MySQL's name for the conversion of a JSON scalar to a column, or `None` if the column gets the JSON text.
+fn json_conversion_kind(ty: &ColumnType) -> Option<&'static str> {
+    Some(match type_class(ty) {
+        TypeClass::Int if matches!(ty, ColumnType::Int { .. }) => "INTEGER",
+        TypeClass::Decimal => "DECIMAL",
+        TypeClass::Double => "DOUBLE",
+        class if class.is_temporal() => "DATE/TIME/DATETIME/TIMESTAMP",
+        _ => return None,
+    })
 }
 
 /// Returns whether an expression yields one of several values unchanged, as CASE, COALESCE and MAX do.

@@ -10,6 +10,7 @@ use super::super::binder::Binder;
 use super::super::scope::{BaseTable, ColumnOrigin, Scope, SelectAliasPriority, qualified_name};
 use super::super::sql::{Sql, sql};
 use super::row_key_meta;
+use crate::expression::volatility::calls_stored_function;
 
 /// The column that an UPDATE assignment writes to.
 struct AssignmentTarget {
@@ -38,7 +39,14 @@ impl Binder<'_> {
         if changed.len() > 1 && (!rows.order_by.is_empty() || rows.limit.is_some()) {
             return Err(SqlError::wrong_usage("UPDATE", "ORDER BY"));
         }
-        let from = self.bind_dml_clauses(rows, changed.iter().map(|(at, _)| *at).collect(), "UPDATE")?;
+        let has_side_effects =
+            rows.assigns_variables || assignments.iter().any(|it| calls_stored_function(&it.value));
+        let from = self.bind_dml_clauses(
+            rows,
+            changed.iter().map(|(at, _)| *at).collect(),
+            "UPDATE",
+            has_side_effects,
+        )?;
         self.enter_clause("field list", SelectAliasPriority::No);
         let (mut list, mut metas, mut targets) = (Vec::new(), Vec::new(), Vec::new());
         for (at, base) in &changed {
@@ -47,6 +55,7 @@ impl Binder<'_> {
                 table,
                 key: list.len(),
                 assignments: Vec::new(),
+                has_unread_column: false,
                 write_filter: None,
             });
             list.push(key);
@@ -73,13 +82,17 @@ impl Binder<'_> {
             if defined.generated.is_some() && assignment.value.kind == ExprKind::Default(None) {
                 continue;
             }
+            target.has_unread_column |=
+                !target.table.primary().is_some_and(|key| key.columns.contains(&ordinal))
+                    && !reads_column(rows, assignments, &column);
             let new_value = self.bind_assigned_value(&target.table, ordinal, &assignment.value)?;
+            let (new_value, saved) = self.split_assigned_value(new_value);
             target.assignments.retain(|(assigned, _)| *assigned != ordinal);
             target.assignments.push((ordinal, list.len()));
             if in_place_table == Some(destination.table) {
                 // Later assignments in the same UPDATE see the column's new value.
                 let column = &mut self.scope_mut().tables[destination.table].columns[destination.column];
-                column.sql = new_value.as_stored_in_column(&defined.ty);
+                column.sql = saved.as_stored_in_column(&defined.ty);
                 column.source = ColumnOrigin::Computed;
             }
             list.push(new_value.sql());
@@ -93,7 +106,12 @@ impl Binder<'_> {
         for (target, (at, base)) in targets.iter_mut().zip(&changed) {
             target.write_filter = self.plan_view_checks(&scope, *at, *base)?;
         }
-        Ok(Statement::Update(Update { select, targets, ignore: rows.ignore }))
+        Ok(Statement::Update(Update {
+            select,
+            targets,
+            is_multi_table: scope.tables.len() > 1,
+            ignore: rows.ignore,
+        }))
     }
 
     fn resolve_assignment_targets(
@@ -168,4 +186,14 @@ impl Binder<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns whether an UPDATE's condition, order or values name a column.
+fn reads_column(rows: &RowSelectionClauses, assignments: &[Assignment], column: &str) -> bool {
+    let values = assignments.iter().map(|assignment| &assignment.value);
+    values.chain(&rows.filter).chain(rows.order_by.iter().map(|item| &item.expr)).any(|expr| {
+        expr.contains(
+            |part| matches!(&part.kind, ExprKind::Column { name, .. } if name.eq_ignore_ascii_case(column)),
+        )
+    })
 }

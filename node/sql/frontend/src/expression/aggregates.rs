@@ -1,5 +1,6 @@
 //! Binding of aggregate functions and window functions.
 
+use node_sql_catalog::parameters::ParameterBinding;
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
 use node_sql_parser::functions::AggregateOrWindowKind;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -328,8 +329,7 @@ impl Binder<'_> {
         let number = arg.as_arithmetic_operand();
         let distinct = Sql::text(if call.distinct { "DISTINCT " } else { "" });
         let (precision, scale) = operand_precision_and_scale(&number);
-        let exact =
-            matches!(type_class(&number.ty), TypeClass::Int | TypeClass::Decimal) && !number.is_parameter();
+        let exact = matches!(type_class(&number.ty), TypeClass::Int | TypeClass::Decimal);
         let suffix = if call.distinct { collate_suffix(&number) } else { Sql::default() };
         let operand = sql!("{}{}{}", distinct, number.sql(), suffix);
         let more = self.div_precision_increment();
@@ -429,15 +429,10 @@ impl Binder<'_> {
     /// Checks that the row count or offset of NTILE, LAG, LEAD or NTH_VALUE is known before execution and is
     /// in range.
     fn check_window_count_argument(&self, call: &FunctionCall, args: &[TypedExpr]) -> SqlResult<()> {
-        let (counted, least) = match call.name.as_str() {
-            "ntile" => (0, 1),
-            "lag" | "lead" => (1, 0),
-            "nth_value" => (1, 1),
-            _ => return Ok(()),
-        };
+        let Some((counted, least)) = window_count_argument(call) else { return Ok(()) };
         let (Some(count), Some(written)) = (args.get(counted), call.args.get(counted)) else { return Ok(()) };
         let is_valid = match &written.kind {
-            ExprKind::Param(_) => true,
+            ExprKind::Param(number) => self.parameter_binding(*number) != ParameterBinding::Invalid,
             ExprKind::UserVar(name) => {
                 let value = self.ctx.session.user_variables.get(name);
                 matches!(value, Some(Value::Int(value)) if *value >= least)
@@ -478,5 +473,15 @@ pub(crate) fn collate_suffix(value: &TypedExpr) -> Sql {
         // Without an explicit BINARY, SQLite would use a COLLATE from inside the expression.
         "BINARY" if !value.sql().has_collate() => Sql::default(),
         collation => Sql::collation(collation),
+    }
+}
+
+/// Returns the position and the smallest value of a window function's row count or offset.
+pub(super) fn window_count_argument(call: &FunctionCall) -> Option<(usize, i64)> {
+    match call.name.as_str() {
+        "ntile" => Some((0, 1)),
+        "lag" | "lead" => Some((1, 0)),
+        "nth_value" => Some((1, 1)),
+        _ => None,
     }
 }

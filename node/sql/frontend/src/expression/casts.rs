@@ -51,7 +51,7 @@ impl TypedExpr {
 
     fn cast_sql(&self, ty: &ColumnType) -> Sql {
         let from = type_class(&self.ty);
-        let is_typed = !self.is_parameter();
+
         let sql = match ty.storage_class() {
             _ if (from == TypeClass::Time || self.has_own_temporal_value())
                 && type_class(ty) != TypeClass::Time
@@ -66,7 +66,7 @@ impl TypedExpr {
         match ty {
             ColumnType::Year => sql!("to_year({})", sql),
             ColumnType::Int { unsigned: false, .. } => match from {
-                TypeClass::Int if is_typed && !self.ty.is_unsigned() => sql,
+                TypeClass::Int if !self.ty.is_unsigned() => sql,
                 TypeClass::Decimal => sql!("cast_int({})", sql),
                 _ => sql!("to_bits({})", self.check_bigint_range(sql)),
             },
@@ -85,7 +85,7 @@ impl TypedExpr {
                 sql!("{}(date_number({}),{})", sql_function, sql, fsp(ty))
             }
             ColumnType::Date => match from {
-                TypeClass::Date if is_typed => sql,
+                TypeClass::Date => sql,
                 _ => sql!("my_date({})", self.mark_date_source(sql)),
             },
             ColumnType::DateTime(digits) => sql!("to_datetime({},{})", self.mark_date_source(sql), *digits),
@@ -93,12 +93,12 @@ impl TypedExpr {
             ColumnType::VarChar { length, .. } => sql!("cast_char({},{})", sql, *length),
             ColumnType::Binary(length) => sql!("cast_binary({},{})", sql, *length),
             ColumnType::VarBinary(_) => match from {
-                TypeClass::Blob if is_typed => sql,
+                TypeClass::Blob => sql,
                 _ => sql!("my_bytes({})", sql),
             },
             ColumnType::Json => sql!("json({})", sql),
             _ => match from {
-                TypeClass::Text | TypeClass::Decimal if is_typed => sql,
+                TypeClass::Text | TypeClass::Decimal => sql,
                 // The result is NULL if the bytes are invalid in the character set.
                 TypeClass::Blob => {
                     let charset = ty.collation().unwrap_or_default().info().charset;
@@ -216,7 +216,7 @@ impl Binder<'_> {
             return Err(SqlError::wrong_collation(collation.name(), own));
         }
         let length = max_char_length(&value.ty);
-        if type_class(&value.ty) != TypeClass::Text && !value.is_parameter() {
+        if type_class(&value.ty) != TypeClass::Text {
             value = value.cast(&varchar(16_384, collation));
         }
         // The collation may differ from the column's, so it must be emitted explicitly for SQLite.

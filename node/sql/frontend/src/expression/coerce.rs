@@ -143,9 +143,7 @@ impl TypedExpr {
             TypedExprKind::TemporalString { text, .. } => {
                 return Self::new(sql!("{}(temporal_number({}))", sql_function, text), ColumnType::DOUBLE);
             }
-            TypedExprKind::Parameter(_) => {
-                return Self::new(sql!("CAST({} AS NUMERIC)", self.sql()), ColumnType::DOUBLE);
-            }
+
             _ => {}
         }
         match type_class(&self.ty) {
@@ -221,7 +219,7 @@ impl TypedExpr {
             // Convert each branch of a conditional expression separately, because the selected branch may
             // exceed the range of a signed integer.
             (TypeClass::Decimal, Some(choice)) => choice.as_bitwise_operand(),
-            (TypeClass::Int, _) if !self.ty.can_exceed_i64() && !self.is_parameter() => self.sql(),
+            (TypeClass::Int, _) if !self.ty.can_exceed_i64() => self.sql(),
             (TypeClass::Decimal, None) => sql!("cast_int({})", self.sql()),
             _ => sql!("to_bits({})", self.check_bigint_range(self.sql())),
         }
@@ -293,7 +291,7 @@ impl TypedExpr {
     /// Returns the SQL of the value in the SQLite representation of `ty`.
     pub(crate) fn coerce_to(&self, ty: &ColumnType) -> Sql {
         let (from, to) = (type_class(&self.ty), type_class(ty));
-        if from == TypeClass::Null || self.is_parameter() {
+        if from == TypeClass::Null {
             return self.sql();
         }
         match (from, to) {

@@ -54,8 +54,11 @@ impl Binder<'_> {
         {
             return Ok((left.json_sort_key(), right.json_sort_key()));
         }
-        if left.is_parameter() || right.is_parameter() {
-            return Ok(self.compare_with_parameter(left, right));
+        if let Some(parameter) = right.parameter_compared_with(left) {
+            return Ok((left.sql(), parameter));
+        }
+        if let Some(parameter) = left.parameter_compared_with(right) {
+            return Ok((parameter, right.sql()));
         }
         if let Some(other) = self.convert_for_comparison_with(right, left) {
             return self.coerce_operands(left, &other);
@@ -131,8 +134,7 @@ impl Binder<'_> {
             (ExprKind::Row(items), _) => return Err(SqlError::operand_columns(items.len())),
             _ => {}
         }
-        let (mut one, mut other) =
-            (self.bind_comparison_operand(left, &[right])?, self.bind_comparison_operand(right, &[left])?);
+        let (mut one, mut other) = (self.bind_expr(left)?, self.bind_expr(right)?);
         if let Some(document) = bool_as_json(right, &one) {
             other = document;
         } else if let Some(document) = bool_as_json(left, &other) {
@@ -203,7 +205,7 @@ impl Binder<'_> {
             all.iter_mut().for_each(treat_year_as_integer);
         }
         let has_class = |value: &TypedExpr, required: TypeClass| {
-            type_class(&value.ty) == required && value.ty != ColumnType::Json && !value.is_parameter()
+            type_class(&value.ty) == required && value.ty != ColumnType::Json
         };
         let Some((first, others)) = all.split_first() else { return Ok(()) };
         let texts = others.iter().any(|value| has_class(value, TypeClass::Text));

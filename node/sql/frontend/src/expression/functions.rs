@@ -233,7 +233,7 @@ fn nest_excess_arguments(call: &FunctionCall) -> FunctionCall {
 
 /// Converts an argument to the type that the function expects. `written` is the argument's syntax tree.
 fn coerce_argument(arg_type: ArgType, value: &TypedExpr, written: Option<&Expr>) -> Sql {
-    let is_text = matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob) && !value.is_parameter();
+    let is_text = matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob);
     match arg_type {
         ArgType::Text => value.as_string(),
         ArgType::Bytes => value.as_bytes(),
@@ -468,13 +468,25 @@ impl Binder<'_> {
         let mut list = vec![Sql::from(quote_text(&database)), Sql::from(quote_text(&call.name))];
         // A view's definer is the invoker of the functions that the view calls.
         list.push(self.view_definer().unwrap_or_else(|| Sql::text("NULL")));
-        for arg in &call.args {
+        for (arg, parameter) in call.args.iter().zip(&found.routine.parameters) {
+            self.expect_type(arg, super::parameters::parameter_type(&parameter.ty));
             list.push(self.bind_expr(arg)?.as_string());
         }
         self.calls_functions = true;
         self.accesses.record_function_call(&database, &call.name);
         let ty = found.routine.returns.clone().unwrap_or(ColumnType::Null);
-        let mut result = TypedExpr::new(sql!("call_function({})", Sql::join(list, ",")), ty.clone());
+        let list = Sql::join(list, ",");
+        let sql = match node_sql_parser::parse_characteristics(&found.routine.characteristics)?.deterministic
+            == Some(true)
+        {
+            // MySQL reuses the result of a DETERMINISTIC function only in conditions.
+            true if matches!(self.scope().clause, "where clause" | "on clause" | "having clause") => {
+                sql!("call_deterministic_function({})", list)
+            }
+            true => sql!("call_function({})", list),
+            false => self.call_for_each_row(sql!("call_function({})", list)),
+        };
+        let mut result = TypedExpr::new(sql, ty.clone());
         (result.length, result.stored_type) = (Some(max_char_length(&ty)), Some(ty));
         Ok(result)
     }

@@ -24,8 +24,6 @@ pub(crate) struct OperatorChain {
     height: usize,
     /// The `keep(number, value)` calls that save intermediate values, in evaluation order.
     saved_values: Vec<Sql>,
-    /// The number of intermediate values saved so far, used to number the next one.
-    saved_count: usize,
 }
 
 /// Returns whether the expression is a binary operator other than AND, OR and XOR, so that both operands are
@@ -70,9 +68,8 @@ impl Binder<'_> {
     /// Saves an intermediate result of a long operator chain under a new number, and returns an expression
     /// that reads it back.
     fn save_intermediate_value(&mut self, value: TypedExpr) -> TypedExpr {
-        let chain = &mut self.chain;
-        chain.saved_count += 1;
-        chain.saved_values.push(sql!("keep({},{})", chain.saved_count, value.unrounded().sql()));
-        TypedExpr { node: TypedExprKind::Computed(sql!("kept({})", chain.saved_count)), ..value }
+        let slot = self.volatility.new_slot();
+        self.chain.saved_values.push(sql!("keep({},{})", slot, value.unrounded().sql()));
+        TypedExpr { node: TypedExprKind::Computed(sql!("kept({})", slot)), ..value }
     }
 }

@@ -24,7 +24,7 @@ impl TypedExpr {
         if self.ty == ColumnType::Json {
             return sql!("json_holds({})", self.sql());
         }
-        let text = matches!(class, TypeClass::Text | TypeClass::Blob) && !self.is_parameter();
+        let text = matches!(class, TypeClass::Text | TypeClass::Blob);
         if text || class.is_temporal() { self.as_number().sql() } else { self.unrounded().sql() }
     }
 }
@@ -180,14 +180,7 @@ impl Binder<'_> {
         left: &TypedExpr,
         right: &TypedExpr,
     ) -> SqlResult<TypedExpr> {
-        let (mut l, mut r) = (left.as_arithmetic_operand(), right.as_arithmetic_operand());
-        // A parameter is treated as an integer if the other operand is one.
-        if left.is_parameter() && type_class(&r.ty) == TypeClass::Int {
-            l.ty = ColumnType::BIGINT;
-        }
-        if right.is_parameter() && type_class(&l.ty) == TypeClass::Int {
-            r.ty = ColumnType::BIGINT;
-        }
+        let (l, r) = (left.as_arithmetic_operand(), right.as_arithmetic_operand());
         let (lc, rc) = (type_class(&l.ty), type_class(&r.ty));
         if lc == TypeClass::Null || rc == TypeClass::Null {
             if l.is_literal() && r.is_literal() {
@@ -197,7 +190,7 @@ impl Binder<'_> {
             // it would change the number of result rows.
             return Ok(TypedExpr::new(sql!("({} + {})", l.sql(), r.sql()), ColumnType::Null));
         }
-        let parameter = left.is_parameter() || right.is_parameter();
+
         let unsigned = l.ty.is_unsigned() || r.ty.is_unsigned();
         let unsigned = unsigned && !(op == BinaryOp::Subtract && self.no_unsigned_subtraction());
         let ty = match arithmetic_type(op, &l, &r, self.div_precision_increment()) {
@@ -212,12 +205,12 @@ impl Binder<'_> {
             BinaryOp::Subtract => "num_sub",
             _ => "num_mul",
         };
-        if double && op != BinaryOp::IntegerDivide && !parameter {
+        if double && op != BinaryOp::IntegerDivide {
             // On overflow SQLite returns infinity, whereas MySQL raises an error.
             return Ok(TypedExpr::new(sql!("{}({},{})", name, l.as_real(), r.as_real()), ty));
         }
         let sql = match lc == TypeClass::Int && rc == TypeClass::Int {
-            true => integer_arithmetic(op, &l, &r, unsigned, parameter),
+            true => integer_arithmetic(op, &l, &r, unsigned),
             false => None,
         };
         let sql = sql.unwrap_or_else(|| {
@@ -295,18 +288,12 @@ fn bit_operation(op: BinaryOp, left: &TypedExpr, right: &TypedExpr) -> TypedExpr
 
 /// Returns specialized SQL for arithmetic on two integers, or `None` if the generic numeric function should
 /// be used.
-fn integer_arithmetic(
-    op: BinaryOp,
-    left: &TypedExpr,
-    right: &TypedExpr,
-    unsigned: bool,
-    parameter: bool,
-) -> Option<Sql> {
+fn integer_arithmetic(op: BinaryOp, left: &TypedExpr, right: &TypedExpr, unsigned: bool) -> Option<Sql> {
     // An unsigned result needs a run-time range check if either operand may be negative.
     let positive =
         |value: &TypedExpr| value.ty.is_unsigned() || value.integer_literal().is_some_and(|value| value >= 0);
     let checked = unsigned && !(positive(left) && positive(right));
-    let safe = !parameter && !checked && fits_32_bits(left) && fits_32_bits(right);
+    let safe = !checked && fits_32_bits(left) && fits_32_bits(right);
     let (a, b) = (left.sql(), right.sql());
     let sign = match op {
         BinaryOp::IntegerDivide => "/",

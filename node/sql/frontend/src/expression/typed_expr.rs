@@ -33,7 +33,7 @@ pub(crate) struct TypedExpr {
 pub(crate) enum TypedExprKind {
     /// A literal, which is always a [`Bind::Constant`].
     Literal(Arc<BindParameterSource>),
-    /// A `?` parameter, whose type is not known at translation time.
+    /// A `?` parameter, whose value is converted to the expression's type before the statement runs.
     Parameter(usize),
     /// A direct reference to a stored table's column.
     TableColumn(Sql, Box<ColumnMeta>),

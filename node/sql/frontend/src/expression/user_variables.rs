@@ -8,6 +8,7 @@
 use node_sql_parser::ast::{Expr, ExprKind, JoinCondition, JoinKind, QueryBody, Select, TableRef};
 use node_sql_types::error::SqlResult;
 
+use super::volatility::Volatility;
 use crate::binder::Binder;
 use crate::sql::{Sql, sql};
 
@@ -139,20 +140,28 @@ impl Binder<'_> {
         }
     }
 
-    /// If a scalar subquery uses a user variable that the statement assigns, returns an always-true condition
-    /// on the outer tables. The condition makes the subquery correlated, so that SQLite evaluates it for each
-    /// row.
-    pub(crate) fn correlation_condition(&self, select: &Select) -> Option<Sql> {
-        let from = self.assignments.outer_scopes_from.filter(|_| !self.assignments.names.is_empty())?;
-        let uses = select.exprs().any(|expr| self.assignments.is_used_by(expr));
-        uses.then(|| {
-            sql!("last_of(1{},1)", self.row_dependency_arguments(from..self.scopes.len().saturating_sub(1)))
-        })
+    /// Returns an always-true condition on the outer tables if a subquery is volatile or uses a variable that the
+    /// statement assigns. The condition makes the subquery correlated, so that SQLite evaluates it for each row.
+    pub(crate) fn correlation_condition(&self, select: &Select, earlier: Volatility) -> Option<Sql> {
+        let from = self.assignments.outer_scopes_from?;
+        let uses = || {
+            !self.assignments.names.is_empty() && select.exprs().any(|expr| self.assignments.is_used_by(expr))
+        };
+        let end = self.scopes.len().saturating_sub(1);
+        let start = if self.volatility.builtin_calls > earlier.builtin_calls || uses() {
+            from
+        } else if select.from.is_none() && self.volatility.calls > earlier.calls {
+            // MySQL treats a subquery without tables as an expression of the enclosing query.
+            (from..end).rfind(|at| !self.scopes[*at].tables.is_empty())?
+        } else {
+            return None;
+        };
+        Some(sql!("last_of(1{},1)", self.row_dependency_arguments(start..end)))
     }
 
     /// Returns dummy function arguments that reference each table in these scopes, so that SQLite evaluates
     /// the function for each row. Each argument is preceded by a comma.
-    fn row_dependency_arguments(&self, scopes: std::ops::Range<usize>) -> Sql {
+    pub(super) fn row_dependency_arguments(&self, scopes: std::ops::Range<usize>) -> Sql {
         let tables = self.scopes.get(scopes).into_iter().flatten().flat_map(|scope| &scope.tables);
         let columns = tables.filter_map(|table| table.columns.first());
         Sql::join(columns.map(|column| sql!(",{} IS NULL", &column.sql)), "")

@@ -244,13 +244,15 @@ impl Binder<'_> {
         if allowed { Ok(()) } else { Err(principal.table_denied_error("GRANT", &on.name)) }
     }
 
-    /// Resolves the privilege list and object of GRANT or REVOKE into individual grants.
+    /// Resolves the privilege list and object of GRANT or REVOKE into individual grants. REVOKE accepts
+    /// a table or column that has been dropped.
     pub(crate) fn resolve_grants(
         &self,
         privileges: Vec<(Option<Privileges>, Vec<String>)>,
         routine: Option<bool>,
         on: &QualifiedName,
         option: bool,
+        is_revoke: bool,
     ) -> SqlResult<Vec<Grant>> {
         let database = || self.resolve_database(on.database.as_deref());
         let level = match (routine, on.database.as_deref(), on.name.as_str()) {
@@ -284,7 +286,7 @@ impl Binder<'_> {
                     return Err(SqlError::wrong_usage("COLUMN GRANT", "GLOBAL PRIVILEGES"));
                 };
                 let found = self.ctx.catalog.table(database, table)?;
-                if found.is_some_and(|found| found.column(&column).is_none()) {
+                if !is_revoke && found.is_some_and(|found| found.column(&column).is_none()) {
                     return Err(SqlError::unknown_column(&column, table));
                 }
                 let on = GrantLevel::Column(database.clone(), table.clone(), column);
@@ -292,6 +294,7 @@ impl Binder<'_> {
             }
         }
         if let GrantLevel::Table(database, table) = &level
+            && !is_revoke
             && !level_privileges.contains(Privileges::CREATE)
             && self.ctx.catalog.table(database, table)?.is_none()
         {

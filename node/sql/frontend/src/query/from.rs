@@ -236,6 +236,9 @@ impl Binder<'_> {
         }
         self.reject_read_of_modified_table(&table, visible_name)?;
         let sql = self.register_table_use(&table, access, &sql_name);
+        if table.id != 0 && partitions.is_empty() && (changed || locking.is_some()) {
+            self.scope_mut().locked_tables.push(sql_name.clone());
+        }
         let scope_table = ScopeTable::stored(&table, visible_name, &sql_name, alias.is_none());
         let sql = match partitions {
             [] => sql,
@@ -249,6 +252,20 @@ impl Binder<'_> {
             }
         }
         Ok(sql)
+    }
+
+    /// Appends an always-true test of each locked table's row key to a WHERE condition. SQLite evaluates it last,
+    /// which tells the scan that the row has matched. It also keeps SQLite from skipping an unused outer join.
+    pub(crate) fn add_match_markers(&self, filter: Option<Sql>) -> Option<Sql> {
+        let scope = self.scope();
+        if scope.locked_tables.is_empty()
+            || scope.has_nested_join
+            || filter.is_none() && scope.tables.len() == 1
+        {
+            return filter;
+        }
+        let markers = scope.locked_tables.iter().map(|alias| sql!("{}._k IS NOT x''", alias));
+        Some(Sql::join(filter.into_iter().chain(markers), " AND "))
     }
 
     /// Fails if a subquery reads a table that the statement modifies. INSERT allows this under a different
@@ -480,8 +497,10 @@ impl Binder<'_> {
                 Sql::text(" ON 1")
             }
         };
+        let is_join = |table: &TableRef| matches!(table, TableRef::Join { .. });
+        self.scope_mut().has_nested_join |= is_join(right) || kind == JoinKind::Right && is_join(left);
         let group = |table: &TableRef, sql: Sql| {
-            if matches!(table, TableRef::Join { .. }) { sql!("({})", sql) } else { sql }
+            if is_join(table) { sql!("({})", sql) } else { sql }
         };
         Ok(match kind {
             JoinKind::Inner if right_sql.is_empty() => left_sql,

@@ -169,13 +169,19 @@ impl Binder<'_> {
         options: SelectOptions,
     ) -> SqlResult<BoundQuery> {
         let dependencies = as_simple_select(&query.body).is_some_and(|select| !select.rollup);
-        let uses = self.assignments.uses;
+        let (uses, calls) = (self.assignments.uses, self.volatility.calls);
         let selected = self.bind_subquery_with_options(query, SelectOptions { dependencies, ..options })?;
         // The outer query's user variable assignments must see the rows in the order of this query's ORDER
         // BY.
         let ordered = !self.assignments.names.is_empty() && has_order_by(query) && !options.expose_bases;
         if self.assignments.uses == uses && !ordered {
-            return Ok(selected);
+            // SQLite would merge more queries than MySQL does, and repeat their volatile expressions.
+            let is_stored = self.volatility.calls > calls && !selected.merged && !options.expose_bases;
+            return Ok(if is_stored {
+                BoundQuery { sql: self.materialize(&selected.sql), ..selected }
+            } else {
+                selected
+            });
         }
         // Count the ordered subquery as a use of a user variable, so that enclosing queries preserve its row
         // order too.
@@ -192,7 +198,7 @@ impl Binder<'_> {
         let with = self.bind_with_clause(&query.with)?;
         let selected = self.bind_query_after_ctes(query, options)?;
         self.ctes.truncate(named);
-        Ok(BoundQuery { sql: sql!("{}{}", with, selected.sql), ..selected })
+        Ok(BoundQuery { sql: sql!("{}{}", with, selected.sql).hide_volatile(), ..selected })
     }
 
     fn bind_query_after_ctes(&mut self, query: &Query, options: SelectOptions) -> SqlResult<BoundQuery> {
@@ -248,6 +254,7 @@ impl Binder<'_> {
                 {
                     return Err(SqlError::undeclared_variable(name));
                 }
+                ExprKind::Param(number) => self.unconverted_parameter(*number),
                 _ => self.bind_expr(expr)?,
             };
             let sql = value.sql();
@@ -294,7 +301,7 @@ impl Binder<'_> {
     }
 
     fn bind_select_in_scope(&mut self, select: &Select, context: SelectContext<'_>) -> SqlResult<BoundQuery> {
-        let options = context.options;
+        let (options, earlier) = (context.options, self.volatility);
         self.scope_mut().all_are_targets = options.expose_bases;
         let locking = context.query.map_or(&[][..], |query| &query.locking);
         let from = select.from.as_ref().map(|from| self.bind_from_with_locking(from, locking)).transpose()?;
@@ -302,10 +309,8 @@ impl Binder<'_> {
         self.enter_clause("where clause", SelectAliasPriority::No);
         let filter = select.filter.as_ref().filter(|_| !options.unfiltered).map(factor_disjunctions);
         let filter = self.bind_where_clause(select.from.as_ref(), filter.as_deref())?;
-        let filter = match (filter, self.correlation_condition(select)) {
-            (Some(filter), Some(correlated)) => Some(sql!("({}) AND {}", filter, correlated)),
-            (filter, correlated) => filter.or(correlated),
-        };
+
+        let filter = self.add_match_markers(filter);
         self.record_group_expressions(select)?;
         self.enter_clause("field list", SelectAliasPriority::No);
         let outer = self.rollup.clone();
@@ -315,7 +320,11 @@ impl Binder<'_> {
         };
         self.bind_named_windows(select)?;
         let items = self.bind_grouped_select_list(select)?;
-        let clauses = self.bind_trailing_clauses(select, context, &items, from, filter)?;
+        let mut clauses = self.bind_trailing_clauses(select, context, &items, from, filter)?;
+
+        if let Some(correlated) = self.correlation_condition(select, earlier) {
+            clauses.filter = Some(Sql::join(clauses.filter.into_iter().chain([correlated]), " AND "));
+        }
         let merged = clauses.is_mergeable() && select.from.is_some();
         let column_dependencies = if options.dependencies {
             self.derived_table_dependencies(context.query, select, &items)

@@ -505,8 +505,13 @@ impl Parser<'_> {
 
     /// Parses `x AS type` for CAST, or `x, type` or `x USING charset` for CONVERT.
     fn parse_cast_or_convert(&mut self, cast: bool) -> SqlResult<ExprKind> {
-        let inner = Box::new(self.parse_expr()?);
+        let mut inner = Box::new(self.parse_expr()?);
         if cast {
+            if self.skip_word("AT TIME ZONE") {
+                self.skip_word("INTERVAL");
+                let arguments = vec![(*inner).clone(), Expr::synthetic(ExprKind::Str(self.parse_string()?))];
+                inner.kind = ExprKind::Function(Box::new(new_function_call("at_time_zone", arguments)));
+            }
             self.expect_word("AS")?;
         } else if self.skip_word("USING") {
             return Ok(ExprKind::Using(inner, self.parse_identifier_or_string()?.to_ascii_lowercase()));

@@ -372,18 +372,19 @@ impl Parser<'_> {
 
     fn parse_case_statement(&mut self, scope: &mut ProgramScope) -> SqlResult<ProgramStatement> {
         let operand = if self.is_word("WHEN") { None } else { Some(self.capture_source(Self::parse_expr)?) };
-        let mut arms = Vec::new();
+        let (mut arms, mut tests) = (Vec::new(), Vec::new());
         while self.skip_word("WHEN") {
-            let when = self.capture_source(Self::parse_expr)?;
-            let condition = scope.sql_fragment(match &operand {
-                Some(operand) => format!("SELECT ({operand}) = ({when})"),
-                None => format!("SELECT {when}"),
-            });
+            tests.push(format!("WHEN ({}) THEN {}", self.capture_source(Self::parse_expr)?, arms.len()));
             self.expect_word("THEN")?;
-            arms.push((condition, self.parse_program_statements(&["WHEN", "ELSE", "END"], scope)?));
+            arms.push(self.parse_program_statements(&["WHEN", "ELSE", "END"], scope)?);
         }
         let otherwise = self.parse_if_keyword("ELSE", |p| p.parse_program_statements(&["END"], scope))?;
         self.expect_word("END CASE")?;
-        Ok(ProgramStatement::Case(arms, otherwise))
+        let selector = scope.sql_fragment(format!(
+            "SELECT CASE {} {} END",
+            operand.unwrap_or_default(),
+            tests.join(" ")
+        ));
+        Ok(ProgramStatement::Case { selector, arms, otherwise })
     }
 }

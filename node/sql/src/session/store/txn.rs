@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node_locks::Mutex;
 use node_sql_catalog::storage::row_store::{
-    Key, KeyRange, LockWait, ReadMode, RowLockIntent, Savepoint, StoreError, StoreTxn, TransactionSizeLimit,
+    GapLockKind, Key, KeyRange, LockWait, ReadMode, RowLockIntent, Savepoint, StoreError, StoreTxn,
+    TransactionSizeLimit,
 };
 
 use super::is_local_key;
@@ -109,6 +110,35 @@ impl StoreTxn for SessionTxn {
     fn lock(&mut self, key: &Key, wait: LockWait) -> Result<Option<Bytes>, StoreError> {
         if is_local_key(key) { Ok(self.read_local(key)) } else { self.volume.lock(key, wait) }
     }
+    fn lock_or_share(&mut self, key: &Key, wait: LockWait) -> Result<Option<Bytes>, StoreError> {
+        if is_local_key(key) { Ok(self.read_local(key)) } else { self.volume.lock_or_share(key, wait) }
+    }
+    fn lock_unread(&mut self, key: &Key, is_exclusive: bool) -> Result<(), StoreError> {
+        if is_local_key(key) { Ok(()) } else { self.volume.lock_unread(key, is_exclusive) }
+    }
+    fn lock_neighbor(
+        &mut self,
+        bound: &Key,
+        reverse: bool,
+        is_exclusive: bool,
+    ) -> Result<Option<(Key, Bytes)>, StoreError> {
+        if is_local_key(bound) { Ok(None) } else { self.volume.lock_neighbor(bound, reverse, is_exclusive) }
+    }
+    fn lock_gap(&mut self, key: &Key, kind: GapLockKind) -> Result<(), StoreError> {
+        if is_local_key(key) { Ok(()) } else { self.volume.lock_gap(key, kind) }
+    }
+    fn set_provisional_locking(&mut self, is_enabled: bool) {
+        self.volume.set_provisional_locking(is_enabled);
+    }
+    fn release_provisional_lock(&mut self, key: &Key) {
+        self.volume.release_provisional_lock(key);
+    }
+    fn writes_over_newer_versions(
+        &mut self,
+        range: &KeyRange,
+    ) -> Result<Vec<(Key, Option<Bytes>)>, StoreError> {
+        self.volume.writes_over_newer_versions(range)
+    }
     fn try_lock_row(&mut self, key: &Key, is_exclusive: bool) -> Result<(), StoreError> {
         if is_local_key(key) { Ok(()) } else { self.volume.try_lock_row(key, is_exclusive) }
     }
@@ -151,6 +181,9 @@ impl StoreTxn for SessionTxn {
         if !is_local_key(key) {
             self.volume.intend_write(key);
         }
+    }
+    fn has_written(&self, key: &Key) -> bool {
+        self.volume.has_written(key)
     }
     fn savepoint(&self) -> Savepoint {
         Savepoint((self.local.records.len() << VOLUME_SAVEPOINT_BITS) | self.volume.savepoint().0)

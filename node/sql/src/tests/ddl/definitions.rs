@@ -124,10 +124,10 @@ fn plans_and_prepared_statements_follow_schema_changes() {
     let mut answer = crate::tests::CollectedResults::default();
     let prepared = a.0.prepare("SELECT * FROM t WHERE id = ?").expect("a statement");
     assert_eq!((prepared.parameters, prepared.columns.len()), (1, 2));
-    a.0.execute(prepared.handle, &[Value::Int(1)], &mut answer).expect("a row");
+    a.0.execute(prepared.handle, &[Value::Int(1)], &[], &mut answer).expect("a row");
     b.run("ALTER TABLE t ADD COLUMN w INT DEFAULT 7");
     let mut answer = crate::tests::CollectedResults::default();
-    a.0.execute(prepared.handle, &[Value::Int(1)], &mut answer).expect("a row");
+    a.0.execute(prepared.handle, &[Value::Int(1)], &[], &mut answer).expect("a row");
     assert_eq!(crate::tests::text_of(&answer.rows), "1,1,7");
     assert_eq!(a.rows("SELECT * FROM t"), "1,1,7");
     b.run("DROP TABLE t; CREATE TABLE t (id VARCHAR(5) PRIMARY KEY)");

@@ -191,7 +191,6 @@ impl Binder<'_> {
     /// Converts the first of several compared operands. A string compared with dates becomes a date
     /// (`0000-00-00` if invalid), and a TIME compared with strings that are not times becomes a string.
     pub(super) fn unify_temporal_operands(&self, all: &mut [TypedExpr]) {
-        let is_text = |value: &TypedExpr| is_text(value) && !value.is_parameter();
         let has_dates = all.iter().any(is_date);
         let Some((value, others)) = all.split_first_mut() else { return };
         let texts = others.iter().any(|other| is_text(other) && (has_dates || !is_time_literal(other)));

@@ -28,7 +28,7 @@ fn is_character_string(value: &TypedExpr) -> bool {
 
 /// Converts a string to a number for comparison with a subquery, without a warning if it is not numeric.
 fn to_number_without_warning(text: &TypedExpr, other_operand: &TypedExpr) -> TypedExpr {
-    let known = !text.is_literal() && !text.is_parameter() && !other_operand.is_parameter();
+    let known = !text.is_literal();
     if !(known && is_character_string(text) && type_class(&other_operand.ty).is_number())
         || text.has_own_numeric_value()
     {
@@ -71,9 +71,9 @@ impl Binder<'_> {
                 ColumnType::BIGINT,
             ));
         }
-        let mut all = vec![self.bind_comparison_operand(value, &items.iter().collect::<Vec<_>>())?];
+        let mut all = vec![self.bind_expr(value)?];
         for item in items {
-            all.push(self.bind_comparison_operand(item, &[value])?);
+            all.push(self.bind_expr(item)?);
         }
         let several = items.len() > 1;
         if several {
@@ -124,7 +124,7 @@ impl Binder<'_> {
         items: &[TypedExpr],
     ) -> SqlResult<Vec<(Sql, Sql)>> {
         // If the list is not constant, integers are compared by bit pattern, regardless of signedness.
-        let varies = items.len() > 1 && items.iter().any(|item| !item.constant);
+        let varies = items.len() > 1 && items.iter().any(|item| !item.constant && !item.is_parameter());
         let mut pairs = Vec::with_capacity(items.len());
         for item in items {
             let left = if type_class(&item.ty).is_number() { value } else { left };
@@ -144,7 +144,7 @@ impl Binder<'_> {
             let others = items.iter().map(|item| &row_elements(item)[at]);
             let mut column = Vec::new();
             for part in std::iter::once(value).chain(others) {
-                column.push(self.bind_operand(part)?);
+                column.push(self.bind_expr(part)?);
             }
             column =
                 column.iter().map(|item| invalid_date_as_zero(item, &column[0], self.zero_dates())).collect();
@@ -181,10 +181,9 @@ impl Binder<'_> {
                 row = Some(sql!("({}) AS {}", selected.sql, &alias));
                 values
             }
-            _ => row_elements(value)
-                .iter()
-                .map(|item| self.bind_operand(item))
-                .collect::<SqlResult<Vec<_>>>()?,
+            _ => {
+                row_elements(value).iter().map(|item| self.bind_expr(item)).collect::<SqlResult<Vec<_>>>()?
+            }
         };
         let selected = self.bind_subquery(query)?;
         if selected.columns.len() != values.len() {
@@ -244,7 +243,7 @@ impl Binder<'_> {
             _ => {}
         }
         reject_limit(query)?;
-        let left = self.bind_operand(value)?;
+        let left = self.bind_expr(value)?;
         let selected = self.bind_subquery(query)?;
         let [column] = selected.columns.as_slice() else { return Err(SqlError::operand_columns(1)) };
         let alias = self.new_alias("s");

@@ -6,6 +6,7 @@ use node_sql_types::temporal;
 use node_sql_types::types::{ColumnType, Value};
 
 use super::dates::{invalid_date_as_zero, is_date};
+use super::numbers::as_numeric_operand;
 use super::years::treat_year_as_integer;
 use crate::binder::Binder;
 use crate::expression::type_rules::{TypeClass, type_class};
@@ -35,11 +36,7 @@ impl Binder<'_> {
             let other = sql!("(NOT {})", same.sql());
             return Ok(if not { same.with_sql(other) } else { same });
         }
-        let mut all = [
-            self.bind_comparison_operand(value, &[low, high])?,
-            self.bind_comparison_operand(low, &[value, high])?,
-            self.bind_comparison_operand(high, &[value, low])?,
-        ];
+        let mut all = [self.bind_expr(value)?, self.bind_expr(low)?, self.bind_expr(high)?];
         // If numbers are mixed with strings or dates, all operands are compared as numbers.
         let is_text = |value: &TypedExpr| {
             matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob) && value.ty != ColumnType::Json
@@ -47,8 +44,15 @@ impl Binder<'_> {
         let texts = all.iter().any(|value| is_text(value) || type_class(&value.ty).is_temporal());
         let numbers = all.iter().any(|value| type_class(&value.ty).is_number());
         if texts && numbers && !has_date_literal_bounds(&all) {
-            for value in all.iter_mut().filter(|value| !value.is_parameter()) {
-                *value = TypedExpr { constant: value.constant, ..value.as_number() };
+            // The bounds of an integer column keep digits that a double would lose.
+            let column = Some(all[0].clone())
+                .filter(|first| first.is_table_column() && matches!(first.ty, ColumnType::Int { .. }));
+            for value in &mut all {
+                let exact = column
+                    .as_ref()
+                    .filter(|_| is_text(value) && !value.is_column())
+                    .map(|column| as_numeric_operand(value, column));
+                *value = TypedExpr { constant: value.constant, ..exact.unwrap_or_else(|| value.as_number()) };
             }
         } else if type_class(&all[0].ty).is_temporal() {
             self.require_common_collation(&all, "between", true)?;
@@ -102,7 +106,7 @@ impl Binder<'_> {
         not: bool,
     ) -> SqlResult<TypedExpr> {
         let (value, pattern) =
-            (self.bind_operand(value)?.bit_as_bytes(), self.bind_operand(pattern)?.bit_as_bytes());
+            (self.bind_expr(value)?.bit_as_bytes(), self.bind_expr(pattern)?.bit_as_bytes());
         let binary = type_class(&value.ty) == TypeClass::Blob || type_class(&pattern.ty) == TypeClass::Blob;
         let common = self.require_common_collation(&[&value, &pattern], "like", !binary)?.sqlite_name();
         let collation = if binary { "BINARY" } else { common };

@@ -1,11 +1,11 @@
-//! Comparison of numbers with each other, with strings and with parameters.
+//! Comparison of numbers with each other and with strings.
 
 use node_sql_types::types::{ColumnType, Value};
 
 use super::{apply_collation, years};
 use crate::binder::Binder;
 use crate::expression::coerce::integer_literal;
-use crate::expression::type_rules::{TypeClass, fsp, type_class};
+use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::sql::{Sql, sql};
 
@@ -33,6 +33,14 @@ pub(super) fn as_numeric_operand(value: &TypedExpr, other: &TypedExpr) -> TypedE
             return TypedExpr::literal(Value::Text(text.to_owned()), ty);
         }
     }
+    if other.ty.can_exceed_i64()
+        && other.is_table_column()
+        && !value.is_column()
+        && !value.numeric_value_differs_from_text()
+    {
+        // MySQL converts a string that is constant during the statement to the column's type.
+        return TypedExpr::new(sql!("unsigned_num({})", value.sql()), other.ty.clone());
+    }
     if fits_sqlite_integer(other) && !other.is_literal() {
         value.as_exact_number()
     } else {
@@ -43,13 +51,16 @@ pub(super) fn as_numeric_operand(value: &TypedExpr, other: &TypedExpr) -> TypedE
 /// Converts a decimal literal for comparison with an integer: to an integer if its fraction is zero,
 /// otherwise to a double.
 fn as_integer_or_double(literal: &TypedExpr) -> Sql {
-    if let Some((integer_part, fraction)) = literal.string_literal().and_then(|digits| digits.split_once('.'))
-        && fraction.bytes().all(|c| c == b'0')
-        && let Ok(integer_part) = integer_part.parse::<i64>()
-    {
-        return TypedExpr::literal(Value::Int(integer_part), ColumnType::BIGINT).sql();
-    }
-    literal.as_real()
+    integral_value(literal).map_or_else(
+        || literal.as_real(),
+        |integer| TypedExpr::literal(Value::Int(integer), ColumnType::BIGINT).sql(),
+    )
+}
+
+/// Returns the value of a decimal literal whose fraction is zero.
+fn integral_value(literal: &TypedExpr) -> Option<i64> {
+    let (integer_part, fraction) = literal.string_literal()?.split_once('.')?;
+    integer_part.parse().ok().filter(|_| fraction.bytes().all(|c| c == b'0'))
 }
 
 /// Converts an integer to the text representation that DECIMAL values have in SQLite.
@@ -105,49 +116,16 @@ impl Binder<'_> {
         }
         // Compare an integer column with a decimal literal as integers or doubles, so that an index can be
         // used.
-        if l == TypeClass::Int && right.is_literal() {
+        // A double must represent the literal closely enough to order it among the integers.
+        let is_short = |side: &TypedExpr| {
+            side.string_literal().is_some_and(|digits| digits.len() <= 15 || integral_value(side).is_some())
+        };
+        if l == TypeClass::Int && is_short(right) {
             return (left.sql(), as_integer_or_double(right));
         }
-        if r == TypeClass::Int && left.is_literal() {
+        if r == TypeClass::Int && is_short(left) {
             return (as_integer_or_double(left), right.sql());
         }
         apply_collation(&as_decimal(left), &as_decimal(right), "dec")
-    }
-
-    pub(super) fn compare_with_parameter(&self, left: &TypedExpr, right: &TypedExpr) -> (Sql, Sql) {
-        let (parameter, other, swapped) =
-            if left.is_parameter() { (left, right, true) } else { (right, left, false) };
-        let value = parameter.sql();
-        let mut typed = other.unrounded().sql();
-        let plain = other.is_table_column();
-        let value = match type_class(&other.ty) {
-            TypeClass::Int if other.ty.can_exceed_i64() => sql!("unsigned_operand({})", value),
-            TypeClass::Int | TypeClass::Double if !plain => sql!("CAST({} AS NUMERIC)", value),
-            TypeClass::Decimal => {
-                if !plain {
-                    typed = typed.collate("dec");
-                }
-                sql!("CAST({} AS TEXT)", value)
-            }
-            TypeClass::Blob => sql!("CAST({} AS BLOB)", value),
-            // The parameter may include a time of day. Convert it to the column's type where possible.
-            TypeClass::Date => sql!("date_operand({},{})", value, fsp(&other.ty)),
-            TypeClass::DateTime => sql!("datetime_operand({},{})", value, fsp(&other.ty)),
-            TypeClass::Time => {
-                if !plain {
-                    typed = typed.collate("time");
-                }
-                sql!("to_time({},{})", value, fsp(&other.ty))
-            }
-            TypeClass::Text => {
-                let required = self.common_collation(&[other]).sqlite_name();
-                if other.is_parameter() || other.implied_collation() != Some(required) {
-                    typed = typed.collate(required);
-                }
-                if plain { value } else { sql!("my_text({})", value) }
-            }
-            _ => value,
-        };
-        if swapped { (value, typed) } else { (typed, value) }
     }
 }

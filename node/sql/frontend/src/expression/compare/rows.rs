@@ -31,7 +31,7 @@ impl<'a> Binder<'a> {
         let mut tables = Vec::new();
         let mut side = |binder: &mut Self, expr: &Expr| -> SqlResult<Vec<TypedExpr>> {
             let ExprKind::Subquery(query) = &expr.kind else {
-                return row_elements(expr).iter().map(|item| binder.bind_operand(item)).collect();
+                return row_elements(expr).iter().map(|item| binder.bind_expr(item)).collect();
             };
             let selected = binder.bind_subquery(query)?;
             let alias = binder.new_alias("s");
@@ -84,9 +84,6 @@ impl<'a> Binder<'a> {
     /// For `(a, b) IN ((…), …)`: converts a value in the list to an integer or a string, to match the type of
     /// the corresponding column on the left.
     pub(super) fn coerce_to_left_type(&self, left: &TypedExpr, right: TypedExpr) -> TypedExpr {
-        if left.is_parameter() || right.is_parameter() {
-            return right;
-        }
         match (type_class(&left.ty), type_class(&right.ty)) {
             (TypeClass::Int, TypeClass::Double) => {
                 TypedExpr::new(right.as_bitwise_operand(), ColumnType::BIGINT)

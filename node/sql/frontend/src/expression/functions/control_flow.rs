@@ -233,19 +233,21 @@ impl Binder<'_> {
         if let Some(date) = self.greatest_or_least_date(sql_function, &args) {
             return Ok(date);
         }
-        let (ty, mut forms) = self.coerce_to_common_type(&args);
+        let (ty, forms) = self.coerce_to_common_type(&args);
         let ty = bit_to_unsigned(ty);
-        // Among equal values, SQLite's `min` returns the last and its `max` the first, so reverse the
-        // arguments.
-        forms.reverse();
         let collation = match type_class(&ty) {
             TypeClass::Text => ty.collation().unwrap_or(self.collation).sqlite_name(),
             _ => ty.sqlite_collation(),
         };
-        if collation != "BINARY" || forms.iter().any(Sql::has_collate) {
-            forms[0] = forms[0].collate(collation);
-        }
-        let sql = sql!("{}({})", sql_function, Sql::join(forms, ","));
+        let sql = self.evaluate_in_order(forms, |mut forms| {
+            // Among equal values, SQLite's `min` returns the last and its `max` the first, so reverse the
+            // arguments.
+            forms.reverse();
+            if collation != "BINARY" || forms.iter().any(Sql::has_collate) {
+                forms[0] = forms[0].collate(collation);
+            }
+            sql!("{}({})", sql_function, Sql::join(forms, ","))
+        });
         Ok(TypedExpr::from_node(TypedExprKind::SelectedOperand(sql), ty).with_combined_coercibility(&args))
     }
 

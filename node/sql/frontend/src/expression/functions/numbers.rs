@@ -80,7 +80,7 @@ fn format_function_operand(value: &TypedExpr) -> TypedExpr {
     match &value.ty {
         // Converting a FLOAT through its string form would round it differently.
         ColumnType::Float { .. } => TypedExpr::new(value.as_real(), ColumnType::DOUBLE),
-        ty if type_class(ty) == TypeClass::Text && !value.is_parameter() => value.as_number(),
+        ty if type_class(ty) == TypeClass::Text => value.as_number(),
         _ => value.clone(),
     }
 }

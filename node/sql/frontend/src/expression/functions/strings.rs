@@ -253,7 +253,7 @@ impl Binder<'_> {
 
     /// Returns the regular expression flag for the arguments' collation: `'c'` (case-sensitive) or `'i'`.
     pub(crate) fn regexp_case_flag(&self, args: &[TypedExpr], name: &str) -> SqlResult<&'static str> {
-        let text = |arg: &TypedExpr| type_class(&arg.ty) == TypeClass::Text && !arg.is_parameter();
+        let text = |arg: &TypedExpr| type_class(&arg.ty) == TypeClass::Text;
         let collation = self.require_common_collation(args, name, true)?;
         let binary = any_binary(args);
         if binary && args.iter().any(text) {

@@ -1,20 +1,23 @@
 //! Date and time functions that need custom binding.
 
+use node_sql_catalog::plan::utc_column_name;
 use node_sql_functions::{MaxResultLength, max_formatted_length};
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall, Interval};
 use node_sql_parser::literals::fraction_digits;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::{parse_datetime_prefix, parse_time_prefix};
+use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
 
 use super::{SpecialCaseFunction, argument_count_error, special_case_function};
 use crate::binder::Binder;
 use crate::expression::type_rules::{TypeClass, decimal, fsp, precision_and_scale, type_class, varchar};
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
-use crate::sql::{Sql, quote_text, sql};
+use crate::sql::{Sql, quote_identifier, quote_text, sql};
 
 pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     special_case_function("addtime", (2, 2), |binder, call| binder.bind_add_time(call, 1)),
+    special_case_function("at_time_zone", (2, 2), |binder, call| binder.bind_at_time_zone(call)),
     special_case_function("convert_tz", (3, 3), |binder, call| {
         let args = binder.bind_temporal_args(call)?;
         let (at, digits) = (args[0].as_date(), argument_fraction_digits(&args[0]));
@@ -275,6 +278,45 @@ impl Binder<'_> {
         ))
     }
 
+    /// Returns the UTC value of a TIMESTAMP column if its local value can be ambiguous, because the session's time
+    /// zone may repeat an hour.
+    pub(crate) fn utc_column(&self, value: &TypedExpr) -> Option<Sql> {
+        let is_ambiguous = matches!(
+            (&value.ty, self.ctx.session.variables.zone()),
+            (ColumnType::Timestamp(_), SqlTimeZone::Named(_))
+        );
+        if !is_ambiguous || !value.is_table_column() || self.scope().has_nested_join {
+            return None;
+        }
+        self.scope().tables.iter().filter(|it| it.partitions.is_empty()).find_map(|scope_table| {
+            let table = scope_table.table.as_ref().filter(|table| table.id != 0 && table.view.is_none())?;
+            let column = scope_table.columns.iter().find(|column| column.sql == value.sql())?;
+            Some(sql!(
+                "{}.{}",
+                &scope_table.sql,
+                quote_identifier(&utc_column_name(table.column(&column.name)?))
+            ))
+        })
+    }
+
+    /// Binds the operand of `CAST(x AT TIME ZONE zone AS DATETIME)`.
+    fn bind_at_time_zone(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_args(call)?;
+        let zone = args[1].string_literal().unwrap_or_default();
+        if !matches!(zone, "UTC" | "+00:00") {
+            return Err(SqlError::new(1298, format!("Unknown or incorrect time zone: '{zone}'")));
+        }
+        if !matches!(args[0].ty, ColumnType::Timestamp(_) | ColumnType::Null) {
+            return Err(SqlError::new(3998, "Cannot cast value to TIMESTAMP WITH TIME ZONE."));
+        }
+        let converted =
+            || sql!("convert_tz({},system_variable('session','time_zone'),'+00:00')", args[0].sql());
+        Ok(TypedExpr::new(
+            self.utc_column(&args[0]).unwrap_or_else(converted),
+            ColumnType::DateTime(fsp(&args[0].ty)),
+        ))
+    }
+
     fn bind_unix_timestamp(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
         let args = self.bind_temporal_args(call)?;
         let digits = match args.first() {
@@ -282,7 +324,10 @@ impl Binder<'_> {
             Some(arg) if arg.string_literal().is_some_and(|text| parse_datetime_prefix(text).is_none()) => 6,
             first => first.map_or(0, argument_fraction_digits).into(),
         };
-        let sql = sql!("unix_timestamp({})", args.first().map(TypedExpr::as_date).unwrap_or_default());
+        let sql = match args.first().and_then(|arg| self.utc_column(arg)) {
+            Some(utc) => sql!("unix_timestamp({},'utc')", utc),
+            None => sql!("unix_timestamp({})", args.first().map(TypedExpr::as_date).unwrap_or_default()),
+        };
         Ok(match digits {
             0 => TypedExpr::new(sql, ColumnType::BIGINT),
             _ => TypedExpr::new(sql!("dec_cast({},65,{})", sql, digits), decimal(12 + digits, digits)),
@@ -338,11 +383,7 @@ impl Binder<'_> {
             matches!(type_class(&amount.ty), TypeClass::Text | TypeClass::Blob) && !amount.is_literal();
         if amount.numeric_value_differs_from_text() && !unit.contains('_') {
             amount = amount.as_number();
-        } else if type_class(&amount.ty) == TypeClass::Text
-            && !amount.is_parameter()
-            && !unit.contains('_')
-            && unit != "SECOND"
-        {
+        } else if type_class(&amount.ty) == TypeClass::Text && !unit.contains('_') && unit != "SECOND" {
             // If the INTERVAL amount is a string, only its integer part is used.
             amount = TypedExpr::new(sql!("to_bits({})", amount.sql()), ColumnType::BIGINT);
         }

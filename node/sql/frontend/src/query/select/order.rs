@@ -9,6 +9,7 @@ use crate::binder::Binder;
 use crate::expression::aggregates::{collate_suffix, has_aggregate};
 use crate::expression::type_rules::is_enum_or_set;
 use crate::expression::typed_expr::TypedExpr;
+use crate::expression::volatility::calls_stored_function;
 use crate::sql::{Sql, sql};
 
 /// Builds error 3028 or 3029 for an aggregate in ORDER BY. `term` is 0-based.
@@ -53,8 +54,10 @@ impl Binder<'_> {
         is_plain_scan: bool,
     ) -> SqlResult<(Sql, bool)> {
         let order_by = context.query.map(|q| q.order_by.as_slice()).unwrap_or_default();
+        let has_side_effects =
+            select.assigns_variables || self.calls_functions_after_sorting(context, order_by, items)?;
         let sort_before_assigning =
-            select.assigns_variables && is_plain_scan && select.from.is_some() && !order_by.is_empty();
+            has_side_effects && is_plain_scan && select.from.is_some() && !order_by.is_empty();
         let grouped = grouped || self.has_aggregates();
         let order = self.bind_order_by(order_by, items, !sort_before_assigning)?;
         if !grouped && self.has_aggregates() {
@@ -69,6 +72,31 @@ impl Binder<'_> {
             return Ok((self.order_by_relevance(select)?, sort_before_assigning));
         }
         Ok((order, sort_before_assigning))
+    }
+
+    /// Returns whether the select list has stored functions that MySQL calls only for the sorted and limited rows.
+    fn calls_functions_after_sorting(
+        &self,
+        context: SelectContext<'_>,
+        order_by: &[OrderItem],
+        items: &[BoundSelectItem],
+    ) -> SqlResult<bool> {
+        let calls = |item: &BoundSelectItem| item.expr.as_ref().is_some_and(calls_stored_function);
+        if !self.calls_functions
+            || !items.iter().any(calls)
+            || items.iter().any(BoundSelectItem::has_window_function)
+            || context.options.expose_bases
+            || self.scope().tables.len() != 1
+        {
+            return Ok(false);
+        }
+        for term in order_by {
+            let position = self.find_select_item_position(&term.expr, items, "order clause")?;
+            if position.is_some_and(|position| items[position - 1].value.is_volatile()) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Binds GROUP BY. With `single_group`, an empty list puts all rows in one group, and yields no group if
@@ -129,11 +157,20 @@ impl Binder<'_> {
         Ok(Sql::join(terms, ","))
     }
 
+    /// Sorts a TIMESTAMP column by its instants. Groups and windows compare local times, as in MySQL.
+    fn utc_order_term(&self, value: &TypedExpr, item: &OrderItem) -> Option<Sql> {
+        let utc = self
+            .utc_column(value)
+            .filter(|_| !self.has_aggregates() && self.scope().window_clause.is_none())?;
+        Some(sql!("{}{}", utc, direction(item)))
+    }
+
     /// Binds ORDER BY terms that cannot refer to select items.
     pub(crate) fn bind_order_terms(&mut self, items: &[OrderItem]) -> SqlResult<Sql> {
         let mut terms = Vec::new();
         for item in items {
-            terms.push(order_term(&self.bind_groupable_expr(&item.expr)?, item));
+            let value = self.bind_groupable_expr(&item.expr)?;
+            terms.push(self.utc_order_term(&value, item).unwrap_or_else(|| order_term(&value, item)));
         }
         Ok(Sql::join(terms, ","))
     }
@@ -155,6 +192,10 @@ impl Binder<'_> {
                 None => self.bind_groupable_expr(&item.expr)?,
             };
             if value.is_literal() {
+                continue;
+            }
+            if let Some(term) = self.utc_order_term(&value, item) {
+                terms.push(term);
                 continue;
             }
             terms.push(match position {

@@ -1,0 +1,245 @@
+//! The types of a prepared statement's parameters, which follow the rules of MySQL 8.0.
+//!
+//! PREPARE derives each parameter's type from its context. At execution, a string is converted to a number or a
+//! time where one is expected. If a value then does not fit its derived type, the statement is planned again, with
+//! the types of all its values.
+
+use std::borrow::Cow;
+
+use node_sql_types::charset::Charset;
+use node_sql_types::numeric_order::{decimal_parts, parse_leading_double};
+use node_sql_types::temporal::{format_time, pad_date_number, parse_datetime, parse_time};
+use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
+use node_sql_types::types::Value;
+use serde::{Deserialize, Serialize};
+
+use crate::column_conversion::decimal_text;
+
+/// The type of a parameter or of its value. Each is the widest SQL type of its kind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ParameterType {
+    Int,
+    Unsigned,
+    Decimal,
+    Double,
+    Date,
+    Time,
+    DateTime,
+    #[default]
+    Text,
+    Bytes,
+}
+
+/// What a parameter's context says about its type.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ParameterContext {
+    /// The value is used as it is, as in an assignment to a column or in LIMIT.
+    #[default]
+    AnyValue,
+    /// The parameter has its value's type, as in CAST, after a string has been parsed as this type. This does not
+    /// affect the other parameters.
+    TypedByValue(ParameterType),
+    /// The value must be an integer of at least this size, as in LAG and NTILE.
+    CountFrom(i64),
+    Derived(ParameterType),
+}
+
+/// How a plan treats the value of a parameter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ParameterBinding {
+    /// The value has the type that PREPARE has given to the parameter.
+    #[default]
+    AsPrepared,
+    /// The value has this type instead.
+    Retyped(ParameterType),
+    /// The value is a string that is not a valid number. The plan casts it to this type, with a warning.
+    CastTo(ParameterType),
+    /// The value is not allowed in its context.
+    Invalid,
+}
+
+/// The session settings on which the conversion of parameters depends.
+#[derive(Clone, Copy)]
+pub struct ParameterConverter {
+    pub zone: SqlTimeZone,
+    /// The client's character set, if it is not UTF-8.
+    pub charset: Option<Charset>,
+}
+
+impl ParameterType {
+    /// Returns the type of a value, or `None` for NULL. `declared` is the type that a text value represents.
+    fn of_value(value: &Value, declared: Option<&Self>) -> Option<Self> {
+        Some(match value {
+            Value::Null => return None,
+            Value::Int(_) => Self::Int,
+            Value::UInt(_) => Self::Unsigned,
+            Value::Double(_) => Self::Double,
+            Value::Text(_) => declared.copied().unwrap_or_default(),
+            Value::Bytes(_) => Self::Bytes,
+        })
+    }
+
+    fn is_number(self) -> bool {
+        matches!(self, Self::Int | Self::Unsigned | Self::Decimal | Self::Double)
+    }
+
+    fn is_temporal(self) -> bool {
+        matches!(self, Self::Date | Self::Time | Self::DateTime)
+    }
+
+    /// Returns whether MySQL keeps the prepared statement if a parameter of this type gets a value of type `actual`.
+    fn accepts(self, actual: Self) -> bool {
+        self == actual
+            || matches!(actual, Self::Text | Self::Bytes)
+            || match self {
+                Self::Decimal => matches!(actual, Self::Int | Self::Unsigned),
+                Self::Double | Self::Date => actual.is_number(),
+                Self::Time => actual != Self::Date,
+                Self::DateTime => true,
+                Self::Int | Self::Unsigned | Self::Text | Self::Bytes => false,
+            }
+    }
+}
+
+impl ParameterConverter {
+    /// Converts the values of one execution, and returns the bindings of the plan that they need. The list of
+    /// bindings is empty if the prepared plan fits. `declared` has the types that text values represent.
+    pub fn resolve<'v>(
+        self,
+        contexts: &[ParameterContext],
+        values: &'v [Value],
+        declared: &[ParameterType],
+    ) -> (Cow<'v, [Value]>, Vec<ParameterBinding>) {
+        let mut values = Cow::Borrowed(values);
+        let (mut types, mut is_reprepared) = (Vec::with_capacity(contexts.len()), false);
+        let mut bindings = Vec::new();
+        let mut bind = |at: usize, binding| {
+            bindings.resize(contexts.len(), ParameterBinding::AsPrepared);
+            bindings[at] = binding;
+        };
+        for (at, context) in contexts.iter().enumerate().take(values.len()) {
+            let (expected, derived) = match (*context, &values[at]) {
+                (ParameterContext::Derived(derived), _) => (derived, Some(derived)),
+                (ParameterContext::TypedByValue(expected), _) => (expected, None),
+                (ParameterContext::CountFrom(least), Value::Int(count)) if *count >= least => continue,
+                (ParameterContext::CountFrom(least), Value::UInt(count))
+                    if *count >= least.unsigned_abs() =>
+                {
+                    continue;
+                }
+                (ParameterContext::CountFrom(_), _) => {
+                    bind(at, ParameterBinding::Invalid);
+                    continue;
+                }
+                (ParameterContext::AnyValue, _) => continue,
+            };
+            let Some(mut actual) = ParameterType::of_value(&values[at], declared.get(at)) else { continue };
+            if let Some(converted) = self.interpret(&values[at], actual, expected) {
+                (values.to_mut()[at], actual) = converted;
+            }
+            is_reprepared |= derived.is_some_and(|derived| !derived.accepts(actual));
+            types.push((at, derived, actual));
+        }
+        for (at, derived, actual) in types {
+            let binding = match derived {
+                _ if is_reprepared => ParameterBinding::Retyped(actual),
+                _ if derived.unwrap_or_default() == actual => continue,
+                Some(derived) => match widen(&values[at], actual, derived) {
+                    Some(value) => {
+                        values.to_mut()[at] = value;
+                        continue;
+                    }
+                    None if derived.is_number() => ParameterBinding::CastTo(derived),
+                    None => ParameterBinding::Retyped(actual),
+                },
+                None => ParameterBinding::Retyped(actual),
+            };
+            bind(at, binding);
+        }
+        (values, bindings)
+    }
+
+    /// Converts a value to the kind that its context expects, if that loses nothing. Decimals and times also get
+    /// the canonical form in which plans compare them.
+    fn interpret(
+        self,
+        value: &Value,
+        actual: ParameterType,
+        derived: ParameterType,
+    ) -> Option<(Value, ParameterType)> {
+        use ParameterType::{Bytes, Decimal, Int, Text, Time, Unsigned};
+        match value {
+            Value::Int(number) if derived == Unsigned => {
+                Some((Value::UInt((*number).try_into().ok()?), Unsigned))
+            }
+            Value::UInt(number) if derived == Int => Some((Value::Int((*number).try_into().ok()?), Int)),
+            Value::Int(number) if derived == Time => self.parse_temporal(&number.to_string(), derived),
+            Value::Int(number) if derived.is_temporal() => {
+                self.parse_temporal(&pad_date_number(*number), derived)
+            }
+            Value::Text(text) if actual == Decimal => {
+                parse_number(text, Decimal).or_else(|| Some((value.clone(), Text)))
+            }
+            Value::Text(text) if actual.is_temporal() => {
+                self.parse_temporal(text, actual).or_else(|| Some((value.clone(), Text)))
+            }
+            Value::Text(text) if derived.is_number() => parse_number(text, derived),
+            Value::Text(text) if derived.is_temporal() => self.parse_temporal(text, derived),
+            Value::Text(text) if derived == Bytes => {
+                let bytes =
+                    self.charset.map_or(Cow::Borrowed(text.as_bytes()), |charset| charset.encode(text));
+                Some((Value::Bytes(bytes.into_owned()), Bytes))
+            }
+            _ => None,
+        }
+    }
+
+    fn parse_temporal(self, text: &str, expected: ParameterType) -> Option<(Value, ParameterType)> {
+        if expected == ParameterType::Time {
+            return Some((format_time(parse_time(text)?, 6).into(), expected));
+        }
+        let parsed = parse_datetime(&apply_utc_offset(text.into(), || self.zone))?;
+        Some(match parsed.time_micros() == 0 && !text.contains(':') {
+            true => (parsed.format_date().into(), ParameterType::Date),
+            false => (parsed.format(6).into(), ParameterType::DateTime),
+        })
+    }
+}
+
+/// Parses a whole string as the narrowest type that holds it, starting with `expected`.
+fn parse_number(text: &str, expected: ParameterType) -> Option<(Value, ParameterType)> {
+    use ParameterType::{Decimal, Double, Int, Unsigned};
+    let text = text.trim_ascii();
+    let signed = || Some((Value::Int(text.parse().ok()?), Int));
+    let unsigned = || Some((Value::UInt(text.parse().ok()?), Unsigned));
+    let integer = match expected {
+        Int => signed().or_else(unsigned),
+        Unsigned => unsigned().or_else(signed),
+        _ => None,
+    };
+    integer.or_else(|| {
+        let double = text.parse::<f64>().ok().filter(|double| double.is_finite())?;
+        if expected == Double || double.abs() >= 1e65 {
+            return Some((Value::Double(double), Double));
+        }
+        let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+        let fraction_digits = mantissa.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+        let scale = i64::try_from(fraction_digits).ok()?.saturating_sub(exponent.parse().ok()?).clamp(0, 30);
+        Some((decimal_text(&decimal_parts(text.as_bytes()).0, scale as u8).into(), Decimal))
+    })
+}
+
+/// Converts a value of type `actual` to the wider type `derived`.
+fn widen(value: &Value, actual: ParameterType, derived: ParameterType) -> Option<Value> {
+    Some(match (actual, derived) {
+        (_, ParameterType::Decimal) if actual.is_number() => value.text().into_owned().into(),
+        (_, ParameterType::Double) if actual.is_number() => {
+            Value::Double(parse_leading_double(&value.text()))
+        }
+        (ParameterType::Date, ParameterType::DateTime) => parse_datetime(&value.text())?.format(6).into(),
+        (ParameterType::DateTime, ParameterType::Time) => {
+            format_time(parse_datetime(&value.text())?.time_micros(), 6).into()
+        }
+        _ => return None,
+    })
+}

@@ -1,0 +1,301 @@
+//! Derives the type of each `?` parameter from its context, as MySQL 8.0 does when it prepares a statement.
+//!
+//! An expression is *untyped* if it is a parameter, or takes its type only from untyped operands, as `? + ?` does.
+//! It gets the type of the first typed operand beside it, or else the type that its operator expects.
+
+use node_sql_catalog::parameters::{ParameterBinding, ParameterContext, ParameterType};
+use node_sql_functions::{ArgType, signatures};
+use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, FunctionCall};
+use node_sql_types::error::SqlResult;
+use node_sql_types::types::ColumnType;
+
+use super::aggregates::window_count_argument;
+use super::type_rules::{TypeClass, decimal, fsp, type_class, varchar};
+use super::typed_expr::{DecimalScale, TypedExpr, TypedExprKind};
+use crate::binder::Binder;
+use crate::sql::{Sql, sql};
+
+#[derive(Default)]
+pub(crate) struct ParameterInference {
+    pub(crate) contexts: Vec<ParameterContext>,
+    /// Operands that were bound early to find their types, by their addresses in the syntax tree.
+    bound_operands: Vec<(*const Expr, TypedExpr)>,
+}
+
+impl ParameterInference {
+    pub(super) fn take_bound_operand(&mut self, expr: &Expr) -> Option<TypedExpr> {
+        let position = self.bound_operands.iter().position(|(operand, _)| std::ptr::eq(*operand, expr))?;
+        Some(self.bound_operands.remove(position).1)
+    }
+
+    /// Sets the context of a parameter, unless an enclosing expression has done so.
+    fn set_context(&mut self, number: usize, context: ParameterContext) {
+        if let Some(unset @ ParameterContext::AnyValue) = self.contexts.get_mut(number) {
+            *unset = context;
+        }
+    }
+}
+
+/// Returns the type of a parameter that stands beside a value of type `ty`.
+pub(crate) fn parameter_type(ty: &ColumnType) -> ParameterType {
+    match type_class(ty) {
+        TypeClass::Int if ty.is_unsigned() => ParameterType::Unsigned,
+        TypeClass::Int => ParameterType::Int,
+        TypeClass::Decimal => ParameterType::Decimal,
+        TypeClass::Double => ParameterType::Double,
+        TypeClass::Date => ParameterType::Date,
+        TypeClass::Time => ParameterType::Time,
+        TypeClass::DateTime => ParameterType::DateTime,
+        TypeClass::Blob => ParameterType::Bytes,
+        TypeClass::Text | TypeClass::Null => ParameterType::Text,
+    }
+}
+
+/// Returns the operands from which an expression takes its type, and their type if nothing else determines it.
+fn type_sources(expr: &Expr) -> Option<(Vec<&Expr>, ParameterType)> {
+    use BinaryOp::{Add, Divide, Modulo, Multiply, Subtract};
+    Some(match &expr.kind {
+        ExprKind::Binary(Add | Subtract | Multiply | Divide | Modulo, left, right) => {
+            (vec![left, right], ParameterType::Double)
+        }
+        ExprKind::Negate(inner) => (vec![inner], ParameterType::Double),
+        ExprKind::Case { whens, otherwise, .. } => {
+            (whens.iter().map(|(_, then)| then).chain(otherwise.as_deref()).collect(), ParameterType::Text)
+        }
+        ExprKind::Function(call) if call.database.is_none() => match &*call.name {
+            "abs" | "ceil" | "ceiling" | "floor" | "mod" => {
+                (call.args.iter().collect(), ParameterType::Double)
+            }
+            "coalesce" | "ifnull" | "nullif" | "greatest" | "least" => {
+                (call.args.iter().collect(), ParameterType::Text)
+            }
+            "if" => (call.args.iter().skip(1).collect(), ParameterType::Text),
+            _ => return None,
+        },
+        _ => return None,
+    })
+}
+
+/// Returns the operands that an expression compares with each other.
+fn compared_operands(expr: &Expr) -> Vec<&Expr> {
+    match &expr.kind {
+        ExprKind::Binary(op, left, right) if op.is_comparison() => vec![left, right],
+        ExprKind::Between(value, low, high, _) => vec![value, low, high],
+        ExprKind::In(value, items, _) => std::iter::once(&**value).chain(items).collect(),
+        ExprKind::Case { operand: Some(operand), whens, .. } => {
+            std::iter::once(&**operand).chain(whens.iter().map(|(when, _)| when)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the type that a built-in function expects for an argument, if it is not a string.
+fn argument_type(call: &FunctionCall, position: usize) -> Option<ParameterType> {
+    Some(match (&*call.name, position) {
+        ("round" | "truncate" | "format" | "sec_to_time" | "from_unixtime", 0) | ("maketime", 2) => {
+            ParameterType::Decimal
+        }
+        ("round" | "truncate" | "format", 1)
+        | ("locate", 2)
+        | ("timestampadd", 0)
+        | ("maketime" | "char" | "interval" | "bit_count" | "bit_and" | "bit_or" | "bit_xor", _) => {
+            ParameterType::Int
+        }
+        ("sum" | "avg" | "sign", _) => ParameterType::Double,
+        ("timestampdiff" | "unix_timestamp" | "extract", _) | ("convert_tz" | "timestamp", 0) => {
+            ParameterType::DateTime
+        }
+        ("addtime" | "subtime", _) | ("timestamp", 1) => ParameterType::Time,
+        (name, _) => match signatures().get(name)?.arg_types(position) {
+            ArgType::Integer => ParameterType::Int,
+            ArgType::Real => ParameterType::Double,
+            ArgType::Date | ArgType::Time => ParameterType::DateTime,
+            ArgType::Text | ArgType::Bytes | ArgType::Document | ArgType::JsonValue => return None,
+        },
+    })
+}
+
+impl Binder<'_> {
+    /// Returns the parameters from which an untyped expression takes its type, or `None` for a typed expression.
+    fn untyped_parameters(&self, expr: &Expr) -> Option<Vec<usize>> {
+        let (mut pending, mut numbers) = (vec![expr], Vec::new());
+        while let Some(next) = pending.pop() {
+            match next.kind {
+                ExprKind::Param(number)
+                    if self.parameter_binding(number) == ParameterBinding::AsPrepared
+                        && self.parameters.contexts.get(number) == Some(&ParameterContext::AnyValue) =>
+                {
+                    numbers.push(number)
+                }
+                _ => pending.extend(type_sources(next)?.0),
+            }
+        }
+        Some(numbers)
+    }
+
+    pub(super) fn parameter_binding(&self, number: usize) -> ParameterBinding {
+        self.ctx.parameters.get(number).copied().unwrap_or_default()
+    }
+
+    /// Gives an expression this type if it is untyped.
+    pub(crate) fn expect_type(&mut self, expr: &Expr, ty: ParameterType) {
+        if self.parameters.contexts.is_empty() {
+            return;
+        }
+        for number in self.untyped_parameters(expr).unwrap_or_default() {
+            self.parameters.set_context(number, ParameterContext::Derived(ty));
+        }
+    }
+
+    /// Binds an expression after deriving the types of its untyped operands.
+    pub(super) fn bind_with_parameter_types(&mut self, expr: &Expr) -> SqlResult<TypedExpr> {
+        if self.parameters.contexts.is_empty() {
+            return self.bind_expr_kind(expr);
+        }
+        let outer = std::mem::take(&mut self.parameters.bound_operands);
+        let value = self.derive_operand_types(expr).and_then(|()| self.bind_expr_kind(expr));
+        self.parameters.bound_operands = outer;
+        value
+    }
+
+    fn derive_operand_types(&mut self, expr: &Expr) -> SqlResult<()> {
+        use BinaryOp::{BitAnd, BitOr, BitXor, IntegerDivide, ShiftLeft, ShiftRight};
+        self.share_type(&compared_operands(expr), ParameterType::Text)?;
+        if let Some((operands, default)) = type_sources(expr) {
+            return self.share_type(&operands, default);
+        }
+        match &expr.kind {
+            ExprKind::Binary(
+                BitAnd | BitOr | BitXor | ShiftLeft | ShiftRight | IntegerDivide,
+                left,
+                right,
+            ) => {
+                self.expect_type(left, ParameterType::Int);
+                self.expect_type(right, ParameterType::Int);
+            }
+            ExprKind::BitNot(inner) => self.expect_type(inner, ParameterType::Int),
+            ExprKind::Cast(inner, _) | ExprKind::InQuery(inner, ..) | ExprKind::Quantified(_, inner, ..) => {
+                match (&inner.kind, &expr.kind) {
+                    (ExprKind::Param(number), kind) => {
+                        let expected = match kind {
+                            ExprKind::Cast(_, ty @ ColumnType::Int { .. }) => parameter_type(ty),
+                            _ => ParameterType::Text,
+                        };
+                        self.parameters.set_context(*number, ParameterContext::TypedByValue(expected));
+                    }
+                    (_, ExprKind::Cast(_, ty)) => self.expect_type(inner, parameter_type(ty)),
+                    _ => {}
+                }
+            }
+            ExprKind::DateAdd(base, interval, _) => {
+                let unit = interval.unit.as_str();
+                let is_date_unit =
+                    matches!(unit, "DAY" | "WEEK" | "MONTH" | "QUARTER" | "YEAR" | "YEAR_MONTH");
+                self.expect_type(
+                    base,
+                    if is_date_unit { ParameterType::Date } else { ParameterType::DateTime },
+                );
+                if !unit.contains('_') {
+                    self.expect_type(
+                        &interval.amount,
+                        if unit == "SECOND" { ParameterType::Decimal } else { ParameterType::Int },
+                    );
+                }
+            }
+            ExprKind::Function(call) if call.database.is_none() => {
+                if let Some((position, least)) = window_count_argument(call)
+                    && let Some(ExprKind::Param(number)) = call.args.get(position).map(|it| &it.kind)
+                {
+                    self.parameters.set_context(*number, ParameterContext::CountFrom(least));
+                }
+                for (position, argument) in call.args.iter().enumerate() {
+                    argument_type(call, position).into_iter().for_each(|ty| self.expect_type(argument, ty));
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Gives the untyped operands the type of the first typed one, or else `default`. Rows do so column by column.
+    fn share_type(&mut self, operands: &[&Expr], default: ParameterType) -> SqlResult<()> {
+        if let Some(ExprKind::Row(first)) = operands.first().map(|first| &first.kind) {
+            return (0..first.len()).try_for_each(|position| {
+                let column = operands.iter().filter_map(|row| {
+                    if let ExprKind::Row(row) = &row.kind { row.get(position) } else { None }
+                });
+                self.share_type(&column.collect::<Vec<_>>(), default)
+            });
+        }
+        let (untyped, typed): (Vec<&Expr>, Vec<&Expr>) =
+            operands.iter().partition(|operand| self.untyped_parameters(operand).is_some());
+        let mut ty = default;
+        if let Some(source) =
+            typed.into_iter().find(|operand| !untyped.is_empty() && operand.kind != ExprKind::Null)
+        {
+            let operand_count = self.operands.len();
+            let value = self.bind_expr(source)?;
+            self.operands.truncate(operand_count);
+            ty = parameter_type(&value.ty);
+            self.parameters.bound_operands.push((source, value));
+        }
+        untyped.into_iter().for_each(|operand| self.expect_type(operand, ty));
+        Ok(())
+    }
+
+    pub(super) fn bind_parameter(&mut self, number: usize) -> TypedExpr {
+        self.parameters.set_context(number, ParameterContext::Derived(ParameterType::Text));
+        match (self.parameter_binding(number), self.parameters.contexts.get(number)) {
+            (ParameterBinding::CastTo(ty), _) => {
+                self.unconverted_parameter(number).cast(&self.typed_parameter(number, ty).ty)
+            }
+            (ParameterBinding::Retyped(ty), _) | (_, Some(&ParameterContext::Derived(ty))) => {
+                self.typed_parameter(number, ty)
+            }
+            (_, Some(ParameterContext::CountFrom(_))) => self.typed_parameter(number, ParameterType::Int),
+            _ => self.unconverted_parameter(number),
+        }
+    }
+
+    /// Binds a parameter as a string, for a consumer that accepts a value of any type.
+    pub(crate) fn unconverted_parameter(&self, number: usize) -> TypedExpr {
+        self.typed_parameter(number, ParameterType::Text)
+    }
+
+    fn typed_parameter(&self, number: usize, ty: ParameterType) -> TypedExpr {
+        let digits =
+            if ty == ParameterType::Decimal { DecimalScale::Dynamic } else { DecimalScale::Declared };
+        let ty = match ty {
+            ParameterType::Int => ColumnType::BIGINT,
+            ParameterType::Unsigned => ColumnType::BIGINT_UNSIGNED,
+            ParameterType::Decimal => decimal(65, 30),
+            ParameterType::Double => ColumnType::DOUBLE,
+            ParameterType::Date => ColumnType::Date,
+            ParameterType::Time => ColumnType::Time(6),
+            ParameterType::DateTime => ColumnType::DateTime(6),
+            ParameterType::Text => varchar(16_383, self.collation),
+            ParameterType::Bytes => ColumnType::VarBinary(65_535),
+        };
+        TypedExpr { digits, ..TypedExpr::from_node(TypedExprKind::Parameter(number), ty) }
+    }
+}
+
+impl TypedExpr {
+    /// If this is a parameter of a wider type than `other`, converts it for a comparison that leaves `other`
+    /// unchanged, so that an index can be used.
+    pub(super) fn parameter_compared_with(&self, other: &Self) -> Option<Sql> {
+        use TypeClass::{Date, DateTime, Text, Time};
+        if !self.is_parameter() {
+            return None;
+        }
+        Some(match (type_class(&self.ty), type_class(&other.ty)) {
+            (Date | DateTime | Text, Date) => sql!("date_operand({},0)", self.sql()),
+            (Date | DateTime | Text, DateTime) => sql!("datetime_operand({},{})", self.sql(), fsp(&other.ty)),
+            (Time, Time) if other.is_table_column() => self.sql(),
+            (TypeClass::Decimal, TypeClass::Int) if other.is_table_column() => {
+                sql!("unsigned_operand({})", self.sql())
+            }
+            _ => return None,
+        })
+    }
+}

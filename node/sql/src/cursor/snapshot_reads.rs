@@ -1,0 +1,100 @@
+//! Consistent reads, which see the transaction's snapshot and its own changes.
+
+use std::collections::{BTreeSet, HashSet};
+
+use node_sql_catalog::catalog::{IndexDef, TableDef};
+use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_entry, index_range};
+use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode, StoreTxn};
+use node_sql_types::error::SqlResult;
+
+use super::TableScan;
+use crate::access_path::KeyOrRange;
+
+/// Corrections to the snapshot of a secondary index.
+///
+/// A write starts from a row's latest version, and changes only the index entries that differ from that version's.
+/// If the snapshot has an older version, its entries no longer match the row that the transaction sees.
+pub(super) struct IndexOverlay {
+    index: u32,
+    /// The rows whose stored entries must be ignored.
+    rows: HashSet<Key>,
+    /// The entries that those rows have for this transaction, each with its row key.
+    entries: BTreeSet<(Key, Key)>,
+}
+
+impl IndexOverlay {
+    fn new(table: &TableDef, index: &IndexDef, txn: &mut dyn StoreTxn) -> SqlResult<Self> {
+        let written = txn.writes_over_newer_versions(&index_range(table.id, ROW_INDEX))?;
+        let mut rows: HashSet<Key> = written.into_iter().map(|(key, _)| key).collect();
+        if index.unique {
+            // In the snapshot, a unique value may still belong to a row that this transaction has not changed.
+            let written = txn.writes_over_newer_versions(&index_range(table.id, index.id))?;
+            rows.extend(written.into_iter().filter_map(|(_, row_key)| row_key));
+        }
+        let mut entries = BTreeSet::new();
+        for row_key in &rows {
+            if let Some(row) = txn.get(row_key, ReadMode::Snapshot)? {
+                entries.insert((
+                    index_entry(table, index, &decode_row(table, &row)?, row_key).key,
+                    row_key.clone(),
+                ));
+            }
+        }
+        Ok(Self { index: index.id, rows, entries })
+    }
+
+    /// Corrects the entries that a scan of `range` has found. `last` is the key at which it stopped early.
+    fn apply(&self, found: &mut Vec<(Key, Key)>, range: &KeyRange, last: Option<&Key>, descending: bool) {
+        found.retain(|(_, row_key)| !self.rows.contains(row_key));
+        let start = last.filter(|_| descending).unwrap_or(&range.start);
+        let is_scanned = |key: &Key| match last {
+            Some(last) if !descending => key <= last,
+            _ => range.end.as_ref().is_none_or(|end| key < end),
+        };
+        found.extend(
+            self.entries.range((start.clone(), Key::new())..).take_while(|(key, _)| is_scanned(key)).cloned(),
+        );
+        found.sort();
+        if descending {
+            found.reverse();
+        }
+    }
+}
+
+impl TableScan {
+    pub(super) fn read_snapshot(
+        &mut self,
+        table: &TableDef,
+        span: KeyOrRange,
+        txn: &mut dyn StoreTxn,
+    ) -> SqlResult<()> {
+        let range = match span {
+            KeyOrRange::Point(key) => return self.read_snapshot_row(key, txn),
+            KeyOrRange::Range(range) => range,
+        };
+        let limit = self.batch.min(self.remaining_rows);
+        let mut found = txn.scan(&range, self.path.descending, limit, ReadMode::Snapshot)?;
+        let last = found.get(limit - 1).map(|(key, _)| key.clone());
+        if let Some(index) = self.secondary_index(table) {
+            let overlay = match &mut self.overlay {
+                Some(overlay) if overlay.index == index.id => overlay,
+                other => other.insert(IndexOverlay::new(table, index, txn)?),
+            };
+            if !overlay.rows.is_empty() {
+                overlay.apply(&mut found, &range, last.as_ref(), self.path.descending);
+            }
+            found.into_iter().try_for_each(|(_, row_key)| self.read_snapshot_row(row_key, txn))?;
+        } else {
+            self.rows = found;
+        }
+        if let Some(last) = last {
+            self.continue_after(range, &last);
+        }
+        Ok(())
+    }
+
+    fn read_snapshot_row(&mut self, key: Key, txn: &mut dyn StoreTxn) -> SqlResult<()> {
+        self.rows.extend(txn.get(&key, ReadMode::Snapshot)?.map(|row| (key, row)));
+        Ok(())
+    }
+}
