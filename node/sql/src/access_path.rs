@@ -183,6 +183,14 @@ impl IndexCandidate {
     }
 }
 
+/// What a statement does with the rows of a table.
+#[derive(Clone, Copy)]
+pub(crate) struct ScanPurpose {
+    pub(crate) access: TableAccess,
+    pub(crate) has_limit: bool,
+    pub(crate) is_dml_target: bool,
+}
+
 /// Chooses the cheapest access path for the constraints and the ORDER BY. A locking read locks each row that it
 /// examines, so it prefers a secondary index to a full scan even if the index excludes few rows.
 pub(crate) fn choose_access_plan(
@@ -190,7 +198,7 @@ pub(crate) fn choose_access_plan(
     statistics: &TableStatistics,
     constraints: &[Constraint],
     order: &[OrderTerm],
-    access: TableAccess,
+    ScanPurpose { access, has_limit, is_dml_target }: ScanPurpose,
 ) -> AccessPlan {
     let table_rows = statistics.rows_for_planning();
     let key_column = table.columns.len();
@@ -216,8 +224,17 @@ pub(crate) fn choose_access_plan(
         Some(_) => IndexCandidate::new(0, table_rows).with_cost(1.0, order),
         None => IndexCandidate::new(ROWS_BY_HIDDEN_KEY, table_rows).with_cost(1.0, order),
     };
+    let is_small = (statistics.rows() as f64) < table_rows;
     // A plain read locks too at SERIALIZABLE, and on a small table the index costs it nothing.
-    let is_locking = access != TableAccess::Snapshot || (statistics.rows() as f64) < table_rows;
+    let is_locking = access != TableAccess::Snapshot || is_small;
+    let may_stop_early = has_limit && access != TableAccess::Snapshot && !order.is_empty();
+    // On a small table, MySQL's SELECT prefers an index that gives the order to any range of another index.
+    let prefers_order = may_stop_early && is_small && statistics.rows() > 0 && !is_dml_target;
+    let rank = |it: &IndexCandidate| {
+        let is_lookup = it.equal.iter().any(|&at| !constraints[at].is_in);
+
+        (prefers_order && !is_lookup && !it.ordered, it.cost)
+    };
     let avoids_full_scan = is_locking && best.equal.is_empty() && !best.has_range();
 
     let avoids_hiding_rows = access.skips_locked_rows() && !best.unique;
@@ -230,14 +247,14 @@ pub(crate) fn choose_access_plan(
     {
         let mut candidate = evaluate_index(table, index, position as u8, statistics, constraints, order);
         let narrows = !candidate.equal.is_empty() || candidate.has_range();
-        let may_stop_early = access != TableAccess::Snapshot && candidate.ordered && !order.is_empty();
-        if avoids_full_scan && (!candidate.equal.is_empty() || may_stop_early)
+
+        if avoids_full_scan && (!candidate.equal.is_empty() || may_stop_early && candidate.ordered)
             || avoids_hiding_rows && narrows
         {
             candidate = candidate.with_cost(0.9, order);
         }
         let helps = narrows || candidate.ordered && !order.is_empty();
-        if helps && candidate.cost < best.cost {
+        if helps && rank(&candidate) < rank(&best) {
             best = candidate;
         }
     }
@@ -661,6 +678,8 @@ mod tests {
     #[test]
     fn access_path_round_trips_through_bits() {
         let path = AccessPath {
+            is_covering: true,
+            reports_matches: true,
             index: 3,
             equal: 2,
             low: 1,

@@ -363,7 +363,7 @@ impl QueryEngine {
 
     fn translate_error(&self, error: &rusqlite::Error, sql: &str) -> SqlError {
         let in_a_table = self.slot.lock().error.take();
-        if let Some(ours) = in_a_table.or_else(|| self.context.session.lock().error.take()) {
+        if let Some(ours) = in_a_table.or_else(|| self.context.session.lock().statement.error.take()) {
             return ours;
         }
         match error.sqlite_error_code() {
@@ -437,13 +437,13 @@ struct ExcessBindValuesGuard<'a>(&'a QueryEngine, Arc<Vec<Value>>);
 impl<'a> ExcessBindValuesGuard<'a> {
     fn begin(engine: &'a QueryEngine, binds: &[BindParameterSource], values: BindValues<'_>) -> Self {
         let bound = Arc::new(binds.iter().map(|bind| values.resolve(bind).clone()).collect());
-        Self(engine, std::mem::replace(&mut engine.context.session.lock().bound_values, bound))
+        Self(engine, std::mem::replace(&mut engine.context.session.lock().statement.bound_values, bound))
     }
 }
 
 impl Drop for ExcessBindValuesGuard<'_> {
     fn drop(&mut self) {
-        self.0.context.session.lock().bound_values = std::mem::take(&mut self.1);
+        self.0.context.session.lock().statement.bound_values = std::mem::take(&mut self.1);
     }
 }
 
@@ -747,7 +747,8 @@ pub(crate) fn with_translate_context<T>(
     let constant = |sql: &str, binds: &[Value]| {
         // The session is locked while a statement is translated, so constant expressions are evaluated with a
         // copy of its state.
-        let session_copy = SessionState { strict_dml: false, ..SessionState::clone(session) };
+        let mut session_copy = SessionState::clone(session);
+        session_copy.statement.strict_dml = false;
         let (session, instance) = (Arc::new(Mutex::new(session_copy)), context.instance.clone());
         evaluate_constant(sql, binds, &SessionContext { session, instance })
     };

@@ -15,8 +15,7 @@ use node_sql_catalog::performance_schema::RowIoCounts;
 
 use node_sql_catalog::storage::catalog_rows::{definition_key, key_after};
 use node_sql_catalog::storage::encoding::{Cell, ColumnOffsets, cell_at, push_key};
-use node_sql_catalog::storage::row_store::KeyRange;
-use node_sql_catalog::storage::row_store::{Key, ReadMode};
+use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::format_timestamp_in_zone;
 use node_sql_types::time_zone::SqlTimeZone;

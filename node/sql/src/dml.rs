@@ -112,8 +112,8 @@ impl<'a> DmlExecutor<'a> {
         let session = &self.engine.context.session;
         let outer = {
             let mut session = session.lock();
-            let ignores = std::mem::replace(&mut session.ignore_errors, ignore);
-            (std::mem::replace(&mut session.strict_dml, self.strict && !ignore), ignores)
+            let ignores = std::mem::replace(&mut session.statement.ignore_errors, ignore);
+            (std::mem::replace(&mut session.statement.strict_dml, self.strict && !ignore), ignores)
         };
         let changed = match statement {
             Statement::Insert(insert) => self.insert(insert),
@@ -122,8 +122,8 @@ impl<'a> DmlExecutor<'a> {
             _ => Ok(DmlResult::default()),
         };
         let mut session = session.lock();
-        (session.strict_dml, session.ignore_errors) = outer;
-        match session.error.take() {
+        (session.statement.strict_dml, session.statement.ignore_errors) = outer;
+        match session.statement.error.take() {
             // If the session has recorded an error, report that one: it is the root cause of the error that
             // execution returned.
             Some(error) => Err(error),
@@ -167,9 +167,9 @@ impl<'a> DmlExecutor<'a> {
             // Strict mode does not apply to a trigger's own expressions. Its DML statements enable it
             // themselves.
             let session = &self.engine.context.session;
-            let outer = std::mem::replace(&mut session.lock().strict_dml, false);
+            let outer = std::mem::replace(&mut session.lock().statement.strict_dml, false);
             let ran = run(program, &mut locals, &mut FunctionOrTriggerRunner::new(self.engine, self.catalog));
-            session.lock().strict_dml = outer;
+            session.lock().statement.strict_dml = outer;
             ran?;
             if before && event != TriggerEvent::Delete {
                 let first = if event == TriggerEvent::Update { table.columns.len() } else { 0 };
@@ -307,7 +307,7 @@ impl<'a> DmlExecutor<'a> {
 
     /// Returns the statement's start time as a value of type `ty`.
     fn now(&self, ty: &ColumnType) -> Value {
-        current_time(ty, self.engine.context.session.lock().statement_micros, self.zone)
+        current_time(ty, self.engine.context.session.lock().statement.start_micros, self.zone)
     }
 
     /// Returns the default value for a column that the row omits.
@@ -458,6 +458,10 @@ pub(crate) fn current_time(ty: &ColumnType, micros: i64, zone: SqlTimeZone) -> V
     let unit = 10_u32.pow(6 - u32::from(fsp.min(6)));
     let now = DateTime { micros: now.micros / unit * unit, ..now };
     Value::Text(if matches!(ty, ColumnType::Date) { now.format_date() } else { now.format(fsp) })
+}
+
+fn references_itself(table: &TableDef) -> bool {
+    table.foreign_keys.iter().any(|key| key.parent_table == table.name)
 }
 
 fn has_before_trigger(table: &TableDef, event: TriggerEvent) -> bool {

@@ -602,11 +602,11 @@ impl<'p> Interpreter<'p, '_> {
     /// errors.
     fn with_strict_mode<T>(&mut self, read: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<T> {
         let strict = self.program.sql_mode.is_strict();
-        let outer = std::mem::replace(&mut self.runner.context().session.lock().strict_dml, strict);
+        let outer = std::mem::replace(&mut self.runner.context().session.lock().statement.strict_dml, strict);
         let result = read(self);
         let mut session = self.runner.context().session.lock();
-        session.strict_dml = outer;
-        match session.error.take_if(|_| strict) {
+        session.statement.strict_dml = outer;
+        match session.statement.error.take_if(|_| strict) {
             Some(error) => Err(error),
             None => result,
         }

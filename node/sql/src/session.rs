@@ -24,6 +24,7 @@ mod isolation;
 mod key_descriptions;
 mod kill;
 mod locks;
+mod manager;
 mod plan_cache;
 mod privileges;
 mod promotion_cleanup;
@@ -35,30 +36,23 @@ mod time_limit;
 mod transactions;
 mod xa;
 
-use std::collections::{HashMap, HashSet};
-use std::hash::{BuildHasher, Hasher, RandomState};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use node_locks::Mutex;
-use node_locks::memory_budget::MemoryReservation;
-use node_sql_catalog::accounts::{Account, AccountName, AccountPolicy, Accounts};
+use node_sql_catalog::accounts::{AccountName, AccountPolicy};
 use node_sql_catalog::catalog::{Catalog, ColumnDef};
-use node_sql_catalog::context::{InstanceState, KillSignal, SessionContext, SessionState};
-use node_sql_catalog::name_case::{VolumeSettings, fold_name};
+use node_sql_catalog::context::{KillSignal, SessionContext};
+use node_sql_catalog::name_case::fold_name;
 use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::performance_schema::InstrumentedThread;
 use node_sql_catalog::plan::{InsertSource, IsolationLevel, Statement, TableName};
-use node_sql_catalog::session::forwarding::{WriteForwarder, WriteForwardingEndpoint};
-use node_sql_catalog::session::profiling::Profiles;
-use node_sql_catalog::session::retry::UserVariableUndo;
-use node_sql_catalog::session::tracking::{TrackedChanges, UnreportedChanges};
+use node_sql_catalog::session::forwarding::WriteForwarder;
+use node_sql_catalog::session::tracking::TrackedChanges;
 use node_sql_catalog::session::xa::{XaBranch, XaState};
 use node_sql_catalog::status::StatusCounter;
-use node_sql_catalog::storage::row_store::{
-    Isolation, LockWait, ReadFreshness, RowStore, Savepoint, TxnOptions,
-};
-use node_sql_catalog::variables::SessionVariables;
+use node_sql_catalog::storage::row_store::{Isolation, LockWait, RowStore, Savepoint, TxnOptions};
 use node_sql_parser::lexer::split_first_statement;
 use node_sql_types::charset::Charset;
 use node_sql_types::collation::Collation;
@@ -70,11 +64,12 @@ use serde::{Deserialize, Serialize};
 use crate::connection::{BindValues, QueryEngine, translate_in_session};
 use crate::rows::with_txn;
 use crate::schema::{SchemaCache, SchemaView};
-use crate::virtual_table::{SharedTxnState, SystemTableProvider};
+use crate::virtual_table::SharedTxnState;
 
 use background_tasks::BackgroundTasks;
 pub use forward::ForwardedStatementHandler;
 use locks::ExplicitLocks;
+pub use manager::SessionManager;
 use plan_cache::{CachedPlan, PlanCache, PlanCacheDependencies};
 use store::SessionStore;
 
@@ -132,194 +127,6 @@ pub struct PreparedStatementInfo {
     pub columns: Vec<ColumnMeta>,
 }
 
-/// Opens sessions and holds the state that all sessions of an instance share.
-pub struct SessionManager {
-    store: Arc<dyn RowStore>,
-    instance: Arc<InstanceState>,
-    schema: Arc<SchemaCache>,
-    incarnation: u64,
-    background: Arc<BackgroundTasks>,
-}
-
-impl SessionManager {
-    /// Creates a session manager for a row store.
-    pub fn new(store: Arc<dyn RowStore>, instance: Arc<InstanceState>) -> Self {
-        let schema = Arc::new(SchemaCache::new(store.clone(), instance.clone()));
-        let incarnation = RandomState::new().build_hasher().finish();
-        Self { store, instance, schema, incarnation, background: Arc::default() }
-    }
-    /// Changes the administrator's name or password. This takes effect at the next login.
-    pub fn set_administrator(&self, user: &str, password: &str) {
-        self.instance.administrator.set(Account::administrator(user, password));
-        self.schema.invalidate_accounts();
-    }
-    /// Returns whether this instance accepts writes.
-    pub fn writable(&self) -> bool {
-        self.store.is_writable()
-    }
-    /// Returns the account that matches a user and client host. While the cluster's storage is unreadable,
-    /// only the administrator's account is found.
-    pub fn account(&self, user: &str, host: &str) -> Option<Account> {
-        let found = |freshness| {
-            let known = self.schema.catalog_view_for_login(freshness).accounts();
-            let accounts = known.unwrap_or_else(|error| {
-                tracing::warn!(%error, "cannot read the accounts; only the administrator can log in");
-                Arc::new(Accounts::new(Vec::new(), &self.instance.administrator.current()))
-            });
-            accounts.find_for_login(user, host).cloned()
-        };
-        found(ReadFreshness::Local).or_else(|| found(ReadFreshness::Global))
-    }
-    /// Opens a client session. Fails with 1045 if the account does not exist, and with 1049 if the database
-    /// does not.
-    pub fn open(
-        &self,
-        connection_id: u64,
-        user: &str,
-        client_host: &str,
-        database: Option<&str>,
-    ) -> SqlResult<Session> {
-        let account = self.account(user, client_host).ok_or_else(|| {
-            let text = format!("Access denied for user '{user}'@'{client_host}' (using password: YES)");
-            SqlError::new(1045, text)
-        })?;
-        let (account_name, rules) = (account.name.clone(), account.policy.clone());
-        let mut session = self.create_session(connection_id, user, client_host, account)?;
-        self.instance.usage.open_connection(&account_name, &rules)?;
-        session.limits = Some((account_name, rules));
-        if let Some(database) = database {
-            session.use_database(database)?;
-        }
-        Ok(session)
-    }
-    /// Returns the volume's settings. A new volume gets the `requested` ones from its first writer.
-    pub fn volume_settings(
-        &self,
-        requested: VolumeSettings,
-        writer: bool,
-    ) -> SqlResult<Option<VolumeSettings>> {
-        self.open_internal()?.with_ddl_executor(|executor| executor.volume_settings(requested, writer))
-    }
-    /// Publishes the address at which this writer accepts writes forwarded by replicas.
-    pub fn publish_forwarding_address(&self, address: &WriteForwardingEndpoint) -> SqlResult<()> {
-        self.open_internal()?.with_ddl_executor(|executor| executor.publish_forwarding_address(address))
-    }
-    /// Marks a table as having a schema change in progress on this instance.
-    #[cfg(test)]
-    pub(crate) fn simulate_schema_change(&self, table: u32) {
-        self.instance.tables_in_ddl.lock().insert(table);
-    }
-    /// Returns the number of sessions waiting for a metadata lock.
-    #[cfg(test)]
-    pub(crate) fn metadata_lock_waiters(&self) -> usize {
-        self.instance.table_locks.wait_states().len()
-    }
-    /// Returns the wait state of a connection, if it is waiting for a metadata lock.
-    #[cfg(test)]
-    pub(crate) fn wait_state(&self, connection: u64) -> Option<&'static str> {
-        self.instance.table_locks.wait_states().get(&connection).copied()
-    }
-    /// Opens an internal session with all privileges.
-    pub fn open_internal(&self) -> SqlResult<Session> {
-        self.create_session(0, "", "localhost", Account::default())
-    }
-    fn create_session(
-        &self,
-        connection_id: u64,
-        user: &str,
-        client_host: &str,
-        account: Account,
-    ) -> SqlResult<Session> {
-        let kill = Arc::new(KillSignal::default());
-        let state = SessionState {
-            connection_id,
-            user: user.to_owned(),
-            client_host: client_host.to_owned(),
-            account: account.name,
-            login: None,
-            roles: account.default_roles,
-            encryption: None,
-            compression: None,
-            database: None,
-            variables: SessionVariables::new(&self.instance.variables),
-            user_variables: HashMap::new(),
-            variable_memory: MemoryReservation::default(),
-            decimal_variables: HashSet::new(),
-            last_insert_id: 0,
-            last_insert_id_expr: None,
-            strict_dml: false,
-            ignore_errors: false,
-            rand_states: HashMap::new(),
-            row_count: 0,
-            found_rows: 0,
-            rows_sent: 0,
-            statement_micros: now_micros(),
-            warnings: Vec::new(),
-            warning_count: 0,
-            previous_warning_counts: (0, 0),
-            resignalled: false,
-            kill: kill.clone(),
-            error: None,
-            reserved_auto_increment: Vec::new(),
-            variable_undo: UserVariableUndo::default(),
-            bound_values: Arc::default(),
-            temporary_tables: HashMap::new(),
-            local_store: None,
-            saved_values: HashMap::new(),
-            profiles: Profiles::default(),
-            unreported: UnreportedChanges::default(),
-            locked_tables: None,
-            cluster_locks: Arc::default(),
-        };
-        let context =
-            SessionContext { session: Arc::new(Mutex::new(state)), instance: self.instance.clone() };
-        let computed = SystemTableProvider { schema: self.schema.clone(), context: context.clone() };
-        let store = Arc::new(SessionStore::new(self.store.clone()));
-        let engine = QueryEngine::open(store.clone(), computed)?;
-        let interrupt = Arc::new(SessionInterrupt { kill, sqlite: engine.interrupt_handle() });
-        let performance = &self.instance.performance;
-        // Internal sessions are not instrumented.
-        let is_client = connection_id != 0 && performance.enabled;
-        let thread =
-            is_client.then(|| performance.statements.register_thread(connection_id, user, client_host));
-        Ok(Session {
-            store: store.clone(),
-            own_store: store,
-            schema: self.schema.clone(),
-            context,
-            slot: engine.slot.clone(),
-            engine,
-            interrupt,
-            found_rows: false,
-            explicit_transaction: false,
-            savepoints: Vec::new(),
-            next_isolation: None,
-            next_read_only: None,
-            read_only: false,
-            branch: None,
-            catalog_at_begin: 0,
-            catalog_at_plan: 0,
-            plans: PlanCache::default(),
-            prepared: HashMap::new(),
-            named: HashMap::new(),
-            open_handlers: HashMap::new(),
-
-            next_handle: 1,
-            next_temporary: 0,
-            dropped_temporary_tables: Vec::new(),
-            incarnation: self.incarnation,
-            background: self.background.clone(),
-            explicit_locks: ExplicitLocks::default(),
-            forwarder: None,
-            transaction_forwarded: false,
-            has_forwarded_write: false,
-
-            thread,
-            limits: None,
-        })
-    }
-}
-
 /// Interrupts a session from another thread.
 pub struct SessionInterrupt {
     kill: Arc<KillSignal>,
@@ -356,18 +163,7 @@ pub struct Session {
     interrupt: Arc<SessionInterrupt>,
     /// Whether an UPDATE reports matched rows instead of changed rows as affected (CLIENT_FOUND_ROWS).
     found_rows: bool,
-    /// The transaction was started with BEGIN.
-    explicit_transaction: bool,
-    /// The savepoints by name. One that was set before the first access to a table has no position.
-    savepoints: Vec<(String, Option<Savepoint>)>,
-    next_isolation: Option<IsolationLevel>,
-    next_read_only: Option<bool>,
-    /// The open transaction is READ ONLY.
-    read_only: bool,
-    /// The XA transaction branch, after XA START.
-    branch: Option<XaBranch>,
-    /// The catalog's version when the open transaction began.
-    catalog_at_begin: u64,
+    transaction: TransactionState,
     /// The catalog version that the current statement was planned for.
     catalog_at_plan: u64,
     plans: PlanCache,
@@ -387,8 +183,6 @@ pub struct Session {
     explicit_locks: ExplicitLocks,
     /// On a replica: the write forwarding connection to the writer.
     forwarder: Option<Box<dyn WriteForwarder>>,
-    /// The open transaction runs on the writer, through write forwarding.
-    transaction_forwarded: bool,
     /// A forwarded write may not have been replicated to this instance yet.
     has_forwarded_write: bool,
 
@@ -396,6 +190,25 @@ pub struct Session {
     thread: Option<Arc<InstrumentedThread>>,
     /// The client's account and its resource limits.
     limits: Option<(AccountName, AccountPolicy)>,
+}
+
+/// The settings and progress of a session's open or next transaction.
+#[derive(Default)]
+struct TransactionState {
+    /// The transaction was started with BEGIN.
+    is_explicit: bool,
+    /// The savepoints by name. One that was set before the first access to a table has no position.
+    savepoints: Vec<(String, Option<Savepoint>)>,
+    next_isolation: Option<IsolationLevel>,
+    next_read_only: Option<bool>,
+    /// The open transaction is READ ONLY.
+    read_only: bool,
+    /// The XA transaction branch, after XA START.
+    branch: Option<XaBranch>,
+    /// The catalog's version when the open transaction began.
+    catalog_at_begin: u64,
+    /// The open transaction runs on the writer, through write forwarding.
+    is_forwarded: bool,
 }
 
 impl Session {
@@ -518,8 +331,8 @@ impl Session {
     }
     /// Returns whether a transaction is open.
     pub fn in_transaction(&self) -> bool {
-        self.explicit_transaction
-            || self.transaction_forwarded
+        self.transaction.is_explicit
+            || self.transaction.is_forwarded
             || !self.explicit_locks.snapshot && self.slot.lock().txn.is_some()
     }
     /// Returns the value of `@@autocommit`.
@@ -608,7 +421,7 @@ impl Session {
 
     fn set_statement_time(&self) {
         let mut session = self.context.session.lock();
-        session.statement_micros = session.variables.fixed_time().unwrap_or_else(now_micros);
+        session.statement.start_micros = session.variables.fixed_time().unwrap_or_else(now_micros);
     }
 
     /// Returns the plan for an SQL text, from the cache if it is still valid.
@@ -664,10 +477,10 @@ impl Session {
 
     /// Returns whether the open transaction, or else the next one, is READ ONLY.
     fn is_read_only(&self) -> bool {
-        if self.explicit_transaction {
-            return self.read_only;
+        if self.transaction.is_explicit {
+            return self.transaction.read_only;
         }
-        self.next_read_only.unwrap_or_else(|| self.context.session.lock().variables.read_only())
+        self.transaction.next_read_only.unwrap_or_else(|| self.context.session.lock().variables.read_only())
     }
 
     /// Returns the isolation level of the next transaction.
@@ -675,7 +488,7 @@ impl Session {
         if self.explicit_locks.snapshot {
             return IsolationLevel::RepeatableRead;
         }
-        self.next_isolation.unwrap_or_else(|| self.context.session.lock().variables.isolation())
+        self.transaction.next_isolation.unwrap_or_else(|| self.context.session.lock().variables.isolation())
     }
 
     fn lock_wait(&self) -> LockWait {
@@ -684,7 +497,9 @@ impl Session {
 
     /// Starts a statement in the open transaction, or in a new one.
     fn begin_statement(&mut self) -> SqlResult<()> {
-        if let Some(branch) = self.branch.as_ref().filter(|branch| branch.state != XaState::Active) {
+        if let Some(branch) =
+            self.transaction.branch.as_ref().filter(|branch| branch.state != XaState::Active)
+        {
             return Err(branch.state_error());
         }
         if self.slot.lock().txn.is_none() {
@@ -712,7 +527,7 @@ impl Session {
     /// Handles a statement error. Errors such as 1213 also roll back the transaction.
     fn abort_statement(&mut self, error: SqlError) -> SqlError {
         if error.rolls_back_transaction()
-            && let Some(branch) = &mut self.branch
+            && let Some(branch) = &mut self.transaction.branch
         {
             branch.rollback_cause = Some(error.code);
             let txn = self.slot.lock().txn.take();
@@ -725,27 +540,27 @@ impl Session {
 
     /// Returns whether the transaction stays open after the statement.
     fn keeps_transaction_open(&self) -> bool {
-        self.explicit_transaction || self.explicit_locks.snapshot || !self.autocommit()
+        self.transaction.is_explicit || self.explicit_locks.snapshot || !self.autocommit()
     }
 
     /// Completes a successful statement, and commits it unless it is part of a longer transaction.
     fn end_statement(&mut self) -> SqlResult<()> {
         self.report_lock_warning();
-        if self.explicit_locks.snapshot && !self.explicit_transaction && self.autocommit() {
+        if self.explicit_locks.snapshot && !self.transaction.is_explicit && self.autocommit() {
             self.commit_local_changes();
         }
         if self.keeps_transaction_open() { Ok(()) } else { self.commit() }
     }
 
     fn commit(&mut self) -> SqlResult<()> {
-        if let Some(branch) = &self.branch {
+        if let Some(branch) = &self.transaction.branch {
             return Err(branch.state_error());
         }
         if self.explicit_locks.snapshot {
             self.commit_local_changes();
             return Ok(());
         }
-        if self.transaction_forwarded {
+        if self.transaction.is_forwarded {
             let ended = self.end_forwarded_transaction("COMMIT").map(|()| self.commit_local_changes());
             self.reset_transaction();
             return ended;
@@ -765,18 +580,18 @@ impl Session {
 
     /// Rolls back the open transaction and resets its settings.
     fn reset_transaction(&mut self) {
-        if self.transaction_forwarded {
+        if self.transaction.is_forwarded {
             // If the forwarded ROLLBACK fails, the writer rolls back when it notices the closed connection.
             let _ = self.end_forwarded_transaction("ROLLBACK");
         }
         let txn = self.slot.lock().txn.take();
         drop(txn);
         self.engine.release_metadata_locks();
-        self.explicit_transaction = false;
-        self.read_only = false;
-        self.next_isolation = None;
-        self.next_read_only = None;
-        self.savepoints.clear();
+        self.transaction.is_explicit = false;
+        self.transaction.read_only = false;
+        self.transaction.next_isolation = None;
+        self.transaction.next_read_only = None;
+        self.transaction.savepoints.clear();
     }
 
     fn completion(&self) -> StatementCompletion {

@@ -126,18 +126,7 @@ pub(crate) fn run(
             };
             match &found.view {
                 Some(view) => return Ok(show_create_view(&found, view, ctx)),
-                None => {
-                    let zone = ctx.session.lock().variables.zone();
-                    let sql = create_table(
-                        &found.in_time_zone(zone),
-                        catalog.table_stats(&found)?.next_auto_increment,
-                        has_mode(ctx, SqlMode::ANSI),
-                    );
-                    vec![vec![
-                        found.name.as_str().into(),
-                        IdentifierQuoting::for_session(ctx).apply(sql).into(),
-                    ]]
-                }
+                None => vec![create_table_row(&found, catalog.table_stats(&found)?.next_auto_increment, ctx)],
             }
         }
         Show::CreateDatabase { name, if_not_exists } => {
@@ -223,6 +212,13 @@ pub(crate) fn run(
         }
     };
     Ok((columns(show), rows))
+}
+
+/// Returns the row of SHOW CREATE TABLE.
+fn create_table_row(table: &TableDef, next_auto_increment: Option<u64>, ctx: &SessionContext) -> Vec<Value> {
+    let zone = ctx.session.lock().variables.zone();
+    let sql = create_table(&table.in_time_zone(zone), next_auto_increment, has_mode(ctx, SqlMode::ANSI));
+    vec![table.name.as_str().into(), IdentifierQuoting::for_session(ctx).apply(sql).into()]
 }
 
 /// Returns the `CREATE DEFINER=...` prefix of a stored program's definition.

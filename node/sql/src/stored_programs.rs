@@ -35,7 +35,7 @@ impl Drop for FunctionOrTriggerRunner<'_> {
     fn drop(&mut self) {
         let mut session = self.engine.context.session.lock();
         session.variables.exit_program();
-        session.saved_values = std::mem::take(&mut self.caller_values);
+        session.statement.saved_values = std::mem::take(&mut self.caller_values);
     }
 }
 
@@ -47,7 +47,7 @@ impl<'a> FunctionOrTriggerRunner<'a> {
             engine,
             view,
             savepoints: Vec::new(),
-            caller_values: std::mem::take(&mut session.saved_values),
+            caller_values: std::mem::take(&mut session.statement.saved_values),
         }
     }
 

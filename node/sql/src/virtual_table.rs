@@ -26,12 +26,11 @@ use node_sql_types::types::{ColumnType, StorageClass, Value};
 
 use crate::access_path::{
     AccessPath, AccessPlan, Constraint, ConstraintOp, HashJoinKey, OrderTerm, ScanConstraintValue,
-    choose_access_plan, is_covering_index,
+    ScanPurpose, choose_access_plan, is_covering_index,
 };
 use crate::cursor::TableScan;
 use crate::information_schema::{self, SchemaObjectFilter};
-use crate::schema::SchemaCache;
-use crate::schema::rds_configuration;
+use crate::schema::{SchemaCache, rds_configuration};
 
 /// The running UPDATE's or DELETE's search for its rows.
 #[derive(Default)]
@@ -419,7 +418,15 @@ unsafe fn plan_scan(module: &VirtualTableModule, info: &mut ffi::sqlite3_index_i
         })
         .collect();
     let statistics = module.instance.statistics.get(table, &*module.store);
-    let mut choice = choose_access_plan(table, &statistics, &constraints, &order, module.access);
+    let purpose = {
+        let state = module.slot.lock();
+        ScanPurpose {
+            access: module.access,
+            has_limit: state.has_limit,
+            is_dml_target: state.search.tables.contains(&table.id),
+        }
+    };
+    let mut choice = choose_access_plan(table, &statistics, &constraints, &order, purpose);
     let index = table.indexes.get(usize::from(choice.path.index)).filter(|index| !index.primary);
     let reads_utc_columns =
         info.colUsed >> (table.columns.len() + 1).min(63) != 0 && timestamp_columns(table).next().is_some();

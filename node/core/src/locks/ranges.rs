@@ -159,11 +159,18 @@ mod tests {
             inserted.add(&key(n));
         }
         assert!(
-            inserted.may_overlap((&key(5), Some(&key(6)))) && !inserted.may_overlap((&key(6), Some(&key(9))))
+            inserted.first_within((&key(5), Some(&key(6)))).is_some()
+                && inserted.first_within((&key(6), Some(&key(9)))).is_none()
         );
         (100..500).for_each(|n| inserted.add(&key(n)));
-        assert!(inserted.may_overlap((&key(6), Some(&key(9)))), "it is between the first and the last");
-        assert!(!inserted.may_overlap((&key(500), None)) && !inserted.may_overlap((&key(0), Some(&key(5)))));
+        assert!(
+            inserted.first_within((&key(6), Some(&key(9)))).is_some(),
+            "it is between the first and the last"
+        );
+        assert!(
+            inserted.first_within((&key(500), None)).is_none()
+                && inserted.first_within((&key(0), Some(&key(5)))).is_none()
+        );
         assert_eq!(inserted.keys.len(), 0);
     }
 }

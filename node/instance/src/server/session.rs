@@ -5,17 +5,17 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use node_mysql::SessionChange;
 use node_mysql::{
     Column, ConnectionInfo, Handler, Interrupt, MysqlError, Parameter, PreparedMetadata, ResultWriter,
-    SessionStatus, StatementOutcome,
+    SessionChange, SessionStatus, StatementOutcome,
 };
 use node_sql::charset::Charset;
 use node_sql::context::ProcessInfo;
 use node_sql::decode_statement;
 use node_sql::error::{SqlError, SqlResult};
-use node_sql::session::ChangeTracker;
-use node_sql::session::{ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion};
+use node_sql::session::{
+    ChangeTracker, ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion,
+};
 use node_sql::types::{ColumnMeta, Value};
 
 use super::backend::{DiscardingResultSink, to_mysql_error};

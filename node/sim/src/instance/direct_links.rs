@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use node_core::ids::{Incarnation, WriterSlot};
 use node_core::instance::{DialTarget, DirectLinkEvent, InstanceEvent};
 use node_core::membership::DiskGenerations;
-use node_core::wire::{InstanceAddress, InstanceMessage, WIRE_VERSION};
+use node_core::wire::{InstanceAddress, InstanceMessage};
 
 use super::SimInstance;
 use crate::context::SimContext;
@@ -30,7 +30,7 @@ impl SimInstance {
     /// Starts accepting connections, unless the instance runs an earlier release. The address's port is the
     /// instance's index.
     pub(super) fn listen(&mut self, context: &mut SimContext) {
-        if context.version(ProcessId::Instance(self.index)) == WIRE_VERSION {
+        if context.version(ProcessId::Instance(self.index)) >= 6 {
             let socket = SocketAddr::from((Ipv4Addr::LOCALHOST, self.index as u16));
             let address = InstanceAddress { socket, token: self.incarnation };
             self.step(InstanceEvent::DirectLink(DirectLinkEvent::Listening(address)), context);

@@ -85,70 +85,86 @@ pub(crate) struct OnDuplicateKeyContext {
 /// error.
 pub(crate) struct Binder<'a> {
     pub(crate) ctx: &'a TranslateContext<'a>,
-    /// The source text, from which result column names are taken.
-    pub(crate) text: Cow<'a, str>,
-    /// Whether the statement comes from a client, not from a stored program or a table definition.
-    pub(crate) is_client_statement: bool,
-    /// Inside a view: the default database at the time the view was created.
-    pub(crate) database: Option<Option<String>>,
-    /// The local variables of the enclosing stored program.
-    pub(crate) locals: Arc<Vec<LocalVariable>>,
-    /// Inside a view or stored program: the account whose privileges apply.
-    pub(crate) definer: Option<AccountName>,
-    /// Inside a trigger: the trigger's table.
-    pub(crate) trigger_table: Option<TableName>,
-    /// The tables, columns and functions that the statement uses, checked by [`Binder::authorize_accesses`].
-    pub(crate) accesses: AccessedObjects,
+    pub(crate) input: BindInput<'a>,
+    pub(crate) mode: BindMode,
     /// The expressions of functional indexes, each with its table alias and hidden column name.
     pub(crate) indexed_expressions: Vec<(Expr, String, String)>,
-    /// Whether the statement calls stored functions.
-    pub(crate) calls_functions: bool,
-    /// The current nesting depth of views.
-    pub(crate) view_depth: usize,
-    /// Set while binding a LOCAL CHECK OPTION, which ignores the WHERE clauses of underlying views.
-    pub(crate) local_check: bool,
     pub(crate) chain: OperatorChain,
     pub(crate) assignments: VariableAssignments,
-    pub tables: Vec<TableReference>,
+    pub(crate) output: BindOutput,
     pub(crate) scopes: Vec<Scope>,
     /// The scope of expressions that are not inside any query.
     pub(crate) root_scope: Scope,
     pub(crate) ctes: Vec<BoundCte>,
-    /// The access mode for the tables of the current FROM clause.
-    pub(crate) access: TableAccess,
-    pub(crate) locking: bool,
-    /// Whether a LIMIT clause has been bound.
-    pub(crate) has_limit: bool,
-    pub(crate) cacheable: bool,
     pub(crate) parameters: ParameterInference,
     pub(crate) volatility: Volatility,
-    pub(crate) in_aggregate: bool,
     /// A bit set of the query scopes whose columns have been referenced since the set was last cleared.
     pub(crate) referenced_scopes: u64,
-    pub(crate) only_full_group_by: bool,
-    /// In a query with GROUP BY … WITH ROLLUP: the grouping level that is being bound.
-    pub(crate) rollup: Option<RollupLevel>,
-    pub(crate) duplicate: Option<OnDuplicateKeyContext>,
-    /// The first string literal that was used as a number but is not a valid one.
-    pub(crate) invalid_number: Option<String>,
-    /// For EXPLAIN: the tables bound so far.
-    pub(crate) explain_tables: Option<Vec<ExplainTable>>,
-    /// For LOAD DATA: the column or variable that receives each input field.
-    pub(crate) load_data_fields: Vec<IntoTarget>,
-    pub(crate) target_tables: Vec<TargetTable>,
-    /// The alias and definition of the outermost view being expanded.
-    pub(crate) outermost_view: Option<(String, Arc<TableDef>)>,
-    /// The collation of string literals (`collation_connection`).
-    pub(crate) collation: Collation,
     /// The LOCK TABLES entries that the statement has used. Each entry may be used only once.
     locks_used: Vec<usize>,
-    /// Whether tables are opened only for their definitions, so that LOCK TABLES does not apply.
-    pub(crate) metadata_only: bool,
     next_alias: usize,
     /// The number of RAND(n) calls with a constant seed so far.
     pub(crate) random_calls: i64,
     /// The operands of the expression being bound.
     pub(crate) operands: Vec<OperandInfo>,
+}
+
+/// What binding has found out about the statement, apart from its SQL.
+#[derive(Default)]
+pub(crate) struct BindOutput {
+    pub tables: Vec<TableReference>,
+    /// The tables, columns and functions that the statement uses, checked by [`Binder::authorize_accesses`].
+    pub(crate) accesses: AccessedObjects,
+    /// Whether the statement calls stored functions.
+    pub(crate) calls_functions: bool,
+    pub(crate) locking: bool,
+    /// Whether a LIMIT clause has been bound.
+    pub(crate) has_limit: bool,
+    pub(crate) cacheable: bool,
+    /// The first string literal that was used as a number but is not a valid one.
+    pub(crate) invalid_number: Option<String>,
+    /// For EXPLAIN: the tables bound so far.
+    pub(crate) explain_tables: Option<Vec<ExplainTable>>,
+}
+
+/// The context that a caller sets before it binds a part of the statement, and restores afterwards.
+pub(crate) struct BindMode {
+    /// Inside a view: the default database at the time the view was created.
+    pub(crate) database: Option<Option<String>>,
+    /// Inside a view or stored program: the account whose privileges apply.
+    pub(crate) definer: Option<AccountName>,
+    /// The current nesting depth of views.
+    pub(crate) view_depth: usize,
+    /// The alias and definition of the outermost view being expanded.
+    pub(crate) outermost_view: Option<(String, Arc<TableDef>)>,
+    /// Set while binding a LOCAL CHECK OPTION, which ignores the WHERE clauses of underlying views.
+    pub(crate) local_check: bool,
+    /// The access mode for the tables of the current FROM clause.
+    pub(crate) access: TableAccess,
+    pub(crate) in_aggregate: bool,
+    /// In a query with GROUP BY … WITH ROLLUP: the grouping level that is being bound.
+    pub(crate) rollup: Option<RollupLevel>,
+    pub(crate) duplicate: Option<OnDuplicateKeyContext>,
+    pub(crate) target_tables: Vec<TargetTable>,
+    /// Whether tables are opened only for their definitions, so that LOCK TABLES does not apply.
+    pub(crate) metadata_only: bool,
+}
+
+/// The statement's source and the settings under which it is bound.
+pub(crate) struct BindInput<'a> {
+    /// The source text, from which result column names are taken.
+    pub(crate) text: Cow<'a, str>,
+    /// Whether the statement comes from a client, not from a stored program or a table definition.
+    pub(crate) is_client_statement: bool,
+    /// The local variables of the enclosing stored program.
+    pub(crate) locals: Arc<Vec<LocalVariable>>,
+    /// Inside a trigger: the trigger's table.
+    pub(crate) trigger_table: Option<TableName>,
+    /// For LOAD DATA: the column or variable that receives each input field.
+    pub(crate) load_data_fields: Vec<IntoTarget>,
+    pub(crate) only_full_group_by: bool,
+    /// The collation of string literals (`collation_connection`).
+    pub(crate) collation: Collation,
 }
 
 /// A table that the statement modifies, and that its subqueries therefore must not read.
@@ -165,40 +181,37 @@ impl<'a> Binder<'a> {
     pub(crate) fn new(ctx: &'a TranslateContext<'a>, text: &'a str) -> Self {
         Self {
             ctx,
-            text: Cow::Borrowed(text),
-            is_client_statement: false,
-            database: None,
-            locals: Arc::default(),
-            definer: None,
-            trigger_table: None,
-            accesses: AccessedObjects::default(),
+            input: BindInput {
+                text: Cow::Borrowed(text),
+                is_client_statement: false,
+                locals: Arc::default(),
+                trigger_table: None,
+                load_data_fields: Vec::new(),
+                only_full_group_by: ctx.session.variables.sql_mode().contains(SqlMode::ONLY_FULL_GROUP_BY),
+                collation: ctx.session.variables.connection_collation(),
+            },
+            mode: BindMode {
+                database: None,
+                definer: None,
+                view_depth: 0,
+                outermost_view: None,
+                local_check: false,
+                access: TableAccess::Snapshot,
+                in_aggregate: false,
+                rollup: None,
+                duplicate: None,
+                target_tables: Vec::new(),
+                metadata_only: false,
+            },
             indexed_expressions: Vec::new(),
-            calls_functions: false,
-            view_depth: 0,
-            local_check: false,
-            tables: Vec::new(),
+            output: BindOutput { cacheable: true, ..BindOutput::default() },
             scopes: Vec::new(),
             root_scope: Scope::new(),
             ctes: Vec::new(),
-            access: TableAccess::Snapshot,
-            locking: false,
-            has_limit: false,
-            cacheable: true,
             parameters: ParameterInference::default(),
             volatility: Volatility::default(),
-            invalid_number: None,
-            explain_tables: None,
-            load_data_fields: Vec::new(),
-            target_tables: Vec::new(),
-            outermost_view: None,
-            in_aggregate: false,
             referenced_scopes: 0,
-            only_full_group_by: ctx.session.variables.sql_mode().contains(SqlMode::ONLY_FULL_GROUP_BY),
-            rollup: None,
-            duplicate: None,
-            collation: ctx.session.variables.connection_collation(),
             locks_used: Vec::new(),
-            metadata_only: false,
             chain: OperatorChain::default(),
             assignments: VariableAssignments::default(),
             next_alias: 0,
@@ -222,12 +235,12 @@ impl<'a> Binder<'a> {
 
     /// Returns whether the text being bound comes from the client, not from a stored definition.
     pub(crate) fn is_client_text(&self) -> bool {
-        self.is_client_statement && self.view_depth == 0
+        self.input.is_client_statement && self.mode.view_depth == 0
     }
 
     /// Converts a string literal from the client's character set to the connection's.
     pub(crate) fn convert_literal(&self, text: &str) -> String {
-        let charset = self.collation.info().charset;
+        let charset = self.input.collation.info().charset;
         let is_converted = charset != "utf8mb4"
             && !text.is_ascii()
             && self.is_client_text()
@@ -277,18 +290,18 @@ impl<'a> Binder<'a> {
     pub(crate) fn finish_query(&mut self, sql: &Sql, columns: Vec<ColumnMeta>) -> Query {
         let rendered = sql.render(MAX_SQLITE_PARAMETERS);
         if let Some(text) = rendered.invalid_number {
-            self.invalid_number.get_or_insert_with(|| text.to_string());
+            self.output.invalid_number.get_or_insert_with(|| text.to_string());
         }
-        let (tables, locking) = (std::mem::take(&mut self.tables), self.locking);
+        let (tables, locking) = (std::mem::take(&mut self.output.tables), self.output.locking);
         Query {
             sql: rendered.text,
             binds: rendered.binds,
             columns,
             tables,
             locking,
-            has_limit: self.has_limit,
+            has_limit: self.output.has_limit,
             page: None,
-            calls_stored_functions: self.calls_functions,
+            calls_stored_functions: self.output.calls_functions,
             time_limit: None,
             require_index_tables: Vec::new(),
             max_examined_rows: None,
@@ -302,7 +315,7 @@ impl<'a> Binder<'a> {
     ///
     /// 1046 if no database is selected.
     pub(crate) fn resolve_database(&self, explicit: Option<&str>) -> SqlResult<String> {
-        let default = self.database.as_ref().unwrap_or(&self.ctx.session.database);
+        let default = self.mode.database.as_ref().unwrap_or(&self.ctx.session.database);
         match (explicit, default) {
             (Some(database), _) => Ok(canonical_database(database)),
             (None, Some(database)) => Ok(database.clone()),
@@ -331,7 +344,8 @@ impl<'a> Binder<'a> {
         write: bool,
     ) -> SqlResult<()> {
         let session = self.ctx.session;
-        let Some(locked) = session.locked_tables.as_ref().filter(|_| !self.ctx.nested && !self.metadata_only)
+        let Some(locked) =
+            session.locked_tables.as_ref().filter(|_| !self.ctx.nested && !self.mode.metadata_only)
         else {
             return Ok(());
         };
@@ -342,7 +356,7 @@ impl<'a> Binder<'a> {
             return Ok(());
         }
         // Locking a view also locks its underlying tables.
-        let behind_view = self.view_depth > 0;
+        let behind_view = self.mode.view_depth > 0;
         let free = |(position, it): &(usize, &LockedTable)| {
             it.table == name
                 && (behind_view
@@ -377,7 +391,7 @@ impl<'a> Binder<'a> {
     /// Looks up a table or view, and fails if it does not exist.
     pub(crate) fn resolve_table(&self, name: &QualifiedName) -> SqlResult<Arc<TableDef>> {
         let database = self.resolve_database(name.database.as_deref())?;
-        let found = match self.view_depth {
+        let found = match self.mode.view_depth {
             0 => self.ctx.catalog.table(&database, &name.name)?,
             _ => self.ctx.catalog.permanent_table(&database, &name.name)?,
         };
@@ -405,8 +419,8 @@ impl<'a> Binder<'a> {
         let access = if table.id == 0 { TableAccess::Snapshot } else { access };
         let table_use = TableReference { table: table.clone(), access };
         let module = table_use.module();
-        if !self.tables.iter().any(|t| t.access == access && t.module() == module) {
-            self.tables.push(table_use);
+        if !self.output.tables.iter().any(|t| t.access == access && t.module() == module) {
+            self.output.tables.push(table_use);
         }
         sql!("{} AS {}", quote_identifier(&module), alias)
     }
@@ -443,9 +457,10 @@ impl<'a> Binder<'a> {
             let scope = &self.scopes[at];
             if let Some(column_ref @ (table, column)) = scope.find_column(qualifier, name)? {
                 let table = &scope.tables[table];
-                self.accesses.record_column_read(table.source.as_ref(), &table.columns[column].name);
+                self.output.accesses.record_column_read(table.source.as_ref(), &table.columns[column].name);
                 let mut value = table.column(column);
-                let is_first = !self.in_aggregate && scope.nondeterministic_columns.contains(&column_ref);
+                let is_first =
+                    !self.mode.in_aggregate && scope.nondeterministic_columns.contains(&column_ref);
                 if let (TypedExprKind::TableColumn(_, meta), false) =
                     (&mut value.node, table.uses_declared_names)
                 {
@@ -482,7 +497,7 @@ impl<'a> Binder<'a> {
             }),
             _ => false,
         };
-        self.locals.iter().rev().find(matches_name).cloned()
+        self.input.locals.iter().rev().find(matches_name).cloned()
     }
 
     fn resolve_alias(&mut self, at: usize, name: &str) -> SqlResult<Option<TypedExpr>> {
@@ -519,7 +534,7 @@ impl<'a> Binder<'a> {
         qualifier: &[String],
         name: &str,
     ) -> SqlResult<Option<TypedExpr>> {
-        let Some(row) = &self.duplicate else { return Ok(None) };
+        let Some(row) = &self.mode.duplicate else { return Ok(None) };
         if !self.scope().tables.is_empty() {
             return Ok(None);
         }
@@ -552,9 +567,11 @@ impl<'a> Binder<'a> {
 
     /// Returns a column of the existing row or of the new row in ON DUPLICATE KEY UPDATE.
     pub(crate) fn duplicate_key_row_value(&mut self, ordinal: usize, new: bool) -> TypedExpr {
-        let Some(row) = &self.duplicate else { return TypedExpr::null(ColumnType::Null) };
-        self.accesses
-            .record_column_read(self.accesses.insert_target().as_ref(), &row.table.columns[ordinal].name);
+        let Some(row) = &self.mode.duplicate else { return TypedExpr::null(ColumnType::Null) };
+        self.output.accesses.record_column_read(
+            self.output.accesses.insert_target().as_ref(),
+            &row.table.columns[ordinal].name,
+        );
         if !new && let Some((_, value)) = row.assigned.iter().rev().find(|a| a.0 == ordinal) {
             return value.clone();
         }
@@ -571,6 +588,6 @@ impl<'a> Binder<'a> {
         {
             return name.clone();
         }
-        self.text.get(expr.start..expr.end).unwrap_or_default().trim().to_owned()
+        self.input.text.get(expr.start..expr.end).unwrap_or_default().trim().to_owned()
     }
 }

@@ -206,7 +206,7 @@ impl Binder<'_> {
         kind: InsertKind,
         query: &Query,
     ) -> SqlResult<CreateTableSelect> {
-        self.access = TableAccess::DmlSource;
+        self.mode.access = TableAccess::DmlSource;
         let query = self.plan_query(query)?;
         let mut selected: Vec<ColumnDef> = Vec::new();
         for meta in &query.columns {
@@ -299,9 +299,9 @@ impl Binder<'_> {
 
     /// Looks up a view, ignoring any temporary table with the same name.
     pub(super) fn resolve_view(&mut self, name: &QualifiedName) -> SqlResult<(Arc<TableDef>, View)> {
-        self.view_depth += 1;
+        self.mode.view_depth += 1;
         let table = self.resolve_table(name);
-        self.view_depth -= 1;
+        self.mode.view_depth -= 1;
         let table = table?;
         let view = table
             .view

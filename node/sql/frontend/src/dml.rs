@@ -41,7 +41,7 @@ impl Binder<'_> {
     pub(crate) fn bind_insert(&mut self, insert: &InsertStatement) -> SqlResult<Statement> {
         self.check_table_lock(&insert.table, &insert.table.name, true)?;
         let named = self.resolve_visible_table("INSERT", &insert.table)?;
-        self.accesses.record_insert_target(&named, self.ctx.session);
+        self.output.accesses.record_insert_target(&named, self.ctx.session);
         let view = named.view.is_some().then(|| named.clone());
         let (table, through, columns) = match named.view {
             Some(_) => {
@@ -60,7 +60,7 @@ impl Binder<'_> {
         };
         self.record_insert_privileges(insert.kind, &table, &columns);
         // Rows that an INSERT reads must not change before it commits, as with InnoDB's shared locks.
-        self.access = TableAccess::DmlSource;
+        self.mode.access = TableAccess::DmlSource;
         let mut all_columns = columns.clone();
         let mut selected = Vec::new();
         let source = match &insert.source {
@@ -69,7 +69,7 @@ impl Binder<'_> {
                     all_columns.clear();
                 }
                 let (id, alias, view) = (table.id, insert.table.name.clone(), view.clone());
-                self.target_tables = vec![TargetTable { id, alias, view, statement: "INSERT" }];
+                self.mode.target_tables = vec![TargetTable { id, alias, view, statement: "INSERT" }];
                 InsertSource::Rows(self.bind_insert_rows(rows, &table, &all_columns)?)
             }
             InsertValues::Query(query) => {
@@ -120,15 +120,15 @@ impl Binder<'_> {
     /// Records the privileges that an INSERT into these columns needs. An empty column list means all
     /// columns.
     fn record_insert_privileges(&mut self, kind: InsertKind, table: &TableDef, columns: &[usize]) {
-        let target = self.accesses.insert_target();
+        let target = self.output.accesses.insert_target();
         for (ordinal, column) in table.columns.iter().enumerate() {
             // Columns that the view does not expose have an empty name.
             if columns.contains(&ordinal) || columns.is_empty() && !column.name.is_empty() {
-                self.accesses.require(target.as_ref(), &column.name, Privileges::INSERT);
+                self.output.accesses.require(target.as_ref(), &column.name, Privileges::INSERT);
             }
         }
         if kind == InsertKind::Replace {
-            self.accesses.record_delete(target.as_ref(), false);
+            self.output.accesses.record_delete(target.as_ref(), false);
         }
     }
 
@@ -174,7 +174,7 @@ impl Binder<'_> {
         columns: &[usize],
     ) -> SqlResult<(Vec<Option<usize>>, InsertRow)> {
         let name = |column: &usize| table.columns[*column].name.as_str();
-        self.load_data_fields = match &file.fields {
+        self.input.load_data_fields = match &file.fields {
             Some(fields) => fields.clone(),
             None => {
                 columns.iter().map(|column| IntoTarget::Local(Vec::new(), name(column).to_owned())).collect()
@@ -190,12 +190,12 @@ impl Binder<'_> {
             IntoTarget::Local(_, name) => table.column(&name),
             IntoTarget::User(_) | IntoTarget::File | IntoTarget::S3 => None,
         };
-        Ok((std::mem::take(&mut self.load_data_fields).into_iter().map(column).collect(), row))
+        Ok((std::mem::take(&mut self.input.load_data_fields).into_iter().map(column).collect(), row))
     }
 
     /// Returns the index of the LOAD DATA field that a column or user variable refers to.
     pub(crate) fn load_data_field_index(&self, kind: &ExprKind) -> Option<usize> {
-        self.load_data_fields.iter().position(|field| match (field, kind) {
+        self.input.load_data_fields.iter().position(|field| match (field, kind) {
             (IntoTarget::User(field), ExprKind::UserVar(name)) => field == name,
             (IntoTarget::Local(_, field), ExprKind::Column { name, .. }) => field.eq_ignore_ascii_case(name),
             _ => false,
@@ -272,17 +272,17 @@ impl Binder<'_> {
             .as_ref()
             .filter(|view| !view.invoker)
             .map(|view| AccountName::from_definer(&view.definer));
-        let outer = self.definer.clone();
-        self.definer = definer.or_else(|| outer.clone());
+        let outer = self.mode.definer.clone();
+        self.mode.definer = definer.or_else(|| outer.clone());
         let id = table.id;
         let mut checks = Vec::new();
         for checked in &scope_table.check_option_views {
-            self.local_check =
+            self.mode.local_check =
                 checked.view.as_ref().and_then(|view| view.check) == Some(ViewCheckOption::Local);
             checks.extend(self.plan_row_in_view_check(&table_ref_for(checked), id)?);
-            self.local_check = false;
+            self.mode.local_check = false;
         }
-        self.definer = outer;
+        self.mode.definer = outer;
         Ok(Some(ViewOrPartitionChecks {
             view: TableName::from_table(view),
             checks,
@@ -313,8 +313,8 @@ impl Binder<'_> {
     /// query returns a row if so. The modified row belongs to table `id`, and its key is passed as
     /// `BindParameterSource::Old(0)`.
     fn plan_row_in_view_check(&mut self, table_ref: &TableRef, id: u32) -> SqlResult<Option<Query>> {
-        let tables = std::mem::take(&mut self.tables);
-        let accesses = std::mem::replace(&mut self.accesses, AccessedObjects::muted());
+        let tables = std::mem::take(&mut self.output.tables);
+        let accesses = std::mem::replace(&mut self.output.accesses, AccessedObjects::muted());
         self.scopes.push(Scope { all_are_targets: true, ..Scope::new() });
         let from = self.bind_from(table_ref, &[])?;
         let scope = self.scopes.pop().unwrap_or_default();
@@ -327,7 +327,7 @@ impl Binder<'_> {
             );
             self.finish_query(&sql, Vec::new())
         });
-        (self.tables, self.accesses) = (tables, accesses);
+        (self.output.tables, self.output.accesses) = (tables, accesses);
         Ok(query)
     }
 
@@ -355,7 +355,7 @@ impl Binder<'_> {
         table: &Arc<TableDef>,
         columns: &[usize],
     ) -> SqlResult<InsertRow> {
-        let named = self.load_data_fields.is_empty() && row.iter().any(references_columns);
+        let named = self.input.load_data_fields.is_empty() && row.iter().any(references_columns);
         if named {
             let scope = self.default_row_scope(table)?;
             self.scopes.push(scope);
@@ -426,7 +426,7 @@ impl Binder<'_> {
     /// default.
     fn default_row_scope(&mut self, table: &Arc<TableDef>) -> SqlResult<Scope> {
         let mut scope_table = ScopeTable::stored(table, &table.name, "", true);
-        scope_table.source = self.accesses.insert_target();
+        scope_table.source = self.output.accesses.insert_target();
         for (scope_column, column) in scope_table.columns.iter_mut().zip(&table.columns) {
             let value = match &column.default {
                 None | Some(ColumnDefault::Expression(_)) if column.nullable => {
@@ -463,7 +463,7 @@ impl Binder<'_> {
             return Ok(None);
         }
         let (alias, alias_columns) = insert.row_alias.clone().unzip();
-        self.duplicate = Some(OnDuplicateKeyContext {
+        self.mode.duplicate = Some(OnDuplicateKeyContext {
             table: table.clone(),
             alias,
             alias_columns: alias_columns.unwrap_or_default(),
@@ -475,8 +475,8 @@ impl Binder<'_> {
         let (mut ordinals, mut list, mut metas) = (Vec::new(), Vec::new(), Vec::new());
         for Assignment { column: name, value, .. } in &insert.on_duplicate {
             let ordinal = table.column(name).ok_or_else(|| SqlError::unknown_column(name, "field list"))?;
-            let target = self.accesses.insert_target();
-            self.accesses.require(target.as_ref(), &table.columns[ordinal].name, Privileges::UPDATE);
+            let target = self.output.accesses.insert_target();
+            self.output.accesses.require(target.as_ref(), &table.columns[ordinal].name, Privileges::UPDATE);
             // Assigning DEFAULT to a generated column has no effect.
             if table.columns[ordinal].generated.is_some() && value.kind == ExprKind::Default(None) {
                 continue;
@@ -498,12 +498,12 @@ impl Binder<'_> {
             ordinals.push(ordinal);
             let ty = &table.columns[ordinal].ty;
             let column = TypedExpr::new(saved.as_stored_in_column(ty), ty.clone());
-            if let Some(row) = &mut self.duplicate {
+            if let Some(row) = &mut self.mode.duplicate {
                 row.assigned.push((ordinal, column.with_coercibility(Coercibility::Implicit)));
             }
         }
         self.scopes.pop();
-        self.duplicate = None;
+        self.mode.duplicate = None;
         if list.is_empty() {
             list.push(Sql::from(1));
             metas.push(ColumnMeta::expression("1", ColumnType::BIGINT));
@@ -527,7 +527,7 @@ impl Binder<'_> {
                 statement: scope.statement,
             })
         });
-        self.target_tables = changed.collect();
+        self.mode.target_tables = changed.collect();
     }
 
     /// Binds `FROM … WHERE … ORDER BY … LIMIT …` and leaves the tables in scope. The tables at the indexes in
@@ -539,7 +539,7 @@ impl Binder<'_> {
         statement: &'static str,
         has_side_effects: bool,
     ) -> SqlResult<Sql> {
-        self.access = TableAccess::DmlSource;
+        self.mode.access = TableAccess::DmlSource;
         self.scopes.push(Scope { targets: changed, statement, ..Scope::new() });
         let from = self.bind_from(&rows.tables, &[])?;
         self.record_target_tables();
@@ -588,13 +588,13 @@ impl Binder<'_> {
     /// Resolves a FROM clause only to obtain its scope, for example to find the target tables. The generated
     /// SQL is discarded.
     pub(crate) fn resolve_table_scope(&mut self, tables: &TableRef) -> SqlResult<Scope> {
-        let used = self.tables.clone();
+        let used = self.output.tables.clone();
         self.scopes.push(Scope { all_are_targets: true, ..Scope::new() });
-        let metadata_only = std::mem::replace(&mut self.metadata_only, true);
+        let metadata_only = std::mem::replace(&mut self.mode.metadata_only, true);
         let found = self.bind_from(tables, &[]);
-        self.metadata_only = metadata_only;
+        self.mode.metadata_only = metadata_only;
         found?;
-        self.tables = used;
+        self.output.tables = used;
         Ok(self.scopes.pop().unwrap_or_default())
     }
 
@@ -607,7 +607,7 @@ impl Binder<'_> {
         self.check_view_is_updatable(&rows.tables, "DELETE")?;
         let changed = self.resolve_delete_targets(&rows.tables, names)?;
         let from = self.bind_dml_clauses(rows, changed.clone(), "DELETE", false)?;
-        self.target_tables.clear();
+        self.mode.target_tables.clear();
         let scope = self.scopes.pop().unwrap_or_default();
         let keyed = self.tables_checked_by_safe_updates(rows, &scope)?;
         let (mut list, mut targets) = (Vec::new(), Vec::new());
@@ -625,11 +625,11 @@ impl Binder<'_> {
                 }
             };
             // A multi-table DELETE also needs the SELECT privilege.
-            self.accesses.record_delete(scope_table.source.as_ref(), !names.is_empty());
+            self.output.accesses.record_delete(scope_table.source.as_ref(), !names.is_empty());
             targets.push(DeleteTarget { table, key: list.len(), write_filter: None });
             list.push(key);
         }
-        self.locking = true;
+        self.output.locking = true;
         let metas = list.iter().map(|_| row_key_meta()).collect();
         let mut select = self.finish_query(&sql!("{}SELECT {}{}", with, Sql::join(list, ","), from), metas);
         select.require_index_tables = keyed;

@@ -64,14 +64,14 @@ impl Binder<'_> {
         }
         // An expression that the current ROLLUP level groups by keeps its value, even if it contains columns
         // that this level sets to NULL.
-        let is_grouping_term = self.rollup.as_ref().is_some_and(|rolled| rolled.grouped.contains(expr));
-        let rolled = if is_grouping_term { self.rollup.take() } else { None };
+        let is_grouping_term = self.mode.rollup.as_ref().is_some_and(|rolled| rolled.grouped.contains(expr));
+        let rolled = if is_grouping_term { self.mode.rollup.take() } else { None };
         let operands = std::mem::take(&mut self.operands);
         let volatile_calls = self.volatility.calls;
         let value = self.bind_splitting_long_chain(expr, |binder| binder.bind_with_parameter_types(expr));
         let own_operands = std::mem::replace(&mut self.operands, operands);
         if is_grouping_term {
-            self.rollup = rolled;
+            self.mode.rollup = rolled;
         }
         let mut value = self.evaluate_as_mysql(expr, value?, volatile_calls);
         result_types::infer_result_properties(
@@ -87,7 +87,7 @@ impl Binder<'_> {
         if value.sql().estimated_len() > SQL_BYTES_MAX {
             return Err(SqlError::nested_too_deeply());
         }
-        if self.in_aggregate || !self.is_rolled_up(expr, &value) {
+        if self.mode.in_aggregate || !self.is_rolled_up(expr, &value) {
             return Ok(value);
         }
         Ok(TypedExpr { nullable: true, ..value.with_sql(Sql::null()) })
@@ -109,7 +109,7 @@ impl Binder<'_> {
     pub(crate) fn is_rolled_up(&self, expr: &Expr, value: &TypedExpr) -> bool {
         let same =
             |(term, sql): &(Expr, Sql)| term == expr || (value.is_table_column() && *sql == value.sql());
-        self.rollup.as_ref().is_some_and(|rolled| rolled.rolled_up.iter().any(same))
+        self.mode.rollup.as_ref().is_some_and(|rolled| rolled.rolled_up.iter().any(same))
     }
 
     fn bind_expr_kind(&mut self, expr: &Expr) -> SqlResult<TypedExpr> {
@@ -121,7 +121,7 @@ impl Binder<'_> {
             ExprKind::Decimal(digits) => Ok(decimal_literal(digits)),
             ExprKind::Double(value) => Ok(TypedExpr::literal(Value::Double(*value), ColumnType::DOUBLE)),
             ExprKind::Str(text) => {
-                let ty = varchar(text.chars().count() as u32, self.collation);
+                let ty = varchar(text.chars().count() as u32, self.input.collation);
                 Ok(TypedExpr::literal(Value::Text(self.convert_literal(text)), ty))
             }
             ExprKind::Bytes(bytes) => {
@@ -134,7 +134,9 @@ impl Binder<'_> {
                 Ok(TypedExpr::literal(Value::Text(text), ty.clone()))
             }
             ExprKind::Param(number) => Ok(self.bind_parameter(*number)),
-            kind @ (ExprKind::UserVar(_) | ExprKind::Column { .. }) if !self.load_data_fields.is_empty() => {
+            kind @ (ExprKind::UserVar(_) | ExprKind::Column { .. })
+                if !self.input.load_data_fields.is_empty() =>
+            {
                 self.bind_load_data_reference(kind)
             }
             ExprKind::Column { qualifier, name } => self.resolve_column(qualifier, name),
@@ -184,10 +186,12 @@ impl Binder<'_> {
             ExprKind::Row(_) => Err(SqlError::operand_columns(1)),
             ExprKind::Match(columns, against, mode) => self.bind_match_relevance(columns, against, *mode),
             ExprKind::Values(name) => {
-                let ordinal = self.duplicate.as_ref().and_then(|d| d.table.column(name));
+                let ordinal = self.mode.duplicate.as_ref().and_then(|d| d.table.column(name));
                 match ordinal {
                     Some(ordinal) => Ok(self.duplicate_key_row_value(ordinal, true)),
-                    None if self.duplicate.is_some() => Err(SqlError::unknown_column(name, "field list")),
+                    None if self.mode.duplicate.is_some() => {
+                        Err(SqlError::unknown_column(name, "field list"))
+                    }
                     None => Ok(TypedExpr::literal(Value::Null, ColumnType::Null)),
                 }
             }
@@ -284,7 +288,7 @@ impl Binder<'_> {
     /// Binds `@name := value`.
     fn bind_variable_assignment(&mut self, name: &str, value: &Expr) -> SqlResult<TypedExpr> {
         let value = self.bind_expr(value)?;
-        self.cacheable = false;
+        self.output.cacheable = false;
         let decimal = u8::from(type_class(&value.ty) == TypeClass::Decimal);
         let sql = sql!(
             "set_user_variable({},{},{}{})",
@@ -298,7 +302,7 @@ impl Binder<'_> {
 
     fn bind_user_variable(&mut self, name: &str) -> TypedExpr {
         // A user variable has the type of its current value, so the plan cannot be cached.
-        self.cacheable = false;
+        self.output.cacheable = false;
         let sql = sql!("user_variable({}{})", quote_text(name), self.record_variable_use(name));
         if self.ctx.session.decimal_variables.contains(name) {
             // A decimal user variable has the widest DECIMAL type, but is displayed with the scale of its
@@ -308,7 +312,7 @@ impl Binder<'_> {
         let value = self.ctx.session.user_variables.get(name);
         let ty = value.and_then(type_of_number).unwrap_or(match value {
             Some(Value::Bytes(_)) => ColumnType::Blob(LobKind::Long),
-            _ => ColumnType::Text { kind: LobKind::Long, collation: self.collation },
+            _ => ColumnType::Text { kind: LobKind::Long, collation: self.input.collation },
         });
         TypedExpr::new(sql, ty).with_coercibility(Coercibility::Implicit)
     }
@@ -334,7 +338,7 @@ impl Binder<'_> {
     fn bind_default_function(&mut self, name: &str) -> SqlResult<TypedExpr> {
         let value = self.resolve_column(&[], name)?;
         let tables = self.scopes.iter().rev().flat_map(|s| &s.tables).filter_map(|t| t.table.as_ref());
-        let mut tables = tables.chain(self.duplicate.as_ref().map(|row| &row.table));
+        let mut tables = tables.chain(self.mode.duplicate.as_ref().map(|row| &row.table));
         let Some(column) = tables.find_map(|t| Some(t.columns[t.column(name)?].clone())) else {
             return Err(SqlError::no_default(name));
         };
@@ -354,7 +358,8 @@ impl Binder<'_> {
             None => Err(SqlError::no_default(&column.name)),
             Some(ColumnDefault::Null) => Ok(TypedExpr::literal(Value::Null, ty.clone())),
             Some(ColumnDefault::Literal(text)) => {
-                let literal = TypedExpr::literal(Value::Text(text.clone()), varchar(16_383, self.collation));
+                let literal =
+                    TypedExpr::literal(Value::Text(text.clone()), varchar(16_383, self.input.collation));
                 let target = match ty {
                     ColumnType::Int { .. } | ColumnType::Bit(_) => &ColumnType::BIGINT,
                     other => other,

@@ -75,7 +75,7 @@ fn parse_and_bind(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<StatementP
     let mode = ctx.session.variables.sql_mode();
     let ParsedStatement { statement, parameters, warnings, assigned } = parse_statement(sql, mode)?;
     let mut binder = binder::Binder::new(ctx, sql);
-    binder.is_client_statement = true;
+    binder.input.is_client_statement = true;
     binder.parameters.contexts = vec![ParameterContext::AnyValue; parameters];
     binder.assignments.names = assigned;
     let time_limit = statement_time_limit(&statement);
@@ -83,7 +83,7 @@ fn parse_and_bind(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<StatementP
     if let Statement::Query(query) | Statement::SelectInto(query, _) = &mut statement {
         query.time_limit = time_limit;
     }
-    let (cacheable, parameter_contexts) = (binder.cacheable, binder.parameters.contexts);
+    let (cacheable, parameter_contexts) = (binder.output.cacheable, binder.parameters.contexts);
     Ok(StatementPlan { statement, parameter_count: parameters, cacheable, parameter_contexts, warnings })
 }
 
@@ -105,15 +105,15 @@ fn parse_and_bind_program_statement(
         parse_statement(&piece.text, program.sql_mode)?;
     let mut binder = binder::Binder::new(ctx, &piece.text);
     binder.assignments.names = assigned;
-    binder.locals = piece.locals.clone();
-    binder.database = Some(program.database.clone());
-    binder.definer.clone_from(&program.definer);
-    binder.trigger_table.clone_from(&program.trigger_table);
-    binder.only_full_group_by = program.sql_mode.contains(SqlMode::ONLY_FULL_GROUP_BY);
+    binder.input.locals = piece.locals.clone();
+    binder.mode.database = Some(program.database.clone());
+    binder.mode.definer.clone_from(&program.definer);
+    binder.input.trigger_table.clone_from(&program.trigger_table);
+    binder.input.only_full_group_by = program.sql_mode.contains(SqlMode::ONLY_FULL_GROUP_BY);
     let statement = binder.plan_statement(statement)?;
     // Sessions share the plans of stored programs, so a plan checked against the invoker's privileges cannot
     // be cached.
-    let cacheable = binder.cacheable && program.definer.is_some();
+    let cacheable = binder.output.cacheable && program.definer.is_some();
     Ok(StatementPlan {
         statement,
         parameter_count: parameters,
@@ -142,7 +142,7 @@ pub fn translate_for_column(
 ) -> SqlResult<Query> {
     let expr = parse_expression_text(text)?;
     let mut binder = binder::Binder::new(ctx, text);
-    binder.duplicate = Some(binder::OnDuplicateKeyContext {
+    binder.mode.duplicate = Some(binder::OnDuplicateKeyContext {
         table: table.clone(),
         ..binder::OnDuplicateKeyContext::default()
     });

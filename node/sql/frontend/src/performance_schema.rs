@@ -55,10 +55,12 @@ impl Binder<'_> {
         self.require_any_table_privilege("UPDATE", "performance_schema", table)?;
         let query = Box::new(self.plan_query(&query)?);
         if let Some(defined) = system_tables::table("performance_schema", table) {
-            self.accesses.record_table(&defined, TableUsage::Change, self.ctx.session);
+            self.output.accesses.record_table(&defined, TableUsage::Change, self.ctx.session);
         }
         let source = ("performance_schema".to_owned(), (*table).to_owned());
-        columns.iter().for_each(|column| self.accesses.require(Some(&source), column, Privileges::UPDATE));
+        columns
+            .iter()
+            .for_each(|column| self.output.accesses.require(Some(&source), column, Privileges::UPDATE));
         Ok(Some(Statement::Instrumentation(InstrumentationChange::Set {
             table: (*table).to_owned(),
             columns,
@@ -73,7 +75,7 @@ impl Binder<'_> {
             let found = self.ctx.catalog.table(&database, &name.name)?;
             tables.push((format!("{database}.{}", name.name), found));
         }
-        self.cacheable = false;
+        self.output.cacheable = false;
         Ok(Statement::Checksum(ChecksumTable { tables, quick }))
     }
 
@@ -109,7 +111,7 @@ impl Binder<'_> {
             );
             all.push((column, Ok(self.plan_internal_query(&sql)?)));
         }
-        self.cacheable = false;
+        self.output.cacheable = false;
         Ok(Statement::Histograms(HistogramUpdate { table, columns: all, buckets }))
     }
 }

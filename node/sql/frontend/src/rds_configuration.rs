@@ -38,9 +38,13 @@ impl Binder<'_> {
         };
         let query = self.plan_query(&Query::from_body(QueryBody::Select(Box::new(select))))?;
         if let Some(table) = system_tables::table(DATABASE, TABLE) {
-            self.accesses.record_table(&table, TableUsage::Change, self.ctx.session);
+            self.output.accesses.record_table(&table, TableUsage::Change, self.ctx.session);
         }
-        self.accesses.require(Some(&(DATABASE.to_owned(), TABLE.to_owned())), "value", Privileges::UPDATE);
+        self.output.accesses.require(
+            Some(&(DATABASE.to_owned(), TABLE.to_owned())),
+            "value",
+            Privileges::UPDATE,
+        );
         Ok(Some(Statement::SetRdsConfiguration(query)))
     }
 }

@@ -46,9 +46,9 @@ impl Binder<'_> {
                 let table = self.resolve_table(&table)?;
                 if table.view.is_some() {
                     // Resolve the view first, so that an invalid view is reported as an error.
-                    let accesses = std::mem::replace(&mut self.accesses, AccessedObjects::muted());
+                    let accesses = std::mem::replace(&mut self.output.accesses, AccessedObjects::muted());
                     self.resolve_table_scope(&table_ref_for(&table))?;
-                    self.accesses = accesses;
+                    self.output.accesses = accesses;
                 }
                 (columns_query(&table, full), "Field".to_owned())
             }
@@ -63,11 +63,11 @@ impl Binder<'_> {
         } else if let Some(filter) = &show.filter {
             sql = format!("SELECT * FROM ({sql}) shown WHERE {filter}");
         }
-        self.cacheable = false;
+        self.output.cacheable = false;
         // SHOW is not restricted by LOCK TABLES.
-        let metadata_only = std::mem::replace(&mut self.metadata_only, true);
+        let metadata_only = std::mem::replace(&mut self.mode.metadata_only, true);
         let query = self.plan_internal_query(&sql);
-        self.metadata_only = metadata_only;
+        self.mode.metadata_only = metadata_only;
         Ok(Statement::Query(query?))
     }
 

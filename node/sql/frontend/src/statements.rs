@@ -36,7 +36,7 @@ impl Binder<'_> {
     /// In strict mode, rejects DML that uses an invalid numeric literal such as `'1bad'` as a number.
     fn check_invalid_numbers(&self, planned: Statement, ignore: bool) -> SqlResult<Statement> {
         let invalid =
-            self.invalid_number.as_ref().filter(|_| !ignore && self.ctx.session.variables.is_strict());
+            self.output.invalid_number.as_ref().filter(|_| !ignore && self.ctx.session.variables.is_strict());
         invalid.map_or(Ok(planned), |text| Err(SqlError::truncated_wrong_value(text)))
     }
 
@@ -69,13 +69,13 @@ impl Binder<'_> {
                 self.bind_delete(&rows, &names).and_then(|it| self.check_invalid_numbers(it, rows.ignore))?
             }
             Ast::Explain(form, inner) => {
-                self.explain_tables = Some(Vec::new());
+                self.output.explain_tables = Some(Vec::new());
                 let query = self.bind_statement(*inner).and_then(|planned| self.query_to_explain(planned))?;
-                let tables = self.explain_tables.take().unwrap_or_default();
+                let tables = self.output.explain_tables.take().unwrap_or_default();
                 Statement::Explain(ExplainStatement { query, format: form, tables })
             }
             Ast::Set(parts) => {
-                self.cacheable = false;
+                self.output.cacheable = false;
                 Statement::Set(parts.into_iter().map(|p| self.bind_set_item(p)).collect::<SqlResult<_>>()?)
             }
             Ast::Show(show) => self.bind_show(show)?,
@@ -189,7 +189,7 @@ impl Binder<'_> {
                 // change the definer's password.
                 let session = self.ctx.session;
                 let login = session.login.as_ref().filter(|_| matches!(change, AccountChange::Alter { .. }));
-                self.cacheable = false;
+                self.output.cacheable = false;
                 change.for_each_account(&mut |account| {
                     if *account == AccountName::default() {
                         account.clone_from(login.unwrap_or(&session.account));
@@ -279,7 +279,7 @@ impl Binder<'_> {
             Ok((self.plan_value_query(&value)?, target))
         };
         let arguments = arguments.into_iter().map(argument).collect::<SqlResult<_>>()?;
-        self.cacheable = false;
+        self.output.cacheable = false;
         Ok(CallStatement { database, name: name.name, arguments })
     }
 
@@ -444,7 +444,7 @@ impl Binder<'_> {
                         None => SetValue::Default,
                         // Only system variables accept a bare word as a string value.
                         Some(Expr { kind: ExprKind::Str(word), start, end })
-                            if self.text.get(start..end) == Some(&word) =>
+                            if self.input.text.get(start..end) == Some(&word) =>
                         {
                             self.bind_set_expression(Expr { start, end, ..Expr::column(&word) })?
                         }

@@ -278,7 +278,7 @@ impl Aggregate for ScalarSubquery {
         }
         let error = SqlError::subquery_no_1_row();
         let mut session = ctx.session.lock();
-        if !session.ignore_errors {
+        if !session.statement.ignore_errors {
             return Err(error.into());
         }
         session.add_condition(WarningLevel::Warning, &error);

@@ -36,7 +36,7 @@ fn time_result(at: DateTime, fsp: u8) -> FunctionResult {
 }
 
 fn utc_now(ctx: &SessionContext) -> DateTime {
-    DateTime::from_micros(ctx.session.lock().statement_micros)
+    DateTime::from_micros(ctx.session.lock().statement.start_micros)
 }
 
 pub(super) fn session_zone(ctx: &SessionContext) -> SqlTimeZone {

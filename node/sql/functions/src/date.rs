@@ -465,7 +465,7 @@ fn timestamp_diff(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
 /// UNIX_TIMESTAMP(). The argument is in the session's time zone, or in UTC if a second argument follows.
 fn unix_timestamp(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     if args.is_empty() {
-        return Ok(Value::Int(ctx.session.lock().statement_micros.div_euclid(MICROS_PER_SECOND)));
+        return Ok(Value::Int(ctx.session.lock().statement.start_micros.div_euclid(MICROS_PER_SECOND)));
     }
     let text = datetime_arg_text(args, 0, ctx)?;
     let Some(at) = read_datetime(args, 0, ctx).ok().filter(|at| at.is_valid()) else {

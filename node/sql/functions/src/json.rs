@@ -594,7 +594,9 @@ pub(super) fn json_equals(a: &Json, b: &Json) -> bool {
         (Json::Array(a), Json::Array(b)) => {
             a.len() == b.len() && a.iter().zip(b).all(|(a, b)| json_equals(a, b))
         }
-        (Json::Numeric(_), Json::Numeric(_)) => json_sort_key(a) == json_sort_key(b),
+        (Json::Numeric(x), Json::Numeric(y)) => {
+            x.as_f64() == y.as_f64() && json_sort_key(a) == json_sort_key(b)
+        }
         (a, b) => a == b,
     }
 }

@@ -79,19 +79,21 @@ pub(super) const VOLATILE_HELPERS: &[(&str, ScalarFn)] = &[
     ("my_sysdate", super::clock::sysdate),
     ("bound_value", |args, ctx| {
         let index = usize::try_from(args.int(0)?).unwrap_or(usize::MAX);
-        let value = ctx.session.lock().bound_values.get(index).cloned();
+        let value = ctx.session.lock().statement.bound_values.get(index).cloned();
         Ok(to_sqlite_value(value.ok_or_else(|| SqlError::internal("a bound value of the query is missing"))?))
     }),
     // `keep(n, value)` saves a value in the session, and `kept(n)` reads it back. In `last_of(keep(1, value),
     // …, result)`, the `result` expression can therefore use the saved values.
     ("keep", |args, ctx| {
         let value = args.get(1).to_value();
-        ctx.session.lock().saved_values.insert(args.int(0)?, value.clone());
+        ctx.session.lock().statement.saved_values.insert(args.int(0)?, value.clone());
         Ok(value)
     }),
-    ("kept", |args, ctx| Ok(ctx.session.lock().saved_values.get(&args.int(0)?).cloned().into())),
-    ("is_kept", |args, ctx| Ok(ctx.session.lock().saved_values.contains_key(&args.int(0)?).into())),
-    ("forget", |args, ctx| Ok(ctx.session.lock().saved_values.remove(&args.int(0)?).is_some().into())),
+    ("kept", |args, ctx| Ok(ctx.session.lock().statement.saved_values.get(&args.int(0)?).cloned().into())),
+    ("is_kept", |args, ctx| Ok(ctx.session.lock().statement.saved_values.contains_key(&args.int(0)?).into())),
+    ("forget", |args, ctx| {
+        Ok(ctx.session.lock().statement.saved_values.remove(&args.int(0)?).is_some().into())
+    }),
     ("last_of", |args, _| Ok(args.get(args.len() - 1).to_value())),
     ("set_user_variable", |args, ctx| {
         let (name, value, decimal) = (args.text(0)?, args.get(1).to_value(), args.int(2)? != 0);
@@ -133,7 +135,7 @@ fn utf8mb3_text(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let message =
         format!("Incorrect string value: '{}' for column '{}' at row 1", bytes.concat(), args.text(1)?);
     let (error, mut session) = (SqlError::new(1366, message), ctx.session.lock());
-    if session.strict_dml {
+    if session.statement.strict_dml {
         return Err(error.into());
     }
     session.add_warnings(&[error]);
@@ -146,7 +148,7 @@ fn last_insert_id(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         // A value above `i64::MAX` arrives as a string.
         let unsigned = args.text(0).ok().and_then(|text| text.parse::<u64>().ok());
         let value = unsigned.or_else(|| args.get(0).int().map(i64::cast_unsigned));
-        session.last_insert_id_expr = value;
+        session.statement.last_insert_id_expr = value;
         session.last_insert_id = value.unwrap_or(session.last_insert_id);
         return Ok(to_sqlite_value(value.into()));
     }
@@ -173,7 +175,7 @@ fn system_variable(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         "warning_count" => session.previous_warning_counts.0.into(),
         "error_count" => session.previous_warning_counts.1.into(),
         "pseudo_thread_id" => session.connection_id.into(),
-        "timestamp" => Value::Double(session.statement_micros as f64 / 1e6),
+        "timestamp" => Value::Double(session.statement.start_micros as f64 / 1e6),
         name => to_sqlite_value(session.variables.get(name)?),
     })
 }
@@ -192,7 +194,7 @@ fn rand(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         let first = (seed.wrapping_mul(0x1_0001).wrapping_add(55_555_555), seed.wrapping_mul(0x1000_0001));
         let mut once = (first.0 % RANDOM_MAX, first.1 % RANDOM_MAX);
         let Some(call) = args.get(1).int() else { return Ok(next_random(&mut once)) };
-        return Ok(next_random(ctx.session.lock().rand_states.entry(call).or_insert(once)));
+        return Ok(next_random(ctx.session.lock().statement.rand_states.entry(call).or_insert(once)));
     }
     let mut state = match RAND_STATE.get() {
         Some(state) => state,

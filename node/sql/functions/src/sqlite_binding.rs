@@ -217,7 +217,7 @@ impl FunctionUserData {
             Err(NullOrError::Error(error)) => Some(error),
         };
         if let Some(error) = failed {
-            self.ctx.session.lock().error = Some(error);
+            self.ctx.session.lock().statement.error = Some(error);
             // SAFETY: `context` belongs to the current call.
             unsafe { ffi::sqlite3_result_error(context, c"error in a function".as_ptr(), -1) };
         }

@@ -129,6 +129,9 @@ impl TableScan {
             .scan(&range, self.path.descending, limit, scan_mode)
             .map_err(|error| map_lock_error(error, access))?;
         let Some((last, _)) = found.last() else {
+            if access.skips_locked_rows() && !self.path.descending && self.path.high == 0 {
+                txn.lock_gap(&range.start, GapLockKind::SearchEnd)?;
+            }
             return Ok(self.lock_range_end(&range, index.is_some(), txn)?);
         };
         self.locking.last_key = Some(last.clone());
@@ -186,7 +189,7 @@ impl TableScan {
         if !is_secondary && (self.locking.is_semi_consistent || path.high == 1 && ends_at_row()) {
             return Ok(());
         }
-        if !self.may_wait() || !path.descending && (!is_secondary || path.low + path.high == 0) {
+        if !self.may_wait() || path.low + path.high == 0 || !path.descending && !is_secondary {
             return txn.lock_gap(bound, GapLockKind::SearchEnd);
         }
         txn.lock_gap(bound, GapLockKind::NextKey)?;

@@ -3,8 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::Catalog;
-use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef, TriggerEvent};
+use node_sql_catalog::catalog::{Catalog, ColumnDef, ColumnDefault, TableDef, TriggerEvent};
 use node_sql_catalog::column_conversion::{auto_increment_value, implicit_default, integer_value};
 use node_sql_catalog::load_data::LoadDataRowReader;
 use node_sql_catalog::plan::{
@@ -323,7 +322,7 @@ impl DmlExecutor<'_> {
             self.store.release_auto_increment(table, end, unused);
             span -= unused;
         }
-        let reserved = &mut session.lock().reserved_auto_increment;
+        let reserved = &mut session.lock().statement.reserved_auto_increment;
         // Limit the list of reservations that is kept for a retry, because triggers may reserve
         // AUTO_INCREMENT values for every row.
         if reserved.len() < RESERVATIONS_MAX {
@@ -342,8 +341,7 @@ impl DmlExecutor<'_> {
         let writer = RowWriter { is_upsert, ..self.row_writer(&insert.table) };
         let check_parents = || self.check_parents(&insert.table, None, &row);
         // A row may be its own parent through a non-unique index, whose entry is written last.
-        let is_self_referencing =
-            insert.table.foreign_keys.iter().any(|key| key.parent_table == insert.table.name);
+        let is_self_referencing = super::references_itself(&insert.table);
         let mut inserted = None;
         loop {
             let duplicate =

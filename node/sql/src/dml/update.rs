@@ -2,15 +2,13 @@
 
 use std::collections::HashSet;
 
-use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::catalog::TriggerEvent;
+use node_sql_catalog::catalog::{TableDef, TriggerEvent};
 use node_sql_catalog::plan::{Delete, IsolationLevel, Query, Update, UpdateTarget};
 use node_sql_catalog::storage::row_store::{Key, ReadMode};
 use node_sql_types::error::{RetryReason, SqlResult};
 use node_sql_types::types::Value;
 
-use super::has_before_trigger;
-use super::{DmlExecutor, DmlResult, generated_column_error};
+use super::{DmlExecutor, DmlResult, generated_column_error, has_before_trigger, references_itself};
 use crate::rows::with_txn;
 use crate::spill::row_buffer::{BufferedRow, RowBuffer};
 use crate::virtual_table::DmlSearch;
@@ -35,6 +33,7 @@ impl Target<'_> {
         let mut keys = table.indexes.get(usize::from(index)).into_iter().chain(table.primary());
         !self.assignments.is_empty()
             && (has_before_trigger(table, TriggerEvent::Update)
+                || references_itself(table)
                 || keys.any(|key| key.columns.iter().any(may_change)))
     }
 }
@@ -175,12 +174,17 @@ impl DmlExecutor<'_> {
         let changes = new != old;
         if changes {
             let check_parents = || self.check_parents(table, Some(&old), &new);
+            // A row may be its own parent through a non-unique index, whose entry is written last.
+            let check_early = || if references_itself(table) { Ok(()) } else { check_parents() };
             let new_key =
-                writer.update_with_parent_check(key, &old, &new, &check_parents)?.or_else(|duplicate| {
+                writer.update_with_parent_check(key, &old, &new, &check_early)?.or_else(|duplicate| {
                     // InnoDB checks the children of the old key before it inserts the new one.
                     self.apply_referential_actions(table, (key, &old), Some(&new), 0)?;
                     Err(duplicate.error)
                 })?;
+            if references_itself(table) {
+                check_parents()?;
+            }
             self.advance_auto_increment(table, &new);
             self.enforce_view_check_option(target.write_filter.as_ref(), &new_key)?;
 

@@ -32,6 +32,6 @@ impl Session {
     fn restore_session_values(&self, last_insert_id: u64) {
         let mut session = self.context.session.lock();
         session.reset_for_retry();
-        (session.last_insert_id, session.last_insert_id_expr) = (last_insert_id, None);
+        (session.last_insert_id, session.statement.last_insert_id_expr) = (last_insert_id, None);
     }
 }

@@ -107,7 +107,7 @@ impl Session {
         if parse_interval(&amount, unit).is_none_or(|span| span.approximate_seconds() <= 0) {
             return Err(SqlError::new(1542, "INTERVAL is either not positive or too big"));
         }
-        let now = self.context.session.lock().statement_micros.div_euclid(1_000_000);
+        let now = self.context.session.lock().statement.start_micros.div_euclid(1_000_000);
         let starts = starts.as_ref().map_or(Ok(now), |it| self.evaluate_time("STARTS", it, values))?;
         let ends = ends.as_ref().map(|it| self.evaluate_time("ENDS", it, values)).transpose()?;
         if ends.is_some_and(|ends| ends < starts) {

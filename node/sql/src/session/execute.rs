@@ -214,7 +214,7 @@ impl Session {
                 session.last_insert_id = changed.last_insert_id;
             }
             session.row_count = i64::try_from(changed.affected).unwrap_or(i64::MAX);
-            match (changed.last_insert_id, session.last_insert_id_expr.take()) {
+            match (changed.last_insert_id, session.statement.last_insert_id_expr.take()) {
                 (0, Some(explicit)) => explicit,
                 (0, None) => changed.last_value,
                 (generated, _) => generated,
@@ -257,7 +257,7 @@ impl Session {
             let mut session = self.context.session.lock();
             session.row_count = -1;
             session.found_rows = count;
-            session.rows_sent += count.min(shown.end).saturating_sub(shown.start);
+            session.statement.rows_sent += count.min(shown.end).saturating_sub(shown.start);
         }
         sink.done(&self.completion())
     }
@@ -302,7 +302,7 @@ impl Session {
     /// entries.
     fn verify_table_definitions_current(&self, query: &Query) -> SqlResult<()> {
         let now = self.store.catalog_version();
-        let settled = now == self.catalog_at_plan && now == self.catalog_at_begin;
+        let settled = now == self.catalog_at_plan && now == self.transaction.catalog_at_begin;
         if settled
             && self.context.session.lock().variables.required_read_freshness(self.has_forwarded_write)
                 == ReadFreshness::Local
@@ -414,7 +414,7 @@ impl Session {
         let view = self.schema_view();
         let (columns, rows) = crate::show::run(show, &view, &self.context)?;
         sink.columns(&columns)?;
-        self.context.session.lock().rows_sent += rows.len() as u64;
+        self.context.session.lock().statement.rows_sent += rows.len() as u64;
         for row in rows {
             sink.row(&row)?;
         }
@@ -449,7 +449,7 @@ impl Session {
         let mut tries = 0;
         let mut assume_present = autocommit && is_plain_insert(statement);
         loop {
-            self.context.session.lock().reserved_auto_increment.clear();
+            self.context.session.lock().statement.reserved_auto_increment.clear();
             match self.try_dml_once(statement, values, assume_present, retries > 0) {
                 // The first attempt assumed that the row cache is up to date. If it was not, the result is a
                 // conflict or a duplicate key, so retry those without the assumption. Never retry an unknown
@@ -508,7 +508,9 @@ impl Session {
 
     /// Returns the statement's reserved AUTO_INCREMENT values to the counter.
     fn release_auto_increment_values(&self) {
-        for (table, first, count) in self.context.session.lock().reserved_auto_increment.drain(..).rev() {
+        for (table, first, count) in
+            self.context.session.lock().statement.reserved_auto_increment.drain(..).rev()
+        {
             self.store.release_auto_increment(table, first, count);
         }
     }

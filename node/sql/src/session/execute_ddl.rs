@@ -128,7 +128,7 @@ impl Session {
             let session = self.context.session.lock();
             let variables = &session.variables;
             let foreign_keys = variables.get_int("foreign_key_checks") != 0;
-            (variables.is_strict(), foreign_keys, session.statement_micros, variables.zone())
+            (variables.is_strict(), foreign_keys, session.statement.start_micros, variables.zone())
         };
         let administrator = self.context.instance.administrator.current();
         let mut executor = DdlExecutor {

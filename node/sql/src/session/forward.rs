@@ -37,12 +37,12 @@ impl Session {
     /// Returns whether the statement must be forwarded to the writer. Statements that Aurora does not forward
     /// are refused.
     pub(super) fn should_forward(&mut self, statement: &Statement) -> SqlResult<bool> {
-        if self.transaction_forwarded
+        if self.transaction.is_forwarded
             && self.store.is_writable()
             && !matches!(statement, Statement::Transaction(_))
         {
             // This instance has been promoted, so the transaction on the old writer is lost.
-            (self.transaction_forwarded, self.forwarder) = (false, None);
+            (self.transaction.is_forwarded, self.forwarder) = (false, None);
             self.reset_transaction();
             return Err(SqlError::deadlock());
         }
@@ -50,7 +50,7 @@ impl Session {
             return Ok(false);
         }
         // A transaction that is open on the writer may finish after forwarding is switched off.
-        if !self.transaction_forwarded
+        if !self.transaction.is_forwarded
             && !self.context.session.lock().variables.is_enabled("borealis_local_write_forwarding")
         {
             return Ok(false);
@@ -73,7 +73,7 @@ impl Session {
         let needs_writer = |query: &Query| {
             query.locking
                 || query.calls_stored_functions
-                || self.transaction_forwarded && !query.tables.is_empty()
+                || self.transaction.is_forwarded && !query.tables.is_empty()
         };
         Ok(match statement {
             Statement::Insert(_)
@@ -85,7 +85,12 @@ impl Session {
                 needs_writer(query)
             }
             Statement::Set(items) if items.iter().filter_map(SetItem::query).any(needs_writer) => {
-                let is_local = |item: &SetItem| matches!(item, SetItem::Variable { scope, name, .. } if *scope == VariableScope::Global || name == READ_CONSISTENCY);
+                let is_local = |item: &SetItem| match item {
+                    SetItem::Variable { scope, name, .. } => {
+                        *scope == VariableScope::Global || name == READ_CONSISTENCY
+                    }
+                    _ => false,
+                };
                 if items.iter().any(is_local) {
                     return Err(not_forwardable_error());
                 }
@@ -102,13 +107,13 @@ impl Session {
         let needs_writer = match statement {
             Statement::Ddl(ddl) if self.is_local_ddl(ddl) => match ddl {
                 Ddl::CreateTable { select: Some(select), .. } => {
-                    self.transaction_forwarded
+                    self.transaction.is_forwarded
                         && select.query.tables.iter().any(|used| is_stored(used.table.id))
                 }
                 _ => false,
             },
             _ if !self.has_local_tables() => return Ok(false),
-            Statement::CallProcedure(_) => self.transaction_forwarded,
+            Statement::CallProcedure(_) => self.transaction.is_forwarded,
             Statement::Set(items) => {
                 let is_local = |query: &Query| {
                     query.calls_stored_functions || query.tables.iter().any(|used| is_local_id(used.table.id))
@@ -120,12 +125,12 @@ impl Session {
                 if !queries().any(is_local) {
                     return Ok(false);
                 }
-                self.transaction_forwarded && queries().any(is_shared)
+                self.transaction.is_forwarded && queries().any(is_shared)
             }
             Statement::Query(query) | Statement::SelectInto(query, _) | Statement::Do(query)
                 if query.calls_stored_functions =>
             {
-                self.transaction_forwarded
+                self.transaction.is_forwarded
             }
             _ => {
                 let tables = statement_tables(statement);
@@ -133,7 +138,8 @@ impl Session {
                     return Ok(false);
                 }
                 // This replica cannot see the uncommitted rows of a transaction on the writer.
-                let needs_writer = |id, is_locked| is_stored(id) && (is_locked || self.transaction_forwarded);
+                let needs_writer =
+                    |id, is_locked| is_stored(id) && (is_locked || self.transaction.is_forwarded);
                 statement.is_update() && !changes_only_local_tables(statement)
                     || tables.iter().any(|(table, is_locked)| needs_writer(table.id, *is_locked))
             }
@@ -167,7 +173,7 @@ impl Session {
                 });
             match result {
                 // The writer closed an idle connection, or the writer has changed. Reconnect and retry.
-                Err(ForwardRequestError::Refused(_)) if !is_new && !self.transaction_forwarded => {
+                Err(ForwardRequestError::Refused(_)) if !is_new && !self.transaction.is_forwarded => {
                     self.forwarder = None
                 }
                 result => break result,
@@ -203,7 +209,7 @@ impl Session {
             }
             (result, _) => {
                 self.forwarder = None;
-                let was_open = std::mem::take(&mut self.transaction_forwarded);
+                let was_open = std::mem::take(&mut self.transaction.is_forwarded);
                 let error = match result {
                     Err(ForwardRequestError::Cancelled(error)) => error,
                     // The connection to the writer is lost, so the writer rolls back the open transaction.
@@ -225,10 +231,10 @@ impl Session {
 
     /// Adopts the writer's transaction state, which an error or a stored procedure may have changed.
     fn follow_writer_transaction(&mut self, is_open: bool) {
-        let was_open = std::mem::replace(&mut self.transaction_forwarded, is_open);
+        let was_open = std::mem::replace(&mut self.transaction.is_forwarded, is_open);
         if is_open && !self.keeps_transaction_open() {
             self.start_transaction(None);
-        } else if !is_open && (was_open || self.explicit_transaction || !self.in_transaction()) {
+        } else if !is_open && (was_open || self.transaction.is_explicit || !self.in_transaction()) {
             self.reset_transaction();
         }
     }
@@ -270,9 +276,9 @@ impl Session {
             roles: session.roles.clone(),
             database: session.database.clone(),
             matched_rows_count: self.found_rows,
-            explicit: self.explicit_transaction,
-            isolation: self.next_isolation.unwrap_or_else(|| session.variables.isolation()),
-            read_only: self.read_only,
+            explicit: self.transaction.is_explicit,
+            isolation: self.transaction.next_isolation.unwrap_or_else(|| session.variables.isolation()),
+            read_only: self.transaction.read_only,
             parameters: bound.parameters.len(),
             declared_types: bound.declared_types.to_vec(),
             parameter_names: bound.names.to_vec(),
@@ -303,7 +309,7 @@ impl Session {
     pub(super) fn end_forwarded_transaction(&mut self, statement: &str) -> SqlResult<()> {
         let request = self.encode_request(statement, BindValues::default());
         // This session's transaction has ended, whether or not the writer responds successfully.
-        self.transaction_forwarded = false;
+        self.transaction.is_forwarded = false;
         let kill = self.context.session.lock().kill.clone();
         let Some(mut forwarder) = self.forwarder.take() else { return Err(SqlError::deadlock()) };
         let mut failed = None;
@@ -466,7 +472,7 @@ impl Session {
         self.adopt_variables(request.variables.iter().cloned().zip(own));
         self.apply_forwarded_state(request.carried.clone(), users)?;
         if !self.in_transaction() {
-            self.next_isolation = Some(request.isolation);
+            self.transaction.next_isolation = Some(request.isolation);
             if request.explicit {
                 self.start_transaction(Some(request.read_only));
             }

@@ -134,7 +134,7 @@ impl Session {
             }
             Ok(())
         })?;
-        let now = DateTime::from_micros(self.context.session.lock().statement_micros).format(6);
+        let now = DateTime::from_micros(self.context.session.lock().statement.start_micros).format(6);
         let collation = ty.collation().map_or(8, |collation| collation.info().id);
         let histogram_type = if singleton { "singleton" } else { "equi-height" };
         Ok(format!(

@@ -27,7 +27,7 @@ impl Session {
         let instance = &self.context.instance;
         let (switches, logging) = (&instance.performance.setup, &instance.variables.logging);
         let mut session = self.context.session.lock();
-        session.rows_sent = 0;
+        session.statement.rows_sent = 0;
         if logging.general.load(Ordering::Relaxed) {
             drop(session);
             self.write_query_log("general_log", sql, (Duration::ZERO, &StatementOutcome::default()));
@@ -83,7 +83,7 @@ impl Session {
                 error: error.map(|it| (it.code, it.sqlstate.to_string(), it.message.clone())),
                 warnings: session.warning_count - u64::from(error.is_some()).min(session.warning_count),
                 rows_affected: u64::try_from(session.row_count).unwrap_or(0),
-                rows_sent: session.rows_sent,
+                rows_sent: session.statement.rows_sent,
                 rows_examined: examined,
                 full_scans: scans,
             };

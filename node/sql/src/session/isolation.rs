@@ -24,7 +24,7 @@ impl Session {
             isolation = IsolationLevel::RepeatableRead;
         }
         let txn_options = self.txn_options_with_isolation(isolation);
-        self.catalog_at_begin = self.store.catalog_version();
+        self.transaction.catalog_at_begin = self.store.catalog_version();
         let txn = self.store.begin(txn_options);
         // With one writer, a single statement needs no read locks, because its snapshot is a state that the
         // writer has been in. The same holds for any transaction on a replica. With several writers, snapshots

@@ -128,18 +128,18 @@ impl Session {
             return Err(SqlError::not_serializable());
         }
         let Some(scope) = scope else {
-            if self.explicit_transaction {
+            if self.transaction.is_explicit {
                 let text = "Transaction characteristics can't be changed while a transaction is in progress";
                 return Err(SqlError::new(1568, text));
             }
-            self.next_isolation = isolation.or(self.next_isolation);
-            self.next_read_only = read_only.or(self.next_read_only);
+            self.transaction.next_isolation = isolation.or(self.transaction.next_isolation);
+            self.transaction.next_read_only = read_only.or(self.transaction.next_read_only);
             return Ok(());
         };
         // A session-level setting overrides an earlier one for the next transaction.
-        if scope == VariableScope::Session && !self.explicit_transaction {
-            self.next_isolation = self.next_isolation.filter(|_| isolation.is_none());
-            self.next_read_only = self.next_read_only.filter(|_| read_only.is_none());
+        if scope == VariableScope::Session && !self.transaction.is_explicit {
+            self.transaction.next_isolation = self.transaction.next_isolation.filter(|_| isolation.is_none());
+            self.transaction.next_read_only = self.transaction.next_read_only.filter(|_| read_only.is_none());
         }
         let mut session = self.context.session.lock();
         if let Some(level) = isolation {

@@ -133,8 +133,8 @@ impl Session {
         if !plan.translated.statement.is_diagnostic() {
             let mut session = self.context.session.lock();
             session.clear_warnings();
-            session.last_insert_id_expr = None;
-            session.rand_states.clear();
+            session.statement.last_insert_id_expr = None;
+            session.statement.rand_states.clear();
             // A prepared statement has reported these warnings when it was prepared.
             if bound.is_none() {
                 session.add_warnings(&plan.translated.warnings);

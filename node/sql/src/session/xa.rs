@@ -56,7 +56,7 @@ impl Session {
     }
 
     fn start_xa_branch(&mut self, xid: &Xid, joining: XaStartMode) -> SqlResult<()> {
-        match &mut self.branch {
+        match &mut self.transaction.branch {
             Some(branch) if branch.state == XaState::Idle && joining == XaStartMode::Resume => {
                 if branch.xid != *xid {
                     return Err(unknown_xid_error());
@@ -79,7 +79,8 @@ impl Session {
         if !self.context.instance.active_xids.lock().insert(xid.clone()) {
             return Err(taken());
         }
-        self.branch = Some(XaBranch { xid: xid.clone(), state: XaState::Active, rollback_cause: None });
+        self.transaction.branch =
+            Some(XaBranch { xid: xid.clone(), state: XaState::Active, rollback_cause: None });
         let prepared = self.store.prepared_transactions(self.txn_options());
         if !matches!(&prepared, Ok(names) if names.iter().all(|name| **name != *xid.to_bytes())) {
             self.detach_xa_branch();
@@ -91,11 +92,11 @@ impl Session {
     }
 
     fn xa_branch_with_id(&mut self, xid: &Xid) -> Option<&mut XaBranch> {
-        self.branch.as_mut().filter(|branch| branch.xid == *xid)
+        self.transaction.branch.as_mut().filter(|branch| branch.xid == *xid)
     }
 
     fn xa_branch_in_state(&mut self, state: XaState, xid: &Xid) -> SqlResult<&mut XaBranch> {
-        match &mut self.branch {
+        match &mut self.transaction.branch {
             None => Err(wrong_state_error("NON-EXISTING")),
             Some(branch) if branch.state != state => Err(branch.state_error()),
             Some(branch) if branch.xid != *xid => Err(unknown_xid_error()),
@@ -105,7 +106,7 @@ impl Session {
 
     /// Detaches the XA branch, leaving an ordinary transaction.
     pub(super) fn detach_xa_branch(&mut self) {
-        if let Some(branch) = self.branch.take() {
+        if let Some(branch) = self.transaction.branch.take() {
             self.context.instance.active_xids.lock().remove(&branch.xid);
             self.slot.lock().is_xa_branch = false;
         }
@@ -121,7 +122,7 @@ impl Session {
     }
 
     fn finish_prepared_xa(&mut self, xid: &Xid, commit: bool) -> SqlResult<()> {
-        if let Some(branch) = &self.branch {
+        if let Some(branch) = &self.transaction.branch {
             return Err(branch.state_error());
         }
         if self.in_transaction() {

@@ -52,20 +52,28 @@ impl SetItem {
 impl SessionState {
     /// Starts recording variable changes for a statement that may be retried.
     pub fn begin_retry_scope(&mut self) {
-        self.variable_undo.statement_starts.push(self.variable_undo.entries.len());
+        self.statement.variable_undo.statement_starts.push(self.statement.variable_undo.entries.len());
     }
     /// Stops recording variable changes for the current statement, and merges its undo entries into those of
     /// the enclosing statement.
     pub fn end_retry_scope(&mut self) {
-        let statement_entries =
-            self.variable_undo.entries.split_off(self.variable_undo.current_statement_start());
-        self.variable_undo.statement_starts.pop();
-        statement_entries.into_iter().for_each(|(name, value)| self.variable_undo.record(&name, value));
+        let statement_entries = self
+            .statement
+            .variable_undo
+            .entries
+            .split_off(self.statement.variable_undo.current_statement_start());
+        self.statement.variable_undo.statement_starts.pop();
+        statement_entries
+            .into_iter()
+            .for_each(|(name, value)| self.statement.variable_undo.record(&name, value));
     }
     /// Prepares a retry: restores the user variables and clears the warnings.
     pub fn reset_for_retry(&mut self) {
-        let statement_entries =
-            self.variable_undo.entries.split_off(self.variable_undo.current_statement_start());
+        let statement_entries = self
+            .statement
+            .variable_undo
+            .entries
+            .split_off(self.statement.variable_undo.current_statement_start());
         for (name, value) in statement_entries {
             match value {
                 Some((value, decimal)) => self.put_user_variable(&name, value, decimal),
@@ -82,7 +90,7 @@ impl SessionState {
     pub fn set_user_variable(&mut self, name: &str, value: Value, decimal: bool) -> SqlResult<()> {
         self.reserve_variable_memory(name, &value)?;
         let before = self.put_user_variable(name, value, decimal);
-        self.variable_undo.record(name, before);
+        self.statement.variable_undo.record(name, before);
         self.unreported.other = true;
         Ok(())
     }

@@ -35,7 +35,7 @@ impl Binder<'_> {
                 ends: ends.map(|it| self.plan_value_query(&it)).transpose()?,
             }),
         };
-        self.cacheable = false;
+        self.output.cacheable = false;
         let (made_with, definer) =
             (self.creation_charsets(&event.name.database)?, self.resolve_definer(definer)?);
         let event =

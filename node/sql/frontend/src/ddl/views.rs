@@ -31,7 +31,8 @@ pub fn current_view_columns(
     let ctx = TranslateContext { nested: true, ..*ctx };
     let columns = stack_guard::with_stack_for_statement(view.query.len(), || {
         let mut binder = Binder::new(&ctx, "");
-        binder.collation = Collation::by_name(&view.creation_context.connection).unwrap_or(binder.collation);
+        binder.input.collation =
+            Collation::by_name(&view.creation_context.connection).unwrap_or(binder.input.collation);
         let result_columns = apply_column_names(
             binder.bind_view_query(table, view, &table.name, false, None)?.0.columns,
             &view.columns,

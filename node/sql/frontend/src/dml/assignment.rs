@@ -58,7 +58,7 @@ impl Binder<'_> {
     /// Returns whether a value for a string column may have four-byte characters although the client has declared
     /// `utf8mb3`.
     pub(super) fn may_exceed_client_charset(&self, value: &ExprKind, ty: &ColumnType) -> bool {
-        self.collation.max_char_bytes() == 3
+        self.input.collation.max_char_bytes() == 3
             && self.is_client_text()
             && type_class(ty) == TypeClass::Text
             && *ty != ColumnType::Json
@@ -83,7 +83,7 @@ impl Binder<'_> {
             return value;
         }
         if is_chosen && (to.is_number() || to.is_temporal()) {
-            return TypedExpr::new(value.sql(), varchar(max_char_length(&value.ty), self.collation));
+            return TypedExpr::new(value.sql(), varchar(max_char_length(&value.ty), self.input.collation));
         }
         if is_column && to == TypeClass::Int && from != TypeClass::Time {
             let datetime = ColumnType::DateTime(fsp(&value.ty));

@@ -77,7 +77,7 @@ impl Binder<'_> {
             let defined = &target.table.columns[ordinal];
             let named = &self.scope().tables[destination.table];
             let (source, column) = (named.source.clone(), named.columns[destination.column].name.clone());
-            self.accesses.require(source.as_ref(), &column, Privileges::UPDATE);
+            self.output.accesses.require(source.as_ref(), &column, Privileges::UPDATE);
             // Assigning DEFAULT to a generated column has no effect.
             if defined.generated.is_some() && assignment.value.kind == ExprKind::Default(None) {
                 continue;
@@ -98,9 +98,9 @@ impl Binder<'_> {
             list.push(new_value.sql());
             metas.push(ColumnMeta::expression(defined.name.clone(), new_value.ty));
         }
-        self.target_tables.clear();
+        self.mode.target_tables.clear();
         let scope = self.scopes.pop().unwrap_or_default();
-        self.locking = true;
+        self.output.locking = true;
         let mut select = self.finish_query(&sql!("{}SELECT {}{}", with, Sql::join(list, ","), from), metas);
         select.require_index_tables = self.tables_checked_by_safe_updates(rows, &scope)?;
         for (target, (at, base)) in targets.iter_mut().zip(&changed) {

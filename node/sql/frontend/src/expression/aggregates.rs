@@ -80,7 +80,7 @@ impl Binder<'_> {
         let here = self.scopes.len().saturating_sub(1);
         let use_counts: Vec<usize> = self.scopes.iter().map(|scope| scope.column_uses.len()).collect();
         let referenced_scopes = std::mem::take(&mut self.referenced_scopes);
-        let outer = std::mem::replace(&mut self.in_aggregate, call.over.is_none());
+        let outer = std::mem::replace(&mut self.mode.in_aggregate, call.over.is_none());
         // Names in the arguments resolve to columns before select-list aliases.
         let alias_use =
             std::mem::replace(&mut self.scope_mut().alias_lookup, SelectAliasPriority::AfterColumns);
@@ -115,7 +115,7 @@ impl Binder<'_> {
             };
         }
         self.scope_mut().alias_lookup = alias_use;
-        self.in_aggregate = outer;
+        self.mode.in_aggregate = outer;
         self.referenced_scopes |= referenced_scopes;
         if outer && at < here {
             // This aggregate is nested in another. Tell the enclosing aggregate that it uses a value of the
@@ -149,7 +149,7 @@ impl Binder<'_> {
             ));
         }
         let is_allowed_here =
-            !self.in_aggregate && matches!(self.scope().clause, "field list" | "order clause");
+            !self.mode.in_aggregate && matches!(self.scope().clause, "field list" | "order clause");
         let misplaced = (call.over.is_some() && !is_allowed_here).then(|| call.name.clone());
         let misplaced = misplaced.or_else(|| call.args.iter().find_map(find_window_function));
         match misplaced {

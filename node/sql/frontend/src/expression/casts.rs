@@ -134,7 +134,7 @@ impl Binder<'_> {
 
     /// Resolves the target type of a CAST. CHAR without a character set uses the connection's.
     fn resolve_cast_type(&self, ty: &ColumnType) -> ColumnType {
-        let own = Some(self.collation).filter(|own| *own != Collation::binary()).unwrap_or_default();
+        let own = Some(self.input.collation).filter(|own| *own != Collation::binary()).unwrap_or_default();
         match *ty {
             ColumnType::Char { length: u32::MAX, .. } => {
                 ColumnType::Text { kind: LobKind::Long, collation: own }
@@ -210,7 +210,7 @@ impl Binder<'_> {
             TypeClass::Text if value.coercibility == Coercibility::Sysconst || value.is_parameter() => None,
             TypeClass::Text => value.collation(),
             TypeClass::Blob | TypeClass::Null => Some(Collation::binary()),
-            _ => Some(self.collation),
+            _ => Some(self.input.collation),
         };
         if let Some(own) = own.map(|own| own.info().charset).filter(|own| *own != collation.info().charset) {
             return Err(SqlError::wrong_collation(collation.name(), own));

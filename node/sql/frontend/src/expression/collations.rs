@@ -116,7 +116,7 @@ impl Binder<'_> {
         let derived = operands.iter().filter_map(|operand| DerivedCollation::from_expr(operand.borrow()));
         derived
             .reduce(|one, other| one.combine(other).unwrap_or(one))
-            .map_or(self.collation, |derived| derived.collation)
+            .map_or(self.input.collation, |derived| derived.collation)
     }
 
     /// Returns the common collation of the operands, or fails if they are incompatible. If `compares` is set,
@@ -133,7 +133,7 @@ impl Binder<'_> {
         let texts: Vec<(&TypedExpr, DerivedCollation)> =
             texts.filter_map(|text| Some((text, DerivedCollation::from_expr(text)?))).collect();
         let mut all = texts.iter().map(|(_, derived)| *derived);
-        let Some(first) = all.next() else { return Ok(self.collation) };
+        let Some(first) = all.next() else { return Ok(self.input.collation) };
         let common = all
             .try_fold(first, DerivedCollation::combine)
             .filter(|derived| !compares || derived.coercibility != Coercibility::None);

@@ -98,7 +98,7 @@ impl Binder<'_> {
             return Some(text);
         }
         if value.is_derived_from_null() {
-            let text = TypedExpr::new(value.sql(), varchar(1, self.collation));
+            let text = TypedExpr::new(value.sql(), varchar(1, self.input.collation));
             return Some(text.with_coercibility(Coercibility::Numeric));
         }
         if let Some(year) = years::year_of_date(value, other) {
@@ -109,8 +109,11 @@ impl Binder<'_> {
     }
 
     fn binary_as_string(&self, bytes: &TypedExpr) -> TypedExpr {
-        TypedExpr::new(sql!("my_text({})", bytes.sql()), varchar(max_char_length(&bytes.ty), self.collation))
-            .with_coercibility(Coercibility::Numeric)
+        TypedExpr::new(
+            sql!("my_text({})", bytes.sql()),
+            varchar(max_char_length(&bytes.ty), self.input.collation),
+        )
+        .with_coercibility(Coercibility::Numeric)
     }
 
     /// Binds `left op right`, where the operands are scalars or rows.

@@ -98,7 +98,7 @@ impl Binder<'_> {
         let search = TypedExpr::literal(Value::Text(search), ColumnType::Json).sql();
         // Treat the full-text search like a stored function call, because it also runs in the statement's
         // transaction.
-        self.calls_functions = true;
+        self.output.calls_functions = true;
         Ok((sql!("{},{}", search, text), base.key))
     }
 }

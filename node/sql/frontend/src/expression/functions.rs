@@ -315,7 +315,7 @@ impl Binder<'_> {
 
     /// Inside a view with SQL SECURITY DEFINER, returns the view's definer as a `user@host` literal.
     fn view_definer(&self) -> Option<Sql> {
-        let definer = self.definer.as_ref().filter(|_| self.view_depth > 0)?;
+        let definer = self.mode.definer.as_ref().filter(|_| self.mode.view_depth > 0)?;
         Some(Sql::from(quote_text(&definer.to_string())))
     }
 
@@ -354,7 +354,7 @@ impl Binder<'_> {
         for arg in args.iter_mut().filter(|arg| is_binary(arg)) {
             *arg = TypedExpr::new(
                 sql!("my_text({})", arg.sql()),
-                varchar(max_char_length(&arg.ty), self.collation),
+                varchar(max_char_length(&arg.ty), self.input.collation),
             );
         }
     }
@@ -383,7 +383,7 @@ impl Binder<'_> {
             ReturnType::Int | ReturnType::Boolean => TypedExpr::new(sql, ColumnType::BIGINT),
             ReturnType::Unsigned => TypedExpr::new(sql, ColumnType::BIGINT_UNSIGNED),
             ReturnType::Double => TypedExpr::new(sql, ColumnType::DOUBLE),
-            ReturnType::Text => TypedExpr::new(sql, text(self.collation)),
+            ReturnType::Text => TypedExpr::new(sql, text(self.input.collation)),
             ReturnType::SameAsInput if binary => {
                 TypedExpr::new(sql!("CAST({} AS BLOB)", sql), text(Collation::binary()))
             }
@@ -421,12 +421,12 @@ impl Binder<'_> {
 
     /// Binds GROUPING(), which has one bit for each argument that ROLLUP has set to NULL.
     fn bind_grouping_function(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
-        let Some(rolled) = self.rollup.take() else {
+        let Some(rolled) = self.mode.rollup.take() else {
             return Err(SqlError::misused_aggregate());
         };
         let args =
             call.args.iter().map(|arg| self.bind_groupable_expr(arg)).collect::<SqlResult<Vec<_>>>()?;
-        self.rollup = Some(rolled);
+        self.mode.rollup = Some(rolled);
         let bit = |(arg, value)| i64::from(self.is_rolled_up(arg, value));
         let bits = call.args.iter().zip(&args).map(bit).fold(0, |bits, bit| bits * 2 + bit);
         Ok(TypedExpr::new(Sql::from(bits), ColumnType::BIGINT).not_null())
@@ -472,8 +472,8 @@ impl Binder<'_> {
             self.expect_type(arg, super::parameters::parameter_type(&parameter.ty));
             list.push(self.bind_expr(arg)?.as_string());
         }
-        self.calls_functions = true;
-        self.accesses.record_function_call(&database, &call.name);
+        self.output.calls_functions = true;
+        self.output.accesses.record_function_call(&database, &call.name);
         let ty = found.routine.returns.clone().unwrap_or(ColumnType::Null);
         let list = Sql::join(list, ",");
         let sql = match node_sql_parser::parse_characteristics(&found.routine.characteristics)?.deterministic

@@ -44,7 +44,7 @@ impl Binder<'_> {
         let top = is_link && !outer.0;
         let saved_values = if top { std::mem::take(&mut self.chain.saved_values) } else { Vec::new() };
         (self.chain.in_chain, self.chain.height) = (is_link, 0);
-        let statement_len = self.text.len();
+        let statement_len = self.input.text.len();
         let value = with_stack_for_statement(statement_len, || translate(self));
         self.chain.in_chain = outer.0;
         let mut value = value?;

@@ -273,7 +273,7 @@ impl Binder<'_> {
             ParameterType::Date => ColumnType::Date,
             ParameterType::Time => ColumnType::Time(6),
             ParameterType::DateTime => ColumnType::DateTime(6),
-            ParameterType::Text => varchar(16_383, self.collation),
+            ParameterType::Text => varchar(16_383, self.input.collation),
             ParameterType::Bytes => ColumnType::VarBinary(65_535),
         };
         TypedExpr { digits, ..TypedExpr::from_node(TypedExprKind::Parameter(number), ty) }

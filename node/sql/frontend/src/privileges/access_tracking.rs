@@ -284,7 +284,7 @@ impl Binder<'_> {
     /// Checks all accesses that have been recorded for the statement.
     pub(crate) fn authorize_accesses(&mut self, statement: &Statement) -> SqlResult<()> {
         self.record_assigned_trigger_columns(statement)?;
-        let accesses = std::mem::take(&mut self.accesses);
+        let accesses = std::mem::take(&mut self.output.accesses);
         if accesses.tables.is_empty() && accesses.functions.is_empty() {
             return Ok(());
         }
@@ -343,16 +343,17 @@ impl Binder<'_> {
     /// Records an access to a trigger's `NEW.column` or `OLD.column`, which needs the same privileges as the
     /// column itself.
     pub(crate) fn record_trigger_column(&mut self, variable: &str, privilege: Privileges) {
-        let (Some(table), Some((_, column))) = (&self.trigger_table, variable.split_once('.')) else {
+        let (Some(table), Some((_, column))) = (&self.input.trigger_table, variable.split_once('.')) else {
             return;
         };
-        let access = self.accesses.tables.entry((table.database.clone(), table.table.clone())).or_default();
+        let access =
+            self.output.accesses.tables.entry((table.database.clone(), table.table.clone())).or_default();
         access.require(column, privilege);
     }
 
     /// Records the columns of `NEW` that a trigger's statement assigns.
     fn record_assigned_trigger_columns(&mut self, statement: &Statement) -> SqlResult<()> {
-        if self.trigger_table.is_none() {
+        if self.input.trigger_table.is_none() {
             return Ok(());
         }
         let mut targets: Vec<&AssignmentTarget> = Vec::new();
@@ -370,8 +371,12 @@ impl Binder<'_> {
             let written = arguments.filter(|(parameter, _)| parameter.mode != ParameterMode::In);
             targets.extend(written.filter_map(|(_, (_, target))| target.as_ref()));
         }
-        for local in
-            self.locals.clone().iter().filter(|local| targets.contains(&&AssignmentTarget::Local(local.slot)))
+        for local in self
+            .input
+            .locals
+            .clone()
+            .iter()
+            .filter(|local| targets.contains(&&AssignmentTarget::Local(local.slot)))
         {
             self.record_trigger_column(&local.name, Privileges::UPDATE);
         }

@@ -176,7 +176,7 @@ impl Binder<'_> {
         if is_duplicate && !table.alias.is_empty() {
             return Err(SqlError::non_unique_table_alias(&table.alias));
         }
-        if let Some(shown) = &mut self.explain_tables {
+        if let Some(shown) = &mut self.output.explain_tables {
             let (sql, alias) = (table.sql.clone(), table.alias.clone());
             shown.push(ExplainTable { sql, alias, definition: table.table.clone() });
         }
@@ -210,7 +210,7 @@ impl Binder<'_> {
         let usage = match locking {
             _ if changed => TableUsage::Change,
             // As in MySQL, locking the rows of a view needs only the SELECT privilege on its base tables.
-            Some(locking) if !locking.share && self.view_depth == 0 => TableUsage::Lock,
+            Some(locking) if !locking.share && self.mode.view_depth == 0 => TableUsage::Lock,
             _ => TableUsage::Read,
         };
         let access = match locking {
@@ -223,11 +223,11 @@ impl Binder<'_> {
                 LockWaitPolicy::SkipLocked if locking.share => TableAccess::ShareSkipLocked,
                 LockWaitPolicy::SkipLocked => TableAccess::SkipLocked,
             },
-            None => self.access,
+            None => self.mode.access,
         };
         self.check_table_lock(name, visible_name, access.is_exclusive())?;
         let table = self.resolve_visible_table(command, name)?;
-        self.accesses.record_table(&table, usage, self.ctx.session);
+        self.output.accesses.record_table(&table, usage, self.ctx.session);
         if !partitions.is_empty() && table.partitioning.is_none() {
             return Err(SqlError::partition_clause_on_nonpartitioned());
         }
@@ -277,9 +277,9 @@ impl Binder<'_> {
                     || changed.view.is_some()
                     || changed.alias.eq_ignore_ascii_case(visible_name))
         };
-        let Some(changed) = self.target_tables.iter().find(is_changed) else { return Ok(()) };
+        let Some(changed) = self.mode.target_tables.iter().find(is_changed) else { return Ok(()) };
         let TargetTable { alias, view, statement, .. } = changed;
-        let by = match (view, &self.outermost_view) {
+        let by = match (view, &self.mode.outermost_view) {
             (Some(one), Some((_, other))) if one.id == other.id => None,
             (_, Some((read, _))) => Some(read),
             (Some(_), None) => Some(alias),
@@ -305,14 +305,14 @@ impl Binder<'_> {
         };
         let condition = all.predicate_for_names(table, partitions)?;
         // Bind the partition condition with only the table's own columns in scope.
-        let (scopes, locals) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.locals));
+        let (scopes, locals) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.input.locals));
         let mut own = Scope::new();
         own.push(scope_table.clone());
         self.scopes.push(own);
-        let muted = self.accesses.set_recording_disabled(true);
+        let muted = self.output.accesses.set_recording_disabled(true);
         let filter = self.bind_condition(&parse_expression_text(&condition)?);
-        self.accesses.set_recording_disabled(muted);
-        (self.scopes, self.locals) = (scopes, locals);
+        self.output.accesses.set_recording_disabled(muted);
+        (self.scopes, self.input.locals) = (scopes, locals);
         let name = &scope_table.sql;
         Ok(sql!("(SELECT {}.*,{}._k FROM {} WHERE {}) AS {}", name, name, sql, filter?, name))
     }
@@ -332,7 +332,7 @@ impl Binder<'_> {
         // next one twice.
         self.ctx.session.kill.check()?;
         // Limit the nesting depth, because replacing a view can create a cycle of views.
-        if self.view_depth == MAX_VIEW_DEPTH {
+        if self.mode.view_depth == MAX_VIEW_DEPTH {
             return Err(SqlError::too_high_level_of_nesting());
         }
         let (statement, _) = parse(&view.query, SqlMode::from_stored(&view.sql_mode))?;
@@ -343,8 +343,8 @@ impl Binder<'_> {
             query.locking = vec![LockingClause { tables: Vec::new(), ..locking.clone() }];
         }
         let (scopes, named) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.ctes));
-        let text = std::mem::replace(&mut self.text, Cow::Owned(view.query.clone()));
-        let database = self.database.replace(view.database.clone());
+        let text = std::mem::replace(&mut self.input.text, Cow::Owned(view.query.clone()));
+        let database = self.mode.database.replace(view.database.clone());
         let merged = !view.temptable && is_mergeable(&query);
         let list = match &query.body {
             // A view's ORDER BY may read select items that the statement does not use, so in such a view all
@@ -352,35 +352,35 @@ impl Binder<'_> {
             QueryBody::Select(select) if merged && query.order_by.is_empty() => Some(&**select),
             _ => None,
         };
-        let accesses = std::mem::replace(&mut self.accesses, AccessedObjects::for_view(list));
-        let locals = std::mem::take(&mut self.locals);
+        let accesses = std::mem::replace(&mut self.output.accesses, AccessedObjects::for_view(list));
+        let locals = std::mem::take(&mut self.input.locals);
         let definer = match view.invoker {
-            true => self.definer.clone(),
-            false => self.definer.replace(AccountName::from_definer(&view.definer)),
+            true => self.mode.definer.clone(),
+            false => self.mode.definer.replace(AccountName::from_definer(&view.definer)),
         };
         // A LOCAL CHECK OPTION ignores the conditions of underlying views that have no CHECK OPTION.
         let options = SelectOptions {
-            unfiltered: self.local_check && self.view_depth > 0 && view.check.is_none(),
+            unfiltered: self.mode.local_check && self.mode.view_depth > 0 && view.check.is_none(),
             expose_bases: changed
                 && !view.temptable
                 && may_be_updatable(&query)
                 && !where_subquery_reads_own_table(&query.body),
             ..SelectOptions::default()
         };
-        self.view_depth += 1;
-        let outermost = self.outermost_view.is_none();
-        self.outermost_view.get_or_insert_with(|| (visible_name.to_owned(), table.clone()));
+        self.mode.view_depth += 1;
+        let outermost = self.mode.outermost_view.is_none();
+        self.mode.outermost_view.get_or_insert_with(|| (visible_name.to_owned(), table.clone()));
         let selected = match merged {
             true => self.bind_merged_query(&query, options),
             false => self.bind_derived_query(&query, options),
         };
         if outermost {
-            self.outermost_view = None;
+            self.mode.outermost_view = None;
         }
-        self.view_depth -= 1;
-        (self.scopes, self.ctes, self.text, self.database) = (scopes, named, text, database);
-        (self.locals, self.definer) = (locals, definer);
-        let accesses = std::mem::replace(&mut self.accesses, accesses);
+        self.mode.view_depth -= 1;
+        (self.scopes, self.ctes, self.input.text, self.mode.database) = (scopes, named, text, database);
+        (self.input.locals, self.mode.definer) = (locals, definer);
+        let accesses = std::mem::replace(&mut self.output.accesses, accesses);
         Ok((selected?, accesses))
     }
 
@@ -401,7 +401,7 @@ impl Binder<'_> {
                 _ => error,
             })?;
         let metas = apply_column_names(selected.columns, &view.columns)?;
-        self.accesses.record_view(table, metas.iter().map(|meta| meta.name.as_str()), accesses);
+        self.output.accesses.record_view(table, metas.iter().map(|meta| meta.name.as_str()), accesses);
         // Record the view as a dependency, so that replacing it invalidates the plan.
         self.register_table_use(table, TableAccess::Snapshot, sql_name);
         let database = Some(table.database.clone());
@@ -479,10 +479,10 @@ impl Binder<'_> {
         let on = match (condition, kind) {
             (JoinCondition::On(expr), _) => {
                 self.scope_mut().hidden_prefix = begin;
-                let changed = self.target_tables.clone();
+                let changed = self.mode.target_tables.clone();
                 self.record_target_tables();
                 let condition = self.bind_filter(expr)?;
-                self.target_tables = changed;
+                self.mode.target_tables = changed;
                 self.scope_mut().hidden_prefix = outside;
                 sql!(" ON {}", condition)
             }

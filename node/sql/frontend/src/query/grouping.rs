@@ -284,7 +284,7 @@ impl Binder<'_> {
     ) -> Vec<ColumnRef> {
         let scope = self.scope();
         let extreme = |item: &BoundSelectItem| item.expr.as_ref().is_some_and(has_min_or_max);
-        if self.only_full_group_by
+        if self.input.only_full_group_by
             || select.group_by.is_empty()
             || !scope.has_aggregates
             || !items.iter().any(extreme)
@@ -328,7 +328,8 @@ impl Binder<'_> {
         items: &[BoundSelectItem],
     ) -> SqlResult<()> {
         let (scope, grouped) = (self.scope(), !select.group_by.is_empty());
-        let is_enforced = self.only_full_group_by && (grouped || scope.has_aggregates || select.distinct);
+        let is_enforced =
+            self.input.only_full_group_by && (grouped || scope.has_aggregates || select.distinct);
         if !is_enforced || scope.column_uses.is_empty() {
             return Ok(());
         }

@@ -143,9 +143,10 @@ impl Binder<'_> {
         options: SelectOptions,
     ) -> SqlResult<BoundQuery> {
         reject_into(query)?;
-        let (aggregate, duplicate) = (std::mem::take(&mut self.in_aggregate), self.duplicate.take());
+        let (aggregate, duplicate) =
+            (std::mem::take(&mut self.mode.in_aggregate), self.mode.duplicate.take());
         let selected = self.bind_nested_query(options.scalar, |binder| binder.bind_query(query, options))?;
-        (self.in_aggregate, self.duplicate) = (aggregate, duplicate);
+        (self.mode.in_aggregate, self.mode.duplicate) = (aggregate, duplicate);
         Ok(selected)
     }
 
@@ -156,9 +157,9 @@ impl Binder<'_> {
         options: SelectOptions,
     ) -> SqlResult<BoundQuery> {
         // A derived table is materialized before any row changes, so it may read the target tables.
-        let changed = std::mem::take(&mut self.target_tables);
+        let changed = std::mem::take(&mut self.mode.target_tables);
         let selected = self.bind_merged_query(query, options)?;
-        self.target_tables = changed;
+        self.mode.target_tables = changed;
         Ok(selected)
     }
 
@@ -190,7 +191,7 @@ impl Binder<'_> {
     }
 
     pub(crate) fn bind_query(&mut self, query: &Query, options: SelectOptions) -> SqlResult<BoundQuery> {
-        with_stack_for_statement(self.text.len(), || self.bind_query_with_ctes(query, options))
+        with_stack_for_statement(self.input.text.len(), || self.bind_query_with_ctes(query, options))
     }
 
     fn bind_query_with_ctes(&mut self, query: &Query, options: SelectOptions) -> SqlResult<BoundQuery> {
@@ -203,7 +204,7 @@ impl Binder<'_> {
 
     fn bind_query_after_ctes(&mut self, query: &Query, options: SelectOptions) -> SqlResult<BoundQuery> {
         if !query.locking.is_empty() {
-            self.locking = true;
+            self.output.locking = true;
             if let QueryBody::Set { .. } = &query.body {
                 return self.bind_query_after_ctes(&move_locking_to_last_operand(query), options);
             }
@@ -242,7 +243,7 @@ impl Binder<'_> {
 
     pub(crate) fn bind_limit(&mut self, limit: Option<&Limit>) -> SqlResult<LimitClause> {
         let Some(limit) = limit else { return Ok(LimitClause::default()) };
-        self.has_limit = true;
+        self.output.has_limit = true;
         let mut number = |expr: &Expr| -> SqlResult<Sql> {
             let value = match &expr.kind {
                 ExprKind::Int(n) => {
@@ -313,7 +314,7 @@ impl Binder<'_> {
         let filter = self.add_match_markers(filter);
         self.record_group_expressions(select)?;
         self.enter_clause("field list", SelectAliasPriority::No);
-        let outer = self.rollup.clone();
+        let outer = self.mode.rollup.clone();
         let keys = match context.rollup_level {
             Some(rollup_level) => self.begin_rollup_level(select, rollup_level)?,
             None => Vec::new(),
@@ -341,7 +342,7 @@ impl Binder<'_> {
             list.push(sql!("{} AS k{},{} AS g{}", key.sql(), n, u8::from(*is_rolled_up), n));
             columns.push(key.result_metadata(String::new()));
         }
-        self.rollup = outer;
+        self.mode.rollup = outer;
         let base_mapping = (options.expose_bases && clauses.is_plain_scan)
             .then(|| self.map_view_to_base_tables(&items, &mut list));
         let level = context.recursion.map(|recursion| self.next_level(recursion.cte_name));

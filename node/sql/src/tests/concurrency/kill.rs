@@ -53,8 +53,9 @@ fn the_time_limit_ends_functions_that_take_long_on_one_row() {
     client.run(
         "SET @text = REPEAT('a', 1000000), @part = CONCAT(REPEAT('a', 500000), 'b'), \
          @zeros = CONCAT('[', REPEAT('0,', 100000), '1]'), @ones = CONCAT('[', REPEAT('1,', 100000), '1]'), \
-         @twos = REPLACE(@ones, '1', '2'), @xml = CONCAT(REPEAT('<a>1', 30000), REPEAT('</a>', 30000))",
+         @xml = CONCAT(REPEAT('<a>1', 30000), REPEAT('</a>', 30000))",
     );
+    client.run("SET @twos = REPLACE(@ones, '1', '2')");
     for call in [
         "endless()",
         "@text LIKE CONCAT('%', @part)",

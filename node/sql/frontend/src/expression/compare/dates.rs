@@ -172,7 +172,7 @@ impl Binder<'_> {
     pub(crate) fn shift_to_session_time_zone<'t>(&mut self, text: &'t str) -> Cow<'t, str> {
         let local = apply_utc_offset(Cow::Borrowed(text), || self.ctx.session.variables.zone());
         // A converted literal depends on the session's time zone, so the plan cannot be cached.
-        self.cacheable &= matches!(local, Cow::Borrowed(_));
+        self.output.cacheable &= matches!(local, Cow::Borrowed(_));
         local
     }
 

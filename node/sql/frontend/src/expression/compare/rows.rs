@@ -94,7 +94,7 @@ impl<'a> Binder<'a> {
             (TypeClass::Int, TypeClass::Decimal | TypeClass::Text) => right.cast(&ColumnType::BIGINT),
             (TypeClass::Text | TypeClass::Blob, r) if r.is_number() || r.is_temporal() => {
                 let text = sql!("my_text({})", right.as_string());
-                TypedExpr::new(text, varchar(max_char_length(&right.ty), self.collation))
+                TypedExpr::new(text, varchar(max_char_length(&right.ty), self.input.collation))
             }
             _ => right,
         }

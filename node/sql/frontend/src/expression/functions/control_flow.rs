@@ -128,7 +128,7 @@ impl Binder<'_> {
         let is_text =
             |value: &TypedExpr| type_class(&value.ty) == TypeClass::Text && value.ty != ColumnType::Json;
         // `CASE json WHEN 'text'` compares strings, unlike `json = 'text'`.
-        let long_text = ColumnType::Text { kind: LobKind::Long, collation: self.collation };
+        let long_text = ColumnType::Text { kind: LobKind::Long, collation: self.input.collation };
         let document = compared.first().filter(|operand| operand.ty == ColumnType::Json);
         let document = document.map(|operand| TypedExpr::new(operand.sql(), long_text));
         self.unify_operand_collations(&mut compared, "case")?;
@@ -147,7 +147,7 @@ impl Binder<'_> {
 
     /// Converts a number or date to a string in the connection's collation.
     pub(crate) fn as_connection_string(&self, value: &TypedExpr) -> TypedExpr {
-        TypedExpr::new(value.as_string(), varchar(max_char_length(&value.ty), self.collation))
+        TypedExpr::new(value.as_string(), varchar(max_char_length(&value.ty), self.input.collation))
             .with_coercibility(Coercibility::Numeric)
     }
 
@@ -164,7 +164,7 @@ impl Binder<'_> {
             // NULLIF returns a temporal value as a string.
             ty if is_temporal => varchar(
                 max_char_length(ty),
-                Collation::by_name("latin1_swedish_ci").unwrap_or(self.collation),
+                Collation::by_name("latin1_swedish_ci").unwrap_or(self.input.collation),
             ),
             ColumnType::Year => INT_UNSIGNED,
             ty => returned_argument_type(ty),
@@ -236,7 +236,7 @@ impl Binder<'_> {
         let (ty, forms) = self.coerce_to_common_type(&args);
         let ty = bit_to_unsigned(ty);
         let collation = match type_class(&ty) {
-            TypeClass::Text => ty.collation().unwrap_or(self.collation).sqlite_name(),
+            TypeClass::Text => ty.collation().unwrap_or(self.input.collation).sqlite_name(),
             _ => ty.sqlite_collation(),
         };
         let sql = self.evaluate_in_order(forms, |mut forms| {
@@ -278,7 +278,7 @@ impl Binder<'_> {
         let binary = args.iter().any(binary);
         let collation = if binary { "BINARY" } else { self.common_collation(&args).sqlite_name() };
         let length = args.iter().map(TypedExpr::max_chars).max().unwrap_or(0);
-        let text = varchar(length, self.collation);
+        let text = varchar(length, self.input.collation);
         let list = Sql::join(args.iter().map(|arg| arg.coerce_to(&text)), ",");
         let operands = sql!("('{}',{},{},{})", sql_function, digits, quote_text(collation), list);
         let date = sql!("extreme_date{}", &operands);

@@ -40,7 +40,7 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
         // HEX of a number converts its value, not its string form.
         args[0] = TypedExpr::new(args[0].as_bitwise_operand(), ColumnType::BIGINT);
         let digits = binder.bind_by_signature(call, args)?;
-        Ok(TypedExpr { ty: varchar(16, binder.collation), ..digits })
+        Ok(TypedExpr { ty: varchar(16, binder.input.collation), ..digits })
     }),
     special_case_function("instr", (2, 3), |binder, call| binder.bind_locate(call, 1, 0))
         .digits(11)
@@ -138,7 +138,7 @@ impl Binder<'_> {
         // Only the collation of the searched string determines case sensitivity.
         let collation = match type_class(&args[text].ty) {
             TypeClass::Blob => "BINARY",
-            _ => args[text].collation().unwrap_or(self.collation).sqlite_name(),
+            _ => args[text].collation().unwrap_or(self.input.collation).sqlite_name(),
         };
         let from = args.get(2).map_or_else(|| Sql::from(1), TypedExpr::as_string);
         let sql = sql!(
@@ -214,7 +214,7 @@ impl Binder<'_> {
                     charset_default_collation(charset)?;
                 }
                 let text = sql!("text_in({},{})", quote_text(charset), char);
-                Ok(TypedExpr::new(text, varchar(length, self.collation)))
+                Ok(TypedExpr::new(text, varchar(length, self.input.collation)))
             }
             _ => Ok(TypedExpr::new(char, ColumnType::VarBinary(length))),
         }
@@ -224,10 +224,10 @@ impl Binder<'_> {
         let args = self.bind_args(call)?;
         let charset_collation = match (&args[0].ty, type_class(&args[0].ty)) {
             (ColumnType::Json, _) if !args[0].is_table_column() => {
-                Collation::by_name("utf8mb4_bin").unwrap_or(self.collation)
+                Collation::by_name("utf8mb4_bin").unwrap_or(self.input.collation)
             }
             (ColumnType::Json, _) => Collation::binary(),
-            (_, TypeClass::Text) => args[0].collation().unwrap_or(self.collation),
+            (_, TypeClass::Text) => args[0].collation().unwrap_or(self.input.collation),
             _ => Collation::binary(),
         };
         let text = if call.name == "collation" {

@@ -45,7 +45,10 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     special_case_function("get_format", (1, 1), |binder, call| {
         let kind = quote_text(call.keyword.as_deref().unwrap_or_default());
         let args = binder.bind_temporal_args(call)?;
-        Ok(TypedExpr::new(sql!("get_format({},{})", kind, args[0].sql()), varchar(17, binder.collation)))
+        Ok(TypedExpr::new(
+            sql!("get_format({},{})", kind, args[0].sql()),
+            varchar(17, binder.input.collation),
+        ))
     }),
     special_case_function("maketime", (3, 3), |binder, call| {
         let args = binder.bind_seconds_args(call)?;
@@ -249,7 +252,7 @@ impl Binder<'_> {
         let ty = match type_class(&args[0].ty) {
             TypeClass::Time => ColumnType::Time(precision),
             TypeClass::DateTime | TypeClass::Date => ColumnType::DateTime(precision),
-            _ => varchar(29, self.collation),
+            _ => varchar(29, self.input.collation),
         };
         let is_text = type_class(&ty) == TypeClass::Text;
         // A string result shows fractional seconds only if they are not zero.
@@ -338,7 +341,7 @@ impl Binder<'_> {
         let args = self.bind_seconds_args(call)?;
         let sql = sql!("from_unixtime({})", Sql::join(args.iter().map(TypedExpr::sql), ","));
         if args.len() == 2 {
-            return Ok(TypedExpr::new(sql, varchar(255, self.collation)));
+            return Ok(TypedExpr::new(sql, varchar(255, self.input.collation)));
         }
         let scale = seconds_fraction_digits(&args[0]);
         Ok(TypedExpr::new(sql!("to_datetime({},{})", sql, scale), ColumnType::DateTime(scale)))
@@ -402,7 +405,7 @@ impl Binder<'_> {
             TypeClass::Time => (digits.to_string(), ColumnType::DateTime(digits)),
             // Date arithmetic on a string returns a string, which includes a time of day if the argument or
             // the interval unit has one.
-            _ => (if has_date_unit { "s" } else { "S" }.to_owned(), varchar(29, self.collation)),
+            _ => (if has_date_unit { "s" } else { "S" }.to_owned(), varchar(29, self.input.collation)),
         };
         let at = match type_class(&base.ty) {
             TypeClass::Time if !has_date_unit => base.sql(),

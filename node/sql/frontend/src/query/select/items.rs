@@ -50,12 +50,14 @@ impl Binder<'_> {
         scope.all_aliases = select.items.iter().filter_map(SelectListItem::alias).collect();
         // In a view that is merged into the outer query, a plain column counts as read, for privilege checks,
         // only if the outer statement uses it.
-        let defers = self.accesses.defers_column_reads_of(select);
+        let defers = self.output.accesses.defers_column_reads_of(select);
         for item in &select.items {
             self.scope_mut().item_number = items.len() + 1;
             let deferred = defers && item.expr().is_none_or(|expr| self.find_column_ref(expr).is_some());
-            let muted =
-                self.accesses.set_recording_disabled(deferred || self.accesses.is_recording_disabled());
+            let muted = self
+                .output
+                .accesses
+                .set_recording_disabled(deferred || self.output.accesses.is_recording_disabled());
             match item {
                 SelectListItem::Star(qualifier) => self.bind_star(qualifier, &mut items)?,
                 SelectListItem::Expr(expr, alias) => {
@@ -63,11 +65,11 @@ impl Binder<'_> {
                     items.push(item);
                 }
             }
-            self.accesses.set_recording_disabled(muted);
+            self.output.accesses.set_recording_disabled(muted);
         }
         if defers {
             let sources = items.iter().map(|item| self.column_source(item.column_ref?)).collect();
-            self.accesses.set_column_sources(sources);
+            self.output.accesses.set_column_sources(sources);
         }
         Ok(items)
     }
@@ -150,9 +152,10 @@ impl Binder<'_> {
         }
         for (t, c) in column_refs.iter().copied() {
             let column = &scope.tables[t].columns[c];
-            self.accesses.record_column_read(scope.tables[t].source.as_ref(), &column.name);
+            self.output.accesses.record_column_read(scope.tables[t].source.as_ref(), &column.name);
             let mut value = scope.tables[t].column(c);
-            if self.rollup.iter().flat_map(|rolled| &rolled.rolled_up).any(|(_, sql)| *sql == column.sql) {
+            if self.mode.rollup.iter().flat_map(|rolled| &rolled.rolled_up).any(|(_, sql)| *sql == column.sql)
+            {
                 value = TypedExpr::null(value.ty);
             }
             let mut meta = value.result_metadata(column.name.clone());

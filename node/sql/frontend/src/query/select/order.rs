@@ -82,7 +82,7 @@ impl Binder<'_> {
         items: &[BoundSelectItem],
     ) -> SqlResult<bool> {
         let calls = |item: &BoundSelectItem| item.expr.as_ref().is_some_and(calls_stored_function);
-        if !self.calls_functions
+        if !self.output.calls_functions
             || !items.iter().any(calls)
             || items.iter().any(BoundSelectItem::has_window_function)
             || context.options.expose_bases

@@ -105,7 +105,7 @@ impl Binder<'_> {
         let mut keys: Vec<(TypedExpr, bool)> = terms.into_iter().map(|(_, value)| (value, false)).collect();
         keys.extend(rolled_up.iter().map(|(_, value)| (TypedExpr::null(value.ty.clone()), true)));
         let rolled_up = rolled_up.into_iter().map(|(expr, value)| (expr, value.sql())).collect();
-        self.rollup = Some(RollupLevel { rolled_up, grouped });
+        self.mode.rollup = Some(RollupLevel { rolled_up, grouped });
         Ok(keys)
     }
 }

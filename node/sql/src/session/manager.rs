@@ -1,0 +1,199 @@
+//! Opens sessions.
+
+use std::collections::{HashMap, HashSet};
+use std::hash::{BuildHasher, Hasher, RandomState};
+use std::sync::Arc;
+
+use node_locks::Mutex;
+use node_locks::memory_budget::MemoryReservation;
+use node_sql_catalog::accounts::{Account, Accounts};
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::context::{InstanceState, KillSignal, SessionContext, SessionState, StatementState};
+use node_sql_catalog::name_case::VolumeSettings;
+use node_sql_catalog::session::forwarding::WriteForwardingEndpoint;
+use node_sql_catalog::session::profiling::Profiles;
+use node_sql_catalog::session::tracking::UnreportedChanges;
+use node_sql_catalog::storage::row_store::{ReadFreshness, RowStore};
+use node_sql_catalog::variables::SessionVariables;
+use node_sql_types::error::{SqlError, SqlResult};
+
+use crate::connection::QueryEngine;
+use crate::schema::SchemaCache;
+use crate::virtual_table::SystemTableProvider;
+
+use super::background_tasks::BackgroundTasks;
+use super::locks::ExplicitLocks;
+use super::plan_cache::PlanCache;
+use super::store::SessionStore;
+use super::{Session, SessionInterrupt, TransactionState, now_micros};
+
+/// Opens sessions and holds the state that all sessions of an instance share.
+pub struct SessionManager {
+    pub(super) store: Arc<dyn RowStore>,
+    pub(super) instance: Arc<InstanceState>,
+    pub(super) schema: Arc<SchemaCache>,
+    pub(super) incarnation: u64,
+    pub(super) background: Arc<BackgroundTasks>,
+}
+
+impl SessionManager {
+    /// Creates a session manager for a row store.
+    pub fn new(store: Arc<dyn RowStore>, instance: Arc<InstanceState>) -> Self {
+        let schema = Arc::new(SchemaCache::new(store.clone(), instance.clone()));
+        let incarnation = RandomState::new().build_hasher().finish();
+        Self { store, instance, schema, incarnation, background: Arc::default() }
+    }
+    /// Changes the administrator's name or password. This takes effect at the next login.
+    pub fn set_administrator(&self, user: &str, password: &str) {
+        self.instance.administrator.set(Account::administrator(user, password));
+        self.schema.invalidate_accounts();
+    }
+    /// Returns whether this instance accepts writes.
+    pub fn writable(&self) -> bool {
+        self.store.is_writable()
+    }
+    /// Returns the account that matches a user and client host. While the cluster's storage is unreadable,
+    /// only the administrator's account is found.
+    pub fn account(&self, user: &str, host: &str) -> Option<Account> {
+        let found = |freshness| {
+            let known = self.schema.catalog_view_for_login(freshness).accounts();
+            let accounts = known.unwrap_or_else(|error| {
+                tracing::warn!(%error, "cannot read the accounts; only the administrator can log in");
+                Arc::new(Accounts::new(Vec::new(), &self.instance.administrator.current()))
+            });
+            accounts.find_for_login(user, host).cloned()
+        };
+        found(ReadFreshness::Local).or_else(|| found(ReadFreshness::Global))
+    }
+    /// Opens a client session. Fails with 1045 if the account does not exist, and with 1049 if the database
+    /// does not.
+    pub fn open(
+        &self,
+        connection_id: u64,
+        user: &str,
+        client_host: &str,
+        database: Option<&str>,
+    ) -> SqlResult<Session> {
+        let account = self.account(user, client_host).ok_or_else(|| {
+            let text = format!("Access denied for user '{user}'@'{client_host}' (using password: YES)");
+            SqlError::new(1045, text)
+        })?;
+        let (account_name, rules) = (account.name.clone(), account.policy.clone());
+        let mut session = self.create_session(connection_id, user, client_host, account)?;
+        self.instance.usage.open_connection(&account_name, &rules)?;
+        session.limits = Some((account_name, rules));
+        if let Some(database) = database {
+            session.use_database(database)?;
+        }
+        Ok(session)
+    }
+    /// Returns the volume's settings. A new volume gets the `requested` ones from its first writer.
+    pub fn volume_settings(
+        &self,
+        requested: VolumeSettings,
+        writer: bool,
+    ) -> SqlResult<Option<VolumeSettings>> {
+        self.open_internal()?.with_ddl_executor(|executor| executor.volume_settings(requested, writer))
+    }
+    /// Publishes the address at which this writer accepts writes forwarded by replicas.
+    pub fn publish_forwarding_address(&self, address: &WriteForwardingEndpoint) -> SqlResult<()> {
+        self.open_internal()?.with_ddl_executor(|executor| executor.publish_forwarding_address(address))
+    }
+    /// Marks a table as having a schema change in progress on this instance.
+    #[cfg(test)]
+    pub(crate) fn simulate_schema_change(&self, table: u32) {
+        self.instance.tables_in_ddl.lock().insert(table);
+    }
+    /// Returns the number of sessions waiting for a metadata lock.
+    #[cfg(test)]
+    pub(crate) fn metadata_lock_waiters(&self) -> usize {
+        self.instance.table_locks.wait_states().len()
+    }
+    /// Returns the wait state of a connection, if it is waiting for a metadata lock.
+    #[cfg(test)]
+    pub(crate) fn wait_state(&self, connection: u64) -> Option<&'static str> {
+        self.instance.table_locks.wait_states().get(&connection).copied()
+    }
+    /// Opens an internal session with all privileges.
+    pub fn open_internal(&self) -> SqlResult<Session> {
+        self.create_session(0, "", "localhost", Account::default())
+    }
+    pub(super) fn create_session(
+        &self,
+        connection_id: u64,
+        user: &str,
+        client_host: &str,
+        account: Account,
+    ) -> SqlResult<Session> {
+        let kill = Arc::new(KillSignal::default());
+        let state = SessionState {
+            connection_id,
+            user: user.to_owned(),
+            client_host: client_host.to_owned(),
+            account: account.name,
+            login: None,
+            roles: account.default_roles,
+            encryption: None,
+            compression: None,
+            database: None,
+            variables: SessionVariables::new(&self.instance.variables),
+            user_variables: HashMap::new(),
+            variable_memory: MemoryReservation::default(),
+            decimal_variables: HashSet::new(),
+            last_insert_id: 0,
+            statement: StatementState { start_micros: now_micros(), ..StatementState::default() },
+            row_count: 0,
+            found_rows: 0,
+            warnings: Vec::new(),
+            warning_count: 0,
+            previous_warning_counts: (0, 0),
+            resignalled: false,
+            kill: kill.clone(),
+            temporary_tables: HashMap::new(),
+            local_store: None,
+            profiles: Profiles::default(),
+            unreported: UnreportedChanges::default(),
+            locked_tables: None,
+            cluster_locks: Arc::default(),
+        };
+        let context =
+            SessionContext { session: Arc::new(Mutex::new(state)), instance: self.instance.clone() };
+        let computed = SystemTableProvider { schema: self.schema.clone(), context: context.clone() };
+        let store = Arc::new(SessionStore::new(self.store.clone()));
+        let engine = QueryEngine::open(store.clone(), computed)?;
+        let interrupt = Arc::new(SessionInterrupt { kill, sqlite: engine.interrupt_handle() });
+        let performance = &self.instance.performance;
+        // Internal sessions are not instrumented.
+        let is_client = connection_id != 0 && performance.enabled;
+        let thread =
+            is_client.then(|| performance.statements.register_thread(connection_id, user, client_host));
+        Ok(Session {
+            store: store.clone(),
+            own_store: store,
+            schema: self.schema.clone(),
+            context,
+            slot: engine.slot.clone(),
+            engine,
+            interrupt,
+            found_rows: false,
+            transaction: TransactionState::default(),
+            catalog_at_plan: 0,
+            plans: PlanCache::default(),
+            prepared: HashMap::new(),
+            named: HashMap::new(),
+            open_handlers: HashMap::new(),
+
+            next_handle: 1,
+            next_temporary: 0,
+            dropped_temporary_tables: Vec::new(),
+            incarnation: self.incarnation,
+            background: self.background.clone(),
+            explicit_locks: ExplicitLocks::default(),
+            forwarder: None,
+            has_forwarded_write: false,
+
+            thread,
+            limits: None,
+        })
+    }
+}
