@@ -37,4 +37,5 @@ mod storage;
 mod stress;
 #[path = "../../storage/tests/nodes/tmpfs.rs"]
 mod tmpfs;
+mod transcripts;
 mod variables;

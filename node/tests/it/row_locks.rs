@@ -71,7 +71,7 @@ const WAIT_CASES: &[(&str, &str, Option<u16>, i64)] = &[
         2,
     ),
     (
-        "SAVEPOINT s; UPDATE t SET n = 5 WHERE id = 1; ROLLBACK TO s",
+        "SELECT * FROM t; SAVEPOINT s; UPDATE t SET n = 5 WHERE id = 1; ROLLBACK TO s",
         "UPDATE t SET n = n + 1 WHERE id = 1",
         None,
         1,

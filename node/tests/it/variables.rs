@@ -86,7 +86,7 @@ const TWO_VALUE_CASES: &[(&str, [&str; 2], &str)] = &[
     (
         "sql_big_selects",
         ["0", "1"],
-        "SET @big = @@sql_big_selects, max_join_size = 1, sql_big_selects = @big; SELECT COUNT(*) FROM t a, t b",
+        "SET max_join_size = 1, sql_big_selects = @@sql_big_selects; SELECT COUNT(*) FROM t a, t b",
     ),
     ("print_identified_with_as_hex", ["0", "1"], "SHOW CREATE USER printed"),
 ];
