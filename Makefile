@@ -167,6 +167,8 @@ slow-test: ## Run the integration tests with the full number of rounds; ONLY=wor
 
 ##@ End-to-end tests without Kubernetes
 
+# The rotation runs Compose and the Testcontainers libraries.
+suites: container_options := --no-libraries
 suites: container-test compat-check aws-test console-test store-test pools-test checker docs-test charts-test ## Run the suites that CI runs in this group
 
 suite-tools: workspace
@@ -174,12 +176,13 @@ suite-tools: workspace
 
 container-test: suite-tools ## Test the image as a replacement for mysql:8.0, with Docker or podman and Testcontainers
 	@.ci/setup image
-	@$(stage) $@ 900 e2e/container.sh
+	@$(stage) $@ 900 e2e/container.sh $(container_options)
 
 compat-check: suite-tools ## Compare a sample of results with MySQL 8.0; needs MYSQL_HOME or micromamba
 	@if [ -n "$$MYSQL_HOME" ] || command -v micromamba >/dev/null; then \
 	  $(stage) $@ 900 python3 compat --parts statements --only '^main/(func_|union|subselect\.|view\.|trigger\.)' --check \
-	  && $(stage) $@-cases 600 python3 compat --parts cases --check; \
+	  && $(stage) $@-cases 600 python3 compat --parts cases --check \
+	  && $(stage) $@-workloads 900 python3 compat --parts parameters,side-effects,forwarding,schedules,cluster-schedules --check; \
 	  else echo "skipped: MySQL 8.0 is not available"; [ -z "$$CI" ]; fi
 
 aws-test: suite-tools ## Test the RDS API with boto3 and the AWS CLI, in a network namespace; needs micromamba

@@ -1,10 +1,11 @@
 """`make compat` runs the same tests on Borealis and MySQL 8.0, and writes docs/internals/compatibility-results.md.
 
-usage: python3 compat [--parts statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations] [--only REGEX] [--output FILE]
+usage: python3 compat [--parts statements,random,parameters,side-effects,forwarding,schedules,cluster-schedules,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations] [--only REGEX] [--output FILE]
 
 --only        of MariaDB's scripts, those whose names match; the page stays as it is
 --seconds     limit for each script
 --statements  how many statements the part `random` makes up
+--count       how many cases the parts from `parameters` to `cluster-schedules` generate
 --seed        the same seed makes the same statements
 --check       writes nothing, and fails if a part is worse than it has to be
 --again       only judge again what the scripts and random statements gave last time: after a change of differences.toml
@@ -29,6 +30,7 @@ from typing import Any
 
 import concurrent_migrations
 import drivers
+import workloads
 from applications import applications, installed, installed_applications
 from cases import cases
 from page import put
@@ -62,6 +64,7 @@ SUITES["cases"] = ("queries from clients, BI tools, migrations, dumps and monito
 TITLES = {
     "statements": "MariaDB's own test suite",
     "random": "random statements",
+    **{part: workload.title for part, workload in workloads.WORKLOADS.items()},
     **{part: title for part, (title, _) in SUITES.items()},
     "privileges": "the privilege matrix: sets of grants against statements and system tables",
     "drivers": drivers.TITLE,
@@ -69,6 +72,7 @@ TITLES = {
 }
 # Percent that have to be alike.
 LEAST = {"statements": 97.0, "cases": 98.0, "privileges": 99.5}
+LEAST |= {part: workload.least_percent for part, workload in workloads.WORKLOADS.items()}
 # Kinds of difference that count.
 KINDS = ("not there yet", "unexplained")
 # How the reports label each kind of explained difference.
@@ -86,12 +90,16 @@ def say(text: str) -> None:
 class Pair:
     """A MySQL and a Borealis in a directory of their own."""
 
-    def __enter__(self) -> list[MySql | Borealis]:
+    def __init__(self, mode: str = "single-master") -> None:
+        self.mode = mode
+
+    def __enter__(self) -> tuple[MySql, Borealis]:
         self.directory = Path(tempfile.mkdtemp(prefix="borealis-compat."))
         self.directory.chmod(0o755)
-        self.servers: list[MySql | Borealis] = []
-        self.servers.append(MySql(mysql_home(KEPT), self.directory / "mysql"))
-        self.servers.append(Borealis(self.directory / "borealis"))
+        self.servers = (
+            MySql(mysql_home(KEPT), self.directory / "mysql"),
+            Borealis(self.directory / "borealis", self.mode),
+        )
         return self.servers
 
     def __exit__(self, *_: object) -> None:
@@ -249,11 +257,29 @@ def judge_privileges() -> Verdict:
     return f"| {title} | {alike:,} of {total:,} pairs | {100 * alike / total:.1f} % |", notes if different else []
 
 
+def judge_workload(part: str, options: argparse.Namespace) -> Verdict:
+    workload, log = workloads.WORKLOADS[part], KEPT / f"{part}.log"
+    count = options.count or (workload.check_count if options.check else workload.full_count)
+    say(f"{part}: {count} cases, seed {options.seed}")
+    with Pair(workload.mode) as servers, log.open("w") as differences:
+        verdicts = workloads.compare(part, servers, options.seed, count, differences)
+    if options.check and part.endswith("schedules") and verdicts["a result differs"]:
+        raise SystemExit(f"{part}: a result differs although no wait does; see {log}")
+    alike = verdicts.pop("identical", 0)
+    others = "".join(f"; {verdict}: {number:,}" for verdict, number in verdicts.most_common())
+    return (
+        f"| {workload.title}, seed {options.seed} | {alike:,} of {count:,}{others} | {100 * alike / count:.1f} % |",
+        [],
+    )
+
+
 def judge(part: str, options: argparse.Namespace, tools: Tools) -> Verdict:
     if part == "statements":
         return judge_statements(options, tools)
     if part == "random":
         return judge_random(options)
+    if part in workloads.WORKLOADS:
+        return judge_workload(part, options)
     if part == "privileges":
         return judge_privileges()
     if part not in ("applications", "tools", "drivers", "migrations"):
@@ -283,6 +309,7 @@ def main() -> None:
     parser.add_argument("--only", default="")
     parser.add_argument("--seconds", type=int, default=60)
     parser.add_argument("--statements", type=int, default=200_000)
+    parser.add_argument("--count", type=int)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--again", action="store_true")
     parser.add_argument("--check", action="store_true")

@@ -128,13 +128,16 @@ def mysql_home(directory: Path) -> Path:
 class Borealis:
     name = "Borealis"
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, mode: str = "single-master") -> None:
         self.directory = directory
-        with example_manifest("single-master") as manifest:
+        with example_manifest(mode) as manifest:
             run(NODE, "playground", "up", "-f", manifest, "--data-dir", directory, "--port", "0", "--detach")
         status = json.loads(run(NODE, "playground", "status", "--data-dir", directory, "-o", "json"))
-        credentials = status["credentials"]
-        self.login = Login(status["cluster"]["port"], credentials["user"], credentials["password"])
+        account = status["credentials"]["user"], status["credentials"]["password"]
+        writers = [status["cluster"]] if mode == "single-master" else status["instances"]
+        self.writers = [Login(writer["port"], *account) for writer in writers]
+        self.login = self.writers[0]
+        self.reader = Login(status["reader"]["port"], *account) if mode == "single-master" else self.login
 
     def revive(self) -> None:
         """The playground does that."""

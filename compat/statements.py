@@ -271,6 +271,10 @@ class Explained:
 
     def __init__(self, part: str = "difference") -> None:
         entries = tomllib.loads((HERE / "differences.toml").read_text()).get(part, ())
+        for entry in entries:
+            answers = re.sub(r"\(\d{4}[^)]*\)(\([^)]*\))?", "0000", entry.get("answer", "")).split("|")
+            if "file" in entry and "sql" not in entry and not all(re.search(r"\d{4}", answer) for answer in answers):
+                raise SystemExit(f"differences.toml: this entry needs `sql` or error codes: {entry['why']}")
         parts = ("file", "sql", "answer")
         self.entries = [
             (entry["kind"], entry["why"], [pattern(entry.get(part, "")) for part in parts]) for entry in entries

@@ -1,0 +1,48 @@
+"""The parts that generate what applications do: bound parameters, side effects and concurrent transactions."""
+
+from collections import Counter
+from typing import NamedTuple, TextIO
+
+from servers import Borealis, MySql
+
+
+class Workload(NamedTuple):
+    title: str
+    full_count: int
+    # With --check, this many cases run, and this percentage of them must be identical.
+    check_count: int
+    least_percent: float
+    mode: str = "single-master"
+
+
+WORKLOADS = {
+    "parameters": Workload("random statements with bound parameters", 50_000, 400, 96.0),
+    "side-effects": Workload("random statements that call a counting function", 5_000, 300, 99.0),
+    "forwarding": Workload("random sessions on a forwarding replica, compared with the writer", 200, 20, 100.0),
+    "schedules": Workload("random schedules of transactions on one writer", 5_000, 100, 93.0),
+    "cluster-schedules": Workload(
+        "random schedules across writers, with cluster-wide row locks", 5_000, 100, 90.0, "multi-master"
+    ),
+}
+
+
+def compare(part: str, servers: tuple[MySql, Borealis], seed: int, count: int, log: TextIO) -> Counter[str]:
+    """Runs a part, and counts its cases by verdict."""
+    import forwarding
+    import parameters
+    import schedules
+    import side_effects
+    from statements import Server
+
+    mysql, borealis = servers
+    pair = [Server(server.login, server.revive) for server in servers]
+    if part == "parameters":
+        return parameters.compare(pair, seed, count, log)
+    if part == "side-effects":
+        return side_effects.compare(pair, seed, count, log)
+    if part == "forwarding":
+        return forwarding.compare(borealis.login, borealis.reader, seed, count, log)
+    if part == "cluster-schedules":
+        for writer in borealis.writers:
+            Server(writer).connect(None).query("SET GLOBAL borealis_row_locks = 'CLUSTER'")
+    return schedules.compare(mysql.login, borealis.writers, seed, count, log)
