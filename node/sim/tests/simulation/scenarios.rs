@@ -72,8 +72,9 @@ fn rolling_upgrade_to_next_wire_version() {
             assert!(world.wait_for_commits(5_000), "it begins");
             replace_storage_nodes(&mut world, nodes, WIRE_VERSION);
             let goes_back = seed % 4 >= 2;
+            let could_purge = from >= node_core::purge::MIN_WIRE_VERSION;
             for instance in 0..instances - usize::from(goes_back) {
-                assert!(!world.is_purging(), "instance {instance} cannot read purged rows");
+                assert!(could_purge || !world.is_purging(), "instance {instance} cannot read purged rows");
                 world.kill_instance(instance, 100);
                 world.set_wire_version(ProcessId::Instance(instance), WIRE_VERSION);
                 assert!(world.wait_for_commits(10_000), "with {} instances replaced", instance + 1);
@@ -82,7 +83,7 @@ fn rolling_upgrade_to_next_wire_version() {
                 replace_storage_nodes(&mut world, nodes, from);
             }
             world.run_for(1_000);
-            assert_eq!(world.is_purging(), !goes_back);
+            assert_eq!(world.is_purging(), could_purge || !goes_back);
             world.finish();
         }
     }
