@@ -31,7 +31,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::{
-    COLLATION_VERSION, Catalog, DatabaseDef, ForeignKey, ReferencingForeignKey, TableDef, TableState,
+    Catalog, DatabaseDef, ForeignKey, ReferencingForeignKey, TableDef, TableState,
 };
 use node_sql_catalog::context::SessionHost;
 use node_sql_catalog::plan::{Ddl, TableName};
@@ -308,13 +308,14 @@ impl DdlExecutor<'_> {
                 executor.register_with_parent_table(txn, &table, &key)?;
             }
             executor.apply_session_settings(&mut table)?;
+            table.select_collation_version(executor.supports_unicode_weights());
             executor.require_format_support(table.format_version())?;
             assign_column_and_index_ids(&mut table);
             table.id = executor.next_table_id(txn)?;
             table.version = 1;
             table.state = TableState::Public;
             table.created = u64::try_from(executor.now_micros / 1_000_000).unwrap_or(0);
-            table.collation_version = COLLATION_VERSION;
+
             if let Some(stored) = &table.temporary {
                 let owned = executor
                     .pending_ddl_record(&table, &[KeysPendingDeletion { table: table.id, index: None }]);

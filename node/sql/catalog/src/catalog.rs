@@ -13,6 +13,7 @@ use crate::accounts::{AccountName, Accounts, EffectivePrivileges};
 use crate::schema::event_schedule::EventDef;
 use crate::schema::fulltext::TokenizerOptions;
 use crate::schema::partitions::Partitioning;
+use crate::schema::sort_order::COLLATION_VERSION;
 use crate::schema::statistics::TableStatistics;
 use crate::schema::stored_program::{CompiledRoutine, StoredProgram};
 use crate::storage::format_versions;
@@ -419,6 +420,7 @@ impl ViewCheckOption {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, std::default::Default)]
+#[serde(remote = "Self")]
 pub struct TableDef {
     /// The table ID, which prefixes its row keys and is never reused. 0 for a virtual table or one that is
     /// being created.
@@ -475,20 +477,24 @@ pub struct TableDef {
     /// Histograms by column name, in the JSON format of `information_schema.COLUMN_STATISTICS`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub histograms: Vec<(String, String)>,
-    /// The [`COLLATION_VERSION`] of the release that built the table's indexes.
+    /// The version of the weights in the table's indexes; see [`crate::schema::sort_order`].
     #[serde(default)]
     #[serde(rename = "weights")]
     pub collation_version: u8,
 }
 
-/// The version of the collation rules, which is incremented whenever a collation changes how it orders or
-/// compares characters. Upgrading a table to a new collation version also raises its format version
-/// ([`TableDef::format_version`]), so the upgrade waits until all instances can read that format.
-pub const COLLATION_VERSION: u8 = 3;
+impl Serialize for TableDef {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, serializer)
+    }
+}
 
-/// Returns the [`COLLATION_VERSION`] in which a collation's sort order last changed.
-fn sort_order_version(collation: Collation) -> u8 {
-    if collation.name() == "latin1_general_cs" { 3 } else { 2 }
+impl<'de> Deserialize<'de> for TableDef {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut table = Self::deserialize(deserializer)?;
+        table.apply_collation_version();
+        Ok(table)
+    }
 }
 
 impl TableDef {
@@ -506,18 +512,6 @@ impl TableDef {
         table
     }
 
-    /// Returns whether an index is sorted by the current collation rules, so that it can be used for string
-    /// lookups. An earlier release may have sorted it differently.
-    pub fn has_current_sort_order(&self, index: &IndexDef) -> bool {
-        let collations = index.columns.iter().filter_map(|column| self.columns[*column].ty.collation());
-        collations.map(sort_order_version).all(|since| self.collation_version >= since)
-    }
-    /// Returns whether any index is sorted by outdated collation rules. If so, reads use only the other
-    /// indexes, and writes are possible only after the table has been rebuilt.
-    pub fn needs_index_rebuild(&self) -> bool {
-        self.collation_version < COLLATION_VERSION
-            && !self.indexes.iter().all(|index| self.has_current_sort_order(index))
-    }
     /// Returns the lowest catalog format version that can represent this table definition.
     pub fn format_version(&self) -> u8 {
         let mut types = self.columns.iter().map(|column| &column.ty);
@@ -526,6 +520,7 @@ impl TableDef {
             None => matches!(ty, ColumnType::Geometry { .. }),
         };
         match self.state {
+            _ if self.collation_version >= COLLATION_VERSION => format_versions::UNICODE_WEIGHTS,
             _ if self.indexes.iter().any(|index| !index.tokenizer.is_default()) => {
                 format_versions::TOKENIZER_OPTIONS
             }

@@ -6,5 +6,6 @@ pub mod fulltext;
 pub mod indexes;
 pub mod multi_valued;
 pub mod partitions;
+pub mod sort_order;
 pub mod statistics;
 pub mod stored_program;

@@ -30,6 +30,7 @@ const SCHEMA_URL: &str = "json-schema:///schema";
 
 /// A format that rejects numbers such as `1.0`, which the validator counts as integers and MySQL does not.
 const INTEGER_FORMAT: &str = "mysql-integer";
+const BACKTRACKING_SYNTAX: &[&str] = &["(?=", "(?!", "(?<=", "(?<!", "\\1", "\\2", "\\3"];
 /// The keywords whose value is a schema or a list of schemas.
 const SCHEMA_KEYWORDS: &[&str] =
     &["additionalItems", "additionalProperties", "allOf", "anyOf", "items", "not", "oneOf"];
@@ -100,12 +101,13 @@ fn uri_fragment(pointer: &str) -> String {
 }
 
 fn validate(args: &Args<'_>, name: &str) -> FunctionResult<Option<Violation>> {
-    let schema = document(args, 0)?;
+    let mut schema = document(args, 0)?;
     if !matches!(schema, Json::Object(_)) {
         let text = format!("Invalid JSON type in argument 1 to function {name}; an object is required.");
         return Err(SqlError::new(3853, text).into());
     }
     let instance = to_document(&document(args, 1)?);
+    resolve_backtracking_patterns(&mut schema, &instance)?;
     LAST_SCHEMA.with_borrow_mut(|last| {
         let compiled = match last.take().filter(|(known, ..)| *known == schema) {
             Some(compiled) => compiled,
@@ -114,6 +116,46 @@ fn validate(args: &Args<'_>, name: &str) -> FunctionResult<Option<Violation>> {
         let (_, schemas, index) = last.insert(compiled);
         Ok(schemas.validate(&instance, *index).err().map(|error| Violation::from_error(&error)))
     })
+}
+
+/// Replaces each pattern with look-around or backreferences, which the validator lacks, by one that lists the
+/// document's matching strings.
+fn resolve_backtracking_patterns(schema: &mut Json, instance: &Document) -> SqlResult<()> {
+    match schema {
+        Json::Array(items) => {
+            items.iter_mut().try_for_each(|item| resolve_backtracking_patterns(item, instance))
+        }
+        Json::Object(members) => members.iter_mut().try_for_each(|(name, value)| match value {
+            Json::String(pattern)
+                if name == "pattern" && BACKTRACKING_SYNTAX.iter().any(|it| pattern.contains(it)) =>
+            {
+                let listed = list_matches(pattern, instance).map_err(|error| {
+                    SqlError::new(1210, format!("Incorrect pattern in a JSON Schema: {error}"))
+                });
+                listed.map(|listed| *pattern = listed)
+            }
+            Json::Array(_) if name == "enum" => Ok(()),
+            _ => resolve_backtracking_patterns(value, instance),
+        }),
+        _ => Ok(()),
+    }
+}
+
+fn list_matches(pattern: &str, instance: &Document) -> Result<String, Box<fancy_regex::Error>> {
+    let regex = fancy_regex::Regex::new(pattern)?;
+    // The first alternative matches nothing.
+    let (mut listed, mut pending) = ("a^".to_owned(), vec![instance]);
+    while let Some(value) = pending.pop() {
+        match value {
+            Document::String(text) if regex.is_match(text)? => {
+                _ = write!(listed, "|^{}$", fancy_regex::escape(text))
+            }
+            Document::Array(items) => pending.extend(items),
+            Document::Object(members) => pending.extend(members.values()),
+            _ => {}
+        }
+    }
+    Ok(listed)
 }
 
 fn compile(schema: &Json, function: &str) -> SqlResult<(Schemas, SchemaIndex)> {

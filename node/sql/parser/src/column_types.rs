@@ -35,12 +35,7 @@ pub fn with_collation(mut ty: ColumnType, chosen: Collation) -> ColumnType {
             other => other,
         };
     }
-    if let ColumnType::Char { collation, .. }
-    | ColumnType::VarChar { collation, .. }
-    | ColumnType::Text { collation, .. }
-    | ColumnType::Enum { collation, .. }
-    | ColumnType::Set { collation, .. } = &mut ty
-    {
+    if let Some(collation) = ty.collation_mut() {
         *collation = chosen;
     }
     ty

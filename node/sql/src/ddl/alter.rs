@@ -1,7 +1,7 @@
 //! ALTER TABLE, CREATE INDEX and DROP INDEX. Each is atomic, even if a node crashes.
 
 use node_sql_catalog::catalog::{
-    COLLATION_VERSION, CheckConstraint, ColumnDef, ColumnDefault, ForeignKey, IndexDef, TableDef, TableState,
+    CheckConstraint, ColumnDef, ColumnDefault, ForeignKey, IndexDef, TableDef, TableState,
 };
 use node_sql_catalog::plan::{AlterAction, PartitionChange, TableName};
 use node_sql_catalog::schema::fulltext::TokenizerOptions;
@@ -184,11 +184,18 @@ impl DdlExecutor<'_> {
         self.record_tokenizer_options(&mut new, |index| {
             rebuilds_all || old.indexes.iter().all(|other| other.id != index.id)
         });
-        self.require_format_support(new.format_version())?;
+        if copies || !old.indexes_unicode_text() && !old.needs_index_rebuild() {
+            new.select_collation_version(self.supports_unicode_weights());
+        } else {
+            new.apply_collation_version();
+        }
+        if new.format_version() > old.format_version() {
+            self.require_format_support(new.format_version())?;
+        }
         let mut unfinished = Vec::new();
         if copies {
             new.id = self.next_table_id(txn)?;
-            new.collation_version = COLLATION_VERSION;
+
             unfinished.push(KeysPendingDeletion { table: new.id, index: None });
         } else {
             let built = added_indexes(&old, &new)

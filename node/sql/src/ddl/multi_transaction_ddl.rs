@@ -107,7 +107,11 @@ impl DdlExecutor<'_> {
         let key = pending_ddl_key(table);
         let row = self.transaction(|_, txn| Ok(txn.get(&key, ReadMode::Latest)?))?;
         let Some(row) = row else {
-            return match self.outdated_tables()?.into_iter().find(|other| other.id == table) {
+            return match self
+                .outdated_tables()?
+                .into_iter()
+                .find(|other| other.id == table && other.needs_index_rebuild())
+            {
                 Some(table) if self.store.is_writable() => self.upgrade_table(&table),
                 outdated => Ok(outdated.is_none()),
             };

@@ -23,8 +23,9 @@ impl SessionManager {
         let reign = self.instance.host.writer_term();
         let work = move || {
             let is_writer = || sessions.writable() && sessions.instance.host.writer_term() == reign;
+            let mut skipped = Vec::new();
             while is_writer() {
-                match sessions.run_takeover_cleanup(&is_writer) {
+                match sessions.run_takeover_cleanup(&is_writer, &mut skipped) {
                     Ok(true) => break,
                     Ok(false) => {}
                     Err(error) => {
@@ -38,16 +39,22 @@ impl SessionManager {
     }
 
     /// Makes one attempt to roll back unfinished schema changes and upgrade old tables. Returns false if work
-    /// remains. A failure on one table does not stop the others.
-    fn run_takeover_cleanup(&self, is_writer: &dyn Fn() -> bool) -> SqlResult<bool> {
+    /// remains. A failure on one table does not stop the others. `skipped` collects the tables that need the
+    /// user to remove a duplicate first.
+    fn run_takeover_cleanup(&self, is_writer: &dyn Fn() -> bool, skipped: &mut Vec<u32>) -> SqlResult<bool> {
         let mut session = self.open_internal()?;
         session.with_ddl_executor(|executor| executor.roll_back_abandoned_changes())?;
         session.with_ddl_executor(|executor| executor.collect_garbage())?;
+        // While an earlier release runs, new tables are stored in its format too.
+        let is_upgraded = session.with_ddl_executor(|executor| Ok(executor.supports_unicode_weights()))?;
         let tables = session.with_ddl_executor(|executor| executor.outdated_tables())?;
         let (mut left, mut failed) = (tables.len(), None);
         let gauge = &self.instance.outdated_tables;
         gauge.store(left, Ordering::Relaxed);
         for table in &tables {
+            if skipped.contains(&table.id) || !is_upgraded && !table.needs_index_rebuild() {
+                continue;
+            }
             if !is_writer() {
                 return Ok(false);
             }
@@ -63,9 +70,14 @@ impl SessionManager {
                     gauge.store(left, Ordering::Relaxed);
                 }
                 Ok(false) => {}
+                Err(error) if error.code == 1062 && !table.needs_index_rebuild() => {
+                    tracing::warn!(table.database, table.name, %error, "the table keeps its old sort order; remove the duplicate and run ALTER TABLE ... FORCE");
+                    skipped.push(table.id);
+                }
                 Err(error) => failed = Some(error),
             }
         }
-        failed.map_or(Ok(left == 0), Err)
+        let duplicates = tables.iter().filter(|table| skipped.contains(&table.id)).count();
+        failed.map_or(Ok(is_upgraded && left == duplicates), Err)
     }
 }

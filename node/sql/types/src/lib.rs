@@ -16,7 +16,6 @@ pub mod literals;
 pub mod locales;
 pub mod numeric_order;
 pub mod sql_mode;
-pub mod tailoring;
 pub mod temporal;
 pub mod time_zone;
 pub mod types;

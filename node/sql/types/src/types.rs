@@ -356,6 +356,16 @@ impl ColumnType {
             _ => StorageClass::Text,
         }
     }
+    pub fn collation_mut(&mut self) -> Option<&mut Collation> {
+        match self {
+            Self::Char { collation, .. }
+            | Self::VarChar { collation, .. }
+            | Self::Text { collation, .. }
+            | Self::Enum { collation, .. }
+            | Self::Set { collation, .. } => Some(collation),
+            _ => None,
+        }
+    }
     /// Returns the collation of a string type.
     pub fn collation(&self) -> Option<Collation> {
         match self {

@@ -108,7 +108,7 @@ pub fn index_tokens<'t>(index: &IndexDef, text: &'t str) -> Vec<&'t str> {
 /// Returns the rule by which a FULLTEXT index compares words. All columns of the index share one collation.
 pub fn comparison(table: &TableDef, index: &IndexDef) -> CollationRule {
     let ty = index.columns.first().map(|column| &table.columns[*column].ty);
-    ty.and_then(|ty| ty.collation()).map_or(CollationRule::Binary, |collation| collation.info().comparison)
+    ty.and_then(|ty| ty.collation()).map_or(CollationRule::Binary, |collation| collation.rule())
 }
 
 /// Normalizes a word so that words equal under the collation have equal bytes, and prefixes remain prefixes.
@@ -122,6 +122,9 @@ pub fn normalize_word(comparison: CollationRule, word: &str) -> Vec<u8> {
         | CollationRule::LanguageAccents(_) => normalized.extend_from_slice(word.as_bytes()),
         CollationRule::Accents { case: false } => {
             normalized.extend_from_slice(word.to_lowercase().as_bytes())
+        }
+        CollationRule::Unicode(unicode) if unicode.levels() > 1 => {
+            return normalize_word(CollationRule::Accents { case: unicode.levels() == 3 }, word);
         }
         _ => push_weights(comparison, word.as_bytes(), &mut normalized),
     }

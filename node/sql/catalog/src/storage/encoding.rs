@@ -161,7 +161,7 @@ pub fn push_key(value: &Value, ty: &ColumnType, prefix: Option<u32>, out: &mut V
             if matches!(ty, ColumnType::Time(_)) {
                 return push_integer(time_micros(text.as_bytes()), out);
             }
-            let comparison = ty.collation().map_or(CollationRule::Binary, |c| c.info().comparison);
+            let comparison = ty.collation().map_or(CollationRule::Binary, |c| c.rule());
             let text = truncate_to_prefix(&text, prefix);
             if comparison == CollationRule::Binary {
                 push_escaped(text.as_bytes(), out);

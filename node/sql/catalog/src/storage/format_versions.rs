@@ -6,6 +6,7 @@
 //! | 2 | tables that are still being populated ([`UNFILLED_TABLES`]) |
 //! | 3 | types and collations unknown to earlier releases ([`EXTENDED_TYPES`]) |
 //! | 4 | reserved ranges of AUTO_INCREMENT values ([`ID_RESERVATIONS`]), [`CLUSTER_LOCKS`], [`TOKENIZER_OPTIONS`] and [`ARRAY_INDEX_ENTRIES`] |
+//! | 5 | indexes with [`UNICODE_WEIGHTS`] |
 //!
 //! A catalog row records the lowest version that can represent it, except that version 1 is implicit
 //! ([`crate::storage::catalog_rows::encode_with_format`]). An instance that reads an unsupported version fails without
@@ -35,8 +36,10 @@ pub const CLUSTER_LOCKS: u8 = 4;
 pub const TOKENIZER_OPTIONS: u8 = 4;
 /// The format version that adds UNIQUE multi-valued indexes ([`crate::schema::multi_valued`]).
 pub const ARRAY_INDEX_ENTRIES: u8 = 4;
+/// The format version that adds indexes with Unicode's collation weights ([`crate::schema::sort_order`]).
+pub const UNICODE_WEIGHTS: u8 = 5;
 /// The highest format version that this build can read.
-pub const MAX_SUPPORTED: u8 = ID_RESERVATIONS;
+pub const MAX_SUPPORTED: u8 = UNICODE_WEIGHTS;
 
 /// Fails if this build cannot read the format version.
 pub fn check_supported(version: u8) -> SqlResult<()> {

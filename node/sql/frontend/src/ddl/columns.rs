@@ -59,7 +59,7 @@ fn normalize_enum_members(column: &mut ColumnDef, strict: bool) -> SqlResult<()>
             return Err(SqlError::new(1367, format!("Illegal set '{label}' value found during parsing")));
         }
         let mut weights = Vec::new();
-        push_weights(collation.info().comparison, label.as_bytes(), &mut weights);
+        push_weights(collation.rule(), label.as_bytes(), &mut weights);
         if let Some(duplicate) = existing.insert(weights, position).filter(|_| strict) {
             let (name, kind) = (&column.name, if is_set { "SET" } else { "ENUM" });
             return Err(SqlError::duplicated_value_in_type(name, &labels[duplicate], kind));

@@ -470,8 +470,8 @@ pub(crate) fn collate_suffix(value: &TypedExpr) -> Sql {
     let collation = value.ty.sqlite_collation();
     match collation {
         _ if value.implied_collation() == Some(collation) => Sql::default(),
-        // Without an explicit BINARY, SQLite would use a COLLATE from inside the expression.
-        "BINARY" if !value.sql().has_collate() => Sql::default(),
+        // Without an explicit BINARY, SQLite would use a COLLATE or a column's collation from inside the expression.
+        "BINARY" if !value.sql().has_collate() && value.collation().is_none() => Sql::default(),
         collation => Sql::collation(collation),
     }
 }

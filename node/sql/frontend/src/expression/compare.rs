@@ -268,7 +268,7 @@ fn apply_collation(left: &TypedExpr, right: &TypedExpr, required: &'static str) 
     // column, whose collation in SQLite may differ from the one that MySQL would use.
     let plain = left.is_literal() || left.is_parameter();
     let right_collation = || right.implied_collation().filter(|_| plain);
-    let implied = left.implied_collation().or_else(right_collation).unwrap_or("BINARY");
+    let implied = left.implied_collation().or_else(right_collation);
     // When an ENUM is compared with a non-empty string literal, its stored form can be compared directly, so
     // an index can be used.
     let can_use_index = |side: &TypedExpr, other: &TypedExpr| {
@@ -283,7 +283,7 @@ fn apply_collation(left: &TypedExpr, right: &TypedExpr, required: &'static str) 
     };
     let (l, r) = (form(left, right), form(right, left));
     // An expression over a column does not inherit the column's collation in SQLite.
-    (if implied != required || needs_display_form(left, right) { l.collate(required) } else { l }, r)
+    (if implied != Some(required) || needs_display_form(left, right) { l.collate(required) } else { l }, r)
 }
 
 fn as_blob(value: &TypedExpr) -> Sql {

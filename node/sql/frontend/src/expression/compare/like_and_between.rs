@@ -108,8 +108,8 @@ impl Binder<'_> {
         let (value, pattern) =
             (self.bind_expr(value)?.bit_as_bytes(), self.bind_expr(pattern)?.bit_as_bytes());
         let binary = type_class(&value.ty) == TypeClass::Blob || type_class(&pattern.ty) == TypeClass::Blob;
-        let common = self.require_common_collation(&[&value, &pattern], "like", !binary)?.sqlite_name();
-        let collation = if binary { "BINARY" } else { common };
+        let common = self.require_common_collation(&[&value, &pattern], "like", !binary)?;
+        let collation = if binary { "BINARY" } else { common.sqlite_name() };
         let escape = self.bind_like_escape(escape)?;
         let text = value.as_string();
         let mode = quote_text(if binary { "bytes" } else { collation });
@@ -123,8 +123,10 @@ impl Binder<'_> {
             && value.implied_collation() == Some(collation)
         {
             // Add a range condition on the LIKE pattern's constant prefix, so that an index can be used.
-            let prefix: String =
-                pattern_text.chars().take_while(|c| !matches!(c, '%' | '_' | '\\')).collect();
+            let prefix: String = pattern_text
+                .chars()
+                .take_while(|c| !matches!(c, '%' | '_' | '\\') && common.sorts_by_prefix(*c))
+                .collect();
             if !prefix.is_empty() && prefix.chars().all(char::is_alphanumeric) {
                 let constant =
                     |text: String| TypedExpr::literal(Value::Text(text), ColumnType::varchar(26)).sql();
