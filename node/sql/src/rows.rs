@@ -54,7 +54,7 @@ struct EntryChanges {
 impl EntryChanges {
     /// Compares two sorted lists of entries. All entries change with the row's key, because they refer to it.
     fn between(before: Vec<IndexEntry>, after: Vec<IndexEntry>, is_new_key: bool) -> Self {
-        if is_new_key {
+        if is_new_key || matches!((&before[..], &after[..]), ([old], [new]) if old.key != new.key) {
             return Self { removed: before, added: after };
         }
         let only_in = |all: &[IndexEntry], others: &[IndexEntry]| {
@@ -198,6 +198,9 @@ impl RowWriter<'_> {
             }
         }
         check_parents()?;
+        if non_unique.removed.is_empty() && non_unique.added.is_empty() {
+            return Ok(Ok(key));
+        }
         with_txn(self.slot, |txn| {
             let removed = non_unique.removed.iter().map(|entry| (&entry.key, RowLockIntent::Update));
             txn.request_locks(

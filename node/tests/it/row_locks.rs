@@ -128,6 +128,13 @@ fn check_waits_that_end_without_the_lock([a, b, c]: &mut [Conn; 3]) {
     run_all(b, "BEGIN; SELECT * FROM t WHERE id = 3 FOR UPDATE");
     let close_cycle = |_: &mut Conn| run_all(a, "UPDATE t SET n = 7 WHERE id = 3; COMMIT");
     assert_eq!(run_behind_lock((b, "DELETE FROM t WHERE id = 1"), c, close_cycle), Some(1213));
+    let status: Option<(String, String, String)> =
+        b.query_first("SHOW ENGINE INNODB STATUS").expect("a status");
+    let (.., report) = status.expect("one row");
+    assert!(
+        report.contains("LATEST DETECTED DEADLOCK") && report.contains("DELETE FROM t WHERE id = 1"),
+        "{report}"
+    );
 
     // As in InnoDB, two transactions can both lock a missing row, and then deadlock when both insert it.
     run_all(a, "BEGIN; UPDATE t SET n = 0; SELECT * FROM child WHERE id = 5 FOR UPDATE");

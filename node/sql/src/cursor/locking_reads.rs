@@ -186,10 +186,12 @@ impl TableScan {
         let Some(bound) = bound else { return Ok(()) };
         let ends_at_row =
             || last_key.and_then(|key| prefix_successor(&key)).is_some_and(|next| next == *bound);
-        if !is_secondary && (self.locking.is_semi_consistent || path.high == 1 && ends_at_row()) {
+        // InnoDB compares the range's end before locking only where that can save a gap lock.
+        let sees_end = !is_secondary && !self.locking.is_read_committed;
+        if !is_secondary && self.locking.is_semi_consistent || sees_end && path.high == 1 && ends_at_row() {
             return Ok(());
         }
-        if !self.may_wait() || path.low + path.high == 0 || !path.descending && !is_secondary {
+        if !self.may_wait() || path.low + path.high == 0 || !path.descending && sees_end {
             return txn.lock_gap(bound, GapLockKind::SearchEnd);
         }
         txn.lock_gap(bound, GapLockKind::NextKey)?;

@@ -54,7 +54,7 @@ impl DmlExecutor<'_> {
         let mut is_buffering = several || search.is_semi_consistent && !targets[0].table.triggers.is_empty();
         search.tables = targets.iter().map(|target| target.table.id).collect();
         swap(&mut search);
-        let (mut buffer, mut count) = (RowBuffer::default(), 0);
+        let (mut buffer, mut count, mut scanned_index) = (RowBuffer::default(), 0, None);
         // The set of rows already seen cannot grow without bound: the rows are locked, so they count towards
         // the transaction size limit.
         let mut seen = HashSet::new();
@@ -67,7 +67,8 @@ impl DmlExecutor<'_> {
                 }
                 count += 1;
                 let values = target.assignments.iter().map(|&(_, from)| &cells[from]);
-                is_buffering = is_buffering || target.may_move_row_in(self.engine.slot.lock().search.index);
+                let index = self.engine.slot.lock().search.index;
+                is_buffering |= scanned_index.replace(index) != Some(index) && target.may_move_row_in(index);
                 if is_buffering {
                     buffer.push(position, key, values)?;
                     continue;
