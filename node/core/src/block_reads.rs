@@ -7,7 +7,7 @@
 //! The caller supplies the requester handle (`W`) and sends the requests that [`BlockReadTracker::next_request`]
 //! returns.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::coordinator::Millis;
 use crate::ids::{StorageId, VersionVector};
@@ -33,6 +33,8 @@ struct PendingRead<W> {
     started: Millis,
     deadline: Millis,
     refused: u8,
+    /// The nodes that no longer have the row versions of the request's oldest snapshot.
+    too_old_on: BTreeSet<StorageId>,
 }
 
 pub(crate) struct BlockReadTracker<W> {
@@ -62,6 +64,7 @@ impl<W> BlockReadTracker<W> {
             started,
             deadline,
             refused: 0,
+            too_old_on: BTreeSet::new(),
         };
         self.pending.insert(self.next, pending);
         self.next
@@ -82,7 +85,8 @@ impl<W> BlockReadTracker<W> {
         let node = read.node?;
         // Advance the request to the oldest snapshot still in use. Its original snapshot may have been
         // closed, and storage may have discarded those row versions.
-        if low.covers(&read.request.from) {
+        if low.covers(&read.request.from) && *low != read.request.from {
+            read.too_old_on.clear();
             read.request.from = low.clone();
         }
         Some((node, read.request.clone()))
@@ -99,6 +103,17 @@ impl<W> BlockReadTracker<W> {
         read.retry_after = READ_RETRY_MS;
         // After every node has refused, the next round waits for the retry timer.
         Some(!usize::from(read.refused).is_multiple_of(self.nodes))
+    }
+    /// Records that a node lacks the versions of the read's oldest snapshot. Returns that snapshot once all `live` nodes do.
+    pub(crate) fn on_snapshot_too_old(
+        &mut self,
+        id: u64,
+        node: StorageId,
+        mut live: impl Iterator<Item = StorageId>,
+    ) -> Option<&VersionVector> {
+        let read = self.pending.get_mut(&id)?;
+        read.too_old_on.insert(node);
+        live.all(|node| read.too_old_on.contains(&node)).then_some(&read.request.from)
     }
     /// Extends the deadline because a node is still applying the rows, then acts like
     /// [`BlockReadTracker::on_refused`].

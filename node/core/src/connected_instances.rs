@@ -12,7 +12,9 @@ use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::lease::WriterLeaseGrantor;
 use crate::purge;
 use crate::read_leases::ReadLeaseGrantor;
-use crate::wire::{InstanceAddress, InstanceInfo, InstanceRole, PeerIdentity, Reply, WriterSlotInfo};
+use crate::wire::{
+    InstanceAddress, InstanceInfo, InstanceRole, PeerIdentity, ReachableQuorum, Reply, WriterSlotInfo,
+};
 
 /// How long a disconnected instance stays listed and its snapshots are retained.
 pub const DEPARTED_RETENTION_MS: Millis = 10_000;
@@ -61,8 +63,9 @@ struct InstanceEntry {
 }
 
 /// The parts of the topology whose change is broadcast immediately: writer slots, and each instance's role,
-/// connection state, whether it has an address, and [`crate::wire::Request::InstanceAttributes`].
-type TopologyFingerprint = (Vec<WriterSlotInfo>, Vec<(Incarnation, InstanceRole, bool, bool, u8, u8)>);
+/// connection state, whether it has an address, its quorum, and [`crate::wire::Request::InstanceAttributes`].
+type TopologyFingerprint =
+    (Vec<WriterSlotInfo>, Vec<(Incarnation, InstanceRole, bool, bool, u8, u8, ReachableQuorum)>);
 
 pub struct ConnectedInstances {
     entries: BTreeMap<Incarnation, InstanceEntry>,
@@ -117,7 +120,9 @@ impl ConnectedInstances {
         let incarnation = self
             .entries
             .iter()
-            .find(|(_, entry)| entry.connection == Some(connection))
+            .find(|(_, entry)| {
+                entry.connection == Some(connection) && entry.info.quorum != ReachableQuorum::None
+            })
             .map(|(incarnation, _)| *incarnation);
         incarnation.map_or(0, |incarnation| self.readers.grant(incarnation, now))
     }
@@ -180,6 +185,9 @@ impl ConnectedInstances {
         };
         let entry = self.entries.entry(incarnation).or_insert(new);
         (entry.last_heard, entry.info.tier) = (now, tier);
+        if entry.connection < Some(connection) {
+            entry.info.quorum = ReachableQuorum::default();
+        }
         // If two connections overlap, the later one wins.
         entry.connection = entry.connection.max(Some(connection));
     }
@@ -209,6 +217,16 @@ impl ConnectedInstances {
             .map(|entry| (entry.info.tier, entry.info.reads) = (tier, reads))
             .is_some()
     }
+    /// Records the quorum that an instance reaches. Returns whether that has changed.
+    pub fn set_reachable_quorum(
+        &mut self,
+        incarnation: Incarnation,
+        connection: ConnectionId,
+        quorum: ReachableQuorum,
+    ) -> bool {
+        self.entry(incarnation, connection)
+            .is_some_and(|entry| std::mem::replace(&mut entry.info.quorum, quorum) != quorum)
+    }
     /// Records where an instance accepts connections from the other instances. Returns whether that has changed.
     pub fn set_address(
         &mut self,
@@ -237,6 +255,10 @@ impl ConnectedInstances {
             entry.info.role != role || now.saturating_sub(entry.last_heard) >= RESPONSIVE_MS;
         (entry.info.role, entry.info.applied, entry.info.lag_us) = (role, applied, lag_us);
         (entry.low, entry.last_heard) = (Some(low), now);
+        if entry.info.quorum == ReachableQuorum::None {
+            // The instance could not use a lease, which would only block the others.
+            return HeartbeatOutcome { should_broadcast, lease: 0 };
+        }
         let writes = self.writer_lease.on_heartbeat(incarnation, epoch, now);
         HeartbeatOutcome {
             should_broadcast,
@@ -281,7 +303,15 @@ impl ConnectedInstances {
         self.entries.retain(|_, entry| stays(entry));
         let infos = self.instance_infos(now);
         let heartbeat = |info: &InstanceInfo| {
-            (info.incarnation, info.role, info.connected, info.address.is_some(), info.tier, info.reads)
+            (
+                info.incarnation,
+                info.role,
+                info.connected,
+                info.address.is_some(),
+                info.tier,
+                info.reads,
+                info.quorum,
+            )
         };
         let key = (writer_slots.to_vec(), infos.iter().map(heartbeat).collect());
         self.any_silent = infos.iter().any(|info| info.connected && info.silent_ms > 0);

@@ -221,6 +221,7 @@ pub(crate) struct Coordinator {
     uploads: PayloadUploads,
     /// Transactions that released their row locks but may still commit. Used in single-master mode.
     abandoned: VecDeque<SharedTxn>,
+    pub(crate) newest_abandoned: Option<TxnId>,
     /// The newest transaction that was evicted from `abandoned`. A proposal that has not seen it may write
     /// the same keys as an evicted transaction.
     forgotten: Option<TxnId>,
@@ -252,6 +253,7 @@ impl Coordinator {
             skipped_to: StreamPosition::default(),
             uploads: PayloadUploads::new(incarnation, FRAGMENT_BYTES),
             abandoned: VecDeque::new(),
+            newest_abandoned: None,
             forgotten: None,
             recoveries: BTreeMap::new(),
             fencing: None,
@@ -423,6 +425,7 @@ impl Coordinator {
         let waits = |open: &&mut OpenProposal| open.ticket == Some(ticket);
         let Some(open) = self.open.values_mut().find(waits) else { return true };
         open.ticket = None;
+        self.newest_abandoned = self.newest_abandoned.max(Some(open.txn.id));
         self.abandoned.push_back(open.txn.clone());
         if self.abandoned.len() > ABANDONED_MAX {
             self.forgotten =

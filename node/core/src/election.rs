@@ -3,6 +3,7 @@
 //! Storage nodes report to every instance who holds the writer slot and which instances they hear from. An
 //! instance campaigns (acquires the writer slot with the next epoch) when a write quorum no longer hears from
 //! the holder. The holder then has no read quorum either, so its lease expires and fencing it loses nothing.
+//! The same applies to a holder which reports that no read quorum answers it.
 //!
 //! Candidates are ranked by promotion tier, then by how far they have applied. Each later rank waits longer,
 //! so a campaign normally has no rival. Concurrent campaigns are still safe, because fences and epochs decide
@@ -14,8 +15,9 @@
 
 use crate::coordinator::Millis;
 use crate::ids::{Epoch, Incarnation, StorageId, TxnId, VersionVector, WriterSlot};
+use crate::liveness::{FailureDetector, InstanceHealth};
 use crate::quorum::{ClusterMode, Quorum};
-use crate::wire::{InstanceInfo, InstanceRole, WriterSlotInfo};
+use crate::wire::{InstanceInfo, InstanceRole, ReachableQuorum, WriterSlotInfo};
 
 /// The only writer slot in single-master mode.
 pub(crate) const SINGLE_MASTER_SLOT: WriterSlot = WriterSlot(0);
@@ -67,6 +69,7 @@ pub(crate) struct Election {
     vacant_since: Option<(Epoch, Millis)>,
     granted_since: Option<(Epoch, Millis)>,
     defer_until: Millis,
+    pub(crate) detector: FailureDetector,
 }
 
 /// Why the previous writer lost the writer slot.
@@ -83,7 +86,15 @@ pub enum WriterLossReason {
 impl Election {
     pub(crate) fn new(incarnation: Incarnation, quorum: Quorum) -> Election {
         let views = (0..quorum.nodes()).map(|_| None).collect();
-        Election { incarnation, quorum, views, vacant_since: None, granted_since: None, defer_until: 0 }
+        Election {
+            incarnation,
+            quorum,
+            views,
+            vacant_since: None,
+            granted_since: None,
+            defer_until: 0,
+            detector: FailureDetector::default(),
+        }
     }
     pub(crate) fn update_view(
         &mut self,
@@ -130,10 +141,24 @@ impl Election {
     pub(crate) fn is_unreachable(&self, incarnation: Incarnation) -> bool {
         self.nodes_without_heartbeats(incarnation) >= self.quorum.write()
     }
-    /// Returns the instance processes that may still reach a write quorum of storage nodes.
-    pub(crate) fn instances_with_quorum(&self) -> Vec<Incarnation> {
-        let all = self.instances().into_iter().map(|info| info.incarnation);
-        all.filter(|incarnation| self.nodes_without_heartbeats(*incarnation) < self.quorum.read()).collect()
+    /// Updates the failure detector. Returns whether another instance can commit.
+    pub(crate) fn observe_instances(&mut self, has_write_quorum: bool, now: Millis) -> bool {
+        let own = self.incarnation;
+        let can_commit = |info: &InstanceInfo| {
+            info.quorum == ReachableQuorum::Write
+                && info.silent_ms < SILENT_MS
+                && self.nodes_without_heartbeats(info.incarnation) < self.quorum.read()
+                && (has_write_quorum || info.incarnation != own)
+        };
+        let listed: Vec<_> =
+            self.instances().into_iter().map(|info| (info.incarnation, can_commit(info))).collect();
+        self.detector.observe(own, &listed, now);
+        listed.iter().any(|(process, can_commit)| *can_commit && *process != own)
+    }
+    /// Returns whether a process that still sends heartbeats has failed and gets no leases, because it receives too few replies.
+    fn has_lost_read_quorum(&self, incarnation: Incarnation, now: Millis) -> bool {
+        self.instance(incarnation).is_some_and(|info| info.quorum == ReachableQuorum::None)
+            && self.detector.health(now).of(incarnation) >= InstanceHealth::Failed
     }
     fn nodes_without_heartbeats(&self, incarnation: Incarnation) -> usize {
         let hears = |view: &TopologyView| {
@@ -230,7 +255,9 @@ impl Election {
             holder.is_some_and(|holder| holder.active && self.has_stepped_down(holder.incarnation));
         let is_alive = |holder: WriterSlotInfo| {
             (holder.active || opening)
-                && (holder.incarnation == self.incarnation || !self.is_unreachable(holder.incarnation))
+                && (holder.incarnation == self.incarnation
+                    || !self.is_unreachable(holder.incarnation)
+                        && !self.has_lost_read_quorum(holder.incarnation, now))
         };
         if !stepped_down && holder.is_some_and(is_alive) {
             self.vacant_since = None;

@@ -21,6 +21,8 @@ mod commits;
 mod decisions;
 mod direct_commits;
 mod direct_links;
+mod own_liveness;
+mod reads;
 mod recent_commits;
 mod round_packer;
 mod shared_rounds;
@@ -34,6 +36,7 @@ use crate::block_reads::BlockReadTracker;
 use crate::coordinator::{Coordinator, CoordinatorAction, Millis, Proposal};
 use crate::election::{Election, SINGLE_MASTER_SLOT};
 use crate::ids::{Epoch, Incarnation, StorageId, TxnId, TxnOutcome, TxnStreamId, VersionVector, WriterSlot};
+use crate::liveness::ClusterHealth;
 use crate::quorum::{ClusterMode, Quorum};
 use crate::read_index::{self, ReadIndexTracker, SLOW_MS};
 use crate::read_leases::CommitAckQueue;
@@ -148,6 +151,10 @@ pub enum InstanceAction<A: ReplyHandleTypes> {
     Reset(VersionVector),
     /// The new low-water mark: no instance reads a snapshot older than this vector.
     LowWater(VersionVector),
+    /// Whether a commit that was reported as unknown is still undecided.
+    UndecidedCommits(bool),
+    /// Abort the transactions whose snapshots this vector covers, because storage has discarded their row versions.
+    ExpireSnapshots(VersionVector),
     /// The storage nodes have started purging tombstones, so call [`crate::cache::Cache::begin_purging`].
     Purging,
     /// Reads may be served until this time. [`Millis::MAX`] means no limit.
@@ -188,8 +195,9 @@ pub struct VolumeStatus {
     /// In single-master mode, the name and epoch of the newest known writer.
     pub writer: Option<(String, Epoch)>,
     pub instances: Vec<InstanceInfo>,
-    /// The instance processes whose heartbeats may still reach a write quorum of storage nodes.
-    pub instances_with_quorum: Vec<Incarnation>,
+    pub health: ClusterHealth,
+    /// Whether this instance has lacked a write quorum for so long that it must give up its locks.
+    pub has_failed: bool,
     /// Upper bound on this instance's replication lag at the last measurement, in microseconds.
     pub lag_us: Option<u64>,
     /// The failover or switchover by which this instance became the writer.
@@ -214,8 +222,8 @@ pub struct InstanceStateMachine<A: ReplyHandleTypes> {
     feed_position: VersionVector,
     /// The oldest snapshot in use at the end of the last batch.
     low: VersionVector,
-    /// Whether the change feed skipped ahead, which empties the cache, during this batch of events.
-    feed_was_reset: bool,
+    /// Whether snapshots were discarded during this batch of events.
+    snapshots_were_discarded: bool,
     reads_until: Millis,
     read_lease_until: Millis,
     /// Whether the feed has delivered new commits since the applied position was last reported to the storage nodes.
@@ -231,6 +239,7 @@ pub struct InstanceStateMachine<A: ReplyHandleTypes> {
     packer: RoundPacker,
     recent_commits: RecentCommits,
     refusals: NodeRefusals,
+    own_liveness: own_liveness::OwnLiveness,
     jitter: u64,
 }
 
@@ -250,7 +259,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             applied: VersionVector::new(),
             feed_position: VersionVector::new(),
             low: VersionVector::new(),
-            feed_was_reset: false,
+            snapshots_were_discarded: false,
             reads_until: Millis::MAX,
             read_lease_until: 0,
             applied_unreported: false,
@@ -265,6 +274,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
             packer: RoundPacker::default(),
             recent_commits: RecentCommits::default(),
             refusals: NodeRefusals::new(quorum),
+            own_liveness: own_liveness::OwnLiveness::default(),
             jitter: incarnation.0.wrapping_mul(0x9e37_79b9_7f4a_7c15),
             config,
         }
@@ -294,7 +304,9 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         match event {
             InstanceEvent::NodeUp { node, near } => {
                 self.links.on_connected(node, near, self.now);
-                out.extend(self.direct.announcement().map(|request| InstanceAction::Send(node, request)));
+                let announcements =
+                    self.direct.announcement().into_iter().chain(self.own_liveness.announcement());
+                out.extend(announcements.map(|request| InstanceAction::Send(node, request)));
                 self.with_coordinator(out, |coordinator| coordinator.node_up(node));
             }
             InstanceEvent::NodeDown(node) => self.on_connection_lost(node, out),
@@ -369,7 +381,8 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                 && self.lag_us.is_some(),
             writer: self.current_writer(),
             instances: self.election.instances().into_iter().cloned().collect(),
-            instances_with_quorum: self.election.instances_with_quorum(),
+            health: self.election.detector.health(self.now),
+            has_failed: self.own_liveness.has_failed(self.now),
             lag_us: self.lag_us,
             takeover: self.writer_state.takeover.clone(),
         }
@@ -499,6 +512,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     fn handle_reply(&mut self, node: StorageId, reply: Reply, out: &mut Vec<InstanceAction<A>>) {
         match reply {
             Reply::Beat { beat, lease } => {
+                self.links.record_reply_time(node, self.now);
                 let retry = self.links.on_heartbeat_reply(node, beat, lease);
                 self.publish_writer_lease(out);
                 if retry {
@@ -516,7 +530,10 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                     .set_other_instances(instances.filter(|other| *other != self.config.incarnation));
             }
             Reply::Index { id, committed, pending, current, lease } => {
-                let own = self.coordinator.stream().filter(|_| !self.commits.has_abandoned);
+                let own = self
+                    .coordinator
+                    .stream()
+                    .filter(|_| !self.commits.has_abandoned || self.mode() == ClusterMode::SingleMaster);
                 let named = read_index::reported_vector(committed, &pending, own);
                 if !current {
                     self.lose_writer_slot("the storage nodes have accepted a newer writer", out);
@@ -554,14 +571,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                     out.push(InstanceAction::Respond(SessionResponse::BlockRead(reader, Ok(block))));
                 }
             }
-            Reply::ReadRefused { id, reason } => {
-                if let Some(retry) = self.blocks.on_refused(id) {
-                    self.refusals.last = Some(reason);
-                    if retry {
-                        self.send_block_read(id, out);
-                    }
-                }
-            }
+            Reply::ReadRefused { id, reason } => self.on_block_read_refused(node, id, reason, out),
             Reply::ReadLater { id } => {
                 if self.blocks.on_retry_later(id, self.now) == Some(true) {
                     self.send_block_read(id, out);
@@ -592,18 +602,6 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         }
     }
 
-    fn send_block_read(&mut self, id: u64, out: &mut Vec<InstanceAction<A>>) {
-        let next = self.blocks.next_request(
-            id,
-            |last| self.links.next_node_for_read(last, self.now),
-            &self.low,
-            self.now,
-        );
-        if let Some((node, request)) = next {
-            out.push(InstanceAction::Send(node, Request::Read(request)));
-        }
-    }
-
     // ---- time ----
 
     fn end_batch(&mut self, low: VersionVector, out: &mut Vec<InstanceAction<A>>) {
@@ -613,6 +611,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         self.with_coordinator(out, |coordinator| coordinator.tick());
         self.send_heartbeat_if_due(out);
         self.poll_links(out);
+        self.poll_liveness(out);
         self.poll_writer_slot(out);
         self.poll_commits(out);
         self.poll_step_downs(out);
@@ -649,6 +648,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
 
     fn poll_links(&mut self, out: &mut Vec<InstanceAction<A>>) {
         if let Some(milliseconds) = self.links.detect_stall(self.now) {
+            self.election.detector.on_stall();
             let details = format!("for {milliseconds} ms");
             out.push(InstanceAction::Log(LogLevel::Warn, "the thread that communicates with the storage nodes was stalled; check whether the instance is short of CPU", details));
         }
@@ -669,115 +669,6 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                 to,
                 Request::Subscribe { number, from: self.feed_position.clone() },
             ));
-        }
-    }
-
-    fn poll_read_index(&mut self, out: &mut Vec<InstanceAction<A>>) {
-        let now = self.now;
-        if (self.writer_slot().is_none() || self.mode() == ClusterMode::MultiMaster)
-            && self.read_index.start_probe_if_due(now)
-        {
-            self.probe_started = self.time;
-        }
-        if let Some(id) = self.read_index.next_round(now) {
-            let holds = self.writer_slot().map(|stream| (stream.writer_slot, stream.epoch));
-            self.links.read_leases.on_request_sent(id, now);
-            out.push(InstanceAction::Broadcast(Request::ReadIndex { id, holds }));
-        }
-        for requester in self.read_index.take_completed(&self.applied) {
-            match requester {
-                Some(requester) => {
-                    out.push(InstanceAction::Respond(SessionResponse::ReadIndex(
-                        requester,
-                        Ok(self.applied.clone()),
-                    )));
-                }
-                None => {
-                    let lag = self.time.saturating_sub(self.probe_started).as_micros();
-                    self.lag_us = Some(u64::try_from(lag).unwrap_or(u64::MAX));
-                }
-            }
-        }
-        for txn in self.read_index.txns_to_recover(&self.applied, now) {
-            self.recover_blocking_txn(txn, out);
-        }
-        for (target, missing) in self.read_index.overdue_read_indexes(&self.applied, now) {
-            let details =
-                format!("target {target}, first missing transaction {missing:?}; {}", self.describe());
-            out.push(InstanceAction::Log(
-                LogLevel::Warn,
-                "a read has been waiting a long time for this instance to apply the latest commits",
-                details,
-            ));
-        }
-        for requester in self.read_index.expire(now) {
-            let reason = "timed out waiting for a read quorum of storage nodes".to_owned();
-            out.push(InstanceAction::Respond(SessionResponse::ReadIndex(requester, Err(reason))));
-        }
-    }
-
-    // ---- read leases (multi-master) ----
-
-    /// Acknowledges the commits that are now visible on every instance that holds a read lease.
-    fn acknowledge_visible_commits(&mut self, out: &mut Vec<InstanceAction<A>>) {
-        let seen = self.awaiting_readers.take_visible(self.now).into_iter();
-        out.extend(
-            seen.map(|(txn, requester)| InstanceAction::Respond(SessionResponse::Commit(requester, Ok(txn)))),
-        );
-    }
-
-    fn poll_read_leases(&mut self, out: &mut Vec<InstanceAction<A>>) {
-        if self.mode() == ClusterMode::SingleMaster {
-            return;
-        }
-        self.publish_read_lease(out);
-        if std::mem::take(&mut self.applied_unreported)
-            && let Some(node) = self.links.feed
-        {
-            out.push(InstanceAction::Send(node, Request::Applied(self.applied.clone())));
-        }
-        if let Some(query) = self.awaiting_readers.next_query(self.now) {
-            self.unconfirm_links(|machine, reader, _| machine.awaiting_readers.is_lagging(reader));
-            out.push(InstanceAction::Broadcast(query));
-        }
-        for requester in self.awaiting_readers.expire(self.now) {
-            let reason =
-                "the transaction is committed but may not be visible on every instance yet".to_owned();
-            out.push(InstanceAction::Respond(SessionResponse::Commit(
-                requester,
-                Err(CommitError::Unknown(reason)),
-            )));
-        }
-    }
-
-    /// Publishes the expiry of the multi-master read lease if it has changed.
-    fn publish_read_lease(&mut self, out: &mut Vec<InstanceAction<A>>) {
-        let until = self.links.read_leases.valid_until(&self.applied);
-        if until != self.read_lease_until {
-            self.read_lease_until = until;
-            out.push(InstanceAction::ReadLeaseUntil(until));
-        }
-    }
-
-    fn poll_block_reads(&mut self, out: &mut Vec<InstanceAction<A>>) {
-        for reader in self.blocks.expire(self.now) {
-            let reason = self.refusals.last.clone();
-            let reason = reason
-                .unwrap_or_else(|| "timed out waiting for a storage node to return the rows".to_owned());
-            out.push(InstanceAction::Respond(SessionResponse::BlockRead(reader, Err(reason))));
-        }
-        if std::mem::take(&mut self.feed_was_reset) {
-            // Resend the refused reads, because they asked for snapshots that the reset of the change feed
-            // has discarded.
-            for id in self.blocks.refused_reads() {
-                self.send_block_read(id, out);
-            }
-        }
-        for (id, late) in self.blocks.due_for_retry(self.now) {
-            if let Some(node) = late {
-                self.links.mark_slow(node, self.now);
-            }
-            self.send_block_read(id, out);
         }
     }
 }

@@ -52,6 +52,7 @@ pub mod ids;
 pub mod injected_bugs;
 pub mod instance;
 mod lease;
+pub mod liveness;
 pub mod locked_keys;
 pub mod locks;
 pub mod membership;

@@ -140,10 +140,13 @@ impl HeldReadLeases {
     ) {
         let request = self.requests.iter().find(|(request, _)| *request == id && lease != 0);
         let Some((_, sent)) = request.copied() else { return };
-        self.required.join(required);
         let granted = &mut self.granted[usize::from(node.0)];
-        let before = granted.filter(|(number, _)| *number == lease).map_or(0, |(_, since)| since);
-        *granted = Some((lease, before.max(sent)));
+        let before = granted.filter(|(number, _)| *number == lease).map(|(_, since)| since);
+        if before.is_none() {
+            // Transactions that the node accepts during the lease are not acknowledged until this instance has them.
+            self.required.join(required);
+        }
+        *granted = Some((lease, before.unwrap_or(0).max(sent)));
     }
     /// Handles the renewal of a lease by a heartbeat that was sent at `sent`.
     pub(crate) fn on_renewed(&mut self, node: StorageId, lease: u64, sent: Millis) {

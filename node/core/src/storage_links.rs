@@ -59,6 +59,8 @@ struct StorageLink {
     near: bool,
     /// Send time of the newest answered heartbeat, or the time of connecting.
     last_heard: Millis,
+    /// When the last heartbeat reply arrived, however late it was.
+    last_reply: Millis,
     beat: u64,
     live: bool,
     /// Whether the node has confirmed the newest subscription, so that the changes it sends can be applied.
@@ -145,6 +147,7 @@ impl StorageLinks {
             node,
             near,
             last_heard: now,
+            last_reply: now,
             beat: 0,
             live: true,
             feed_confirmed: false,
@@ -236,6 +239,19 @@ impl StorageLinks {
             _ => {}
         }
         !std::mem::replace(&mut link.live, true)
+    }
+    pub(crate) fn record_reply_time(&mut self, node: StorageId, now: Millis) {
+        if let Some(link) = &mut self.links[usize::from(node.0)] {
+            link.last_reply = now;
+        }
+    }
+    /// Returns how many storage nodes answer heartbeats, even if slowly.
+    pub(crate) fn answering_count(&self, now: Millis) -> usize {
+        self.links
+            .iter()
+            .flatten()
+            .filter(|link| link.live || now.saturating_sub(link.last_reply) <= LIVENESS_TIMEOUT_MS)
+            .count()
     }
     /// Returns how many storage nodes have answered this heartbeat or a later one.
     pub(crate) fn heartbeat_ack_count(&self, beat: u64) -> usize {

@@ -16,6 +16,7 @@ use node_core::wire::{PeerIdentity, Reply, Request};
 use node_locks::Mutex;
 use node_storage::certificates::Certificates;
 use node_storage::transport::{self, Sender};
+use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -55,6 +56,7 @@ pub(crate) struct LockServerLink {
     certificates: Option<Arc<Certificates>>,
     stop: CancellationToken,
     started: Once,
+    is_suspended: watch::Sender<bool>,
     state: Mutex<LinkState>,
 }
 
@@ -74,6 +76,7 @@ impl LockServerLink {
             certificates: config.certificates.clone(),
             stop,
             started: Once::new(),
+            is_suspended: watch::Sender::new(false),
             state: Mutex::new(LinkState {
                 client: LockClient::new(config.storage.len()),
                 nodes: config.storage.iter().map(|_| NodeConnection::default()).collect(),
@@ -95,6 +98,11 @@ impl LockServerLink {
                 self.disconnect_all();
             }
         });
+    }
+
+    /// Stays disconnected while the instance cannot commit, so that the lock server releases its locks.
+    pub(crate) fn set_suspended(&self, is_suspended: bool) {
+        self.is_suspended.send_replace(is_suspended);
     }
 
     /// Requests locks for a transaction. The response arrives on the returned channel.
@@ -216,8 +224,13 @@ impl LockServerLink {
     }
 
     async fn maintain_connection(self: Arc<Self>, node: StorageId) {
+        let mut suspension = self.is_suspended.subscribe();
         loop {
-            let is_outdated = self.run_connection(node).await;
+            let is_outdated = tokio::select! {
+                biased;
+                _ = suspension.wait_for(|is_suspended| *is_suspended) => false,
+                is_outdated = self.run_connection(node) => is_outdated,
+            };
             self.update(|state| {
                 state.nodes[usize::from(node.0)] = NodeConnection { sender: None, is_outdated };
                 state.client.on_disconnected(node);

@@ -44,11 +44,11 @@ pub use write_trace::WriteTrace;
 use write_trace::WriteTraceRegistry;
 
 /// How long a commit waits for its outcome. For a large transaction, upload progress restarts the timeout.
-const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Buffers larger than this are freed on a separate thread.
 const INLINE_FREE_BYTES_MAX: usize = 4 << 20;
 /// Timeout for reading rows, or the latest committed positions, from the storage nodes.
-const READ_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Default)]
 pub struct VolumeCounters {
@@ -160,6 +160,27 @@ impl VolumeHandle {
         // If the thread has exited, this instance cannot become the writer anyway.
         let _ = self.requests.send(SessionRequest::Successor { me });
     }
+    fn wait_for_read_index(
+        &self,
+        killed: &AtomicBool,
+        is_unneeded: &dyn Fn() -> bool,
+    ) -> Result<(), StoreError> {
+        self.shared.counters.read_indexes.fetch_add(1, Ordering::Relaxed);
+        let response = self.send_request(SessionRequest::ReadIndex);
+        // The volume thread times out first, because it knows the reason.
+        let deadline = Instant::now() + READ_TIMEOUT + Duration::from_secs(1);
+        loop {
+            let reason = match response.recv_timeout(KILL_POLL) {
+                Ok(Ok(_)) => return Ok(()),
+                Ok(Err(reason)) => reason,
+                Err(_) if is_unneeded() => return Ok(()),
+                Err(_) if killed.load(Ordering::Relaxed) => return Err(StoreError::Killed),
+                Err(RecvTimeoutError::Timeout) if Instant::now() < deadline => continue,
+                Err(_) => "no read quorum of storage nodes answered".to_owned(),
+            };
+            return Err(StoreError::Unavailable { reason });
+        }
+    }
     fn send_request<T>(
         &self,
         build: impl FnOnce(SyncSender<T>) -> SessionRequest<SessionChannels>,
@@ -225,25 +246,11 @@ impl Volume for VolumeHandle {
         counters.commit_latency.record(latency, count);
     }
     fn read_index(&self, killed: &AtomicBool) -> Result<(), StoreError> {
-        if self.shared.is_before_deadline(&self.shared.read_lease_until) {
-            return Ok(());
-        }
-        self.barrier(killed)
+        let has_lease = || self.shared.is_before_deadline(&self.shared.read_lease_until);
+        if has_lease() { Ok(()) } else { self.wait_for_read_index(killed, &has_lease) }
     }
     fn barrier(&self, killed: &AtomicBool) -> Result<(), StoreError> {
-        self.shared.counters.read_indexes.fetch_add(1, Ordering::Relaxed);
-        let response = self.send_request(SessionRequest::ReadIndex);
-        let deadline = Instant::now() + READ_TIMEOUT;
-        loop {
-            let reason = match response.recv_timeout(KILL_POLL) {
-                Ok(Ok(_)) => return Ok(()),
-                Ok(Err(reason)) => reason,
-                Err(_) if killed.load(Ordering::Relaxed) => return Err(StoreError::Killed),
-                Err(RecvTimeoutError::Timeout) if Instant::now() < deadline => continue,
-                Err(_) => "no read quorum of storage nodes answered".to_owned(),
-            };
-            return Err(StoreError::Unavailable { reason });
-        }
+        self.wait_for_read_index(killed, &|| false)
     }
     fn is_lease_valid(&self) -> bool {
         self.shared.is_before_deadline(&self.shared.reads_until)

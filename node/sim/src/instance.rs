@@ -468,6 +468,8 @@ impl SimInstance {
                 self.wake_all(wakes, context);
             }
             InstanceAction::LowWater(_) => {}
+            // The simulated engine takes no gap locks, and a refused read ends its transaction.
+            InstanceAction::UndecidedCommits(_) | InstanceAction::ExpireSnapshots(_) => {}
             InstanceAction::Purging => self.engine.cache.begin_purging(),
             InstanceAction::ReadsUntil(until) => self.reads_until = until,
             InstanceAction::ReadLeaseUntil(until) => self.linearizable_until = until,

@@ -344,6 +344,7 @@ pub(crate) fn requires_ordering(body: &MessageBody) -> bool {
                 Request::Hello { .. }
                     | Request::InstanceAttributes { .. }
                     | Request::DirectLinks { .. }
+                    | Request::ReachableQuorum(_)
                     | Request::Heartbeat { .. }
                     | Request::Subscribe { .. }
                     | Request::Unsubscribe

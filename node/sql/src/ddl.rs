@@ -29,6 +29,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use node_core::liveness::InstanceHealth;
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::{
     Catalog, DatabaseDef, ForeignKey, ReferencingForeignKey, TableDef, TableState,
@@ -308,7 +309,7 @@ impl DdlExecutor<'_> {
                 executor.register_with_parent_table(txn, &table, &key)?;
             }
             executor.apply_session_settings(&mut table)?;
-            table.select_collation_version(executor.supports_unicode_weights());
+            table.select_collation_version(executor.supports_unicode_weights()?);
             executor.require_format_support(table.format_version())?;
             assign_column_and_index_ids(&mut table);
             table.id = executor.next_table_id(txn)?;
@@ -323,7 +324,7 @@ impl DdlExecutor<'_> {
             } else if filled {
                 let unfilled = PendingDdl { created_table: true, ..executor.pending_ddl_record(&table, &[]) };
                 txn.put(pending_ddl_key(table.id), encode(1, &unfilled)?)?;
-                if executor.host.all_instances_support_format(format_versions::UNFILLED_TABLES) {
+                if executor.host.all_instances_support_format(format_versions::UNFILLED_TABLES)? {
                     table.state = TableState::Unfilled;
                 }
             }
@@ -338,7 +339,7 @@ impl DdlExecutor<'_> {
 
     /// Fails with 1235 if some instance runs a release that cannot read this format version.
     fn require_format_support(&self, format_version: u8) -> SqlResult<()> {
-        if self.host.all_instances_support_format(format_version) {
+        if self.host.all_instances_support_format(format_version)? {
             return Ok(());
         }
         Err(SqlError::unsupported("new types and collations before all instances have been upgraded"))
@@ -575,7 +576,7 @@ impl DdlExecutor<'_> {
         let rows = self.transaction(|_, txn| scan_all(txn, &temporary_tables_range(), ReadMode::Latest))?;
         for (key, row) in rows {
             let owned: PendingDdl = decode(&row)?;
-            if !self.is_abandoned(&owned) {
+            if self.host.writer_health(&owned.owner, owned.writer_term) != InstanceHealth::Gone {
                 continue;
             }
             self.transaction(|executor, txn| {

@@ -6,7 +6,7 @@ mod table_cache;
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -92,6 +92,7 @@ impl SchemaCache {
     pub(crate) fn catalog_view_for_login(self: &Arc<Self>, freshness: ReadFreshness) -> SchemaView {
         SchemaView {
             cache: self.clone(),
+            has_used_stored_objects: AtomicBool::new(false),
             freshness,
             killed: Arc::default(),
             temporary_table_name: HashMap::new(),
@@ -106,6 +107,7 @@ impl SchemaCache {
         let session = context.session.lock();
         SchemaView {
             cache: self.clone(),
+            has_used_stored_objects: AtomicBool::new(false),
             freshness: session.variables.required_read_freshness(false),
             killed: session.kill.flag(),
             temporary_table_name: session.temporary_tables.clone(),
@@ -133,6 +135,7 @@ impl SchemaCache {
 /// The catalog as one statement sees it: system tables, the cache and the row store behind it.
 pub(crate) struct SchemaView {
     cache: Arc<SchemaCache>,
+    has_used_stored_objects: AtomicBool,
     freshness: ReadFreshness,
     killed: Arc<AtomicBool>,
     /// The session's temporary tables.
@@ -147,6 +150,11 @@ pub(crate) struct SchemaView {
 }
 
 impl SchemaView {
+    /// Returns whether a lookup has involved a table, a view, a routine or the grant tables.
+    pub(crate) fn has_used_stored_objects(&self) -> bool {
+        self.has_used_stored_objects.load(Ordering::Relaxed)
+    }
+
     /// Returns a view without the session's temporary tables, so that the tables they shadow are visible.
     pub(crate) fn without_temporary_tables(self) -> Self {
         Self { temporary_table_name: HashMap::new(), ..self }
@@ -212,6 +220,7 @@ impl SchemaView {
     /// Returns the stored definition of a table, even if CREATE TABLE ... SELECT is still filling it.
     fn stored_table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>> {
         let version = self.cache.refresh();
+        self.has_used_stored_objects.store(true, Ordering::Relaxed);
         let key = table_key(database, table);
         if is_local_name(table) {
             // Other sessions use the same name, so the definition must stay out of the shared cache.
@@ -343,6 +352,9 @@ impl Catalog for SchemaView {
 
     fn permanent_table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>> {
         if let Some(computed) = system_tables::table(database, table) {
+            if computed.database == "mysql" {
+                self.has_used_stored_objects.store(true, Ordering::Relaxed);
+            }
             return Ok(Some(computed));
         }
         let found = self.stored_table(database, table)?;
@@ -376,7 +388,10 @@ impl Catalog for SchemaView {
             return Ok(accounts.clone());
         }
         let administrator = self.cache.instance.administrator.current();
-        let accounts = Arc::new(Accounts::new(self.load_all(&accounts_range())?, &administrator));
+        // A statement that needs fresh accounts has already waited for them.
+        let rows = scan_all(&mut *self.begin(ReadFreshness::Local)?, &accounts_range(), ReadMode::Snapshot)?;
+        let stored = rows.iter().map(|(_, row)| decode(row)).collect::<SqlResult<_>>()?;
+        let accounts = Arc::new(Accounts::new(stored, &administrator));
         self.update_cache(version, |cached| {
             if self.cache.instance.administrator.is_current(&administrator) {
                 cached.accounts = Some(accounts.clone());
@@ -414,6 +429,7 @@ impl Catalog for SchemaView {
             return Ok(Some(builtin_routines));
         }
         let version = self.cache.refresh();
+        self.has_used_stored_objects.store(true, Ordering::Relaxed);
         let key = routine_key(database, name, function);
         if let Some(found) = self.cache.cached.read().routines.get(&key) {
             return Ok(Some(found.clone()));

@@ -16,6 +16,7 @@ mod execute;
 mod execute_ddl;
 mod failed_ddl_cleanup;
 mod forward;
+mod freshness;
 mod garbage_collector;
 mod handler_statement;
 mod histograms;
@@ -166,6 +167,8 @@ pub struct Session {
     transaction: TransactionState,
     /// The catalog version that the current statement was planned for.
     catalog_at_plan: u64,
+    /// Whether planning has already waited for the commits that the current statement must see.
+    is_caught_up: bool,
     plans: PlanCache,
     prepared: HashMap<u64, Arc<PreparedStatementText>>,
     named: HashMap<String, Arc<PreparedStatementText>>,
@@ -425,7 +428,7 @@ impl Session {
     }
 
     /// Returns the plan for an SQL text, from the cache if it is still valid.
-    fn plan(&mut self, sql: &str) -> SqlResult<Arc<CachedPlan>> {
+    fn plan_on_local_catalog(&mut self, sql: &str) -> SqlResult<Arc<CachedPlan>> {
         self.catalog_at_plan = self.store.catalog_version();
         let made_for = {
             let session = self.context.session.lock();
@@ -434,12 +437,19 @@ impl Session {
             }
             PlanCacheDependencies::new(self.catalog_at_plan, &session)
         };
-        let translated = translate_in_session(&self.context, sql, &self.schema_view())?;
+        let view = self.schema_view();
+        let translated = translate_in_session(&self.context, sql, &view)?;
         let selects = matches!(&translated.statement, Statement::Insert(insert) if matches!(insert.source, InsertSource::Select(_)));
         let counter = StatusCounter::for_statement(sql, selects);
         let digest = self.thread.as_ref().map(|_| Arc::new(self.statement_digest(sql)));
-        let plan =
-            Arc::new(CachedPlan { translated, validity: made_for, counter, digest, typed: Mutex::default() });
+        let plan = Arc::new(CachedPlan {
+            translated,
+            validity: made_for,
+            uses_stored_objects: view.has_used_stored_objects(),
+            counter,
+            digest,
+            typed: Mutex::default(),
+        });
         if plan.translated.cacheable {
             self.plans.put(sql, plan.clone());
         }
@@ -512,7 +522,14 @@ impl Session {
             (slot.zone, slot.read_only) = (zone, read_only);
             slot.is_local_only = self.own_store.has_used_local_tables() && !self.store.is_writable();
         }
-        let begun = with_txn(&self.slot, |txn| txn.begin_statement());
+        let is_caught_up = std::mem::take(&mut self.is_caught_up);
+        let begun = with_txn(&self.slot, |txn| {
+            txn.begin_statement()?;
+            if is_caught_up {
+                txn.mark_caught_up();
+            }
+            Ok(())
+        });
         begun.map_err(|error| self.abort_statement(error))?;
         if self.has_forwarded_write {
             // If `aurora_replica_read_consistency` is SESSION, taking the snapshot waits until the session's

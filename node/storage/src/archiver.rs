@@ -484,6 +484,7 @@ impl Archiver {
             gap.then(|| "part of the change log is missing; a new base backup is being created".to_owned());
         let backup_error = self.backup_error.as_ref().and_then(|error| error.borrow().clone());
         let last_error = backup_error.filter(|_| needs_base_backup.is_some()).or(last_error);
+        let last_error = last_error.or_else(|| describe_clock_step(own.last()?.1));
         let restorable_ranges = self.earlier_ranges.iter().copied().chain(own).collect();
         self.status.send_modify(|status| {
             let snapshots = std::mem::take(&mut status.snapshots);
@@ -502,4 +503,12 @@ impl Archiver {
 /// Returns whether the free disk space is below the reserve.
 fn is_disk_nearly_full(dir: &Path) -> bool {
     disk::space(dir).is_ok_and(|space| space.free < RESERVE_BYTES.min(space.total / 10))
+}
+
+/// Returns a message if the clock has been set back behind the newest restore point.
+fn describe_clock_step(newest: RestorePoint) -> Option<String> {
+    const TOLERANCE_MS: u64 = 2_000;
+    let behind = newest.0.saturating_sub(now().0);
+    (behind > TOLERANCE_MS)
+        .then(|| format!("the clock was set back: new changes get no restore points until {newest}"))
 }

@@ -119,7 +119,7 @@ pub enum RowStoreError {
     Regressed { had: Box<VersionVector>, found: Box<VersionVector> },
     #[error("cannot read the data file of a large transaction")]
     BulkPayload(#[source] BulkPayloadError),
-    #[error("the transaction's snapshot is older than the row versions that the storage node retains")]
+    #[error("{}", node_core::wire::SNAPSHOT_TOO_OLD)]
     SnapshotTooOld,
     #[error("the data files have a format that this build does not support")]
     Format(#[from] FormatError),

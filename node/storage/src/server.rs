@@ -12,7 +12,7 @@ use node_core::connected_instances::{HeartbeatInfo, HeartbeatOutcome};
 use node_core::ids::ConnectionId;
 use node_core::locks::server::LockPeer;
 use node_core::purge::{MIN_WIRE_VERSION, PurgeStage};
-use node_core::wire::{CachedEncoding, PeerIdentity, Reply, Request};
+use node_core::wire::{CachedEncoding, PeerIdentity, Reply, Request, SNAPSHOT_TOO_OLD};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::{Notify, watch};
 use tokio_util::task::AbortOnDropHandle;
@@ -267,11 +267,7 @@ fn dispatch_request(
                     "the storage node has no data to serve, because it is still being initialized or rebuilt",
                 );
             } else if !read.newest && !read.from.is_empty() && !read.from.covers(&shared.low.lock()) {
-                refuse_read(
-                    connection,
-                    read.id,
-                    "the transaction's snapshot is older than the row versions that the storage node retains",
-                );
+                refuse_read(connection, read.id, SNAPSHOT_TOO_OLD);
             } else if shared.reads.submit_block_read(connection.clone(), read, Instant::now()) {
                 shared.apply_queue.expedite();
                 shared.inbox.push_without_waking(DriverInput::ReadWaiting);
@@ -301,6 +297,12 @@ fn dispatch_request(
         Request::InstanceAttributes { tier, reads } => {
             let PeerIdentity::Instance { incarnation: run, .. } = connection.peer else { return None };
             if shared.instances.lock().registry.set_attributes(run, connection.id, tier, reads) {
+                shared.topology_changed.notify_one();
+            }
+        }
+        Request::ReachableQuorum(quorum) => {
+            let PeerIdentity::Instance { incarnation, .. } = connection.peer else { return None };
+            if shared.instances.lock().registry.set_reachable_quorum(incarnation, connection.id, quorum) {
                 shared.topology_changed.notify_one();
             }
         }

@@ -25,6 +25,7 @@ mod name_case;
 mod partitions;
 mod playground;
 mod prerequisites;
+mod promises_under_faults;
 mod protocol;
 mod readmission;
 mod realism;

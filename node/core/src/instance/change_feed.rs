@@ -84,7 +84,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
         self.direct_commits.on_feed_position(&self.feed_position, self.now);
         at.iter().for_each(|(writer_slot, _)| self.direct.mark_unreported(writer_slot));
         self.links.on_feed_applied(&self.applied);
-        (self.feed_was_reset, self.applied_unreported) = (true, true);
+        (self.snapshots_were_discarded, self.applied_unreported) = (true, true);
         out.push(InstanceAction::Reset(at));
     }
 

@@ -70,8 +70,8 @@ pub(super) struct PendingCommits<C> {
     pub(super) parked: Vec<(Millis, PendingCommit<C>)>,
     /// Number of rejected proposals that were proposed again.
     pub(super) reproposals: u64,
-    /// Whether a proposal whose client has timed out may still be undecided. Such a transaction has released
-    /// its locks, so a read index must include it like a transaction of another instance.
+    /// Whether a proposal whose client has timed out may still be undecided. In multi-master mode, a read
+    /// index includes it like a transaction of another instance.
     pub(super) has_abandoned: bool,
 }
 
@@ -320,15 +320,22 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                 details,
             ));
         }
-        self.commits.has_abandoned &= self.coordinator.proposed_count() > 0;
+        self.publish_undecided_commits(out);
         for (ticket, requester) in self.commits.expire(now) {
             let reason = self.timeout_reason();
             // A commit that was never proposed has definitely failed.
             let unsure = ticket
                 .is_some_and(|ticket| self.with_coordinator(out, |coordinator| coordinator.abandon(ticket)));
-            self.commits.has_abandoned |= unsure && self.mode() == ClusterMode::MultiMaster;
+            self.publish_undecided_commits(out);
             let error = if unsure { CommitError::Unknown(reason) } else { CommitError::Unavailable(reason) };
             respond_to_commit(requester, Err(error), out);
+        }
+    }
+
+    fn publish_undecided_commits(&mut self, out: &mut Vec<InstanceAction<A>>) {
+        let exist = self.coordinator.newest_abandoned.is_some_and(|txn| !self.applied.sees(txn));
+        if std::mem::replace(&mut self.commits.has_abandoned, exist) != exist {
+            out.push(InstanceAction::UndecidedCommits(exist));
         }
     }
 

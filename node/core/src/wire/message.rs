@@ -57,6 +57,21 @@ pub enum InstanceRole {
 }
 wire_enum!(InstanceRole { 1 => Writer, 2 => Reader });
 
+/// The largest quorum of storage nodes that answers an instance's heartbeats.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ReachableQuorum {
+    None,
+    Read,
+    /// Also assumed for a release that does not report it.
+    #[default]
+    Write,
+}
+wire_enum!(ReachableQuorum { 1 => None, 2 => Read, 3 => Write });
+
+/// The reason of a [`Reply::ReadRefused`] that no retry can cure. Instances compare the text.
+pub const SNAPSHOT_TOO_OLD: &str =
+    "the transaction's snapshot is older than the row versions that the storage node retains";
+
 /// A storage node's first-round (fast) vote on a proposal. The vote is durable before it is sent, and never
 /// changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -247,8 +262,9 @@ pub struct InstanceInfo {
     pub reads: u8,
     /// Where the instance accepts connections from the other instances ([`Request::DirectLinks`]).
     pub address: Option<InstanceAddress>,
+    pub quorum: ReachableQuorum,
 }
-wire_struct!(InstanceInfo { name, ordinal, tier, incarnation, role, applied, lag_us, silent_ms, connected } since 5 { reads } since 6 { address });
+wire_struct!(InstanceInfo { name, ordinal, tier, incarnation, role, applied, lag_us, silent_ms, connected } since 5 { reads } since 6 { address } since 7 { quorum });
 
 /// The holder of a writer slot, as known to one storage node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -296,6 +312,8 @@ pub enum Request {
     /// An instance's promotion tier and the newest format version that it can read. Sent after the handshake
     /// and on every change.
     InstanceAttributes { tier: u8, reads: u8 },
+    /// Sent when the value changes. It has no reply.
+    ReachableQuorum(ReachableQuorum),
     /// A multi-master instance's address for the other instances, and the writers that send it their commits
     /// directly. The feed may delay those writers' commits. Sent after the handshake and on every change.
     DirectLinks { address: InstanceAddress, writers: WriterSlotSet },
@@ -395,6 +413,7 @@ wire_enum!(Request {
     30 => TimeIndex(id) since 5,
     31 => BaseBackup(target_time) since 5,
     32 => DirectLinks { address, writers } since 6,
+    33 => ReachableQuorum(quorum) since 7,
     40 => Digest { id, start, end, at, rows },
     41 => LiveDigest { id, start, end, at, rows } since 6,
     60 => Locks(request) since 6,

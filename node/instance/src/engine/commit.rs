@@ -2,9 +2,9 @@
 
 use std::ops::ControlFlow;
 
-use node_core::ids::{Key, StreamPosition, TxnId, VersionVector};
+use node_core::ids::{StreamPosition, TxnId, VersionVector};
 use node_core::quorum::ClusterMode;
-use node_core::txn::{ReadCheck, Write};
+use node_core::txn::ReadCheck;
 use node_core::{locked_keys, purge};
 use node_sql::row_store::StoreError;
 
@@ -80,7 +80,7 @@ impl EngineTxn {
         if let Some(snapshot) = self.snapshot.take() {
             self.engine.snapshots.release(snapshot);
         }
-        let span = first_and_last_key(&proposal.writes);
+
         let bases = match self.engine.config.mode {
             ClusterMode::MultiMaster => base_heights(&proposal.writes),
             ClusterMode::SingleMaster => Vec::new(),
@@ -97,18 +97,8 @@ impl EngineTxn {
                 Err(self.abort_with_conflict(detail))
             }
             Err(CommitError::Unavailable(reason)) => Err(StoreError::Unavailable { reason }),
-            Err(CommitError::Unknown(reason)) => {
-                // The locks are about to be released although the transaction may still commit, so record its
-                // key range as in doubt.
-                self.engine.in_doubt.lock().extend(span);
-                Err(StoreError::OutcomeUnknown { reason })
-            }
+            Err(CommitError::Unknown(reason)) => Err(StoreError::OutcomeUnknown { reason }),
             Err(CommitError::Fenced) => Err(StoreError::ReadOnly),
         }
     }
-}
-
-/// Returns the first and last written key.
-pub(super) fn first_and_last_key(writes: &[Write]) -> Option<(Key, Key)> {
-    Some((writes.first()?.key.clone(), writes.last()?.key.clone()))
 }

@@ -19,7 +19,6 @@ use node_core::wire::RowVersion;
 use node_locks::Mutex;
 use node_sql::row_store::StoreError;
 
-use super::commit::first_and_last_key;
 use super::txn::EngineTxn;
 use super::{Engine, KILL_POLL, is_catalog_key};
 use crate::volume_api::{CommitError, Proposal};
@@ -255,12 +254,10 @@ impl EngineTxn {
     }
 
     fn propose_group(&self, group: GroupId, proposal: Proposal, members: usize) {
-        let (span, began) = (first_and_last_key(&proposal.writes), Instant::now());
+        let began = Instant::now();
         let result = self.volume.commit(proposal);
-        match result {
-            Ok(_) => self.volume.count_merged_commits(members - 1, began.elapsed()),
-            Err(CommitError::Unknown(_)) => self.engine.in_doubt.lock().extend(span),
-            Err(_) => {}
+        if result.is_ok() {
+            self.volume.count_merged_commits(members - 1, began.elapsed());
         }
         self.engine.groups.update(|all, _| all.finish(group, result));
     }

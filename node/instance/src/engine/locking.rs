@@ -118,16 +118,16 @@ impl EngineTxn {
         mode: LockMode,
         check: bool,
         wait: Duration,
-        scanned: Option<(RowVersion, u64)>,
+        scanned: Option<(Option<RowVersion>, u64)>,
     ) -> Result<Option<RowVersion>, StoreError> {
         self.prepare_to_lock()?;
         let waited = self.acquire(key, mode, wait)?;
         let changes = self.engine.changes.load(Ordering::Acquire);
         let version = match scanned {
             Some((version, then)) if !waited && then == changes => {
-                self.after_current_read(key, Some(&version))?;
+                self.after_current_read(key, version.as_ref())?;
                 self.ensure_active()?;
-                Some(version)
+                version
             }
             _ => self.read_newest(key)?,
         };
@@ -182,12 +182,14 @@ impl EngineTxn {
     ) -> Result<Option<RowVersion>, StoreError> {
         let exists = |version: &Option<RowVersion>| version.as_ref().is_some_and(|it| it.value.is_some());
         let was_locked = self.holds_lock(key);
-        if self.write_set.get(key).is_some() {
+        if was_locked && self.write_set.get(key).is_some() {
             return self.lock_for_insert(key, wait);
         }
         self.prepare_to_lock()?;
-        if !exists(&self.read_newest(key)?) {
-            match self.lock_and_read(key, LockMode::Insert, false, Duration::ZERO, None) {
+        let changes = self.engine.changes.load(Ordering::Acquire);
+        let newest = self.read_newest(key)?;
+        if !exists(&newest) {
+            match self.lock_and_read(key, LockMode::Insert, false, Duration::ZERO, Some((newest, changes))) {
                 Err(StoreError::LockTimeout) => {}
                 result => return result,
             }
@@ -358,7 +360,10 @@ impl EngineTxn {
             return Ok(false);
         }
         let waited = self.request_key(key, mode, wait)?;
-        self.resolve_uncommitted_row((key, mode), wait, waited)
+        let waited = self.resolve_uncommitted_row((key, mode), wait, waited)?;
+        // The row's commit group may have timed out.
+        self.engine.wait_for_undecided_commits(&self.options.killed)?;
+        Ok(waited)
     }
 
     /// Requests a lock from the lock server and the lock table, and returns whether it had to wait.
@@ -403,7 +408,10 @@ impl EngineTxn {
         loop {
             let began = std::time::Instant::now();
             match request(self, (owner, &inbox), left) {
-                LockWaitResult::Granted(waited) => return Ok(waited),
+                LockWaitResult::Granted(waited) => {
+                    self.engine.wait_for_undecided_commits(&self.options.killed)?;
+                    return Ok(waited);
+                }
                 LockWaitResult::Deadlock => return Err(self.abort_as_deadlock_victim(Some(target()))),
                 LockWaitResult::Killed => return Err(StoreError::Killed),
                 LockWaitResult::Timeout => return Err(StoreError::LockTimeout),

@@ -28,16 +28,16 @@ mod row_estimates;
 mod snapshots;
 mod store;
 mod txn;
+mod undecided_commits;
 mod write_set;
 mod xa_transactions;
 
-use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use node_core::cache::{Cache, CacheApplyOutcome, CacheStats};
-use node_core::ids::{Key, VersionVector, WriterSlot};
+use node_core::ids::{VersionVector, WriterSlot};
 use node_core::instance::CommitError;
 use node_core::quorum::ClusterMode;
 use node_core::txn::Txn;
@@ -54,6 +54,7 @@ use self::grouping::SharedCommitGroups;
 use self::lock_manager::{FENCED, LockManager, RESET};
 use self::row_estimates::RangeSampleCache;
 use self::snapshots::SnapshotRegistry;
+use self::undecided_commits::UndecidedCommits;
 use self::xa_transactions::PreparedTxns;
 use crate::lock_server_link::LockServerLink;
 
@@ -143,9 +144,7 @@ pub struct Engine {
     publishing_catalog: AtomicBool,
     /// Serializes changes to the applied position.
     applying: Mutex<()>,
-    /// The first and last written key of each local transaction that released its locks before its outcome
-    /// was known.
-    in_doubt: Mutex<HashSet<(Key, Key)>>,
+    undecided: UndecidedCommits,
     /// Approximate memory used by open transactions.
     transactions_bytes: AtomicUsize,
     fetch_count: AtomicU64,
@@ -183,7 +182,7 @@ impl Engine {
             catalog_version: AtomicU64::new(1),
             publishing_catalog: AtomicBool::new(false),
             applying: Mutex::new(()),
-            in_doubt: Mutex::default(),
+            undecided: UndecidedCommits::new(),
             transactions_bytes: AtomicUsize::new(0),
             fetch_count: AtomicU64::new(0),
             conflicts: ConflictLog::default(),
@@ -271,8 +270,7 @@ impl Engine {
             // Notify lock holders before the new rows become readable. If a commit changed a row that a
             // transaction has locked, that transaction must learn that it has to abort no later than when it
             // reads another row of the same commit.
-            for txn in new.iter().filter(|txn| self.is_from_other_writer(txn) || self.take_in_doubt_txn(txn))
-            {
+            for txn in new.iter().filter(|txn| self.is_from_other_writer(txn)) {
                 self.lock_manager.notify_changed(txn);
                 txn.bulk.iter().for_each(|bulk| self.lock_manager.notify_ranges_changed(&bulk.ranges));
                 self.lock_manager.notify_read_checks(txn);
@@ -324,6 +322,11 @@ impl Engine {
             self.snapshots.publish(&applied);
         }
         self.catalog_version.fetch_add(1, Ordering::Release);
+    }
+
+    /// Ends the snapshots that `through` covers. Their transactions are aborted at their next operation.
+    pub fn expire_snapshots(&self, through: &VersionVector) {
+        self.snapshots.expire(through);
     }
 
     /// Enables tombstone purging in the cache. Called once the storage nodes have started purging.
@@ -395,20 +398,6 @@ impl Engine {
     /// commit group.
     fn is_from_other_writer(&self, txn: &Txn) -> bool {
         self.config.mode == ClusterMode::MultiMaster && self.other_writer(txn.id).is_some()
-    }
-
-    /// Returns whether this is a local transaction that released its locks before it committed, and stops
-    /// tracking it.
-    fn take_in_doubt_txn(&self, txn: &Txn) -> bool {
-        let mut in_doubt = self.in_doubt.lock();
-        if in_doubt.is_empty() {
-            return false;
-        }
-        let (first, last) = match &txn.bulk {
-            Some(bulk) => (bulk.ranges.first().map(|of| &of.first), bulk.ranges.last().map(|of| &of.last)),
-            None => (txn.writes.first().map(|of| &of.key), txn.writes.last().map(|of| &of.key)),
-        };
-        first.zip(last).is_some_and(|(first, last)| in_doubt.remove(&(first.clone(), last.clone())))
     }
 
     fn is_writer(&self) -> bool {

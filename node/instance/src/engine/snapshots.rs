@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use node_core::cache::ActiveSnapshots;
@@ -34,6 +34,8 @@ pub(super) struct SnapshotRegistry {
     inner: Mutex<SnapshotRegistryState>,
     /// Notified whenever the version vector for new snapshots advances.
     advanced: Condvar,
+    /// The snapshots of earlier generations have expired.
+    oldest_valid: AtomicU64,
 }
 
 impl SnapshotRegistry {
@@ -91,6 +93,22 @@ impl SnapshotRegistry {
         inner.published = Arc::new(applied.clone());
         inner.generation += 1;
         self.advanced.notify_all();
+    }
+
+    /// Discards the open snapshots that `through` covers, unless a new snapshot would be the same.
+    pub(super) fn expire(&self, through: &VersionVector) {
+        let mut inner = self.inner.lock();
+        let current = inner.generation;
+        while let Some(oldest) = inner.open.first_entry()
+            && *oldest.key() < current
+            && through.covers(&oldest.get().0)
+        {
+            self.oldest_valid.store(oldest.remove_entry().0 + 1, Ordering::SeqCst);
+        }
+    }
+
+    pub(super) fn has_expired(&self, snapshot: Option<&OpenSnapshot>) -> bool {
+        matches!(snapshot, Some(snapshot) if snapshot.generation < self.oldest_valid.load(Ordering::SeqCst))
     }
 
     /// Returns the version vector at which a new snapshot would read.

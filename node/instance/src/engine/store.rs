@@ -60,6 +60,10 @@ impl RowStore for EngineStore {
         self.engine.config.mode == ClusterMode::SingleMaster || self.engine.are_read_ranges_enabled()
     }
 
+    fn wait_for_acknowledged_commits(&self, killed: &AtomicBool) -> Result<(), StoreError> {
+        self.volume.read_index(killed)
+    }
+
     fn wait_for_other_writers(&self, killed: &AtomicBool) -> Result<(), StoreError> {
         match self.engine.config.mode {
             ClusterMode::SingleMaster => Ok(()),

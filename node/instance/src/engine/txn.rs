@@ -137,6 +137,11 @@ impl EngineTxn {
             return Err(reason.clone());
         }
         self.process_notifications()?;
+        if self.engine.snapshots.has_expired(self.snapshot.as_ref())
+            || self.engine.snapshots.has_expired(self.peeked.as_ref())
+        {
+            return Err(self.abort_with_conflict(HISTORY_GONE.into()));
+        }
         if self.resets != self.engine.resets.load(Ordering::SeqCst) {
             if self.snapshot.is_some() || self.owner.is_some() {
                 return Err(self.abort_with_conflict(HISTORY_GONE.into()));
@@ -369,7 +374,7 @@ impl EngineTxn {
         };
         match (lock, mode) {
             (Some(lock), _) => {
-                let known = self.grouping.inherited(key).is_none().then_some((version, changes));
+                let known = self.grouping.inherited(key).is_none().then_some((Some(version), changes));
                 // Copy the key so that the lock does not keep the block's shared buffer alive.
                 let key = &Key::copy_from_slice(key);
                 let locked = self.lock_and_read(key, lock, true, self.options.lock_wait, known)?;
@@ -485,7 +490,7 @@ impl StoreTxn for EngineTxn {
         self.ensure_readable()
     }
 
-    fn allow_stale_reads(&mut self) {
+    fn mark_caught_up(&mut self) {
         self.fresh = true;
     }
 

@@ -284,6 +284,8 @@ impl EngineStore {
         options: TxnOptions,
     ) -> Result<bool, StoreError> {
         let mut txn = self.txn(options);
+        // An undecided XA PREPARE has no rows yet, but must not be forgotten.
+        self.engine.wait_for_undecided_commits(&txn.options.killed)?;
         txn.prepare_to_lock()?;
         let prepared = &self.engine.prepared;
         let Some(locks) = prepared.locked.lock().remove(name) else { return Ok(false) };

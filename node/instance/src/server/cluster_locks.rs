@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use node_core::ids::Incarnation;
+use node_core::liveness::InstanceHealth;
 use node_sql::cluster_locks::{
     ClusterLockAgent, ClusterLocks, FailureDetector, InstanceProcess, KillRequest,
 };
@@ -16,11 +17,8 @@ use super::sql_host::InstanceSqlHost;
 struct HeartbeatFailureDetector(Arc<InstanceSqlHost>);
 
 impl FailureDetector for HeartbeatFailureDetector {
-    fn is_unreachable(&self, incarnation: u64) -> bool {
-        let status = self.0.volume.status();
-        let reachable = &status.borrow().instances_with_quorum;
-        // An instance that has lost its own connections to the storage nodes cannot judge other instances.
-        reachable.contains(&self.0.incarnation) && !reachable.contains(&Incarnation(incarnation))
+    fn health(&self, incarnation: u64) -> InstanceHealth {
+        self.0.volume.status().borrow().health.of(Incarnation(incarnation))
     }
 }
 

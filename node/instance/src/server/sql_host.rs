@@ -1,22 +1,24 @@
 //! Gives the SQL layer access to the state of the process and the cluster.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use node_core::ids::{Incarnation, VersionVector, WriterSlot};
+use node_core::liveness::InstanceHealth;
 use node_core::wire::{InstanceInfo, InstanceRole};
 use node_mysql::ConnectionRegistry;
-use node_sql::context::{ProcessInfo, ReplicaHostStatus, SessionHost};
+use node_sql::context::{KillSignal, ProcessInfo, ReplicaHostStatus, SessionHost};
 use node_sql::error::{SqlError, SqlResult};
 use node_sql::fault_injection::InjectedFault;
 use node_sql::format_versions;
 use node_sql::forward::{WriteForwarder, WriteForwardingEndpoint};
+use node_sql::row_store::StoreError;
 use tracing::warn;
 
 use super::forward::ForwardingConnections;
-use crate::engine::Engine;
-use crate::volume::VolumeHandle;
+use crate::engine::{Engine, KILL_POLL};
+use crate::volume::{READ_TIMEOUT, VolumeHandle};
 
 /// Implements the SQL layer's host interface from the connection registry and the volume's status.
 pub(super) struct InstanceSqlHost {
@@ -42,26 +44,36 @@ impl SessionHost for InstanceSqlHost {
         let writer_slot = self.volume.status().borrow().writer_slot;
         if self.multi_master { self.incarnation.0 } else { writer_slot.map_or(0, |(_, epoch)| epoch.0) }
     }
-    fn is_current_writer(&self, server_id: &str, reign: u64) -> bool {
+    fn writer_health(&self, server_id: &str, term: u64) -> InstanceHealth {
         if !self.multi_master || server_id == self.server_id {
-            return reign == self.writer_term();
+            return if term == self.writer_term() { InstanceHealth::Alive } else { InstanceHealth::Gone };
         }
-        let is = |info: &InstanceInfo| info.name == server_id && info.incarnation.0 == reign;
-        self.volume.status().borrow().instances.iter().any(is)
+        let status = self.volume.status().borrow().clone();
+        let is_successor = |info: &InstanceInfo| {
+            info.name == server_id && status.health.of(info.incarnation) == InstanceHealth::Alive
+        };
+        match status.health.of(Incarnation(term)) {
+            InstanceHealth::Failed if status.instances.iter().any(is_successor) => InstanceHealth::Gone,
+            health => health,
+        }
     }
-    fn all_instances_support_format(&self, form: u8) -> bool {
-        let instances = self.volume.status().borrow().instances.clone();
-        !instances.is_empty() && instances.iter().all(|info| info.reads.max(format_versions::INITIAL) >= form)
+    fn wait_for_undecided_commits(&self, killed: &AtomicBool) -> SqlResult<()> {
+        Ok(self.engine.wait_for_undecided_commits(killed)?)
     }
-    fn any_writer_lacks_format(&self, format_version: u8) -> bool {
-        // An instance sends its format version before it reports its role.
-        self.volume
-            .status()
-            .borrow()
-            .instances
-            .iter()
-            .any(|info| info.role == InstanceRole::Writer && info.reads < format_version)
+    fn all_instances_support_format(&self, version: u8) -> SqlResult<bool> {
+        let (status, began) = (self.volume.status(), Instant::now());
+        while began.elapsed() < READ_TIMEOUT {
+            if let Some(is_supported) = format_support(&status.borrow().instances, version) {
+                return Ok(is_supported);
+            }
+            KillSignal::default().wait(KILL_POLL);
+        }
+        Err(StoreError::Unavailable {
+            reason: "no storage node reports which releases the instances run".to_owned(),
+        }
+        .into())
     }
+
     fn processes(&self) -> Vec<ProcessInfo> {
         let all = self.registry.get().map(|registry| registry.processes()).unwrap_or_default();
         all.into_iter().map(to_process_info).collect()
@@ -168,6 +180,20 @@ impl SessionHost for InstanceSqlHost {
         }
         Ok(Box::new(self.forwarding.open(endpoint)?))
     }
+}
+
+/// Returns whether all instances can read a catalog format, or `None` if that is not known yet.
+fn format_support(instances: &[InstanceInfo], version: u8) -> Option<bool> {
+    if version <= format_versions::INITIAL {
+        return Some(true);
+    }
+    // An instance sends its format version before its first heartbeat, unless its release has none.
+    let has_reported = |info: &&InstanceInfo| {
+        info.reads > 0 || info.role == InstanceRole::Writer || !info.applied.is_empty()
+    };
+    let oldest = instances.iter().filter(has_reported).map(|info| info.reads).min()?;
+    let is_connecting = |info: &InstanceInfo| !has_reported(&info) && info.silent_ms == 0;
+    (oldest < version || !instances.iter().any(is_connecting)).then_some(oldest >= version)
 }
 
 fn to_process_info(of: node_mysql::ProcessInfo) -> ProcessInfo {

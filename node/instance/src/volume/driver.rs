@@ -440,6 +440,8 @@ impl VolumeDriver {
             // The cluster-wide oldest snapshot is irrelevant here: the engine keeps old row versions only for
             // its own snapshots.
             InstanceAction::LowWater(_) => {}
+            InstanceAction::UndecidedCommits(exist) => self.engine.set_has_undecided_commits(exist),
+            InstanceAction::ExpireSnapshots(through) => self.engine.expire_snapshots(&through),
             InstanceAction::Purging => self.engine.begin_purging(),
             InstanceAction::ReadsUntil(until) => self.shared.reads_until.store(until, Ordering::Release),
             InstanceAction::ReadLeaseUntil(until) => {
@@ -518,6 +520,11 @@ impl VolumeDriver {
         counters.direct_links.store(self.machine.direct_link_count() as u64, Ordering::Relaxed);
         let status = self.machine.status();
         self.quorum_log.update(status.nodes_up);
+        if let Some(link) = self.engine.lock_server.get()
+            && status.has_failed != self.status.borrow().has_failed
+        {
+            link.set_suspended(status.has_failed);
+        }
         self.status.send_if_modified(|old| {
             let changed = *old != status;
             *old = status;

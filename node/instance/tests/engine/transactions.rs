@@ -212,20 +212,23 @@ fn open_transactions_share_one_memory_limit() {
 }
 
 #[test]
-fn late_commit_of_a_large_transaction_dooms_lock_holders() {
+fn locks_are_not_usable_until_an_unknown_commit_is_decided() {
     let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     instance.put(&key(1), "old");
-    let mut large = instance.begin();
-    large.put(key(1), Bytes::from_static(b"large")).expect("the lock is free");
+    let mut late = instance.begin();
+    late.put(key(1), Bytes::from_static(b"late")).expect("the lock is free");
     instance.link.next_outcome_unknown.store(true, Ordering::SeqCst);
-    assert!(matches!(large.commit(), Err(StoreError::OutcomeUnknown { .. })));
-    let mut other = instance.begin();
-    other.put(key(1), Bytes::from_static(b"other")).expect("the lock is free again");
+    assert!(matches!(late.commit(), Err(StoreError::OutcomeUnknown { .. })));
+    instance.engine.set_has_undecided_commits(true);
+    // KILL ends only a wait.
+    let killed = instance
+        .begin_with(|options| options.killed.store(true, Ordering::SeqCst))
+        .get(&key(1), ReadMode::Update);
+    assert_eq!(killed, Err(StoreError::Killed));
+    assert_eq!(instance.begin().get(&key(1), ReadMode::Snapshot), Ok(value("old")));
     instance.link.commit_late();
-    let proposed = instance.link.proposals.lock().len();
-    assert!(matches!(other.commit(), Err(StoreError::Conflict { .. })));
-    assert_eq!(instance.link.proposals.lock().len(), proposed, "it would replace what it has not seen");
-    assert_eq!(instance.begin().get(&key(1), ReadMode::Snapshot), Ok(value("large")));
+    instance.engine.set_has_undecided_commits(false);
+    assert_eq!(instance.begin().get(&key(1), ReadMode::Update), Ok(value("late")));
 }
 
 #[test]

@@ -71,6 +71,11 @@ impl SimStorageNode {
                     self.broadcast_topology(context);
                 }
             }
+            Request::ReachableQuorum(quorum) => {
+                if live.instances.set_reachable_quorum(run, from, quorum) {
+                    self.broadcast_topology(context);
+                }
+            }
             Request::DirectLinks { address, writers } => {
                 live.direct_writers.insert(from, writers);
                 if live.instances.set_address(run, from, address) {

@@ -21,9 +21,10 @@ struct HotRowCounts {
 }
 
 /// Runs updates of `rows` rows, with `sessions[i]` clients on instance `i`.
-fn measure(mode: ClusterMode, sessions: &[usize], rows: u64, updates: usize) -> HotRowCounts {
+fn measure(seed: u64, mode: ClusterMode, sessions: &[usize], rows: u64, updates: usize) -> HotRowCounts {
     let setup = SimConfig::fault_free(NODES, sessions.len(), mode);
-    let mut world = Simulation::for_sessions(1, setup, *sessions.iter().max().expect("there are instances"));
+    let mut world =
+        Simulation::for_sessions(seed, setup, *sessions.iter().max().expect("there are instances"));
     let (before, began) = (world.traffic(), world.now());
     let committed = world.run_contended_updates(sessions, rows, updates);
     let (after, total) = (world.traffic(), committed.iter().sum::<usize>() as f64);
@@ -42,7 +43,7 @@ fn measure(mode: ClusterMode, sessions: &[usize], rows: u64, updates: usize) -> 
 
 #[test]
 fn single_writer_changes_a_row_many_times_per_round() {
-    let counts = measure(ClusterMode::SingleMaster, &[32], 1, 1_000);
+    let counts = measure(1, ClusterMode::SingleMaster, &[32], 1, 1_000);
     assert!(counts.commits_per_proposal > 6.0 && counts.flushes_per_commit < 1.0, "{counts:?}");
     assert!(counts.conflicts_per_commit == 0.0 && counts.smallest_share > 0.9, "{counts:?}");
 }
@@ -50,7 +51,7 @@ fn single_writer_changes_a_row_many_times_per_round() {
 #[test]
 fn three_writers_take_turns_on_a_row() {
     for (sessions, commits_per_proposal) in [([11, 11, 10], 6.0), ([10, 1, 1], 3.0), ([1, 1, 1], 0.8)] {
-        let counts = measure(ClusterMode::MultiMaster, &sessions, 1, 1_000);
+        let counts = measure(1, ClusterMode::MultiMaster, &sessions, 1, 1_000);
         assert!(counts.commits_per_proposal > commits_per_proposal, "{counts:?}");
         assert!(counts.conflicts_per_commit < 0.15 && counts.smallest_share > 0.7, "{counts:?}");
     }
@@ -61,8 +62,9 @@ fn three_writers_take_turns_on_a_row() {
 fn turns_do_not_stall_writers_of_several_rows() {
     // Without groups and turns, these clients commit about 630 and 1,200 updates per second.
     for (sessions, commits_per_second) in [([1, 1, 1], 500.0), ([4, 4, 4], 950.0)] {
-        let counts = measure(ClusterMode::MultiMaster, &sessions, 8, 1_500);
-        assert!(counts.commits_per_second > commits_per_second, "{counts:?}");
+        let rates = [1, 2, 3, 4, 5]
+            .map(|seed| measure(seed, ClusterMode::MultiMaster, &sessions, 8, 1_500).commits_per_second);
+        assert!(rates.iter().sum::<f64>() / 5.0 > commits_per_second, "{rates:?}");
     }
 }
 

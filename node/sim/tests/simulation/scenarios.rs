@@ -103,7 +103,8 @@ fn isolate_writer_receives_only() {
     for seed in 0..SEEDS {
         let (mut world, writer) = with_writer(seed, 3);
         world.block_incoming(ProcessId::Instance(writer));
-        world.run_for(4_000);
+        assert!(world.wait_for_competing_writer(writer, 4_000), "a replica campaigns");
+        world.run_for(2_000);
         world.finish();
     }
 }
@@ -119,11 +120,13 @@ fn writer_partitioned_from_half_of_six_storage_nodes() {
             world.partition(ProcessId::Node(node), ProcessId::Instance(writer));
         }
         assert!(
-            !world.wait_for_competing_writer(writer, 3_000),
-            "three nodes renew the lease, so the writer keeps its role"
+            !world.wait_for_competing_writer(writer, 2_000),
+            "three nodes renew the lease, so the writer keeps its role until it steps down"
         );
-        world.partition(ProcessId::Instance(writer), ProcessId::Node(2));
-        world.partition(ProcessId::Node(2), ProcessId::Instance(writer));
+        if seed % 2 == 0 {
+            world.partition(ProcessId::Instance(writer), ProcessId::Node(2));
+            world.partition(ProcessId::Node(2), ProcessId::Instance(writer));
+        }
         assert!(world.wait_for_competing_writer(writer, 10_000), "a replica campaigns");
         world.block_incoming(ProcessId::Instance(writer));
         world.run_for(3_000);

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use node_core::liveness::InstanceHealth;
 use node_locks::memory_budget::MemoryReservation;
 use node_locks::{Condvar, Mutex};
 use node_sql_types::error::{SignalConditionItems, SqlError, SqlResult};
@@ -80,16 +81,17 @@ pub trait SessionHost: Send + Sync + 'static {
     /// Returns a number that uniquely identifies the current period (term) in which this instance is a
     /// writer.
     fn writer_term(&self) -> u64;
-    /// Returns whether the named instance has remained a writer since it reported this writer term.
-    fn is_current_writer(&self, server_id: &str, writer_term: u64) -> bool;
+    /// Returns the health of the named instance in this writer term. It is `Gone` once the term has ended.
+    fn writer_health(&self, server_id: &str, writer_term: u64) -> InstanceHealth;
+    /// Waits for this instance's commits with an unknown outcome. Call this after acquiring a lock that one of them may have held.
+    fn wait_for_undecided_commits(&self, _killed: &AtomicBool) -> SqlResult<()> {
+        Ok(())
+    }
     /// Returns whether every instance in the cluster can read this catalog format version
     /// ([`crate::storage::format_versions`]).
-    fn all_instances_support_format(&self, format_version: u8) -> bool;
-    /// Returns whether a writer cannot read this format version. Unlike
-    /// [`Self::all_instances_support_format`], the result does not change while an instance is still connecting.
-    fn any_writer_lacks_format(&self, format_version: u8) -> bool {
-        !self.all_instances_support_format(format_version)
-    }
+    /// While that is unknown, it waits, and finally fails with error 1030.
+    fn all_instances_support_format(&self, format_version: u8) -> SqlResult<bool>;
+
     /// Returns all client connections.
     fn processes(&self) -> Vec<ProcessInfo>;
     /// Returns the status of every instance in the cluster.

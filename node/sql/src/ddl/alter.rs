@@ -27,6 +27,8 @@ use crate::rows::duplicate_entry;
 /// The actions of an ALTER TABLE, grouped by how they are executed.
 #[derive(Default)]
 pub(super) struct AlterRequest<'a> {
+    /// Whether only the storage format changes, so that no session setting may affect the table.
+    is_upgrade: bool,
     /// Actions that only affect the table's own definition.
     parts: Vec<&'a AlterAction>,
     keys: Vec<&'a ForeignKey>,
@@ -100,7 +102,8 @@ impl DdlExecutor<'_> {
 
     /// Rebuilds a table in this release's storage format.
     pub(super) fn rebuild_table(&mut self, name: &TableName) -> SqlResult<()> {
-        self.change_definition(name, &AlterRequest::default(), Some(AllowedZeroDates::ALL)).map(drop)
+        let request = AlterRequest { is_upgrade: true, ..AlterRequest::default() };
+        self.change_definition(name, &request, Some(AllowedZeroDates::ALL)).map(drop)
     }
 
     /// Changes a table's definition, and returns the number of rows copied. If `copying` is set, the table is
@@ -180,12 +183,13 @@ impl DdlExecutor<'_> {
         self.wait_if_schema_change_pending(&old)?;
         let mut new = self.target_definition(txn, &old, request)?;
         // A rebuild must not fail during an upgrade, so it keeps the old options until the upgrade has ended.
-        let rebuilds_all = copies && self.host.all_instances_support_format(TOKENIZER_OPTIONS);
+        let rebuilds_all =
+            copies && !request.is_upgrade && self.host.all_instances_support_format(TOKENIZER_OPTIONS)?;
         self.record_tokenizer_options(&mut new, |index| {
             rebuilds_all || old.indexes.iter().all(|other| other.id != index.id)
         });
         if copies || !old.indexes_unicode_text() && !old.needs_index_rebuild() {
-            new.select_collation_version(self.supports_unicode_weights());
+            new.select_collation_version(self.supports_unicode_weights()?);
         } else {
             new.apply_collation_version();
         }

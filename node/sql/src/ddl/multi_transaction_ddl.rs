@@ -5,6 +5,7 @@
 //! If the instance crashes before that, the next writer, or the next session that needs the table, discards
 //! those keys and restores the old definition.
 
+use node_core::liveness::InstanceHealth;
 use node_sql_catalog::catalog::{TableDef, TableState};
 use node_sql_catalog::plan::TableName;
 use node_sql_catalog::storage::catalog_rows::{
@@ -90,7 +91,7 @@ impl DdlExecutor<'_> {
 
     /// Returns whether the instance that started a schema change is no longer the active writer.
     pub(super) fn is_abandoned(&self, pending: &PendingDdl) -> bool {
-        !self.host.is_current_writer(&pending.owner, pending.writer_term)
+        self.host.writer_health(&pending.owner, pending.writer_term) >= InstanceHealth::Failed
     }
 
     /// Returns whether an unfinished schema change has lost its owner: either its instance is no longer the

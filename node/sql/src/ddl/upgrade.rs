@@ -13,7 +13,7 @@ use node_sql_types::error::{RetryReason, SqlResult};
 use super::DdlExecutor;
 
 impl DdlExecutor<'_> {
-    pub(crate) fn supports_unicode_weights(&self) -> bool {
+    pub(crate) fn supports_unicode_weights(&self) -> SqlResult<bool> {
         self.host.all_instances_support_format(UNICODE_WEIGHTS)
     }
 

@@ -33,20 +33,20 @@ fn needs_id_conflict_key(table: &TableDef) -> bool {
 impl DmlExecutor<'_> {
     /// Returns whether a multi-master writer must reserve `count` consecutive values instead of interleaved
     /// ones.
-    pub(super) fn should_reserve_consecutive_ids(&self, count: u64) -> bool {
+    pub(super) fn should_reserve_consecutive_ids(&self, count: u64) -> SqlResult<bool> {
         let context = &self.engine.context;
         if context.session.lock().variables.auto_increment().0 != 1 {
-            return false;
+            return Ok(false);
         }
         // An earlier release keeps generating its own series, even where a reservation has used those values.
-        if !context.instance.host.any_writer_lacks_format(ID_RESERVATIONS) {
-            return true;
+        if context.instance.host.all_instances_support_format(ID_RESERVATIONS)? {
+            return Ok(true);
         }
         if count > 1 {
             let text = "Setting 'auto_increment_increment' to 1 has no effect until all instances have been upgraded. The generated IDs are not consecutive";
             context.session.lock().warn(WarningLevel::Warning, NO_EFFECT_WARNING, text.to_owned());
         }
-        false
+        Ok(false)
     }
 
     /// Makes the transaction conflict with reservations on other writers, unless a unique index detects equal

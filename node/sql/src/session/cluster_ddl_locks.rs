@@ -18,7 +18,7 @@ use node_sql_types::error::SqlResult;
 use super::Session;
 
 /// Error 1030, which includes a volume that refuses writes because its disks are full.
-const ER_GET_ERRNO: u16 = 1030;
+pub(super) const ER_GET_ERRNO: u16 = 1030;
 
 fn parent_name(key: &ForeignKey) -> (String, String) {
     (key.parent_database.clone(), key.parent_table.clone())
@@ -61,7 +61,7 @@ impl Session {
         if targets.is_empty() {
             return Ok(None);
         }
-        let reason = if cluster.is_supported() {
+        let reason = if cluster.is_supported()? {
             let scope = TableLockScope::SchemaChange { targets, allows_reads };
             let mut local = self.engine.acquire_explicit_locks(&[])?;
             match cluster.acquire_tables(scope, &mut local, &self.context) {

@@ -12,8 +12,8 @@ use node_sql_catalog::fault_injection::InjectedFault;
 use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::plan::{
     AssignmentTarget, BindParameterSource, Delete, ExplainFormat, ExplainStatement, GetDiagnostics,
-    HandlerStatement, Insert, InsertKind, InsertSource, Query, RoleSelection, Show, Statement,
-    TableReference, Update, is_diagnostic,
+    HandlerStatement, Insert, InsertSource, Query, RoleSelection, Show, Statement, TableReference, Update,
+    is_diagnostic,
 };
 use node_sql_catalog::session::table_locks::MetadataLockMode;
 use node_sql_catalog::session::xa::XaStatement;
@@ -447,18 +447,10 @@ impl Session {
             0
         };
         let mut tries = 0;
-        let mut assume_present = autocommit && is_plain_insert(statement);
+
         loop {
             self.context.session.lock().statement.reserved_auto_increment.clear();
-            match self.try_dml_once(statement, values, assume_present, retries > 0) {
-                // The first attempt assumed that the row cache is up to date. If it was not, the result is a
-                // conflict or a duplicate key, so retry those without the assumption. Never retry an unknown
-                // outcome: the row may have been inserted.
-                Err(error) if assume_present && (error.is_conflict() || error.code == ER_DUP_ENTRY) => {
-                    assume_present = false;
-                    // Retry with the same AUTO_INCREMENT values.
-                    self.release_auto_increment_values();
-                }
+            match self.try_dml_once(statement, values, retries > 0) {
                 Err(error) if error.is_conflict() && tries < retries => tries += 1,
                 result => return result,
             }
@@ -470,15 +462,12 @@ impl Session {
         &mut self,
         statement: &Statement,
         values: BindValues<'_>,
-        assume_present: bool,
+
         may_join_groups: bool,
     ) -> SqlResult<DmlResult> {
         let last_insert_id = self.context.session.lock().last_insert_id;
         self.begin_statement()?;
         let mark = with_txn(&self.slot, |txn| {
-            if assume_present {
-                txn.allow_stale_reads();
-            }
             if may_join_groups {
                 txn.allow_commit_groups();
             }
@@ -607,15 +596,6 @@ impl Session {
             BindValues { names: using, parameters, declared_types: &declared_types, ..BindValues::default() };
         self.run_with_retry(text, Some(bound), sink)
     }
-}
-
-/// Returns whether the statement writes every key that it reads, which holds for a plain INSERT of values.
-fn is_plain_insert(statement: &Statement) -> bool {
-    let Statement::Insert(Insert { kind: InsertKind::Insert, on_duplicate: None, source, .. }) = statement
-    else {
-        return false;
-    };
-    matches!(source, InsertSource::Rows(rows) if rows.iter().all(|row| row.expressions.is_none()))
 }
 
 /// Returns the zero-based range of result rows that the client receives.

@@ -135,7 +135,7 @@ impl Session {
         // WRITE request that waits for the global read lock would deadlock.
         let is_needed = !lock_set.modes.is_empty() && self.explicit_locks.cluster_changes.is_none();
         if let Some(cluster) = self.context.instance.cluster_locks.get().filter(|_| is_needed) {
-            if cluster.is_supported() {
+            if cluster.is_supported()? {
                 let targets = lock_set.modes.iter().map(|((database, table), mode)| TableLockTarget {
                     database: database.clone(),
                     table: table.clone(),
@@ -204,7 +204,11 @@ impl Session {
         &self,
         places: &[(MetadataLockKey, MetadataLockMode)],
     ) -> SqlResult<MetadataLockSet> {
-        self.engine.acquire_explicit_locks(if self.store.is_writable() { places } else { &[] })
+        let locks =
+            self.engine.acquire_explicit_locks(if self.store.is_writable() { places } else { &[] })?;
+        let killed = self.context.session.lock().kill.flag();
+        self.context.instance.host.wait_for_undecided_commits(&killed)?;
+        Ok(locks)
     }
 
     /// Releases the locks of LOCK TABLES and commits the open transaction.

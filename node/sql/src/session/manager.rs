@@ -63,7 +63,10 @@ impl SessionManager {
             });
             accounts.find_for_login(user, host).cloned()
         };
-        found(ReadFreshness::Local).or_else(|| found(ReadFreshness::Global))
+        found(ReadFreshness::Local).or_else(|| {
+            self.store.wait_for_acknowledged_commits(&Default::default()).ok()?;
+            found(ReadFreshness::Global)
+        })
     }
     /// Opens a client session. Fails with 1045 if the account does not exist, and with 1049 if the database
     /// does not.
@@ -178,6 +181,7 @@ impl SessionManager {
             found_rows: false,
             transaction: TransactionState::default(),
             catalog_at_plan: 0,
+            is_caught_up: false,
             plans: PlanCache::default(),
             prepared: HashMap::new(),
             named: HashMap::new(),

@@ -21,6 +21,7 @@ const TEXT_BYTES_MAX: usize = 4096;
 pub(super) struct CachedPlan {
     pub(super) translated: StatementPlan,
     pub(super) validity: PlanCacheDependencies,
+    pub(super) uses_stored_objects: bool,
     /// The `Com_` status counter of the statement.
     pub(super) counter: Option<StatusCounter>,
     /// The statement digest, if the session is instrumented.

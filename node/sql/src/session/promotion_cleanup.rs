@@ -15,6 +15,9 @@ use super::SessionManager;
 /// Pause between attempts to clean up after a promotion, while work remains.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
+/// The errors of a rebuild that do not depend on the rows: outages, conflicts and concurrent schema changes.
+const TRANSIENT_ERRORS: [u16; 8] = [1030, 1146, 1205, 1213, 1290, 1412, 3024, 3170];
+
 impl SessionManager {
     /// Starts a thread that rolls back the previous writer's unfinished schema changes and upgrades tables
     /// stored by an earlier release. It exits when it is done or this instance is no longer the writer.
@@ -40,13 +43,13 @@ impl SessionManager {
 
     /// Makes one attempt to roll back unfinished schema changes and upgrade old tables. Returns false if work
     /// remains. A failure on one table does not stop the others. `skipped` collects the tables that need the
-    /// user to remove a duplicate first.
+    /// user to correct a row first, such as a new duplicate.
     fn run_takeover_cleanup(&self, is_writer: &dyn Fn() -> bool, skipped: &mut Vec<u32>) -> SqlResult<bool> {
         let mut session = self.open_internal()?;
         session.with_ddl_executor(|executor| executor.roll_back_abandoned_changes())?;
         session.with_ddl_executor(|executor| executor.collect_garbage())?;
         // While an earlier release runs, new tables are stored in its format too.
-        let is_upgraded = session.with_ddl_executor(|executor| Ok(executor.supports_unicode_weights()))?;
+        let is_upgraded = session.with_ddl_executor(|executor| executor.supports_unicode_weights())?;
         let tables = session.with_ddl_executor(|executor| executor.outdated_tables())?;
         let (mut left, mut failed) = (tables.len(), None);
         let gauge = &self.instance.outdated_tables;
@@ -70,14 +73,14 @@ impl SessionManager {
                     gauge.store(left, Ordering::Relaxed);
                 }
                 Ok(false) => {}
-                Err(error) if error.code == 1062 && !table.needs_index_rebuild() => {
-                    tracing::warn!(table.database, table.name, %error, "the table keeps its old sort order; remove the duplicate and run ALTER TABLE ... FORCE");
+                Err(error) if !TRANSIENT_ERRORS.contains(&error.code) && !table.needs_index_rebuild() => {
+                    tracing::warn!(table.database, table.name, %error, "the table keeps its old sort order; correct its rows and run ALTER TABLE ... FORCE");
                     skipped.push(table.id);
                 }
                 Err(error) => failed = Some(error),
             }
         }
-        let duplicates = tables.iter().filter(|table| skipped.contains(&table.id)).count();
-        failed.map_or(Ok(is_upgraded && left == duplicates), Err)
+        let rejected = tables.iter().filter(|table| skipped.contains(&table.id)).count();
+        failed.map_or(Ok(is_upgraded && left == rejected), Err)
     }
 }

@@ -94,6 +94,10 @@ impl Session {
             match failed.retry_reason() {
                 Some(reason) if tries < MAX_ATTEMPTS => {
                     tries += 1;
+                    if reason == RetryReason::StalePlan && tries > 1 {
+                        // A new definition is readable shortly before the catalog version changes.
+                        self.interrupt.kill.wait(Duration::from_millis(2 << tries));
+                    }
                     self.plans.remove(sql);
                     self.context.session.lock().reset_for_retry();
                     if let Err(error) = self.prepare_retry(reason) {

@@ -129,6 +129,9 @@ impl RowStore for SessionStore {
     fn supports_serializable(&self) -> bool {
         self.volume.supports_serializable()
     }
+    fn wait_for_acknowledged_commits(&self, killed: &AtomicBool) -> Result<(), StoreError> {
+        self.volume.wait_for_acknowledged_commits(killed)
+    }
     fn wait_for_other_writers(&self, killed: &AtomicBool) -> Result<(), StoreError> {
         self.volume.wait_for_other_writers(killed)
     }

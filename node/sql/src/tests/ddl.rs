@@ -6,5 +6,6 @@ mod definitions;
 mod format_versions;
 mod partitions;
 mod replica_temporary_tables;
+mod sort_order;
 mod tables;
 mod views;

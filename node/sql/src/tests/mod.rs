@@ -12,6 +12,7 @@ mod stored_programs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use node_core::liveness::InstanceHealth;
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::context::{InstanceState, ProcessInfo, ReplicaHostStatus, SessionHost};
 use node_sql_catalog::fault_injection::InjectedFault;
@@ -38,11 +39,11 @@ impl SessionHost for SingleWriterHost {
     fn writer_term(&self) -> u64 {
         self.0
     }
-    fn is_current_writer(&self, _server_id: &str, reign: u64) -> bool {
-        reign == self.0
+    fn writer_health(&self, _server_id: &str, term: u64) -> InstanceHealth {
+        if term == self.0 { InstanceHealth::Alive } else { InstanceHealth::Gone }
     }
-    fn all_instances_support_format(&self, form: u8) -> bool {
-        form <= self.1
+    fn all_instances_support_format(&self, form: u8) -> SqlResult<bool> {
+        Ok(form <= self.1)
     }
     fn processes(&self) -> Vec<ProcessInfo> {
         Vec::new()

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use node_core::liveness::InstanceHealth;
 use node_locks::Mutex;
 use node_sql_types::error::{SqlError, SqlResult};
 
@@ -30,7 +31,7 @@ use self::queue::{LockQueue, LockRequest};
 use self::rows::{
     FenceRow, ParticipantRow, fence_key, lock_row, participant_key, read_checked, read_row, table_queue_key,
 };
-use crate::context::{KillSignal, SessionHost};
+use crate::context::SessionHost;
 use crate::session::table_locks::MetadataLockSet;
 use crate::storage::format_versions;
 use crate::storage::row_store::{Isolation, Key, ReadFreshness, ReadMode, RowStore, StoreTxn, TxnOptions};
@@ -42,14 +43,10 @@ pub use self::rows::is_lock_key;
 pub use self::tables::ClusterTableLock;
 pub use self::watch::LockRowWatches;
 
-/// How long an instance must stay unreachable before other instances revoke its locks.
-const FAILURE_GRACE: Duration = Duration::from_secs(1);
 /// How often a waiting session checks for KILL and for failed instances.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a change of a lock row is retried after write conflicts.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long an instance that has just connected may take to report its format version.
-const FORMAT_REPORT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Identifies an instance process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -62,17 +59,8 @@ pub struct InstanceProcess {
 
 /// Reports which instance processes can commit.
 pub trait FailureDetector: Send + Sync + 'static {
-    /// Returns true if the process has no write quorum of storage nodes. A wrong result can cost a session
-    /// its locks, but never gives a lock to two sessions.
-    fn is_unreachable(&self, incarnation: u64) -> bool;
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum InstanceHealth {
-    Reachable,
-    /// Unreachable for less than [`FAILURE_GRACE`].
-    Suspected,
-    Failed,
+    /// A wrong result can cost a session its locks, but never gives a lock to two sessions.
+    fn health(&self, incarnation: u64) -> InstanceHealth;
 }
 
 /// The cluster locks of one session.
@@ -99,13 +87,11 @@ pub struct ClusterLocks {
     is_release_failing: AtomicBool,
     /// The IDs of other instances' table lock requests for which this instance holds metadata locks.
     mirrored_requests: Mutex<BTreeSet<u64>>,
-    /// When each unreachable process was first and last found unreachable.
-    suspects: Mutex<HashMap<InstanceProcess, (Instant, Instant)>>,
+
     /// A version of the table lock rows at which this instance was a participant and no table lock existed.
     unlocked_version: AtomicU64,
     /// The decoded table lock rows, with their version.
     table_state: Mutex<Option<(u64, Arc<tables::TableLockState>)>>,
-    has_older_release: AtomicBool,
 }
 
 /// Returns the error for a session whose locks another instance has revoked.
@@ -137,29 +123,20 @@ impl ClusterLocks {
             abandoned_requests: Mutex::default(),
             is_release_failing: AtomicBool::new(false),
             mirrored_requests: Mutex::default(),
-            suspects: Mutex::default(),
+
             unlocked_version: AtomicU64::new(u64::MAX),
             table_state: Mutex::default(),
-            has_older_release: AtomicBool::new(false),
         }
     }
 
     /// Returns whether every instance runs a release that has cluster locks.
-    pub fn is_supported(&self) -> bool {
-        let deadline = Instant::now() + FORMAT_REPORT_TIMEOUT;
-        loop {
-            let supported = self.host.all_instances_support_format(format_versions::CLUSTER_LOCKS);
-            if supported || self.has_older_release.load(Ordering::Relaxed) || Instant::now() >= deadline {
-                self.has_older_release.store(!supported, Ordering::Relaxed);
-                return supported;
-            }
-            KillSignal::default().wait(POLL_INTERVAL);
-        }
+    pub fn is_supported(&self) -> SqlResult<bool> {
+        self.host.all_instances_support_format(format_versions::CLUSTER_LOCKS)
     }
 
     /// Fails with error 1235 while an instance runs a release without cluster locks.
     pub fn require_support(&self, feature: &str) -> SqlResult<()> {
-        if self.is_supported() {
+        if self.is_supported()? {
             return Ok(());
         }
         Err(SqlError::unsupported(format!(
@@ -289,20 +266,10 @@ impl ClusterLocks {
     }
 
     fn health(&self, process: InstanceProcess) -> InstanceHealth {
-        let unreachable = process != self.process && self.detector.is_unreachable(process.incarnation);
-        let (now, mut suspects) = (Instant::now(), self.suspects.lock());
-        // Only continuous observation counts, because this instance may itself have been paused.
-        suspects.retain(|other, (_, last)| {
-            now.saturating_duration_since(*last) < FAILURE_GRACE && (unreachable || *other != process)
-        });
-        if !unreachable {
-            return InstanceHealth::Reachable;
-        }
-        let (first, last) = suspects.entry(process).or_insert((now, now));
-        *last = now;
-        match now.saturating_duration_since(*first) < FAILURE_GRACE {
-            true => InstanceHealth::Suspected,
-            false => InstanceHealth::Failed,
+        if process == self.process {
+            InstanceHealth::Alive
+        } else {
+            self.detector.health(process.incarnation)
         }
     }
 

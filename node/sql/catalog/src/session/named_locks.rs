@@ -74,7 +74,15 @@ impl SessionContext {
         let (name, (connection, kill, own)) = (normalize_lock_name(name)?, self.named_lock_owner());
         match self.instance.cluster_locks.get() {
             Some(cluster) => cluster.acquire_named(&name, (&own, connection), wait, &kill.flag()),
-            None => self.instance.named_locks.acquire(name, connection, wait, &kill),
+            None => {
+                let locks = &self.instance.named_locks;
+                let is_acquired = locks.acquire(name.clone(), connection, wait, &kill)?;
+                if is_acquired {
+                    let decided = self.instance.host.wait_for_undecided_commits(&kill.flag());
+                    decided.inspect_err(|_| _ = locks.release(&name, connection))?;
+                }
+                Ok(is_acquired)
+            }
         }
     }
     /// Implements RELEASE_LOCK. Returns `None` if the lock is free, and false if another session holds it.

@@ -308,6 +308,10 @@ pub trait RowStore: Send + Sync + 'static {
     fn supports_serializable(&self) -> bool {
         true
     }
+    /// Blocks until this instance has applied every acknowledged commit. With a read lease, it returns at once.
+    fn wait_for_acknowledged_commits(&self, _killed: &AtomicBool) -> Result<(), StoreError> {
+        Ok(())
+    }
     /// Blocks until this instance has applied every transaction that other writers have committed so far,
     /// including those not yet acknowledged. Schema changes use this as a barrier
     /// (`docs/rfcs/0015-schema-changes.md`). A single writer applies its commits in order and never has to
@@ -385,11 +389,8 @@ pub trait StoreTxn: Send {
     /// The error that has rolled back the transaction. A conflict with another instance is not reported here
     /// or by a [`ReadMode::Snapshot`] read, but by the next write, other read or commit.
     fn begin_statement(&mut self) -> Result<(), StoreError>;
-    /// Lets the current statement read this instance's data without first catching up with other writers.
-    /// This is safe if the statement uses its reads only to compute its writes, because the storage nodes
-    /// reject a commit that is based on stale row versions. A conflict or duplicate-key error may then be
-    /// spurious; it is real only if the statement also fails without this option.
-    fn allow_stale_reads(&mut self) {}
+    /// Records that the current statement has already called [`RowStore::wait_for_acknowledged_commits`].
+    fn mark_caught_up(&mut self) {}
     /// Lets a single statement lock and read the uncommitted rows of other such statements, and share a proposal
     /// with them (`docs/rfcs/0020-hot-rows.md`). The caller must retry the statement after a conflict. No result
     /// may reach the client before [`StoreTxn::commit`] or [`StoreTxn::confirm_reads_and_roll_back`] succeeds.
@@ -403,7 +404,7 @@ pub trait StoreTxn: Send {
         Ok(())
     }
     /// Makes the statement's reads of the latest version include every commit acknowledged by other writers,
-    /// regardless of [`ReadFreshness`] and [`StoreTxn::allow_stale_reads`].
+    /// regardless of [`ReadFreshness`].
     fn require_linearizable_reads(&mut self) -> Result<(), StoreError> {
         Ok(())
     }

@@ -39,7 +39,7 @@ impl Drop for UndoLog {
     }
 }
 
-/// The transaction does not pass on `allow_stale_reads` and `allow_commit_groups`. Both rely on the vote on
+/// The transaction does not pass on `allow_commit_groups`, which relies on the vote on
 /// a commit to validate reads, and there is no vote on changes to local tables.
 pub(super) struct SessionTxn {
     volume: Box<dyn StoreTxn>,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use node_core::liveness::InstanceHealth;
 use node_sql_catalog::session::cluster_locks::{ClusterLocks, FailureDetector, InstanceProcess};
 use node_sql_catalog::storage::format_versions::CLUSTER_LOCKS;
 
@@ -11,8 +12,8 @@ use crate::tests::{TestClient, TestServer};
 struct AlwaysUnreachable;
 
 impl FailureDetector for AlwaysUnreachable {
-    fn is_unreachable(&self, _incarnation: u64) -> bool {
-        true
+    fn health(&self, _incarnation: u64) -> InstanceHealth {
+        InstanceHealth::Failed
     }
 }
 

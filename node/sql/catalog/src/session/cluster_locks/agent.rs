@@ -133,7 +133,7 @@ impl AgentLoop {
         locks.is_release_failing.store(false, Ordering::Relaxed);
         for request in &state.queue.requests {
             let mut txn = locks.begin(ReadFreshness::Local, &self.stop)?;
-            if locks.request_health(&mut *txn, request)? == InstanceHealth::Failed {
+            if locks.request_health(&mut *txn, request)? >= InstanceHealth::Failed {
                 return locks.evict(&table_queue_key(), request, &self.stop);
             }
         }

@@ -59,9 +59,9 @@ impl ClusterLocks {
     pub fn forward_kill(&self, request: KillRequest, killed: &Arc<AtomicBool>) -> SqlResult<KillOutcome> {
         let index = u32::try_from(request.connection).ok().and_then(|id| id.checked_sub(1));
         let ordinal = index.map(|index| (index % CONNECTION_ID_STEP) as u16);
-        let Some(ordinal) = ordinal.filter(|ordinal| *ordinal != self.process.ordinal && self.is_supported())
-        else {
-            return Ok(KillOutcome::UnknownConnection);
+        let ordinal = match ordinal {
+            Some(ordinal) if ordinal != self.process.ordinal && self.is_supported()? => ordinal,
+            _ => return Ok(KillOutcome::UnknownConnection),
         };
         let participant: Option<ParticipantRow> = read_row(
             &mut *self.begin(ReadFreshness::Global, killed)?,
@@ -92,7 +92,7 @@ impl ClusterLocks {
             if let Some(outcome) = row.and_then(|row| row.outcome) {
                 return Ok(outcome);
             }
-            if self.health(target) == InstanceHealth::Failed {
+            if self.health(target) >= InstanceHealth::Failed {
                 return Ok(KillOutcome::UnknownConnection);
             }
             if killed.load(Ordering::Relaxed) {

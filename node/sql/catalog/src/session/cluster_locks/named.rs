@@ -100,9 +100,9 @@ impl ClusterLocks {
             let queue = LockQueue::read(&mut *txn, key)?;
             let Some(holder) = queue.requests.into_iter().next() else { return Ok(None) };
             match self.request_health(&mut *txn, &holder)? {
-                InstanceHealth::Reachable => return Ok(Some(holder)),
+                InstanceHealth::Alive => return Ok(Some(holder)),
                 InstanceHealth::Suspected => self.watches.named.wait(version, POLL_INTERVAL),
-                InstanceHealth::Failed => self.evict(key, &holder, killed)?,
+                InstanceHealth::Failed | InstanceHealth::Gone => self.evict(key, &holder, killed)?,
             }
             if killed.load(Ordering::Relaxed) {
                 return Err(SqlError::interrupted());
@@ -125,7 +125,7 @@ impl ClusterLocks {
             let mut txn = self.begin(ReadFreshness::Local, killed)?;
             let queue = LockQueue::read(&mut *txn, key)?;
             if queue.find(request.id).is_none()
-                || self.request_health(&mut *txn, request)? == InstanceHealth::Failed
+                || self.request_health(&mut *txn, request)? >= InstanceHealth::Failed
             {
                 return Err(locks_lost());
             }
@@ -133,7 +133,7 @@ impl ClusterLocks {
             if holder.id == request.id {
                 return Ok(true);
             }
-            if self.request_health(&mut *txn, holder)? == InstanceHealth::Failed {
+            if self.request_health(&mut *txn, holder)? >= InstanceHealth::Failed {
                 self.evict(key, holder, killed)?;
                 continue;
             }

@@ -111,7 +111,7 @@ impl ClusterLocks {
                     return Ok(());
                 }
                 // Fence last, so that the transactions on reachable participants have ended and are not aborted.
-                if awaited.iter().all(|process| self.health(*process) == InstanceHealth::Failed) {
+                if awaited.iter().all(|process| self.health(*process) >= InstanceHealth::Failed) {
                     self.fence_participants(request, &awaited, limits)?;
                     continue;
                 }
