@@ -82,6 +82,12 @@ impl ClientConnection<'_> {
         self.classify_result(result).map(|()| self.conn.affected_rows())
     }
 
+    /// Runs a statement that is expected to fail, and returns whether it has succeeded.
+    pub(crate) fn accepts(&mut self, statement: &str) -> bool {
+        let result = self.conn.query_drop(statement);
+        !matches!(result, Err(mysql::Error::MySqlError(_))) && self.classify_result(result).is_ok()
+    }
+
     /// Runs COMMIT, or a write in autocommit mode, and returns the outcome of the transaction.
     pub(crate) fn commit_with(&mut self, statement: &str) -> ClientOutcome {
         self.run(statement).map_or_else(|failed| failed.commit_outcome(), |_| ClientOutcome::Committed)

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use consistency_checker::{ClientOutcome, Micros};
 
+use super::clients::liveness::ProbeCommits;
 use super::progress::{Workload, WorkloadProgress};
 
 /// How many distinct messages are kept per unexpected error code.
@@ -21,6 +22,7 @@ const BURST_MICROS: Micros = 100_000;
 #[derive(Debug)]
 pub(crate) struct RunContext {
     pub(crate) seed: u64,
+    pub(crate) probe_commits: ProbeCommits,
     began: Instant,
     /// The time over which [`TRANSACTIONS_MAX`] transactions are spread, or 0 for no limit.
     planned_micros: Micros,
@@ -48,6 +50,7 @@ impl RunContext {
     pub(crate) fn new(seed: u64, clients: usize) -> RunContext {
         RunContext {
             seed,
+            probe_commits: ProbeCommits::default(),
             began: Instant::now(),
             planned_micros: 0,
             finished: AtomicU64::new(Micros::MAX),

@@ -3,11 +3,13 @@
 //!
 //! Rounds run one after another. Each injects one or two faults, reverts them after some time, and is
 //! followed by a pause. At most one storage fault is active at a time, and it leaves a write quorum. The
-//! exceptions are [`FaultKind::Quorum`] and [`FaultKind::All`], which are short.
+//! exceptions are [`FaultKind::Quorum`] and [`FaultKind::All`], which are usually short.
 
 use clap::ValueEnum;
 
 use super::random::Random;
+
+const LONG_FAULT_MS: u64 = 25_000;
 
 /// The types of faults that can be injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum)]
@@ -61,7 +63,7 @@ impl FaultKind {
         }
     }
 
-    fn targets_instances(self) -> bool {
+    pub(crate) fn targets_instances(self) -> bool {
         matches!(
             self,
             FaultKind::KillInstance
@@ -96,6 +98,8 @@ pub(crate) enum FaultAction {
     PartitionRefusing,
     /// Drop the process's outgoing traffic, then heal the partition.
     PartitionOneWay,
+    /// Drop the traffic from the storage nodes to the process, then heal the partition.
+    PartitionInbound,
 }
 
 /// The processes that a fault affects.
@@ -164,12 +168,23 @@ impl FaultSchedule {
         FaultRound { delay_ms, duration_ms, faults: strikes }
     }
 
+    /// Like [`Self::next_round`], but some faults outlast the commit timeout and all others.
+    pub(crate) fn next_round_of_long_run(&mut self) -> FaultRound {
+        let round = self.next_round();
+        if self.random.percent_chance(10) {
+            FaultRound { duration_ms: LONG_FAULT_MS, ..round }
+        } else {
+            round
+        }
+    }
+
     fn choose_fault(&mut self, kind: FaultKind) -> InjectedFault {
         let cut = *self.random.pick(&[
             FaultAction::Partition,
             FaultAction::Partition,
             FaultAction::PartitionRefusing,
             FaultAction::PartitionOneWay,
+            FaultAction::PartitionInbound,
         ]);
         let action = match kind {
             FaultKind::KillInstance | FaultKind::KillStorage | FaultKind::All => FaultAction::Kill,

@@ -15,9 +15,10 @@ pub(crate) enum Workload {
     HotRows,
     JobQueue,
     Schema,
+    Freshness,
 }
 
-const WORKLOADS: [(Workload, &str); 8] = [
+const WORKLOADS: [(Workload, &str); 9] = [
     (Workload::Lists, "lists"),
     (Workload::Serializable, "serializable"),
     (Workload::Bank, "bank"),
@@ -26,6 +27,7 @@ const WORKLOADS: [(Workload, &str); 8] = [
     (Workload::HotRows, "hot rows"),
     (Workload::JobQueue, "job queue"),
     (Workload::Schema, "schema changes"),
+    (Workload::Freshness, "routines and grants"),
 ];
 
 /// The number of committed writes of each workload.
@@ -41,7 +43,9 @@ impl WorkloadProgress {
     pub(crate) fn idle_since(&self, earlier: &WorkloadProgress, changes_schema: bool) -> Vec<&'static str> {
         WORKLOADS
             .into_iter()
-            .filter(|(workload, _)| changes_schema || *workload != Workload::Schema)
+            .filter(|(workload, _)| {
+                changes_schema || !matches!(workload, Workload::Schema | Workload::Freshness)
+            })
             .filter(|(workload, _)| self.0[*workload as usize] == earlier.0[*workload as usize])
             .map(|(_, name)| name)
             .collect()

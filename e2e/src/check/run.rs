@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::args::RunArgs;
-use super::clients::{bank, hot_rows, job_queue, list_append, named_locks, schema, unique_inserts};
+use super::clients::{
+    bank, freshness, hot_rows, idle_transactions, job_queue, list_append, liveness, named_locks, schema,
+    unique_inserts,
+};
 use super::cluster::{ClusterEndpoints, ClusterError, TestCluster};
 use super::connect::{Connector, TABLE_SCAN_TIMEOUT};
 use super::context::RunContext;
@@ -20,6 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// In a run of at least this many seconds, every workload must also commit while the faults are injected. On a
 /// slow host, overlapping faults can fill all of a shorter run.
 const LONG_RUN_SECONDS: u64 = 300;
+/// How long the fault of one instance may stall the healthy writers. Only a long run enforces it, and needs an idle host.
+const STALL_MAX: Duration = Duration::from_secs(4);
 /// Statement that makes a multi-master session read its instance's local state, without waiting for the
 /// commits of other instances.
 const LOCAL_READS: &str = "SET SESSION aurora_mm_session_consistency_level = 'INSTANCE_RAW'";
@@ -80,6 +85,11 @@ pub(super) fn run(
         let changes_schema = plan.is_some();
         if changes_schema {
             scope.spawn(migrate);
+            scope.spawn(|| freshness::run(endpoints, context));
+            scope.spawn(|| liveness::run(endpoints, context));
+            scope.spawn(|| {
+                idle_transactions::run(Connector::new(&endpoints.writers, endpoints, context, 0), context)
+            });
         }
         let nemesis = plan
             .as_mut()
@@ -231,7 +241,8 @@ fn strike(
         context.wait(time.min(left)) || left <= time
     };
     loop {
-        let round = plan.next_round();
+        let round =
+            if seconds >= LONG_RUN_SECONDS { plan.next_round_of_long_run() } else { plan.next_round() };
         if wait(Duration::from_millis(round.delay_ms)) {
             return Ok(());
         }
@@ -253,13 +264,39 @@ fn strike(
             *fault_counts.lock().expect("the mutex is not poisoned").entry(strike.kind).or_default() += 1;
             injected.push((strike, affected));
         }
+        let began = context.now();
         let over = wait(Duration::from_millis(round.duration_ms));
+        if let [(fault, affected)] = &injected[..]
+            && fault.kind.targets_instances()
+        {
+            check_stall(cluster, context, (began, context.now()), affected, seconds >= LONG_RUN_SECONDS);
+        }
         for (strike, affected) in injected {
             cluster.revert_fault(strike, &affected)?;
         }
         if over {
             return Ok(());
         }
+    }
+}
+
+/// Reports how long the fault of one instance has stalled the healthy writers.
+fn check_stall(
+    cluster: &dyn TestCluster,
+    context: &RunContext,
+    period: (u64, u64),
+    affected: &[String],
+    is_enforced: bool,
+) {
+    let (topology, commits) = (cluster.topology(), &context.probe_commits);
+    let stalls = topology.instances.iter().filter(|name| !affected.contains(name)).filter_map(|healthy| {
+        commits.longest_stall(period, |name| topology.single_master || name == healthy)
+    });
+    let Some(stall) = stalls.max() else { return };
+    let text = format!("{:>5} s  healthy writers stalled for {} ms", period.1 / 1_000_000, stall.as_millis());
+    print_line(&text);
+    if is_enforced && stall > STALL_MAX {
+        context.record_violation(text);
     }
 }
 

@@ -177,6 +177,7 @@ impl TestCluster for KubernetesCluster {
             | FaultAction::Partition
             | FaultAction::PartitionRefusing
             | FaultAction::PartitionOneWay
+            | FaultAction::PartitionInbound
             | FaultAction::LoseDisk => {
                 return Err(ClusterError::UnexpectedState {
                     what: "a way to pause or cut off a pod, or lose its disk".into(),

@@ -214,9 +214,19 @@ impl TestCluster for PlaygroundCluster {
             FaultAction::Pause => return self.run_on_each("pause", &affected).map(|()| affected),
             FaultAction::Partition => &[],
             FaultAction::PartitionRefusing => &["--refuse"],
-            FaultAction::PartitionOneWay => &["--one-way"],
+            FaultAction::PartitionOneWay | FaultAction::PartitionInbound => &["--one-way"],
         };
+        let is_inbound = strike.action == FaultAction::PartitionInbound;
         let pairs: Vec<Vec<&str>> = match &strike.targets {
+            FaultTargets::PartialPartition(_, others) if is_inbound => {
+                others.iter().map(|other| vec![other.as_str(), affected[0].as_str()]).collect()
+            }
+            _ if is_inbound => {
+                let senders = self.members.storage.iter().filter(|(name, _)| !affected.contains(name));
+                senders
+                    .flat_map(|(from, _)| affected.iter().map(move |to| vec![from.as_str(), to.as_str()]))
+                    .collect()
+            }
             FaultTargets::PartialPartition(_, others) => {
                 others.iter().map(|other| vec![affected[0].as_str(), other.as_str()]).collect()
             }
@@ -235,9 +245,10 @@ impl TestCluster for PlaygroundCluster {
                 retry_until_timeout(START_TIMEOUT, || self.run_on_each("start", affected))
             }
             FaultAction::Pause => self.run_on_each("resume", affected),
-            FaultAction::Partition | FaultAction::PartitionRefusing | FaultAction::PartitionOneWay => {
-                self.run_on_each("heal", affected)
-            }
+            FaultAction::Partition
+            | FaultAction::PartitionRefusing
+            | FaultAction::PartitionOneWay
+            | FaultAction::PartitionInbound => self.run_on_each("heal", affected),
         }
     }
 
