@@ -89,11 +89,11 @@ impl SchemaCache {
         cached.privileges.clear();
     }
     /// Returns a catalog view for use before a session exists, such as during login.
-    pub(crate) fn catalog_view_for_login(self: &Arc<Self>, freshness: ReadFreshness) -> SchemaView {
+    pub(crate) fn catalog_view_for_login(self: &Arc<Self>) -> SchemaView {
         SchemaView {
             cache: self.clone(),
             has_used_stored_objects: AtomicBool::new(false),
-            freshness,
+            freshness: ReadFreshness::Local,
             killed: Arc::default(),
             temporary_table_name: HashMap::new(),
             local_store: None,

@@ -91,10 +91,10 @@ impl Binder<'_> {
                 self.bind_table_maintenance(&operation, &tables, partitions.as_deref())?
             }
             Ast::Preplanned(ready) => self.finish_parser_built_plan(*ready)?,
-            Ast::Grant { privileges, routine, on, accounts, grant_option: option, revoke } => {
+            Ast::Grant { privileges, routine, on, accounts, grant_option: option, revoke, if_exists } => {
                 let grants = self.resolve_grants(privileges, routine, &on, option, revoke)?;
                 self.finish_parser_built_plan(Statement::Ddl(Ddl::Accounts(match revoke {
-                    true => AccountChange::Revoke { grants, from: accounts },
+                    true => AccountChange::Revoke { grants, from: accounts, if_exists },
                     false => AccountChange::Grant { grants, to: accounts },
                 })))?
             }

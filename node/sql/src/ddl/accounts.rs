@@ -124,17 +124,9 @@ impl DdlExecutor<'_> {
                 grants.iter().for_each(|grant| account.grant(&grant.on, grant.privileges));
                 Ok(())
             })?,
-            AccountChange::Revoke { grants, from } => {
-                let missing = |who: &AccountName| missing_grant_error(who, None);
-                self.alter_accounts(txn, from, missing, |account| {
-                    for grant in grants {
-                        let found = account.revoke(&grant.on, grant.privileges);
-                        if !found && !matches!(grant.on, GrantLevel::Server) {
-                            return Err(missing_grant_error(&account.name, Some(grant)));
-                        }
-                    }
-                    Ok(())
-                })?;
+            AccountChange::Revoke { grants, from, if_exists } => {
+                let mut missing = self.revoke_grants(txn, grants, from)?;
+                return if *if_exists || missing.is_empty() { Ok(missing) } else { Err(missing.remove(0)) };
             }
             AccountChange::RevokeAll(from) => {
                 let missing = |_: &AccountName| {
@@ -173,6 +165,25 @@ impl DdlExecutor<'_> {
             }
         }
         Ok(Vec::new())
+    }
+
+    /// Revokes the grants, and returns an error for each one that an account does not have.
+    fn revoke_grants(
+        &self,
+        txn: &mut dyn StoreTxn,
+        grants: &[Grant],
+        from: &[AccountName],
+    ) -> SqlResult<Vec<SqlError>> {
+        let (unknown, mut missing) = (|who: &AccountName| missing_grant_error(who, None), Vec::new());
+        self.alter_accounts(txn, from, unknown, |account| {
+            for grant in grants {
+                if !account.revoke(&grant.on, grant.privileges) && !matches!(grant.on, GrantLevel::Server) {
+                    missing.push(missing_grant_error(&account.name, Some(grant)));
+                }
+            }
+            Ok(())
+        })?;
+        Ok(missing)
     }
 
     /// Fails if one of the grantees is `role`, or is granted to it directly or indirectly.

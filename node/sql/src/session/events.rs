@@ -7,7 +7,7 @@ use node_sql_catalog::accounts::{AccountName, Privileges};
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::plan::{Ddl, EventChange, EventSpec, Query, ScheduleSpec};
 use node_sql_catalog::schema::event_schedule::{EventDef, Schedule};
-use node_sql_catalog::storage::row_store::{ReadFreshness, RowStore};
+use node_sql_catalog::storage::row_store::RowStore;
 use node_sql_parser::parse_program;
 use node_sql_parser::program_rules::ProgramKind;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -29,13 +29,13 @@ impl SessionManager {
     pub(crate) fn scheduler_context(&self) -> Option<(Arc<dyn RowStore>, SchemaView)> {
         let on = self.instance.variables.get("event_scheduler").ok()?.display()? == "ON";
         let runs = on && self.store.is_writable();
-        runs.then(|| (self.store.clone(), self.schema.catalog_view_for_login(ReadFreshness::Local)))
+        runs.then(|| (self.store.clone(), self.schema.catalog_view_for_login()))
     }
 
     /// Opens a session as the event's definer.
     pub(crate) fn open_event_session(&self, event: &EventDef) -> SqlResult<Session> {
         let definer = AccountName::from_definer(&event.definer);
-        let accounts = self.schema.catalog_view_for_login(ReadFreshness::Local).accounts()?;
+        let accounts = self.schema.catalog_view_for_login().accounts()?;
         let Some(account) = accounts.get(&definer).cloned() else {
             return Err(SqlError::unknown_definer(definer.grantee()));
         };

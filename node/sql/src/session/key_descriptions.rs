@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use node_sql_catalog::catalog::{Catalog, IndexDef, TableDef};
 use node_sql_catalog::storage::encoding::{decode_row, index_prefix};
-use node_sql_catalog::storage::row_store::{Key, ReadFreshness};
+use node_sql_catalog::storage::row_store::Key;
 use node_sql_types::error::SqlResult;
 
 use super::SessionManager;
@@ -11,7 +11,7 @@ use super::SessionManager;
 impl SessionManager {
     /// Returns the name of the table that a key belongs to, and a description of its row.
     pub fn describe_key(&self, key: &Key, value: Option<&Bytes>) -> SqlResult<Option<(String, String)>> {
-        let view = self.schema.catalog_view_for_login(ReadFreshness::Local);
+        let view = self.schema.catalog_view_for_login();
         for database in view.databases()? {
             for table in view.tables(&database.name)? {
                 if key.starts_with(&table.id.to_be_bytes()) {

@@ -4,7 +4,6 @@ use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::InstanceState;
 use node_sql_catalog::session::cluster_locks::{KillOutcome, KillRequest};
-use node_sql_catalog::storage::row_store::ReadFreshness;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::{Session, SessionManager};
@@ -45,7 +44,7 @@ fn kill_locally(request: &KillRequest, instance: &InstanceState, view: &SchemaVi
 impl SessionManager {
     /// Executes a KILL statement that a session on another instance ran.
     pub fn execute_forwarded_kill(&self, request: &KillRequest) -> KillOutcome {
-        kill_locally(request, &self.instance, &self.schema.catalog_view_for_login(ReadFreshness::Local))
+        kill_locally(request, &self.instance, &self.schema.catalog_view_for_login())
     }
 }
 

@@ -13,7 +13,7 @@ use node_sql_catalog::name_case::VolumeSettings;
 use node_sql_catalog::session::forwarding::WriteForwardingEndpoint;
 use node_sql_catalog::session::profiling::Profiles;
 use node_sql_catalog::session::tracking::UnreportedChanges;
-use node_sql_catalog::storage::row_store::{ReadFreshness, RowStore};
+use node_sql_catalog::storage::row_store::RowStore;
 use node_sql_catalog::variables::SessionVariables;
 use node_sql_types::error::{SqlError, SqlResult};
 
@@ -55,17 +55,17 @@ impl SessionManager {
     /// Returns the account that matches a user and client host. While the cluster's storage is unreadable,
     /// only the administrator's account is found.
     pub fn account(&self, user: &str, host: &str) -> Option<Account> {
-        let found = |freshness| {
-            let known = self.schema.catalog_view_for_login(freshness).accounts();
+        let found = || {
+            let known = self.schema.catalog_view_for_login().accounts();
             let accounts = known.unwrap_or_else(|error| {
                 tracing::warn!(%error, "cannot read the accounts; only the administrator can log in");
                 Arc::new(Accounts::new(Vec::new(), &self.instance.administrator.current()))
             });
             accounts.find_for_login(user, host).cloned()
         };
-        found(ReadFreshness::Local).or_else(|| {
+        found().or_else(|| {
             self.store.wait_for_acknowledged_commits(&Default::default()).ok()?;
-            found(ReadFreshness::Global)
+            found()
         })
     }
     /// Opens a client session. Fails with 1045 if the account does not exist, and with 1049 if the database

@@ -70,6 +70,7 @@ pub enum AccountChange {
     Revoke {
         grants: Vec<Grant>,
         from: Vec<AccountName>,
+        if_exists: bool,
     },
     /// Revokes all privileges, but not roles.
     RevokeAll(Vec<AccountName>),

@@ -126,7 +126,7 @@ impl Binder<'_> {
                 accounts.iter().collect()
             }
             AccountChange::Grant { grants, to: accounts }
-            | AccountChange::Revoke { grants, from: accounts } => {
+            | AccountChange::Revoke { grants, from: accounts, .. } => {
                 grants.iter().try_for_each(|grant| principal.require_grant_option(grant))?;
                 accounts.iter().collect()
             }

@@ -231,6 +231,7 @@ pub enum Statement {
         grant_option: bool,
         /// True for REVOKE.
         revoke: bool,
+        if_exists: bool,
     },
     AlterDatabase(Option<String>, CollationSpec),
     Query(Box<Query>),

@@ -265,8 +265,8 @@ impl Parser<'_> {
     /// Parses the rest of GRANT or REVOKE.
     pub(crate) fn parse_grant(&mut self, revoke: bool) -> SqlResult<Statement> {
         let preposition = if revoke { "FROM" } else { "TO" };
+        let if_exists = revoke && self.skip_word("IF EXISTS");
         if revoke {
-            self.skip_word("IF EXISTS");
             let before = self.position();
             let all = self.skip_word("ALL");
             self.skip_word("PRIVILEGES");
@@ -301,7 +301,7 @@ impl Parser<'_> {
         let on = self.parse_grant_level()?;
         let accounts = self.parse_after_keyword(preposition, |p| p.parse_list(Self::parse_account_name))?;
         let option = !revoke && self.skip_word("WITH GRANT OPTION");
-        Ok(Statement::Grant { privileges, routine, on, accounts, grant_option: option, revoke })
+        Ok(Statement::Grant { privileges, routine, on, accounts, grant_option: option, revoke, if_exists })
     }
 
     /// Parses a privilege and its column list, such as `SELECT`, `UPDATE (a, b)` or `ALL PRIVILEGES`.
