@@ -28,9 +28,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::child_cache::{
-    ChildKind, ChildRef, ClusterRef, ObjectVersion, ObservedChild, ObservedPod, owner_uid,
-};
+use crate::child_cache::{ChildKind, ChildRef, ClusterRef, ObservedChild, ObservedPod, owner_uid};
 use crate::context::{Context, FIELD_MANAGER};
 use crate::controller::build::{
     ANNOTATION_ACTIVATOR, DesiredObject, EndpointBackend, OwnerCluster, endpoint_slice,
@@ -56,9 +54,9 @@ struct DesiredWriterEndpoint {
     epoch: u64,
 }
 
-/// The writer that the cluster endpoint was last confirmed to point to, and the cached version of its
-/// EndpointSlice at that time.
-type LastPublishedEndpoint = (DesiredWriterEndpoint, Option<ObjectVersion>);
+/// The writer that the cluster endpoint was last confirmed to point to, and its cached EndpointSlice at that
+/// time. The slice's generation would not be enough: it stays the same when auto-pause removes its annotation.
+type LastPublishedEndpoint = (DesiredWriterEndpoint, Option<ObservedChild>);
 
 #[derive(Debug, thiserror::Error)]
 enum EndpointPublishError {
@@ -98,7 +96,7 @@ pub(crate) async fn run(context: Arc<Context>, stop: CancellationToken) {
             verified.remove(&next);
             continue;
         };
-        if verified.get(&next) != Some(&(now, cached_slice_version(&context, &next))) {
+        if verified.get(&next) != Some(&(now, cached_slice(&context, &next))) {
             busy.insert(next.clone(), false);
             let context = context.clone();
             tasks.spawn(async move { (next.clone(), publish_with_retry(&context, &next).await) });
@@ -113,9 +111,9 @@ async fn publish_with_retry(context: &Context, at: &ClusterRef) -> Option<LastPu
     let (mut retry, mut api_timeout) = (RETRY_DELAY_MIN, API_TIMEOUT_MIN);
     loop {
         // Recompute on every attempt, because the writer may have changed.
-        let (desired, version) = (desired_endpoint(context, at)?, cached_slice_version(context, at));
+        let (desired, slice) = (desired_endpoint(context, at)?, cached_slice(context, at));
         match try_publish(context, at, &desired, api_timeout).await {
-            Ok(true) => return Some((desired, version)),
+            Ok(true) => return Some((desired, slice)),
             // The EndpointSlice was modified concurrently, so retry immediately.
             Ok(false) => {}
             Err(error) => {
@@ -243,11 +241,9 @@ impl DesiredWriterEndpoint {
     }
 }
 
-fn cached_slice_version(context: &Context, at: &ClusterRef) -> Option<ObjectVersion> {
+fn cached_slice(context: &Context, at: &ClusterRef) -> Option<ObservedChild> {
     let name = ClusterName::new(&at.name)?.cluster_endpoint();
-    let slice =
-        context.children.for_cluster(at).remove(&ChildRef { kind: ChildKind::EndpointSlice, name })?;
-    Some(slice.version)
+    context.children.for_cluster(at).remove(&ChildRef { kind: ChildKind::EndpointSlice, name })
 }
 
 fn desired_endpoint(context: &Context, at: &ClusterRef) -> Option<DesiredWriterEndpoint> {
