@@ -11,7 +11,7 @@ use node_api::{
 use node_core::election::WriterLossReason;
 use node_core::ids::{Epoch, Seq, StorageId, StreamPosition, TxnId, WriterSlot};
 use node_core::quorum::{ClusterMode, Quorum};
-use node_instance::engine::WriteConflict as Refused;
+use node_instance::WriteConflict as Refused;
 use node_instance::role::{InstanceConfig, InstanceError, InstanceReport};
 use node_instance::server::HandoffReceiver;
 use node_instance::volume::WriteTrace;

@@ -155,7 +155,8 @@ impl Election {
         self.detector.observe(own, &listed, now);
         listed.iter().any(|(process, can_commit)| *can_commit && *process != own)
     }
-    /// Returns whether a process that still sends heartbeats has failed and gets no leases, because it receives too few replies.
+    /// Returns whether a process that still sends heartbeats has failed and gets no leases, because it receives
+    /// too few replies.
     fn has_lost_read_quorum(&self, incarnation: Incarnation, now: Millis) -> bool {
         self.instance(incarnation).is_some_and(|info| info.quorum == ReachableQuorum::None)
             && self.detector.health(now).of(incarnation) >= InstanceHealth::Failed

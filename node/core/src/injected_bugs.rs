@@ -73,6 +73,22 @@ pub enum InjectedBug {
     SuccessorProposedEarly,
     /// A commit group is proposed although the instance has applied a commit that changed one of its keys.
     GroupIgnoresCommits,
+    /// A schema change does not wait for in-flight commits while its instance has a read lease.
+    BarrierTrustsLease,
+    /// A SERIALIZABLE transaction without writes does not wait for in-flight commits while it has a read lease.
+    ReaderTrustsLease,
+    /// A statement without writes responds before the outcome of the commit group that it has read.
+    AnswerPrecedesGroup,
+    /// A plain read returns the uncommitted value of a commit group.
+    PlainReadSeesGroup,
+    /// The locks of a commit with an unknown outcome stop protecting it.
+    UndecidedCommitUnlocked,
+    /// XA ROLLBACK forgets a transaction whose XA PREPARE is undecided.
+    UndecidedPrepareForgotten,
+    /// A disconnected instance assumes that the others run a release without cluster locks.
+    UnknownReleaseCountsAsOld,
+    /// An instance that cannot commit reports that it can.
+    AliveWithoutQuorum,
 }
 
 thread_local! {
@@ -96,6 +112,6 @@ impl Drop for InjectedBugGuard {
 }
 
 /// Returns whether the bug is active on this thread. Always false without the `injected-bugs` feature.
-pub(crate) fn is_injected(bug: InjectedBug) -> bool {
+pub fn is_injected(bug: InjectedBug) -> bool {
     cfg!(feature = "injected-bugs") && ACTIVE_BUG.get() == Some(bug)
 }

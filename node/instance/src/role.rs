@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use node_core::ids::{Epoch, Incarnation, VersionVector};
 use node_core::quorum::{ClusterMode, Quorum};
+use node_engine::{COMMIT_MEMORY_HALVES, Engine, EngineConfig, WriteConflict};
 use node_locks::memory_budget;
 use node_sql::error::SqlResult;
 use node_storage::certificates::Certificates;
@@ -29,8 +30,7 @@ use tracing::{info, warn};
 
 pub use client_activity::{ClientActivity, ClientSessionGuard};
 
-use crate::engine::{COMMIT_MEMORY_HALVES, Engine, EngineConfig, WriteConflict};
-use crate::lock_server_link::LockServerLink;
+use crate::lock_server_link;
 use crate::server::{self, HandoffReceiver, IamAccessKeys, MysqlServer, ParameterUpdate, ServerError};
 use crate::simulated_delays::SimulatedDelays;
 use crate::volume::{self, VolumeHandle, VolumeStatus};
@@ -210,12 +210,12 @@ pub fn start(config: InstanceConfig) -> Result<RunningInstance, InstanceError> {
         memory_budget::set_memory_limit(move |needed| engine.free_memory_for_large_values(needed));
     }
     let stop_volume = CancellationToken::new();
-    if config.mode == ClusterMode::MultiMaster {
-        engine
-            .lock_server
-            .get_or_init(|| Arc::new(LockServerLink::new(&config, incarnation, stop_volume.clone())));
-    }
     let (volume, thread) = volume::start(&config, incarnation, quorum, engine.clone(), stop_volume.clone())?;
+    if config.mode == ClusterMode::MultiMaster {
+        let client =
+            lock_server_link::create_client(&config, incarnation, volume.has_failed(), stop_volume.clone());
+        engine.lock_server.get_or_init(|| Arc::new(client));
+    }
     let (report, _) =
         watch::channel(InstanceReport { incarnation: incarnation.0, ..InstanceReport::default() });
     Ok(RunningInstance {

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use node_core::ids::{Incarnation, Key};
 use node_core::quorum::ClusterMode;
+use node_engine::{Engine, EngineStore, LockServerClient, STORAGE_OUTDATED_WARNING};
 use node_locks::Mutex;
 use node_mysql::{Backend as _, ConnectionIdSequence, Server, ServerOptions};
 use node_sql::EventScheduler;
@@ -45,8 +46,6 @@ pub use iam_tokens::IamAccessKeys;
 use sql_host::InstanceSqlHost;
 pub use tls::TlsError;
 
-use crate::engine::{Engine, EngineStore, STORAGE_OUTDATED_WARNING};
-use crate::lock_server_link::LockServerLink;
 use crate::role::{ClientActivity, InstanceConfig};
 use crate::simulated_delays::SimulatedDelays;
 use crate::stats::StatementStats;
@@ -99,7 +98,7 @@ pub(crate) struct MysqlServer {
     /// Present in multi-master mode.
     lock_agent: Mutex<Option<ClusterLockAgent>>,
     /// Present in multi-master mode.
-    lock_server: Option<Arc<LockServerLink>>,
+    lock_server: Option<Arc<LockServerClient>>,
     forwarding: Arc<ForwardingConnections>,
     /// The storage nodes' addresses, used to find a local address that other instances can reach.
     storage: Vec<String>,
@@ -270,12 +269,12 @@ impl MysqlServer {
         }
         all
     }
-    fn enabled_lock_server(&self) -> Option<&Arc<LockServerLink>> {
+    fn enabled_lock_server(&self) -> Option<&Arc<LockServerClient>> {
         self.lock_server.as_ref().filter(|_| self.backend.instance.variables.has_cluster_row_locks())
     }
     /// Connects to the lock server before the first transaction needs it, if `borealis_row_locks` is CLUSTER.
     fn connect_to_lock_server(&self) {
-        self.enabled_lock_server().into_iter().for_each(LockServerLink::start);
+        self.enabled_lock_server().into_iter().for_each(LockServerClient::start);
     }
     pub(crate) fn simulated_delays(&self) -> SimulatedDelays {
         SimulatedDelays::from_variables(&self.backend.instance.variables)

@@ -1,8 +1,8 @@
-//! Statistics about statements, commits and lock waits, which the instance exports as metrics.
+//! Statistics about statements and commits, which the instance exports as metrics.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use node_locks::Mutex;
 
@@ -61,40 +61,6 @@ impl StatementStats {
     /// Returns the number of failed statements by MySQL error code. Code 0 counts those beyond the limit.
     pub fn errors(&self) -> BTreeMap<u16, u64> {
         self.errors.lock().clone()
-    }
-}
-
-/// The row lock requests that had to wait.
-#[derive(Debug, Default)]
-pub struct LockWaitStats {
-    count: AtomicU64,
-    total_us: AtomicU64,
-}
-
-impl LockWaitStats {
-    /// Counts a wait that began at `since`. Its duration is added when the result is dropped.
-    pub(crate) fn begin(&self, since: Instant) -> LockWait<'_> {
-        self.count.fetch_add(1, Ordering::Relaxed);
-        LockWait { stats: self, since }
-    }
-    pub fn count(&self) -> u64 {
-        self.count.load(Ordering::Relaxed)
-    }
-    /// Returns the total duration of the waits that have ended.
-    pub fn total(&self) -> Duration {
-        Duration::from_micros(self.total_us.load(Ordering::Relaxed))
-    }
-}
-
-/// A lock wait in progress.
-pub(crate) struct LockWait<'a> {
-    stats: &'a LockWaitStats,
-    since: Instant,
-}
-
-impl Drop for LockWait<'_> {
-    fn drop(&mut self) {
-        self.stats.total_us.fetch_add(microseconds(self.since.elapsed()), Ordering::Relaxed);
     }
 }
 

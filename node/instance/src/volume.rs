@@ -29,13 +29,13 @@ use node_core::ids::{StreamPosition, TxnId, VersionVector, WriterSlot};
 use node_core::instance::{ReplyHandleTypes, SessionRequest};
 use node_core::txn::{BULK_BYTES_MIN, BulkPayload, estimated_encoded_size};
 use node_core::wire::{BlockRequest, RowBlock};
+use node_engine::{CommitError, KILL_POLL, Volume};
 use node_sql::row_store::StoreError;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::engine::KILL_POLL;
 use crate::simulated_delays::{SharedSimulatedDelays, SimulatedDelays};
 use crate::stats::LatencyHistogram;
-use crate::volume_api::{CommitError, Volume};
+
 pub(crate) use faults::DiskFaults;
 
 pub use driver::start;
@@ -43,8 +43,6 @@ pub use node_core::instance::VolumeStatus;
 pub use write_trace::WriteTrace;
 use write_trace::WriteTraceRegistry;
 
-/// How long a commit waits for its outcome. For a large transaction, upload progress restarts the timeout.
-pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Buffers larger than this are freed on a separate thread.
 const INLINE_FREE_BYTES_MAX: usize = 4 << 20;
 /// Timeout for reading rows, or the latest committed positions, from the storage nodes.
@@ -97,6 +95,7 @@ struct VolumeSharedState {
     /// The promotion tier.
     tier: AtomicU8,
     realism: SharedSimulatedDelays,
+    has_failed: watch::Sender<bool>,
 }
 
 impl VolumeSharedState {
@@ -120,6 +119,10 @@ impl VolumeHandle {
     /// Subscribes to the volume's status.
     pub fn status(&self) -> watch::Receiver<VolumeStatus> {
         self.status.clone()
+    }
+    /// Subscribes to [`VolumeStatus::has_failed`] alone, which rarely changes.
+    pub(crate) fn has_failed(&self) -> watch::Receiver<bool> {
+        self.shared.has_failed.subscribe()
     }
     pub fn counters(&self) -> &VolumeCounters {
         &self.shared.counters

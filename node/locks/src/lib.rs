@@ -12,12 +12,40 @@
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
 pub mod memory_budget;
+mod oneshot;
+pub mod runtime;
 
+use std::ops::{Deref, DerefMut};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{self, PoisonError, TryLockError};
 use std::time::{Duration, Instant};
 
-pub use std::sync::{MutexGuard, RwLockReadGuard, RwLockWriteGuard};
+pub use std::sync::{RwLockReadGuard, RwLockWriteGuard};
+
+pub use oneshot::Oneshot;
+
+/// How often a simulated thread retries a mutex whose holder is parked.
+const SIMULATED_RETRY_INTERVAL: Duration = Duration::from_millis(2);
+
+#[derive(Debug)]
+#[must_use]
+pub struct MutexGuard<'a, T> {
+    mutex: &'a Mutex<T>,
+    guard: sync::MutexGuard<'a, T>,
+}
+
+impl<T> Deref for MutexGuard<'_, T> {
+    type Target = T;
+    fn deref(&self) -> &T {
+        &self.guard
+    }
+}
+
+impl<T> DerefMut for MutexGuard<'_, T> {
+    fn deref_mut(&mut self) -> &mut T {
+        &mut self.guard
+    }
+}
 
 /// A [`std::sync::Mutex`] that a panic does not poison.
 #[derive(Debug, Default)]
@@ -31,10 +59,15 @@ impl<T> Mutex<T> {
         Mutex { turnstile: sync::Mutex::new(()), value: sync::Mutex::new(value) }
     }
     pub fn lock(&self) -> MutexGuard<'_, T> {
-        match self.value.try_lock() {
-            Ok(guard) => guard,
-            Err(TryLockError::Poisoned(error)) => error.into_inner(),
-            Err(TryLockError::WouldBlock) => self.lock_fair(),
+        loop {
+            match self.value.try_lock() {
+                Ok(guard) => return MutexGuard { mutex: self, guard },
+                Err(TryLockError::Poisoned(error)) => {
+                    return MutexGuard { mutex: self, guard: error.into_inner() };
+                }
+                Err(TryLockError::WouldBlock) if runtime::scheduler().is_none() => return self.lock_fair(),
+                Err(TryLockError::WouldBlock) => runtime::park_timeout(SIMULATED_RETRY_INTERVAL),
+            }
         }
     }
     /// Releases the lock, lets a waiting thread acquire it, and locks it again.
@@ -44,7 +77,7 @@ impl<T> Mutex<T> {
     }
     fn lock_fair(&self) -> MutexGuard<'_, T> {
         let _turnstile = ignore_poison(self.turnstile.lock());
-        ignore_poison(self.value.lock())
+        MutexGuard { mutex: self, guard: ignore_poison(self.value.lock()) }
     }
 }
 
@@ -103,12 +136,18 @@ impl Condvar {
     }
     pub fn notify_one(&self) {
         if self.waiting.load(Ordering::SeqCst) > 0 {
-            self.condvar.notify_one();
+            self.notify(sync::Condvar::notify_one);
         }
     }
     pub fn notify_all(&self) {
         if self.waiting.load(Ordering::SeqCst) > 0 {
-            self.condvar.notify_all();
+            self.notify(sync::Condvar::notify_all);
+        }
+    }
+    fn notify(&self, native: fn(&sync::Condvar)) {
+        match runtime::scheduler() {
+            Some(scheduler) => scheduler.notify(std::ptr::from_ref(self).addr()),
+            None => native(&self.condvar),
         }
     }
     #[cfg(test)]
@@ -117,21 +156,37 @@ impl Condvar {
     }
     /// Waits for a notification. Spurious wakeups are possible.
     pub fn wait<'a, T>(&self, guard: MutexGuard<'a, T>) -> MutexGuard<'a, T> {
-        self.waiting.fetch_add(1, Ordering::SeqCst);
-        let guard = ignore_poison(self.condvar.wait(guard));
-        self.waiting.fetch_sub(1, Ordering::SeqCst);
-        guard
+        self.wait_with_timeout(guard, None).0
     }
     /// Waits for a notification for at most `time`. Also returns whether the wait timed out.
     pub fn wait_for<'a, T>(&self, guard: MutexGuard<'a, T>, time: Duration) -> (MutexGuard<'a, T>, bool) {
+        self.wait_with_timeout(guard, Some(time))
+    }
+    fn wait_with_timeout<'a, T>(
+        &self,
+        MutexGuard { mutex, guard }: MutexGuard<'a, T>,
+        timeout: Option<Duration>,
+    ) -> (MutexGuard<'a, T>, bool) {
         self.waiting.fetch_add(1, Ordering::SeqCst);
-        let (guard, result) = ignore_poison(self.condvar.wait_timeout(guard, time));
+        let (guard, has_expired) = match (runtime::scheduler(), timeout) {
+            (None, None) => (ignore_poison(self.condvar.wait(guard)), false),
+            (None, Some(timeout)) => {
+                let (guard, result) = ignore_poison(self.condvar.wait_timeout(guard, timeout));
+                (guard, result.timed_out())
+            }
+            (Some(scheduler), _) => {
+                let began = scheduler.now();
+                drop(guard);
+                scheduler.park(timeout, Some(std::ptr::from_ref(self).addr()));
+                (mutex.lock().guard, timeout.is_some_and(|timeout| runtime::elapsed(began) >= timeout))
+            }
+        };
         self.waiting.fetch_sub(1, Ordering::SeqCst);
-        (guard, result.timed_out())
+        (MutexGuard { mutex, guard }, has_expired)
     }
     /// Waits for a notification until the deadline `time`. Also returns whether the wait timed out.
     pub fn wait_until<'a, T>(&self, guard: MutexGuard<'a, T>, time: Instant) -> (MutexGuard<'a, T>, bool) {
-        self.wait_for(guard, time.saturating_duration_since(Instant::now()))
+        self.wait_for(guard, time.saturating_duration_since(runtime::now()))
     }
 }
 

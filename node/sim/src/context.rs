@@ -55,6 +55,7 @@ impl SimContext {
         let version = self.version(envelope.from.process).min(self.version(envelope.to));
         if self.oracle.workload.bulk_bytes.is_some() || version != WIRE_VERSION {
             let body = match &envelope.body {
+                MessageBody::Lock(_) => Some(envelope.body),
                 MessageBody::Request(request) => {
                     encode_and_decode(request, version).map(MessageBody::Request)
                 }

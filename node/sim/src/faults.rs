@@ -40,6 +40,8 @@ pub struct FaultRates {
     pub cpu_starvation: u64,
     /// Per mille: the links of one process have low bandwidth for a while.
     pub slow_link: u64,
+    /// Per mille: an instance loses its write quorum for longer than every timeout.
+    pub long_outage: u64,
 }
 
 /// A deliberately injected bug, which proves that the simulation can detect it.
@@ -48,7 +50,7 @@ pub enum SimBug {
     /// No bug: the production behaviour.
     #[default]
     None,
-    /// A bug in `node-core`.
+    /// A bug in production code.
     Core(InjectedBug),
     /// In the storage node driver: a node with an empty disk votes again at once, ignoring the Paxos promises
     /// that it lost with its old disk.
@@ -57,14 +59,4 @@ pub enum SimBug {
     HeartbeatBehindBulk,
     /// In the archiver: transactions that it has missed are treated as recorded.
     GapUnnoticed,
-    /// In the instance: while it has a read lease, a schema change does not wait for in-flight commits before
-    /// it reads the table's rows.
-    BarrierTrustsLease,
-    /// In the instance: while it has a read lease, a SERIALIZABLE transaction without writes commits without
-    /// waiting for in-flight commits.
-    ReaderTrustsLease,
-    /// In the instance: a statement without writes responds before the outcome of the group that it has read.
-    AnswerPrecedesGroup,
-    /// In the instance: a plain read returns the uncommitted value of a commit group.
-    PlainReadSeesGroup,
 }

@@ -1,28 +1,36 @@
-//! Simulates an instance. It runs the production state machine ([`node_core::instance`]), cache and lock
-//! table, with simulated time, connections and clients.
+//! Simulates an instance. It runs the production state machine ([`node_core::instance`]), transaction
+//! engine and cluster locks, with simulated time, connections and clients.
 //!
 //! Each instance has its own clock, which drifts and can jump forwards. The instance works in ticks, and gets
 //! none while it is paused.
 
+mod counters;
 mod direct_links;
-mod engine;
+mod lock_links;
 mod schema;
 mod session;
+mod sql_host;
+mod statements;
+mod threads;
+mod volume;
 mod workload;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use node_core::cache::BlockFetchId;
 use node_core::coordinator::Millis;
-use node_core::ids::{BulkPayloadId, Incarnation, Key, TxnOutcome, TxnStreamId, VersionVector, WriterSlot};
+use node_core::ids::{BulkPayloadId, Incarnation, TxnOutcome, TxnStreamId, VersionVector};
 use node_core::instance::{
-    InstanceAction, InstanceEvent as Happening, InstanceStateMachine, ReplyHandleTypes, SessionRequest,
-    SessionResponse, StateMachineConfig,
+    InstanceAction, InstanceEvent as Happening, InstanceStateMachine, SessionRequest, SessionResponse,
+    StateMachineConfig,
 };
 use node_core::membership::DiskGenerations;
-use node_core::quorum::Quorum;
-use node_core::wire::{ChangeFeedItem, Membership, PeerIdentity, Reply, Request};
+use node_core::quorum::{ClusterMode, Quorum};
+use node_core::wire::{Membership, PeerIdentity, Reply, Request};
+use node_engine::{Engine, EngineConfig, EngineStore};
+use node_sql_catalog::session::cluster_locks::ClusterLockAgent;
+use node_sql_catalog::storage::format_versions::MAX_SUPPORTED;
 
 use crate::context::SimContext;
 use crate::net::{
@@ -32,9 +40,12 @@ use crate::net::{
 use crate::storage::storage_id;
 
 use direct_links::SimDirectLinks;
-use engine::SimEngine;
+use lock_links::SimLockLinks;
 use session::SimSession;
+use threads::SimThreads;
+use volume::{SimReplyHandles, SimVolume};
 
+pub(crate) use counters::{Protection, check_counters};
 pub(crate) use schema::check_indexes;
 pub(crate) use workload::{Workload, decode_all_lists, parent_key};
 
@@ -45,6 +56,7 @@ const IDLE_TICK_INTERVAL: Micros = 250 * MS;
 /// The commit and read timeouts are shorter than in production, so that they expire within a simulation.
 const COMMIT_TIMEOUT_MS: Millis = 4_000;
 const READ_TIMEOUT_MS: Millis = 3_000;
+const LEASE_WAIT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// An instance's local clock, which drifts and can jump forwards.
 pub(crate) struct InstanceClock {
@@ -55,21 +67,13 @@ pub(crate) struct InstanceClock {
 }
 
 impl InstanceClock {
+    /// Returns the simulated time in which this clock advances by at least `length`.
+    fn simulated_length(&self, length: Duration) -> Micros {
+        length.as_micros() as Micros * 1_000 / self.rate + 1
+    }
     fn time(&self, now: Micros) -> Duration {
         Duration::from_micros((now - self.started_at) * self.rate / 1_000 + self.jumped)
     }
-}
-
-/// Defines how the instance's state machine identifies the requester to which it responds. In the simulation,
-/// a session is identified by its number.
-struct SimReplyHandles;
-
-impl ReplyHandleTypes for SimReplyHandles {
-    type Commit = usize;
-    type ReadIndex = usize;
-    type BlockRead = BlockFetchId;
-    /// Whether the instance steps down permanently.
-    type StepDown = bool;
 }
 
 /// A connection to a storage node. The handshake may still be in progress.
@@ -116,13 +120,6 @@ impl StorageConnection {
     }
 }
 
-/// A pending read of a block of rows from storage, and the sessions that wait for it.
-struct PendingBlockRead {
-    id: BlockFetchId,
-    start: Key,
-    waiting: Vec<usize>,
-}
-
 /// One incarnation of a simulated instance.
 pub(crate) struct SimInstance {
     pub(crate) index: usize,
@@ -131,7 +128,14 @@ pub(crate) struct SimInstance {
     machine: InstanceStateMachine<SimReplyHandles>,
     /// Requests from sessions, queued until the next tick.
     queued_requests: Vec<SessionRequest<SimReplyHandles>>,
-    fetches: Vec<PendingBlockRead>,
+    mode: ClusterMode,
+    threads: SimThreads,
+    lock_links: SimLockLinks,
+    lock_agent: Option<ClusterLockAgent>,
+    /// The number of counter clients that have not stopped.
+    counter_clients: usize,
+    /// Whether gap locks hold against all writers.
+    validates_ranges: bool,
     reads_until: Millis,
     linearizable_until: Millis,
     /// The disk generations that each storage node has reported. A node's disk generation increases whenever
@@ -144,7 +148,7 @@ pub(crate) struct SimInstance {
     pub(crate) stepped_down: bool,
     tick_at: Micros,
     pub(crate) paused_until: Micros,
-    pub(crate) engine: SimEngine,
+    pub(crate) engine: Arc<Engine>,
     pub(crate) sessions: Vec<SimSession>,
     /// How far the instance has applied the decided transactions, as tracked by the oracle.
     followed: VersionVector,
@@ -172,13 +176,26 @@ impl SimInstance {
         };
         let pieces = bulk_bytes.map_or(1, |(_, pieces)| pieces);
         let rate = context.random.between(990, 1_010);
+        let threads = SimThreads::new(context.random.next_u64());
+        let _scheduler = threads.install();
+        let engine = Engine::new(EngineConfig {
+            lease_wait: LEASE_WAIT_TIMEOUT,
+            commit_timeout: Duration::from_millis(COMMIT_TIMEOUT_MS),
+            activation_wait: LEASE_WAIT_TIMEOUT,
+            ..EngineConfig::new(quorum.mode(), index as u16, cache_bytes)
+        });
         let mut instance = SimInstance {
             index,
             incarnation: run,
             clock: InstanceClock { started_at: context.now, rate, jumped: 5_000 * MS },
             machine: InstanceStateMachine::new(config).with_fragment_bytes(pieces),
             queued_requests: Vec::new(),
-            fetches: Vec::new(),
+            mode: quorum.mode(),
+            threads,
+            lock_links: SimLockLinks::default(),
+            lock_agent: None,
+            counter_clients: 0,
+            validates_ranges: quorum.mode() == ClusterMode::SingleMaster,
             reads_until: Millis::MAX,
             linearizable_until: 0,
             reported_generations: vec![DiskGenerations::default(); nodes],
@@ -188,8 +205,8 @@ impl SimInstance {
             stepped_down: false,
             tick_at: Micros::MAX,
             paused_until: 0,
-            engine: SimEngine::new(quorum.mode(), WriterSlot(index as u16), cache_bytes),
-            sessions: (0..sessions).map(SimSession::new).collect(),
+            engine: Arc::new(engine),
+            sessions: (0..sessions).map(|_| SimSession::default()).collect(),
             followed: VersionVector::new(),
             shutting_down: false,
         };
@@ -202,12 +219,27 @@ impl SimInstance {
             context.net.schedule(at, SimEvent::Connect { instance: incarnation_id, node });
         }
         context.log(|| format!("instance {index} starts as incarnation {run}"));
-        for session in 0..sessions {
-            let at = context.now + context.random.below(200 * MS);
-            context.net.schedule(at, SimEvent::Session { instance: incarnation_id, session });
-        }
+        instance.enter(context, SimInstance::start_threads);
         instance.schedule_tick_soon(context);
         instance
+    }
+    fn start_threads(&mut self, context: &mut SimContext) {
+        let Workload { counters, cluster_row_locks, .. } = context.oracle.workload;
+        self.start_sessions();
+        if cluster_row_locks {
+            self.start_lock_client();
+        }
+        if counters {
+            let state = self.start_sql_layer();
+            self.start_counter_clients(&state, cluster_row_locks);
+        }
+    }
+    fn store(&self, session: Option<usize>) -> EngineStore {
+        EngineStore::new(self.engine.clone(), Arc::new(SimVolume { session }))
+    }
+    fn has_released_everything(&self) -> bool {
+        let stats = self.engine.stats();
+        stats.locked_keys + stats.lock_waiters + stats.snapshots == 0
     }
     pub(crate) fn incarnation_id(&self) -> IncarnationId {
         IncarnationId { process: ProcessId::Instance(self.index), incarnation: self.incarnation }
@@ -234,13 +266,13 @@ impl SimInstance {
     /// Returns whether no request or transaction is in progress.
     pub(crate) fn is_idle(&self) -> bool {
         !self.machine.is_busy()
+            && self.counter_clients == 0
             && self.queued_requests.is_empty()
             && self.sessions.iter().all(SimSession::is_idle)
     }
     /// Describes the work in progress, for debugging a stalled simulation.
     pub(crate) fn describe(&self) -> String {
-        let busy: Vec<String> =
-            self.sessions.iter().filter(|session| !session.is_idle()).map(SimSession::describe).collect();
+        let busy: Vec<_> = self.sessions.iter().filter_map(|session| session.txn.as_ref()).collect();
         format!(
             "instance {} run {} {} sessions {busy:?}",
             self.index,
@@ -272,14 +304,14 @@ impl SimInstance {
         let low = self.engine.low_water_mark();
         // Purge tombstones from the cache only in some ticks, so that for a deleted key some writers find a
         // tombstone and others find nothing.
-        if self.engine.cache.may_purge(&low) && context.random.chance(PURGE_PERCENT) {
-            self.engine.cache.purge(&low);
+        if context.random.chance(PURGE_PERCENT) {
+            self.engine.purge(&low);
         }
         self.step(Happening::EndOfBatch { low }, context);
         self.dial(context);
-        self.engine.assert_no_leaked_locks(&context.oracle.keys);
+
         assert_eq!(
-            self.machine.applied(),
+            *self.machine.applied(),
             self.engine.applied(),
             "the state machine and the engine disagree about the applied position"
         );
@@ -351,6 +383,9 @@ impl SimInstance {
         if incarnation_of(envelope.generation) != self.incarnation {
             return;
         }
+        if let MessageBody::Lock(message) = envelope.body {
+            return self.on_lock_message(node, Some(envelope.generation), message);
+        }
         let bound = crate::net::requires_ordering(&envelope.body);
         let MessageBody::Reply(mut reply) = envelope.body else { return };
         let of = self.connections[node].as_mut().filter(|one| one.generation == envelope.generation);
@@ -364,7 +399,7 @@ impl SimInstance {
                 *greeted = true;
                 self.send(
                     node,
-                    Request::InstanceAttributes { tier: promotion_tier(self.index), reads: 1 },
+                    Request::InstanceAttributes { tier: promotion_tier(self.index), reads: MAX_SUPPORTED },
                     context,
                 );
                 self.step(Happening::NodeUp { node: storage_id(node), near: false }, context);
@@ -461,49 +496,50 @@ impl SimInstance {
             InstanceAction::Dial(targets) => self.direct.targets = targets,
             InstanceAction::Decided(txn, outcome) => context.oracle.record_decision(txn, outcome),
             InstanceAction::Close(node) => self.close(usize::from(node.0), context),
-            InstanceAction::Apply(items) => self.apply(&items, context),
+            InstanceAction::Apply(items) => {
+                context.oracle.check_applied_txns(&mut self.followed, &items);
+                self.engine.apply(&items);
+            }
             InstanceAction::Reset(at) => {
-                let wakes = self.engine.reset(&at);
+                self.engine.reset(&at);
                 self.followed.join(&at);
-                self.wake_all(wakes, context);
             }
             InstanceAction::LowWater(_) => {}
-            // The simulated engine takes no gap locks, and a refused read ends its transaction.
-            InstanceAction::UndecidedCommits(_) | InstanceAction::ExpireSnapshots(_) => {}
-            InstanceAction::Purging => self.engine.cache.begin_purging(),
+            InstanceAction::UndecidedCommits(exist) => self.engine.set_has_undecided_commits(exist),
+            InstanceAction::ExpireSnapshots(through) => self.engine.expire_snapshots(&through),
+            InstanceAction::Purging => {
+                self.engine.begin_purging();
+                self.validates_ranges = true;
+            }
             InstanceAction::ReadsUntil(until) => self.reads_until = until,
             InstanceAction::ReadLeaseUntil(until) => self.linearizable_until = until,
-            InstanceAction::WriterSlot(Some(_)) => {
+            InstanceAction::WriterSlot(Some(stream)) => {
                 context.oracle.counts.writer_slots_acquired += 1;
-                self.engine.writer = true;
+                self.engine.set_writer_slot(Some(stream.writer_slot));
             }
-            InstanceAction::WriterSlot(None) => {
-                let wakes = self.engine.fence();
-                self.wake_all(wakes, context);
-            }
+            InstanceAction::WriterSlot(None) => self.engine.fence(),
             InstanceAction::Respond(SessionResponse::Commit(session, result)) => {
                 if let Ok(txn) = &result {
                     context.oracle.record_decision(*txn, TxnOutcome::Commit);
                     context.oracle.acknowledged.advance(txn.writer_slot, txn.position());
                 }
-                self.on_commit_complete(session, result, context);
+                session.send(result);
             }
-            InstanceAction::Respond(SessionResponse::ReadIndex(session, result)) => {
-                self.on_read_index(session, result.is_ok(), context);
-            }
-            InstanceAction::Respond(SessionResponse::BlockRead(fetch, result)) => {
-                self.on_fetch_complete(fetch, result.ok(), context)
-            }
+            InstanceAction::Respond(SessionResponse::ReadIndex(session, result)) => session.send(result),
+            InstanceAction::Respond(SessionResponse::BlockRead(session, result)) => session.send(result),
             InstanceAction::Respond(SessionResponse::StepDown(permanent)) => self.stepped_down |= permanent,
             InstanceAction::Log(_, what, details) => {
                 context.log(|| format!("instance {}: {what}: {details}", self.index));
             }
         }
     }
+}
 
-    fn apply(&mut self, items: &[ChangeFeedItem], context: &mut SimContext) {
-        context.oracle.check_applied_txns(&mut self.followed, items);
-        let wakes = self.engine.apply(items, self.millis(context));
-        self.wake_all(wakes, context);
+impl Drop for SimInstance {
+    fn drop(&mut self) {
+        let _scheduler = self.threads.install();
+        // On a fenced engine, the release of a cluster lock fails without waiting.
+        self.engine.fence();
+        self.threads.abort();
     }
 }

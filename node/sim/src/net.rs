@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use node_core::ids::{ConnectionId, Incarnation};
+use node_core::locks::messages::{LockReply, LockRequest};
 use node_core::membership::DiskGenerations;
 use node_core::wire::{InstanceMessage, Reply, Request, WIRE_VERSION, Wire};
 
@@ -46,11 +47,22 @@ pub(crate) enum MessageBody {
     Request(Request),
     Reply(Reply),
     Instance(InstanceMessage),
+    Lock(LockMessage),
+}
+
+/// What passes over a connection to a lock server.
+#[derive(Clone, Debug)]
+pub(crate) enum LockMessage {
+    Open,
+    Request(LockRequest),
+    Reply(LockReply),
+    Close,
 }
 
 impl MessageBody {
     fn bytes(&self) -> Micros {
         let bytes = match self {
+            MessageBody::Lock(_) => return 0,
             MessageBody::Request(request) => request.encode_for_version(WIRE_VERSION),
             MessageBody::Reply(reply) => reply.encode_for_version(WIRE_VERSION),
             MessageBody::Instance(message) => message.encode_for_version(WIRE_VERSION),
@@ -62,7 +74,7 @@ impl MessageBody {
 /// Returns whether the message can be large.
 pub(crate) fn is_bulk(body: &MessageBody) -> bool {
     match body {
-        MessageBody::Instance(_) => false,
+        MessageBody::Lock(_) | MessageBody::Instance(_) => false,
         MessageBody::Request(request) => matches!(request, Request::Piece { .. }),
         MessageBody::Reply(reply) => {
             matches!(reply, Reply::Subscribed { .. } | Reply::Feed { .. } | Reply::FeedReset { .. })
@@ -140,8 +152,8 @@ pub(crate) enum SimEvent {
     InstanceDisconnected(SimConnection),
     /// An instance notices that its direct connection to another instance is gone.
     DirectLinkDown { instance: IncarnationId, other: Incarnation },
-    /// A session resumes, unless it has already done so.
-    Session { instance: IncarnationId, session: usize },
+    /// A thread continues, unless it has already done so.
+    Thread { instance: IncarnationId, thread: u64 },
     /// Random faults may be injected.
     InjectFaults,
     /// A storage node restarts.
@@ -337,6 +349,7 @@ impl SimNetwork {
 /// Returns whether the node relies on the order of such messages within a connection.
 pub(crate) fn requires_ordering(body: &MessageBody) -> bool {
     match body {
+        MessageBody::Lock(_) => true,
         MessageBody::Instance(_) => false,
         MessageBody::Request(request) => {
             matches!(

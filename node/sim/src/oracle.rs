@@ -6,9 +6,9 @@
 //! | no two committed transactions fill the same version slot | [`Oracle::record_decision`] |
 //! | a stream has no gaps: all processes agree that skipped transactions were aborted | [`Oracle::check_applied_txns`] |
 //! | the applied transactions are causally closed | [`Oracle::check_applied_txns`] |
-//! | a snapshot is the same wherever it is read | [`Oracle::check_read`], [`Oracle::check_block`] |
+//! | a snapshot is the same wherever it is read | [`Oracle::check_value`], [`Oracle::check_block`] |
 //! | a write has seen the version that it follows, purged or not | [`Oracle::check_base_versions`] |
-//! | no lock outlives its transaction | `SimEngine::assert_no_leaked_locks` |
+//! | no lock outlives its transaction | `SimInstance::end_transaction` |
 //! | no transaction commits after an unseen write into its read ranges | [`Oracle::check_read_ranges`] |
 
 mod ranges;
@@ -31,7 +31,7 @@ use node_core::txn::{SharedTxn, Write};
 use node_core::wire::{ChangeFeedItem, InstanceMessage, Reply, Request, RowBlock, RowVersion, Vote};
 
 use crate::checkpoints::VolumeCheckpoint;
-use crate::instance::{Workload, check_indexes, parent_key};
+use crate::instance::{Protection, Workload, check_indexes, parent_key};
 
 /// Statistics of one simulation run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,6 +59,8 @@ pub struct SimReport {
     /// Number of checkpoints (consistent copies of a storage node's rows) taken for base backups.
     pub checkpoints: u64,
     pub indexes_built: u64,
+    /// Acknowledged increments of counters.
+    pub increments: u64,
     /// Committed transactions that had read ranges.
     pub ranges_validated: u64,
     /// Transactions that were proposed in a commit group after its first member.
@@ -100,6 +102,8 @@ pub(crate) struct Oracle {
     /// Transactions that were first proposed after a write into their read ranges had been decided.
     proposed_after_phantom: BTreeSet<TxnId>,
     pub(crate) elements: u32,
+    /// When each instance last incremented each counter.
+    pub(crate) last_increments: BTreeMap<(usize, Protection), u64>,
     /// The latest acknowledged commit of each writer slot.
     pub(crate) acknowledged: VersionVector,
     pub(crate) last_checkpoint: Option<VolumeCheckpoint>,
@@ -129,6 +133,7 @@ impl Oracle {
             stale: BTreeSet::new(),
             proposed_after_phantom: BTreeSet::new(),
             elements: 0,
+            last_increments: BTreeMap::new(),
             acknowledged: VersionVector::new(),
             last_checkpoint: None,
             purging: false,
@@ -212,6 +217,13 @@ impl Oracle {
         }
     }
 
+    pub(crate) fn committed_transactions(&self) -> Vec<TxnId> {
+        self.decisions
+            .iter()
+            .filter(|(_, outcome)| **outcome != TxnOutcome::Abort)
+            .map(|(txn, _)| *txn)
+            .collect()
+    }
     /// Asserts that a transaction which failed for lack of storage began before storage had recovered.
     pub(crate) fn assert_failure_allowed(&self, record: usize, how: &str) {
         let began = self.history.transactions[record].began;
@@ -323,6 +335,11 @@ impl Oracle {
         let (height, (txn, value)) = slots.into_iter().find(|(_, (txn, _))| at.sees(*txn))?;
         Some((KeyVersion { height: *height, txn: *txn }, value))
     }
+    /// Asserts that a session's snapshot read returned the correct value.
+    pub(crate) fn check_value(&self, key: &Key, at: &VersionVector, read: Option<&Bytes>) {
+        let expected = self.visible_version(key, at).and_then(|(_, value)| value.as_ref());
+        assert_eq!(read, expected, "the snapshot {at} of {key:?}");
+    }
     /// Asserts that a snapshot read returned the correct version.
     pub(crate) fn check_read(&self, key: &Key, at: &VersionVector, read: Option<&RowVersion>) {
         let expected = self.visible_version(key, at);
@@ -349,13 +366,13 @@ impl Oracle {
         assert!(rows.next().is_none(), "node {node} has rows that were never written");
     }
 
-    /// Asserts that no commit within a group's `deps` has replaced one of the group's bases. The storage nodes
+    /// Asserts that no commit within a proposal's `deps` has replaced one of its bases. The storage nodes
     /// test only later commits.
-    pub(crate) fn check_group_bases(&self, Proposal { writes, checks, deps, .. }: &Proposal) {
+    pub(crate) fn check_proposed_bases(&self, Proposal { writes, checks, deps, .. }: &Proposal) {
         let writes = writes.iter().map(|write| (&write.key, write.base));
         for (key, base) in writes.chain(checks.iter().map(|check| (&check.key, check.base))) {
             let Some((newest, Some(_))) = self.visible_version(key, deps) else { continue };
-            assert_eq!(base, Some(newest), "a group's base of {key:?} is not the newest version at {deps}");
+            assert_eq!(base, Some(newest), "the base of {key:?} is not the newest version at {deps}");
         }
     }
 
@@ -380,7 +397,7 @@ impl Oracle {
             }
         }
     }
-    fn committed(&self) -> impl Iterator<Item = &SharedTxn> + Clone {
+    pub(crate) fn committed(&self) -> impl Iterator<Item = &SharedTxn> + Clone {
         let committed = self.decisions.iter().filter(|(_, outcome)| **outcome == TxnOutcome::Commit);
         committed.filter_map(|(txn, _)| self.bodies.get(txn))
     }
@@ -482,6 +499,7 @@ impl std::ops::AddAssign for SimReport {
         self.indexes_built += other.indexes_built;
         self.ranges_validated += other.ranges_validated;
         self.purged += other.purged;
+        self.increments += other.increments;
         self.merged += other.merged;
         self.relayed += other.relayed;
         self.messages += other.messages;

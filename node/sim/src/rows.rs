@@ -218,21 +218,27 @@ impl SimRowStore {
         &self.state.complete_from
     }
     pub(crate) fn read_block(&self, request: &BlockRequest) -> RowBlock {
-        assert!(!request.reverse, "the simulation never reads in reverse");
         let (start, at) = (request.start.clone(), self.state.applied.clone());
         let purged = self.stage == PurgeStage::Active;
         let mut block =
             RowBlock { id: request.id, start, end: request.end.clone(), rows: Vec::new(), at, purged };
         let oldest = if request.newest { &self.state.applied } else { &request.from };
         let inside = |key: &Key| request.end.as_ref().is_none_or(|end| key < end);
-        let range = self.state.latest.range(request.start.clone()..);
+        let mut range: Vec<_> =
+            self.state.latest.range(request.start.clone()..).take_while(|(key, _)| inside(key)).collect();
+        if request.reverse {
+            range.reverse();
+        }
         let mut bytes = 0;
-        for (key, newest) in range.take_while(|(key, _)| inside(key)) {
+        for (key, newest) in range {
             if purged && is_purgeable(newest, oldest) {
                 continue;
             }
             if bytes > 0 && bytes >= request.bytes_max as usize {
-                block.end = Some(key.clone());
+                match request.reverse {
+                    true => block.start = [&key[..], &[0]].concat().into(),
+                    false => block.end = Some(key.clone()),
+                }
                 break;
             }
             let versions = match request.newest {
@@ -242,6 +248,9 @@ impl SimRowStore {
             let values = versions.iter().filter_map(|version| version.value.as_ref());
             bytes += key.len() + 16 * versions.len() + values.map(Bytes::len).sum::<usize>();
             block.rows.push(RowVersions { key: key.clone(), versions });
+        }
+        if request.reverse {
+            block.rows.reverse();
         }
         block
     }

@@ -7,6 +7,7 @@
 
 mod actions;
 mod connections;
+mod lock_server;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -171,6 +172,7 @@ pub(crate) struct SimStorageNode {
     /// the volume.
     pub(crate) base_backup: Option<SimBaseBackup>,
     pub(crate) feed_bytes: usize,
+    locks: lock_server::SimLockServer,
 }
 
 impl SimStorageNode {
@@ -190,6 +192,7 @@ impl SimStorageNode {
             generation: DiskGeneration::default(),
             live: None,
             base_backup: None,
+            locks: lock_server::SimLockServer::default(),
             feed_bytes: random.between(1, 16) as usize * 1_000,
         }
     }
@@ -377,6 +380,7 @@ impl SimStorageNode {
         }
         self.disk.crash(&mut context.random);
         self.records.crash();
+        self.crash_lock_server(context);
         if power {
             self.rows.lose_power(&mut context.random);
         }

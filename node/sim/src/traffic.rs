@@ -40,7 +40,7 @@ impl TrafficCounter {
 
 fn is_periodic(body: &MessageBody) -> bool {
     match body {
-        MessageBody::Instance(_) => false,
+        MessageBody::Lock(_) | MessageBody::Instance(_) => false,
         MessageBody::Request(request) => matches!(request, Request::Heartbeat { .. }),
         // A feed message without items only reports the low-water mark.
         MessageBody::Reply(Reply::Feed { items, .. }) => items.is_empty(),

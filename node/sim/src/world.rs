@@ -55,12 +55,16 @@ pub struct SimConfig {
     pub invalid_keys: bool,
     /// Clients also write a table whose index is rebuilt meanwhile.
     pub schema_changes: bool,
-    /// In multi-master mode, clients also lock ranges and run SERIALIZABLE transactions.
+    /// Clients also lock ranges and run SERIALIZABLE transactions.
     pub range_reads: bool,
     /// When multi-master writers send their proposals through another instance.
     pub round_sharing: RoundSharing,
     /// Many clients update a few rows with autocommit statements.
     pub hot_rows: bool,
+    /// Clients also increment counters under row locks, XA, named locks and table locks.
+    pub counters: bool,
+    /// In multi-master mode, `borealis_row_locks = CLUSTER`.
+    pub cluster_row_locks: bool,
     /// Some processes run the previous release. A restart may upgrade or downgrade a process.
     pub mixed_versions: bool,
     /// How long clients work while faults are injected.
@@ -89,6 +93,8 @@ impl SimConfig {
             range_reads: false,
             round_sharing: RoundSharing::UnderLoad,
             hot_rows: false,
+            counters: false,
+            cluster_row_locks: false,
             mixed_versions: false,
             duration_ms: 0,
             checkpoints: false,
@@ -104,7 +110,7 @@ impl SimConfig {
         let instances = random.between(1, 3) as usize;
         // Enable each fault type in only some runs, so that runs differ qualitatively.
         let mut some = |most: u64| if random.chance(45) { 1 + random.below(most) } else { 0 };
-        let faults = FaultRates {
+        let mut faults = FaultRates {
             message_loss: some(15),
             message_duplication: some(10),
             message_delay: some(30),
@@ -122,6 +128,7 @@ impl SimConfig {
             pause: some(20),
             cpu_starvation: some(10),
             slow_link: some(20),
+            long_outage: 0,
         };
         let milliseconds = random.between(1_000, 5_000);
         let invalid_keys = random.chance(10);
@@ -130,6 +137,9 @@ impl SimConfig {
         let range_reads = random.chance(40);
         let round_sharing = if random.chance(60) { RoundSharing::Always } else { RoundSharing::UnderLoad };
         let hot_rows = random.chance(10);
+        let has_outages = !hot_rows && random.chance(8);
+        faults.long_outage = if has_outages { 6 } else { 0 };
+        let milliseconds = if has_outages { milliseconds + 6_000 } else { milliseconds };
         SimConfig {
             faults,
             // Clients of hot rows pause only briefly, so a shorter run has as many transactions.
@@ -140,6 +150,10 @@ impl SimConfig {
             round_sharing,
             range_reads,
             hot_rows,
+
+            // With the oldest wire version, LOCK TABLES is local.
+            counters: !mixed_versions && (has_outages || random.chance(25)),
+            cluster_row_locks: random.chance(25),
             ..SimConfig::fault_free(nodes, instances, mode)
         }
     }
@@ -159,7 +173,7 @@ fn event_target(event: &SimEvent) -> Option<ProcessId> {
         | SimEvent::InstanceTick(incarnation_id)
         | SimEvent::Connect { instance: incarnation_id, .. }
         | SimEvent::DirectLinkDown { instance: incarnation_id, .. }
-        | SimEvent::Session { instance: incarnation_id, .. } => Some(incarnation_id.process),
+        | SimEvent::Thread { instance: incarnation_id, .. } => Some(incarnation_id.process),
         SimEvent::InstanceDisconnected(link) => Some(ProcessId::Instance(link.instance)),
         SimEvent::NodeDisconnected { link, .. } => Some(ProcessId::Node(link.node)),
         SimEvent::InjectFaults
@@ -227,6 +241,10 @@ impl Simulation {
         workload.invalid_keys = setup.invalid_keys;
         workload.schema_changes = setup.schema_changes;
         workload.range_reads = setup.range_reads;
+        // A restored cluster would reuse the incarnation numbers in the lock rows.
+        workload.counters = setup.counters && !setup.checkpoints && !setup.archive;
+        workload.cluster_row_locks = setup.cluster_row_locks && setup.mode == ClusterMode::MultiMaster;
+        workload.idle_transactions = setup.faults.long_outage > 0;
         if let Some(checkpoint) = &base_backup {
             (workload.lists, workload.padding_rows) = checkpoint.shape;
         }
@@ -383,7 +401,9 @@ impl Simulation {
                 ProcessId::Node(node) => self.nodes[node].receive(*envelope, &mut self.context),
                 ProcessId::Instance(index) => {
                     if let Some(instance) = &mut self.instances[index] {
-                        instance.receive(*envelope, &mut self.context);
+                        instance.enter(&mut self.context, |instance, context| {
+                            instance.receive(*envelope, context)
+                        });
                     }
                 }
             },
@@ -397,7 +417,8 @@ impl Simulation {
             }
             SimEvent::InstanceDisconnected(link) => {
                 if let Some(instance) = &mut self.instances[link.instance] {
-                    instance.on_disconnect(link, &mut self.context);
+                    instance
+                        .enter(&mut self.context, |instance, context| instance.on_disconnect(link, context));
                 }
             }
             SimEvent::DirectLinkDown { instance, other } => {
@@ -405,8 +426,8 @@ impl Simulation {
                     instance.on_direct_link_down(other, context)
                 });
             }
-            SimEvent::Session { instance, session } => {
-                self.with_instance(instance, |instance, context| instance.resume_session(session, context));
+            SimEvent::Thread { instance, thread } => {
+                self.with_instance(instance, |instance, context| instance.run_thread(thread, context));
             }
             SimEvent::InjectFaults => self.inject_random_faults(),
             SimEvent::NodeStart(node) => self.start_node(node),
@@ -437,7 +458,7 @@ impl Simulation {
         if let Some(instance) =
             self.instances[index].as_mut().filter(|one| one.incarnation == incarnation_id.incarnation)
         {
-            act(instance, &mut self.context);
+            instance.enter(&mut self.context, act);
         }
     }
 
@@ -505,6 +526,7 @@ impl Simulation {
         let Some(mut instance) = self.instances[index].take() else { return };
         self.suspended.remove(&ProcessId::Instance(index));
         instance.abandon_sessions(&mut self.context);
+        instance.close_lock_links(&mut self.context);
         instance.break_direct_links(&mut self.context);
         self.context.log(|| format!("instance {index}, incarnation {}, has exited", instance.incarnation));
         let SimContext { net, now, random, .. } = &mut self.context;

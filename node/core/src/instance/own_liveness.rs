@@ -2,6 +2,7 @@
 
 use super::{InstanceAction, InstanceStateMachine, ReplyHandleTypes};
 use crate::coordinator::Millis;
+use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::liveness::FAILURE_GRACE_MS;
 use crate::quorum::ClusterMode;
 use crate::storage_links::HEARTBEAT_MS;
@@ -35,6 +36,7 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
     pub(super) fn poll_liveness(&mut self, out: &mut Vec<InstanceAction<A>>) {
         let (now, own) = (self.now, &mut self.own_liveness);
         let reachable = match self.links.answering_count(now) {
+            _ if is_injected(InjectedBug::AliveWithoutQuorum) => ReachableQuorum::Write,
             count if count >= self.config.quorum.write() => ReachableQuorum::Write,
             count if count >= self.config.quorum.read() => ReachableQuorum::Read,
             _ => ReachableQuorum::None,

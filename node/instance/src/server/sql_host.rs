@@ -6,7 +6,8 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use node_core::ids::{Incarnation, VersionVector, WriterSlot};
 use node_core::liveness::InstanceHealth;
-use node_core::wire::{InstanceInfo, InstanceRole};
+use node_core::wire::InstanceInfo;
+use node_engine::{Engine, KILL_POLL};
 use node_mysql::ConnectionRegistry;
 use node_sql::context::{KillSignal, ProcessInfo, ReplicaHostStatus, SessionHost};
 use node_sql::error::{SqlError, SqlResult};
@@ -17,7 +18,6 @@ use node_sql::row_store::StoreError;
 use tracing::warn;
 
 use super::forward::ForwardingConnections;
-use crate::engine::{Engine, KILL_POLL};
 use crate::volume::{READ_TIMEOUT, VolumeHandle};
 
 /// Implements the SQL layer's host interface from the connection registry and the volume's status.
@@ -63,7 +63,7 @@ impl SessionHost for InstanceSqlHost {
     fn all_instances_support_format(&self, version: u8) -> SqlResult<bool> {
         let (status, began) = (self.volume.status(), Instant::now());
         while began.elapsed() < READ_TIMEOUT {
-            if let Some(is_supported) = format_support(&status.borrow().instances, version) {
+            if let Some(is_supported) = format_versions::format_support(&status.borrow().instances, version) {
                 return Ok(is_supported);
             }
             KillSignal::default().wait(KILL_POLL);
@@ -180,20 +180,6 @@ impl SessionHost for InstanceSqlHost {
         }
         Ok(Box::new(self.forwarding.open(endpoint)?))
     }
-}
-
-/// Returns whether all instances can read a catalog format, or `None` if that is not known yet.
-fn format_support(instances: &[InstanceInfo], version: u8) -> Option<bool> {
-    if version <= format_versions::INITIAL {
-        return Some(true);
-    }
-    // An instance sends its format version before its first heartbeat, unless its release has none.
-    let has_reported = |info: &&InstanceInfo| {
-        info.reads > 0 || info.role == InstanceRole::Writer || !info.applied.is_empty()
-    };
-    let oldest = instances.iter().filter(has_reported).map(|info| info.reads).min()?;
-    let is_connecting = |info: &InstanceInfo| !has_reported(&info) && info.silent_ms == 0;
-    (oldest < version || !instances.iter().any(is_connecting)).then_some(oldest >= version)
 }
 
 fn to_process_info(of: node_mysql::ProcessInfo) -> ProcessInfo {

@@ -19,6 +19,7 @@ use node_core::instance::{
 };
 use node_core::quorum::{ClusterMode, Quorum};
 use node_core::wire::{CachedEncoding, ChangeFeedItem, PeerIdentity, Reply, Request, Vote, Wire, WireWriter};
+use node_engine::{COMMIT_TIMEOUT, Engine};
 use node_sql::fault_injection::ReplicaFault;
 use node_sql::format_versions;
 use node_storage::transport::Sender;
@@ -34,8 +35,7 @@ use super::group_commit::GroupCommit;
 use super::links::{EVENTS_MAX, StorageLinkConfig, StorageLinkEvent, maintain_link};
 use super::quorum_loss_logger::QuorumLossLogger;
 use super::write_trace::{WriteTraceRegistry, WriteTracer};
-use super::{COMMIT_TIMEOUT, READ_TIMEOUT, SessionChannels, VolumeCounters, VolumeHandle, VolumeSharedState};
-use crate::engine::Engine;
+use super::{READ_TIMEOUT, SessionChannels, VolumeCounters, VolumeHandle, VolumeSharedState};
 use crate::role::InstanceConfig;
 use crate::simulated_delays::SharedSimulatedDelays;
 
@@ -103,6 +103,7 @@ pub fn start(
         volume_id: AtomicU64::new(0),
         tier: AtomicU8::new(config.tier),
         realism: SharedSimulatedDelays::default(),
+        has_failed: watch::Sender::new(false),
     });
     let handle = VolumeHandle {
         requests: request_sender,
@@ -520,10 +521,8 @@ impl VolumeDriver {
         counters.direct_links.store(self.machine.direct_link_count() as u64, Ordering::Relaxed);
         let status = self.machine.status();
         self.quorum_log.update(status.nodes_up);
-        if let Some(link) = self.engine.lock_server.get()
-            && status.has_failed != self.status.borrow().has_failed
-        {
-            link.set_suspended(status.has_failed);
+        if status.has_failed != self.status.borrow().has_failed {
+            self.shared.has_failed.send_replace(status.has_failed);
         }
         self.status.send_if_modified(|old| {
             let changed = *old != status;

@@ -9,19 +9,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use node_core::cache::ReadView;
 use node_core::ids::{Height, Key};
-use node_core::instance::SessionRequest;
-use node_core::locks::LockMode;
 use node_core::purge::is_purge_floor_version;
-use node_core::quorum::ClusterMode;
 use node_core::txn::SharedTxn;
+use node_locks::runtime;
+use node_sql_catalog::storage::row_store::{ReadMode, RowStore, StoreError, StoreTxn};
 
-use super::SimInstance;
-use super::session::{SessionWait, SimTxn, StatementStopReason, StepResult};
 use super::workload::key;
-use crate::context::SimContext;
-use crate::faults::SimBug;
 
 pub(super) const ROWS: u64 = 6;
 
@@ -69,93 +63,27 @@ pub(super) fn keys() -> impl Iterator<Item = Key> {
     (0..ROWS).flat_map(|row| [row_key(row), entry_key(0, row), entry_key(1, row)]).chain([definition_key()])
 }
 
-/// Progress of a statement, which is restarted from the beginning after every wait.
-#[derive(Default)]
-pub(super) struct SchemaStatementProgress {
-    /// Whether the session has asked to wait for in-flight commits (the schema change barrier). It continues
-    /// only once that request has succeeded.
-    barrier_requested: bool,
-    definition: Option<SimTableDefinition>,
-    rows: u64,
-    /// The value for the next index entry.
-    value: Option<Bytes>,
-}
-
-impl SimInstance {
-    pub(super) fn run_schema_statement(
-        &mut self,
-        txn: &mut SimTxn,
-        op: SchemaOp,
-        context: &mut SimContext,
-    ) -> StepResult {
-        let definition = match txn.schema.definition {
-            Some(definition) => definition,
-            None => {
-                let mode =
-                    if matches!(op, SchemaOp::Write(_)) { LockMode::Shared } else { LockMode::Exclusive };
-                let value = self.lock_and_read(txn, &definition_key(), mode, true, context)?;
-                *txn.schema.definition.insert(SimTableDefinition::decode(value.as_ref()))
-            }
-        };
-        let next = match op {
-            SchemaOp::Write(row) if definition.change.is_none() => {
-                return self.write_row(txn, definition, row, context);
-            }
-            SchemaOp::Begin(change) => SimTableDefinition { change: Some(change), ..definition },
-            SchemaOp::Finish(change) if definition.change == Some(change) => {
-                self.await_schema_barrier(txn, context)?;
-                self.build_index(txn, 1 - definition.index, context)?;
-                SimTableDefinition { index: 1 - definition.index, change: None }
-            }
-            SchemaOp::Write(_) | SchemaOp::Finish(_) => return Ok(()),
-        };
-        txn.overlay.insert(definition_key(), Some(next.encode()));
-        Ok(())
-    }
-
-    fn write_row(
-        &mut self,
-        txn: &mut SimTxn,
-        definition: SimTableDefinition,
-        row: u64,
-        context: &mut SimContext,
-    ) -> StepResult {
-        if txn.schema.value.is_none() {
-            let value = Bytes::copy_from_slice(&context.now.to_be_bytes());
-            self.write(txn, row_key(row), |_| Some(value.clone()), context)?;
-            txn.schema.value = Some(value);
+pub(super) fn run(op: SchemaOp, txn: &mut dyn StoreTxn, store: &dyn RowStore) -> Result<(), StoreError> {
+    let mode = if matches!(op, SchemaOp::Write(_)) { ReadMode::Share } else { ReadMode::Update };
+    let definition = SimTableDefinition::decode(txn.get(&definition_key(), mode)?.as_ref());
+    let next = match op {
+        SchemaOp::Write(row) if definition.change.is_none() => {
+            let value = Bytes::copy_from_slice(&runtime::random_u64().to_be_bytes());
+            txn.put(row_key(row), value.clone())?;
+            return txn.put(entry_key(definition.index, row), value);
         }
-        let value = txn.schema.value.clone();
-        self.write(txn, entry_key(definition.index, row), |_| value, context)
-    }
-
-    /// Waits until every transaction that can still commit under the old table definition has been applied,
-    /// like `RowStore::barrier`.
-    fn await_schema_barrier(&mut self, txn: &mut SimTxn, context: &mut SimContext) -> StepResult {
-        let skipped = context.injected_bug == SimBug::BarrierTrustsLease && self.has_read_lease(context);
-        if std::mem::replace(&mut txn.schema.barrier_requested, true)
-            || self.engine.mode == ClusterMode::SingleMaster
-            || skipped
-        {
-            return Ok(());
-        }
-        self.queue_request(SessionRequest::ReadIndex(txn.session), context);
-        Err(StatementStopReason::Wait(SessionWait::ReadIndex))
-    }
-
-    fn build_index(&mut self, txn: &mut SimTxn, index: u8, context: &mut SimContext) -> StepResult {
-        while txn.schema.rows < ROWS {
-            let row = txn.schema.rows;
-            if txn.schema.value.is_none() {
-                let version = self.read_row(txn.session, &row_key(row), ReadView::Newest, context)?;
-                txn.schema.value = Some(version.and_then(|version| version.value).unwrap_or_default());
+        SchemaOp::Begin(change) => SimTableDefinition { change: Some(change), ..definition },
+        SchemaOp::Finish(change) if definition.change == Some(change) => {
+            store.wait_for_other_writers(&false.into())?;
+            for row in 0..ROWS {
+                let value = txn.get(&row_key(row), ReadMode::Latest)?;
+                txn.put(entry_key(1 - definition.index, row), value.unwrap_or_default())?;
             }
-            let value = txn.schema.value.clone();
-            self.write(txn, entry_key(index, row), |_| value, context)?;
-            (txn.schema.rows, txn.schema.value) = (row + 1, None);
+            SimTableDefinition { index: 1 - definition.index, change: None }
         }
-        Ok(())
-    }
+        SchemaOp::Write(_) | SchemaOp::Finish(_) => return Ok(()),
+    };
+    txn.put(definition_key(), next.encode())
 }
 
 /// Asserts that every rebuilt index contains the rows written under all earlier definitions. Returns the

@@ -15,6 +15,9 @@ use node_core::wire::RowVersion;
 use super::schema::{self, SchemaOp};
 use crate::Random;
 
+/// How long a transaction can be idle, in microseconds.
+const IDLE_TIME_MAX: u64 = 6_000_000;
+
 /// One statement of a simulated transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum WorkloadOp {
@@ -40,6 +43,8 @@ pub(super) enum WorkloadOp {
     Schema(SchemaOp),
     /// The client is idle for this many microseconds.
     Think(u64),
+    /// A statement that is rolled back to its savepoint.
+    Undone(Box<WorkloadOp>),
 }
 
 /// Parameters of the clients' workload.
@@ -68,10 +73,15 @@ pub(crate) struct Workload {
     pub(crate) invalid_keys: bool,
     /// Whether some transactions write or alter a table with an index.
     pub(crate) schema_changes: bool,
-    /// Whether some multi-master transactions lock ranges or are SERIALIZABLE.
+    /// Whether some transactions lock ranges or are SERIALIZABLE.
     pub(crate) range_reads: bool,
     /// Whether most transactions are autocommit statements that compete for a few rows.
     pub(crate) hot_rows: bool,
+    /// Whether further clients increment counters under locks (`super::counters`).
+    pub(crate) counters: bool,
+    /// Whether some transactions keep a snapshot open for seconds.
+    pub(crate) idle_transactions: bool,
+    pub(crate) cluster_row_locks: bool,
 }
 
 /// The statements and settings of a transaction that is yet to run.
@@ -87,6 +97,10 @@ pub(super) struct TxnScript {
 }
 
 impl TxnScript {
+    pub(super) fn uses_commit_groups(&self) -> bool {
+        self.autocommit
+            && !self.ops.iter().any(|op| matches!(op, WorkloadOp::Schema(_) | WorkloadOp::LockRange(..)))
+    }
     pub(super) fn schema(op: SchemaOp, global: bool) -> TxnScript {
         TxnScript { ops: vec![WorkloadOp::Schema(op)], global, autocommit: true, ..TxnScript::default() }
     }
@@ -111,6 +125,9 @@ impl Workload {
             schema_changes: false,
             range_reads: false,
             hot_rows: false,
+            counters: false,
+            idle_transactions: false,
+            cluster_row_locks: false,
         }
     }
     /// Lets many sessions compete for a few rows, so that commit groups form.
@@ -151,7 +168,12 @@ impl Workload {
         let long = random.chance(5);
         let mut ops = Vec::new();
         for _ in 0..length {
-            ops.push(self.random_op(writes, random));
+            let op = self.random_op(writes, random);
+            let may_undo = matches!(
+                op,
+                WorkloadOp::WritePadding(..) | WorkloadOp::InsertChild(..) | WorkloadOp::DeletePadding(_)
+            );
+            ops.push(if may_undo && random.chance(10) { WorkloadOp::Undone(Box::new(op)) } else { op });
             if long && !autocommit {
                 ops.push(WorkloadOp::Think(random.below(120_000)));
             }
@@ -162,6 +184,9 @@ impl Workload {
             ops.extend(
                 (0..self.padding_rows).map(|padding_row_key| WorkloadOp::WritePadding(padding_row_key, 200)),
             );
+        }
+        if self.idle_transactions && !autocommit && random.chance(2) {
+            ops = vec![WorkloadOp::Scan, WorkloadOp::Think(random.below(IDLE_TIME_MAX)), WorkloadOp::Scan];
         }
         if self.invalid_keys && writes && !autocommit && random.chance(5) {
             ops.push(WorkloadOp::WriteInvalidKey);
@@ -175,6 +200,39 @@ impl Workload {
             autocommit,
         }
     }
+    /// Adds range reads and the level SERIALIZABLE to some scripts.
+    pub(super) fn add_range_reads(&self, mut script: TxnScript, random: &mut Random) -> TxnScript {
+        if !self.range_reads || script.ops.iter().any(|op| matches!(op, WorkloadOp::Schema(_))) {
+            return script;
+        }
+        let (lists, rows) = (self.lists, self.padding_rows);
+        if rows > 0 && random.chance(50) {
+            // Like a booking: read a range, and then insert or delete a row in it.
+            let first = random.below(rows);
+            let last = random.between(first, rows - 1);
+            let row = random.between(first, last);
+            script.ops.truncate(1);
+            script.ops.push(WorkloadOp::LockRange(first, last));
+            match random.below(5) {
+                0 => {}
+                1 | 2 => script.ops.push(WorkloadOp::DeletePadding(row)),
+                _ => script.ops.push(WorkloadOp::WritePadding(row, random.below(100) as usize)),
+            }
+            script.committed = false;
+        }
+        if random.chance(40) {
+            let shared = |list| WorkloadOp::Lock(list, LockMode::Shared);
+            let with_locks = |op| match op {
+                WorkloadOp::Get(lists) => lists.into_iter().map(shared).collect(),
+                WorkloadOp::Scan => (0..lists).map(shared).collect(),
+                op => vec![op],
+            };
+            let ops = script.ops.into_iter().flat_map(with_locks).collect();
+            script = TxnScript { ops, serializable: true, committed: false, isolated: false, ..script };
+        }
+        script
+    }
+
     fn random_op(&self, writes: bool, random: &mut Random) -> WorkloadOp {
         let key = random.below(self.lists);
         let choice = random.below(if writes { 100 } else { 30 });
@@ -205,8 +263,8 @@ const TABLE: u32 = 7;
 
 pub(super) fn key(kind: u8, number: u64) -> Key {
     let mut key = TABLE.to_be_bytes().to_vec();
-    key.push(kind);
-    key.push(number as u8);
+    // The kind is the index ID.
+    key.extend([0, kind, number as u8]);
     Bytes::from(key)
 }
 pub(crate) fn list_row_key(number: u64) -> Key {
@@ -227,11 +285,11 @@ pub(super) fn child_key(padding_row_key: u64, number: u64) -> Key {
 }
 /// Returns the key of a child row's parent, or `None` for other rows.
 pub(crate) fn parent_key(key: &Key) -> Option<Key> {
-    (key.get(4) == Some(&b'c')).then(|| padding_row_key(u64::from(key[5]) / CHILDREN))
+    is_of_kind(key, b'c').then(|| padding_row_key(u64::from(key[6]) / CHILDREN))
 }
 /// Returns the number of the list that is stored under this key.
 pub(crate) fn list_number(key: &Key) -> Option<u32> {
-    (key.get(4) == Some(&b'l')).then(|| u32::from(key[5]))
+    is_of_kind(key, b'l').then(|| u32::from(key[6]))
 }
 /// Returns the first key after the table.
 pub(super) fn table_end_key() -> Key {
@@ -255,4 +313,8 @@ pub(super) fn append_element(value: Option<&Bytes>, element: u32) -> Bytes {
 pub(crate) fn decode_all_lists(rows: &BTreeMap<Key, RowVersion>) -> BTreeMap<u32, Vec<u32>> {
     let lists = rows.iter().filter_map(|(key, version)| Some((list_number(key)?, version)));
     lists.map(|(number, version)| (number, decode_list(version.value.as_ref()))).collect()
+}
+
+fn is_of_kind(key: &Key, kind: u8) -> bool {
+    key.starts_with(&TABLE.to_be_bytes()) && key[5] == kind
 }

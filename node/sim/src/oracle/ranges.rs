@@ -1,24 +1,24 @@
 //! The oracle's checks of read ranges (RFC 18).
 
-use node_core::ids::{Key, KeyVersion, TxnId, TxnOutcome, VersionVector};
+use bytes::Bytes;
+use node_core::ids::{Key, TxnId, TxnOutcome, VersionVector};
 use node_core::read_ranges::{ReadRanges, is_phantom_for};
 use node_core::txn::Txn;
 
 use super::Oracle;
 
 impl Oracle {
-    /// Returns the newest committed version of the key, unless the row is deleted.
-    pub(crate) fn newest_live_version(&self, key: &Key) -> Option<KeyVersion> {
-        let (height, (txn, value)) = self.versions.get(key)?.last_key_value()?;
-        value.is_some().then_some(KeyVersion { height: *height, txn: *txn })
+    /// Returns the newest committed value of the key, unless the row is deleted.
+    pub(crate) fn newest_value(&self, key: &Key) -> Option<&Bytes> {
+        self.versions.get(key)?.last_key_value()?.1.1.as_ref()
     }
 
     /// Asserts that a transaction with these `deps` has not missed a row of a range that it has locked.
-    pub(crate) fn check_range_read(&self, key: &Key, deps: &VersionVector, read: Option<KeyVersion>) {
+    pub(crate) fn check_no_phantom(&self, key: &Key, deps: &VersionVector) {
         let Some((version, Some(_))) = self.visible_version(key, deps) else { return };
         let mut later = self.versions[key].range(version.height..).skip(1);
         let was_deleted_ahead = later.any(|(_, (_, value))| value.is_none());
-        assert!(read.is_some() || was_deleted_ahead, "{key:?} is a phantom: {deps} includes {version:?}");
+        assert!(was_deleted_ahead, "{key:?} is a phantom: {deps} includes {version:?}");
     }
 
     /// Returns whether a committed transaction that `txn` has not seen has written into its read ranges.

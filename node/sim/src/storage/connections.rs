@@ -6,7 +6,7 @@ use node_core::coordinator::Millis;
 use node_core::feed::{self, ChangeFeedSubscriber, NextFeedDelivery};
 use node_core::ids::{ConnectionId, Incarnation, TxnStreamId, VersionVector};
 use node_core::purge::{MIN_WIRE_VERSION, PurgeStage};
-use node_core::wire::{BlockRequest, Reply, Request};
+use node_core::wire::{BlockRequest, Reply, Request, SNAPSHOT_TOO_OLD};
 
 use super::{DeferredBlockRead, SimStorageNode, StorageTask, storage_id};
 use crate::context::SimContext;
@@ -20,15 +20,13 @@ use crate::rows::CatchUpReadResult;
 const READ_WAIT_TIMEOUT: Micros = 5_000 * MS;
 /// Maximum number of past transactions per message to a subscriber that is catching up.
 const BACKLOG_ITEMS: usize = 32;
-const TOO_OLD: &str = "the snapshot is older than the retained versions";
 
 impl SimStorageNode {
     pub(crate) fn receive(&mut self, envelope: Envelope, context: &mut SimContext) {
-        if self.live.is_none() {
-            return;
-        }
         let Envelope { from, generation, disk_generations: under, body, .. } = envelope;
         match (body, from.process) {
+            (MessageBody::Lock(message), _) => self.on_lock_message(from, generation, message, context),
+            _ if self.live.is_none() => {}
             (MessageBody::Reply(reply), ProcessId::Node(peer)) => {
                 self.enqueue(StorageTask::PeerReply { peer, disk_generations: under, reply }, context)
             }
@@ -161,7 +159,7 @@ impl SimStorageNode {
         if !member {
             self.reject_read(from, read.id, "not a member of the volume", context);
         } else if !read.newest && !read.from.is_empty() && !read.from.covers(&live.low) {
-            self.reject_read(from, read.id, TOO_OLD, context);
+            self.reject_read(from, read.id, SNAPSHOT_TOO_OLD, context);
         } else if self.rows.applied().covers(&read.at_least) {
             self.answer_read(from, &read, context);
         } else {
@@ -183,7 +181,7 @@ impl SimStorageNode {
     /// row versions may have been removed before a restart.
     pub(super) fn answer_read(&self, from: ConnectionId, request: &BlockRequest, context: &mut SimContext) {
         if !request.newest && !request.from.covers(self.rows.complete_from()) {
-            return self.reject_read(from, request.id, TOO_OLD, context);
+            return self.reject_read(from, request.id, SNAPSHOT_TOO_OLD, context);
         }
         let block = self.rows.read_block(request);
         let requester = decode_connection_id(from).0;

@@ -13,7 +13,7 @@ impl Simulation {
         self.maybe_request_checkpoint();
         self.step_archiver();
         let faults = self.context.net.faults;
-        let acts: [(u64, FaultInjector); 14] = [
+        let acts: [(u64, FaultInjector); 15] = [
             (faults.node_crash, Simulation::inject_node_crash),
             (faults.blackout, Simulation::inject_cluster_power_loss),
             (faults.instance_crash, Simulation::inject_instance_crash),
@@ -28,6 +28,7 @@ impl Simulation {
             (faults.pause, Simulation::inject_pause),
             (faults.cpu_starvation, Simulation::inject_cpu_starvation),
             (faults.slow_link, Simulation::inject_slow_link),
+            (faults.long_outage, Simulation::inject_long_outage),
         ];
         // Decide randomly which faults happen before injecting any, so that one fault does not influence
         // whether another happens.
@@ -156,6 +157,27 @@ impl Simulation {
                 at += self.context.random.between(1, 1_500) * MS;
             }
             self.break_connection(link, at);
+        }
+    }
+
+    /// Cuts one instance or all of them off from enough storage nodes to lose the write quorum, or from all.
+    fn inject_long_outage(&mut self) {
+        let one = self.random_instance();
+        let random = &mut self.context.random;
+        let (milliseconds, direction) = (random.between(4_200, 7_000), random.below(3));
+        let instances = if random.chance(50) { one..one + 1 } else { 0..self.instances.len() };
+        let reachable = if random.chance(70) { self.quorum.write() - 1 } else { 0 };
+        self.context
+            .log(|| format!("instances {instances:?} reach {reachable} nodes: direction {direction}"));
+        for instance in instances.map(ProcessId::Instance) {
+            for node in (reachable..self.nodes.len()).map(ProcessId::Node) {
+                if direction != 1 {
+                    self.drop_messages(instance, node, milliseconds);
+                }
+                if direction != 0 {
+                    self.drop_messages(node, instance, milliseconds);
+                }
+            }
         }
     }
 

@@ -7,6 +7,7 @@ use node_core::ids::TxnOutcome;
 use node_core::wire::RecordedTxnOutcome;
 
 use super::{HEALTHY_PHASE_MS, PROGRESS_TIMEOUT, QUIESCENCE_TIMEOUT, Simulation};
+use crate::instance::check_counters;
 use crate::instance::decode_all_lists;
 use crate::net::MS;
 use crate::oracle::SimReport;
@@ -41,6 +42,16 @@ impl Simulation {
             panic!("no progress {} ms after all faults have ended", PROGRESS_TIMEOUT / MS);
         }
         self.context.oracle.counts.recovery_ms = (self.context.now - begin) / MS;
+        // The first commit can overtake those that a fault has interrupted, and a replica may still be catching up.
+        let committed = self.context.oracle.committed_transactions();
+        let has_caught_up = self.run_until(begin + PROGRESS_TIMEOUT, |simulation| {
+            let mut applied = simulation.instances.iter().flatten().map(|instance| instance.engine.applied());
+            applied.all(|applied| committed.iter().all(|txn| applied.sees(*txn)))
+        });
+        assert!(
+            has_caught_up && self.wait_for_commits(PROGRESS_TIMEOUT / MS),
+            "an instance has not caught up"
+        );
         self.context.oracle.available_since = self.context.now;
         self.run_for(HEALTHY_PHASE_MS);
     }
@@ -61,7 +72,7 @@ impl Simulation {
                 |node: &SimStorageNode| node.acceptor().is_some_and(same) && node.rows.applied() == ordered;
             let mut instances = simulation.instances.iter().flatten();
             simulation.members().all(follows)
-                && instances.all(|instance| instance.is_idle() && instance.engine.applied() == ordered)
+                && instances.all(|instance| instance.is_idle() && instance.engine.applied() == *ordered)
         };
         if !self.run_until(end, is_quiescent) {
             self.print_state();
@@ -127,6 +138,7 @@ impl Simulation {
         let oracle = &mut self.context.oracle;
         oracle.check_schema_changes();
         oracle.check_read_ranges();
+        check_counters(oracle.committed());
         oracle.history.final_lists = ends;
         let anomalies = list_append::check(&oracle.history);
         if let Some(first) = anomalies.first() {

@@ -4,6 +4,7 @@ use node_core::acceptor::Acceptor;
 use node_core::quorum::ClusterMode;
 
 use super::Simulation;
+use crate::instance::Protection;
 use crate::net::{MS, Micros, ProcessId, SimEvent};
 use crate::oracle::SimReport;
 use crate::storage::SimStorageNode;
@@ -48,6 +49,24 @@ impl Simulation {
             });
             if all { moving.all(|moves| moves) } else { moving.any(|moves| moves) }
         })
+    }
+    /// Runs for `milliseconds`, and returns the longest time in milliseconds without an increment of some counter
+    /// on some writer other than `faulty`. In single-master mode, any instance may be that writer.
+    pub fn longest_stall(&mut self, faulty: usize, milliseconds: u64) -> u64 {
+        let (begin, mut longest) = (self.context.now, 0);
+        while self.context.now < begin + milliseconds * MS {
+            self.run_for(10);
+            for protection in Protection::of_clients(self.setup.mode) {
+                let healthy = (0..self.instances.len()).filter(|index| *index != faulty);
+                let times =
+                    healthy.map(|index| self.context.oracle.last_increments.get(&(index, *protection)));
+                let last =
+                    if self.setup.mode == ClusterMode::MultiMaster { times.min() } else { times.max() };
+                longest =
+                    longest.max(self.context.now - last.flatten().map_or(begin, |last| begin.max(*last)));
+            }
+        }
+        longest / MS
     }
     /// Blocks all messages from `from` to `to` until the faults are healed.
     pub fn partition(&mut self, from: ProcessId, to: ProcessId) {

@@ -88,8 +88,8 @@ fn injected_bugs_of_groups_are_detected() {
     for bug in [
         SimBug::Core(InjectedBug::SuccessorProposedEarly),
         SimBug::Core(InjectedBug::GroupIgnoresCommits),
-        SimBug::AnswerPrecedesGroup,
-        SimBug::PlainReadSeesGroup,
+        SimBug::Core(InjectedBug::AnswerPrecedesGroup),
+        SimBug::Core(InjectedBug::PlainReadSeesGroup),
     ] {
         let fails = |seed: &u64| catch_unwind(AssertUnwindSafe(|| run_with_faults(*seed, bug))).is_err();
         let seed = (0..200).find(fails).unwrap_or_else(|| panic!("{bug:?} survived"));

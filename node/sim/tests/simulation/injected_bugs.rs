@@ -30,7 +30,7 @@ fn config_exposing(bug: SimBug, mut setup: SimConfig) -> SimConfig {
             (faults.message_loss, faults.node_crash, faults.instance_crash) = (15, 40, 25);
         }
         SimBug::PromiseLostWithDisk => (faults.lost_disk, faults.instance_crash) = (20, 25),
-        SimBug::BarrierTrustsLease => setup.schema_changes = true,
+        SimBug::Core(InjectedBug::BarrierTrustsLease) => setup.schema_changes = true,
         _ => {}
     }
     setup
@@ -78,10 +78,10 @@ const INJECTED_BUGS: [SimBug; 22] = [
     SimBug::Core(InjectedBug::FloorComparedByHeight),
     SimBug::Core(InjectedBug::TombstonePurgedEarly),
     SimBug::PromiseLostWithDisk,
-    SimBug::BarrierTrustsLease,
+    SimBug::Core(InjectedBug::BarrierTrustsLease),
     SimBug::Core(InjectedBug::RangeIgnoresCommits),
     SimBug::Core(InjectedBug::RangeIgnoresIntents),
-    SimBug::ReaderTrustsLease,
+    SimBug::Core(InjectedBug::ReaderTrustsLease),
     SimBug::Core(InjectedBug::DirectCommitSkipsGap),
     SimBug::Core(InjectedBug::DirectCommitIgnoresDependencies),
     SimBug::Core(InjectedBug::ReceivedReportedAsApplied),

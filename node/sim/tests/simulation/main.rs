@@ -6,6 +6,7 @@ mod commit_cost;
 mod hot_rows;
 mod injected_bugs;
 mod lock_service;
+mod locks_under_faults;
 mod model;
 mod random;
 mod scenarios;

@@ -83,7 +83,8 @@ pub trait SessionHost: Send + Sync + 'static {
     fn writer_term(&self) -> u64;
     /// Returns the health of the named instance in this writer term. It is `Gone` once the term has ended.
     fn writer_health(&self, server_id: &str, writer_term: u64) -> InstanceHealth;
-    /// Waits for this instance's commits with an unknown outcome. Call this after acquiring a lock that one of them may have held.
+    /// Waits for this instance's commits with an unknown outcome. Call this after acquiring a lock that one of
+    /// them may have held.
     fn wait_for_undecided_commits(&self, _killed: &AtomicBool) -> SqlResult<()> {
         Ok(())
     }
@@ -342,6 +343,38 @@ pub struct StatementState {
 }
 
 impl SessionState {
+    pub fn new(connection_id: u64, account: Account, instance: &InstanceState) -> Self {
+        SessionState {
+            connection_id,
+            user: String::new(),
+            client_host: String::new(),
+            account: account.name,
+            login: None,
+            roles: account.default_roles,
+            encryption: None,
+            compression: None,
+            database: None,
+            variables: SessionVariables::new(&instance.variables),
+            user_variables: HashMap::new(),
+            variable_memory: MemoryReservation::default(),
+            decimal_variables: HashSet::new(),
+            last_insert_id: 0,
+            statement: StatementState::default(),
+            row_count: 0,
+            found_rows: 0,
+            warnings: Vec::new(),
+            warning_count: 0,
+            previous_warning_counts: (0, 0),
+            resignalled: false,
+            kill: Arc::default(),
+            temporary_tables: HashMap::new(),
+            local_store: None,
+            profiles: Profiles::default(),
+            unreported: UnreportedChanges::default(),
+            locked_tables: None,
+            cluster_locks: Arc::default(),
+        }
+    }
     /// Returns `'user'@'host'` as it appears in error messages.
     pub fn account_name_for_errors(&self) -> String {
         match self.login {

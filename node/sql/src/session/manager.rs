@@ -1,20 +1,16 @@
 //! Opens sessions.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
 
 use node_locks::Mutex;
-use node_locks::memory_budget::MemoryReservation;
 use node_sql_catalog::accounts::{Account, Accounts};
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::{InstanceState, KillSignal, SessionContext, SessionState, StatementState};
 use node_sql_catalog::name_case::VolumeSettings;
 use node_sql_catalog::session::forwarding::WriteForwardingEndpoint;
-use node_sql_catalog::session::profiling::Profiles;
-use node_sql_catalog::session::tracking::UnreportedChanges;
 use node_sql_catalog::storage::row_store::RowStore;
-use node_sql_catalog::variables::SessionVariables;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use crate::connection::QueryEngine;
@@ -130,34 +126,11 @@ impl SessionManager {
     ) -> SqlResult<Session> {
         let kill = Arc::new(KillSignal::default());
         let state = SessionState {
-            connection_id,
             user: user.to_owned(),
             client_host: client_host.to_owned(),
-            account: account.name,
-            login: None,
-            roles: account.default_roles,
-            encryption: None,
-            compression: None,
-            database: None,
-            variables: SessionVariables::new(&self.instance.variables),
-            user_variables: HashMap::new(),
-            variable_memory: MemoryReservation::default(),
-            decimal_variables: HashSet::new(),
-            last_insert_id: 0,
             statement: StatementState { start_micros: now_micros(), ..StatementState::default() },
-            row_count: 0,
-            found_rows: 0,
-            warnings: Vec::new(),
-            warning_count: 0,
-            previous_warning_counts: (0, 0),
-            resignalled: false,
             kill: kill.clone(),
-            temporary_tables: HashMap::new(),
-            local_store: None,
-            profiles: Profiles::default(),
-            unreported: UnreportedChanges::default(),
-            locked_tables: None,
-            cluster_locks: Arc::default(),
+            ..SessionState::new(connection_id, account, &self.instance)
         };
         let context =
             SessionContext { session: Arc::new(Mutex::new(state)), instance: self.instance.clone() };

@@ -21,10 +21,11 @@ mod watch;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use node_core::liveness::InstanceHealth;
 use node_locks::Mutex;
+use node_locks::runtime;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use self::queue::{LockQueue, LockRequest};
@@ -98,10 +99,6 @@ pub struct ClusterLocks {
 fn locks_lost() -> SqlError {
     let text = "This session's locks were released because its instance was unreachable. Reconnect and acquire the locks again";
     SqlError::new(1180, text)
-}
-
-fn random_id() -> SqlResult<u64> {
-    getrandom::u64().map_err(SqlError::internal)
 }
 
 impl ClusterLocks {
@@ -185,11 +182,11 @@ impl ClusterLocks {
         killed: &Arc<AtomicBool>,
         mut body: impl FnMut(&mut dyn StoreTxn) -> SqlResult<T>,
     ) -> SqlResult<T> {
-        let deadline = Instant::now() + UPDATE_TIMEOUT;
+        let deadline = runtime::now() + UPDATE_TIMEOUT;
         loop {
             let mut txn = self.begin(ReadFreshness::Global, killed)?;
             match body(&mut *txn).and_then(|value| Ok(txn.commit().map(|()| value)?)) {
-                Err(error) if error.is_conflict() && Instant::now() < deadline => {}
+                Err(error) if error.is_conflict() && runtime::now() < deadline => {}
                 Err(error) if error.is_conflict() => return Err(SqlError::lock_timeout()),
                 result => return result,
             }
@@ -199,7 +196,7 @@ impl ClusterLocks {
     /// Writes this process's participant row, which acknowledges the mirrored table locks. Also creates the fence
     /// row if necessary, which revokes the locks of the instance's previous process.
     fn register(&self, killed: &Arc<AtomicBool>) -> SqlResult<()> {
-        let (process, token) = (self.process, random_id()?);
+        let (process, token) = (self.process, runtime::random_u64());
         self.update(killed, |txn| {
             let key = participant_key(process.ordinal);
             let participant: Option<ParticipantRow> = lock_row(txn, &key)?;

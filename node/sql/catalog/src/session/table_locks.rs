@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use node_locks::runtime;
 use node_locks::{Condvar, Mutex};
 use node_sql_types::error::{SqlError, SqlResult};
 use smallvec::SmallVec;
@@ -112,7 +113,7 @@ impl LockWaitLimits {
         let session = context.session.lock();
         let wait = Duration::from_secs(session.variables.get_int("lock_wait_timeout").unsigned_abs());
         Self {
-            deadline: Instant::now() + wait,
+            deadline: runtime::now() + wait,
             killed: session.kill.flag(),
             connection: session.connection_id,
         }
@@ -270,7 +271,7 @@ impl MetadataLockManager {
             if taken == all.len() {
                 return Ok(());
             }
-            let now = Instant::now();
+            let now = runtime::now();
             let limits = wait_context.get_or_insert_with(limits);
             let (end, killed, connection) =
                 (limits.deadline, limits.killed.load(Ordering::Relaxed), limits.connection);

@@ -16,6 +16,8 @@
 //! other instances support it ([`crate::context::SessionHost::all_instances_support_format`]). Instances can therefore be
 //! upgraded or downgraded one at a time.
 
+use node_core::injected_bugs::{InjectedBug, is_injected};
+use node_core::wire::{InstanceInfo, InstanceRole};
 use node_sql_types::error::{SqlError, SqlResult};
 
 /// The format that every release can read.
@@ -50,4 +52,21 @@ pub fn check_supported(version: u8) -> SqlResult<()> {
         "The catalog entry has format version {version}, but this build of borealis-node reads only versions up to {MAX_SUPPORTED}. Run the release that wrote it, or a newer one"
     );
     Err(SqlError::new(1105, text))
+}
+
+/// Returns whether all instances can read a catalog format, or `None` if that is not known yet.
+pub fn format_support(instances: &[InstanceInfo], version: u8) -> Option<bool> {
+    if version <= INITIAL {
+        return Some(true);
+    }
+    if instances.is_empty() && is_injected(InjectedBug::UnknownReleaseCountsAsOld) {
+        return Some(false);
+    }
+    // An instance sends its format version before its first heartbeat, unless its release has none.
+    let has_reported = |info: &&InstanceInfo| {
+        info.reads > 0 || info.role == InstanceRole::Writer || !info.applied.is_empty()
+    };
+    let oldest = instances.iter().filter(has_reported).map(|info| info.reads).min()?;
+    let is_connecting = |info: &InstanceInfo| !has_reported(&info) && info.silent_ms == 0;
+    (oldest < version || !instances.iter().any(is_connecting)).then_some(oldest >= version)
 }

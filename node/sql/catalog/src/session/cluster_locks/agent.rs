@@ -8,10 +8,12 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::{Duration, Instant};
-use std::{io, thread};
 
+use std::io;
+use std::time::Duration;
+
+use node_locks::Oneshot;
+use node_locks::runtime;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::queue::LockRequest;
@@ -67,7 +69,7 @@ impl ClusterLockAgent {
             }
         };
         // The thread is not joined, because a commit without a quorum would delay the instance's shutdown.
-        thread::Builder::new().name("cluster-locks".to_owned()).spawn(work)?;
+        runtime::spawn("cluster-locks", work)?;
         Ok(Self { stop })
     }
 }
@@ -81,13 +83,14 @@ impl Drop for ClusterLockAgent {
 /// A thread that holds metadata locks for another instance's request, until this value is dropped.
 struct TableLockMirror {
     cancelled: Arc<AtomicBool>,
-    /// Receives a message when the request is granted.
-    granted: Sender<()>,
+    /// Receives true when the request is granted, and false when it is gone.
+    granted: Arc<Oneshot<bool>>,
 }
 
 impl Drop for TableLockMirror {
     fn drop(&mut self) {
         self.cancelled.store(true, Ordering::Relaxed);
+        self.granted.send(false);
     }
 }
 
@@ -111,10 +114,7 @@ impl AgentLoop {
         let has_fence_row = self.close_revoked_sessions()?;
         let locks = &self.locks;
         locks.execute_kill_requests(&*self.execute_kill, &mut self.kill_outcomes, &self.stop)?;
-        for participant in &state.participants {
-            // Observing failures continuously spares a later lock request the grace period.
-            locks.health(participant.process);
-        }
+
         let is_current = state.participant(locks.process).is_some_and(|participant| {
             let mirrored = locks.mirrored_requests.lock();
             let mut pending = state.queue.requests.iter().filter(|request| mirrored.contains(&request.id));
@@ -170,8 +170,7 @@ impl AgentLoop {
                 Entry::Vacant(entry) => entry.insert(start_mirror(&self.locks, &self.instance, request)?),
             };
             if request.granted {
-                // Sending fails only if the mirror's thread has panicked, which the panic hook reports.
-                let _ = mirror.granted.send(());
+                mirror.granted.send(true);
             }
         }
         Ok(())
@@ -183,40 +182,40 @@ fn start_mirror(
     instance: &Arc<InstanceState>,
     request: &LockRequest,
 ) -> SqlResult<TableLockMirror> {
-    let (granted, grants) = channel();
-    let mirror = TableLockMirror { cancelled: Arc::default(), granted };
+    let grants = Arc::new(Oneshot::default());
+    let mirror = TableLockMirror { cancelled: Arc::default(), granted: grants.clone() };
     let (locks, request, cancelled) = (locks.clone(), request.clone(), mirror.cancelled.clone());
     let local = MetadataLockSet::new(instance.clone());
     let work = move || run_mirror(&locks, &request, local, &cancelled, &grants);
-    thread::Builder::new().name("table-lock".to_owned()).spawn(work).map_err(SqlError::internal)?;
+    runtime::spawn("table-lock", work).map_err(SqlError::internal)?;
     Ok(mirror)
 }
 
-/// Takes a request's metadata locks, acknowledges the request, and holds the locks until `grants` is closed.
+/// Takes a request's metadata locks, acknowledges the request, and holds the locks until the request is gone.
 fn run_mirror(
     locks: &ClusterLocks,
     request: &LockRequest,
     mut local: MetadataLockSet,
     cancelled: &Arc<AtomicBool>,
-    grants: &Receiver<()>,
+    grants: &Oneshot<bool>,
 ) {
     let Some(scope) = &request.scope else { return };
     let mut pending = Some(local.mark_pending_in_cluster());
     loop {
-        let deadline = Instant::now() + MIRROR_ATTEMPT_TIMEOUT;
+        let deadline = runtime::now() + MIRROR_ATTEMPT_TIMEOUT;
         let limits = LockWaitLimits { deadline, killed: cancelled.clone(), connection: request.connection };
         match local.acquire_all_within(&scope.metadata_locks(), &limits) {
             _ if cancelled.load(Ordering::Relaxed) => return,
             Ok(()) => break,
             // As a deadlock victim, the mirror has released its locks. The other waiters need time to get them.
-            Err(_) => thread::park_timeout(super::POLL_INTERVAL),
+            Err(_) => runtime::park_timeout(super::POLL_INTERVAL),
         }
     }
     scope.downgrade(&mut local);
     locks.mirrored_requests.lock().insert(request.id);
     // If the acknowledgement fails, the agent repeats it.
     let _ = locks.register(cancelled);
-    for () in grants {
+    while grants.recv() {
         drop(pending.take());
     }
     locks.mirrored_requests.lock().remove(&request.id);

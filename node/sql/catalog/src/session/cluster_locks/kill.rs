@@ -6,13 +6,14 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use node_locks::runtime;
 use node_sql_types::error::{SqlError, SqlResult};
 use serde::{Deserialize, Serialize};
 
 use super::rows::{ParticipantRow, kill_key, kills_range, lock_row, participant_key, read_row, write_row};
-use super::{ClusterLocks, InstanceHealth, InstanceProcess, POLL_INTERVAL, random_id};
+use super::{ClusterLocks, InstanceHealth, InstanceProcess, POLL_INTERVAL};
 use crate::storage::catalog_rows::{decode, scan_all};
 use crate::storage::row_store::{Key, ReadFreshness, ReadMode};
 
@@ -71,7 +72,8 @@ impl ClusterLocks {
         let Some(ParticipantRow { process: target, .. }) = participant else {
             return Ok(KillOutcome::UnknownConnection);
         };
-        let (key, row) = (kill_key(ordinal, random_id()?), KillRow { target, request, outcome: None });
+        let (key, row) =
+            (kill_key(ordinal, runtime::random_u64()), KillRow { target, request, outcome: None });
         self.update(killed, |txn| write_row(txn, key.clone(), &row))?;
         let outcome = self.wait_for_kill_outcome(&key, target, killed);
         self.update(&Arc::default(), |txn| Ok(txn.delete(key.clone())?))?;
@@ -84,7 +86,7 @@ impl ClusterLocks {
         target: InstanceProcess,
         killed: &Arc<AtomicBool>,
     ) -> SqlResult<KillOutcome> {
-        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        let deadline = runtime::now() + RESPONSE_TIMEOUT;
         loop {
             let version = self.watches.tables.version();
             let row: Option<KillRow> =
@@ -98,7 +100,7 @@ impl ClusterLocks {
             if killed.load(Ordering::Relaxed) {
                 return Err(SqlError::interrupted());
             }
-            if Instant::now() >= deadline {
+            if runtime::now() >= deadline {
                 let text = format!("Instance number {} did not respond to KILL. Try again", target.ordinal);
                 return Err(SqlError::new(1105, text));
             }

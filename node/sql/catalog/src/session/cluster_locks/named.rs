@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use node_locks::runtime;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::queue::{LockQueue, LockRequest, is_deadlock_victim};
@@ -24,14 +25,14 @@ impl SessionClusterLocks {
 impl ClusterLocks {
     /// Acquires a named lock, recursively if the session already holds it. Returns false on timeout; a `wait`
     /// of `None` never times out.
-    pub(crate) fn acquire_named(
+    pub fn acquire_named(
         self: &Arc<Self>,
         name: &str,
         (session, connection): (&SessionClusterLocks, u64),
         wait: Option<Duration>,
         killed: &Arc<AtomicBool>,
     ) -> SqlResult<bool> {
-        let deadline = wait.and_then(|wait| Instant::now().checked_add(wait));
+        let deadline = wait.and_then(|wait| runtime::now().checked_add(wait));
         let fence_token = self.verified_fence_token(session, killed)?;
         if let Some((_, count)) = session.named.lock().get_mut(name) {
             *count += 1;
@@ -44,7 +45,7 @@ impl ClusterLocks {
         }
         let held_requests = session.named.lock().values().map(|(guard, _)| guard.request.id).collect();
         let request =
-            LockRequest { held_requests, ..LockRequest::new(self.process, fence_token, connection)? };
+            LockRequest { held_requests, ..LockRequest::new(self.process, fence_token, connection) };
         let Some(guard) = self.enqueue(&key, request, no_wait, (session, killed))? else { return Ok(false) };
         let acquired = self.wait_until_first(&key, &guard.request, deadline, killed)?;
         if acquired {
@@ -118,7 +119,7 @@ impl ClusterLocks {
         deadline: Option<Instant>,
         killed: &Arc<AtomicBool>,
     ) -> SqlResult<bool> {
-        let mut next_deadlock_check = Instant::now();
+        let mut next_deadlock_check = runtime::now();
         loop {
             let version = self.watches.named.version();
             // A snapshot that shows the previous holder's release also shows that holder's commits.
@@ -137,7 +138,7 @@ impl ClusterLocks {
                 self.evict(key, holder, killed)?;
                 continue;
             }
-            let now = Instant::now();
+            let now = runtime::now();
             if !request.held_requests.is_empty() && now >= next_deadlock_check {
                 next_deadlock_check = now + POLL_INTERVAL;
                 let rows = scan_all(&mut *txn, &named_queues_range(), ReadMode::Snapshot)?;

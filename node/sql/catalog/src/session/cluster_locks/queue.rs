@@ -1,13 +1,14 @@
 //! Lock queues, and the rules that decide which requests may hold their locks.
 
 use std::collections::HashMap;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
+use node_locks::runtime;
 use node_sql_types::error::SqlResult;
 use serde::{Deserialize, Serialize};
 
+use super::InstanceProcess;
 use super::rows::{lock_row, read_row, write_row};
-use super::{InstanceProcess, random_id};
 use crate::session::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
 use crate::storage::row_store::{Key, ReadMode, StoreTxn};
 
@@ -132,10 +133,10 @@ pub(super) struct LockRequest {
 }
 
 impl LockRequest {
-    pub(super) fn new(process: InstanceProcess, fence_token: u64, connection: u64) -> SqlResult<Self> {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Ok(Self {
-            id: random_id()?,
+    pub(super) fn new(process: InstanceProcess, fence_token: u64, connection: u64) -> Self {
+        let now = runtime::system_time().duration_since(UNIX_EPOCH).unwrap_or_default();
+        Self {
+            id: runtime::random_u64(),
             process,
             fence_token,
             connection,
@@ -144,7 +145,7 @@ impl LockRequest {
             scope: None,
             granted: false,
             fenced_participants: Vec::new(),
-        })
+        }
     }
 }
 
@@ -215,7 +216,7 @@ mod tests {
     use super::*;
 
     fn request(id: u64, held_requests: &[u64]) -> LockRequest {
-        let new = LockRequest::new(InstanceProcess { ordinal: 0, incarnation: 1 }, 1, id).expect("an ID");
+        let new = LockRequest::new(InstanceProcess { ordinal: 0, incarnation: 1 }, 1, id);
         LockRequest { id, requested_micros: id, held_requests: held_requests.to_vec(), ..new }
     }
 

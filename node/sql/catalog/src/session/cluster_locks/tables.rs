@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
 
+use node_locks::runtime;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::queue::{LockQueue, LockRequest, TableLockScope};
@@ -77,7 +77,7 @@ impl ClusterLocks {
         let fence_token = self.verified_fence_token(&session, killed)?;
         let request = LockRequest {
             scope: Some(scope.clone()),
-            ..LockRequest::new(self.process, fence_token, limits.connection)?
+            ..LockRequest::new(self.process, fence_token, limits.connection)
         };
         let id = request.id;
         let guard = self.enqueue(&table_queue_key(), request, false, (&session, killed))?;
@@ -119,7 +119,7 @@ impl ClusterLocks {
             if limits.killed.load(Ordering::Relaxed) {
                 return Err(SqlError::interrupted());
             }
-            if Instant::now() >= limits.deadline {
+            if runtime::now() >= limits.deadline {
                 return Err(SqlError::lock_timeout());
             }
             self.watches.tables.wait(version, POLL_INTERVAL);

@@ -1,0 +1,512 @@
+//! The lock manager: a thread-safe wrapper around `node-core`'s lock table that blocks and wakes waiters.
+//!
+//! One mutex guards the table, because a deadlock can involve any keys. A waiter sleeps on the condition
+//! variable of its transaction's *inbox*. The thread that applies other instances' commits also uses the
+//! inbox, to notify a transaction that it may have to abort.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use node_core::ids::{Height, Key, KeyVersion};
+use node_core::locks::{AcquireResult, KeySpan, LockMode, LockOwner, LockTable, RecordGap};
+use node_core::read_ranges;
+use node_core::txn::{KeyRange, ReadCheck, Txn};
+use node_locks::runtime;
+use node_locks::{Condvar, Mutex};
+use node_sql_catalog::plan::IsolationLevel;
+use node_sql_catalog::storage::row_store::{OpenTransaction, RowLock, TxnOptions};
+
+use super::KILL_POLL;
+use super::LockWaitStats;
+use super::cluster_row_locks::to_row_lock;
+use super::exact_conflicts::WrittenSpan;
+use super::snapshots::{OpenSnapshot, SnapshotRegistry};
+
+/// Notification flags. `CHANGED`: a commit changed keys that the transaction has locked, or has read checks
+/// on keys that the transaction has sealed against new references. `FENCED`: the instance lost its writer
+/// role. `RESET`: the instance skipped ahead in the change feed, and may have missed changes.
+const CHANGED: u8 = 1;
+pub(super) const FENCED: u8 = 2;
+pub(super) const RESET: u8 = 4;
+/// Maximum number of locked keys in a listing.
+const LISTED_MAX: usize = 10_000;
+/// The version number that is reported for a key which a large transaction may have written.
+pub(super) const UNKNOWN_HEIGHT: Height = Height(u64::MAX);
+/// Maximum number of unprocessed writes into a transaction's gap locks. Further writes count as phantoms.
+const GAP_WRITES_MAX: usize = 4096;
+/// Number of locks released before yielding the lock table to other threads.
+const RELEASE_BATCH_LOCKS: usize = 256;
+
+/// Another transaction's committed write of a locked key.
+#[derive(Debug)]
+pub(super) struct LockedKeyChange {
+    pub(super) key: Key,
+    /// The key's new version number.
+    pub(super) height: Height,
+    /// The new version, if the write is known to neither delete nor seal the key.
+    pub(super) update: Option<KeyVersion>,
+}
+
+#[derive(Debug, Default)]
+struct TxnInboxState {
+    granted: bool,
+    /// Whether another transaction has cancelled this one's wait to break a deadlock.
+    is_deadlock_victim: bool,
+    changes: Vec<LockedKeyChange>,
+    checked: Vec<Key>,
+    any_checked: bool,
+    phantom: bool,
+    gap_writes: Vec<WrittenSpan>,
+    snapshot: Option<OpenSnapshot>,
+    /// Whether the locks belong to a prepared transaction, which reads no more rows and needs no snapshot.
+    detached: bool,
+}
+
+/// The events that affected a transaction while it held locks.
+#[derive(Debug, Default)]
+pub(super) struct TxnNotifications {
+    /// The notification flags. `FENCED` and `RESET` are never cleared.
+    pub(super) flags: u8,
+    /// Locked keys that another commit overwrote, in commit order. Each change is reported once.
+    pub(super) changes: Vec<LockedKeyChange>,
+    /// Keys that this transaction has sealed against new references, and on which another committed
+    /// transaction has a read check. Each is reported once.
+    pub(super) checked: Vec<Key>,
+    /// Whether a large transaction with unknown read checks has committed. This is reported once.
+    pub(super) any_checked: bool,
+    /// Whether a commit has written into a range that the transaction has gap-locked. This is reported once.
+    pub(super) phantom: bool,
+    /// For a transaction that uses the lock server, the writes into its gap locks, in commit order. They are
+    /// reported once, and instead of `phantom`.
+    pub(super) gap_writes: Vec<WrittenSpan>,
+    /// A snapshot that includes none of the reported commits. The receiver must release it.
+    pub(super) snapshot: Option<OpenSnapshot>,
+}
+
+/// Delivers lock grants and notifications from other threads to one transaction.
+#[derive(Debug)]
+pub(super) struct TxnInbox {
+    /// The session's connection id.
+    connection: u64,
+    isolation: IsolationLevel,
+    uses_lock_server: bool,
+    /// When the transaction first requested a lock.
+    begun: Option<Instant>,
+    /// The transaction's weight at its latest lock request, for choosing a deadlock victim.
+    pub(super) weight: AtomicU64,
+    flags: AtomicU8,
+    state: Mutex<TxnInboxState>,
+    wake: Condvar,
+    snapshots: Arc<SnapshotRegistry>,
+}
+
+impl Drop for TxnInbox {
+    fn drop(&mut self) {
+        self.detach();
+    }
+}
+
+impl TxnInbox {
+    fn notify(&self, flag: u8, update: impl FnOnce(&mut TxnInboxState)) {
+        let mut state = self.state.lock();
+        update(&mut state);
+        // A commit is reported before it becomes visible, so this snapshot does not include the commit.
+        if flag == CHANGED && state.snapshot.is_none() && !state.detached {
+            state.snapshot = Some(self.snapshots.take());
+        }
+        self.flags.fetch_or(flag, Ordering::Release);
+        self.wake.notify_one();
+    }
+    /// Stops keeping a snapshot for the transaction, which will not read again.
+    pub(super) fn detach(&self) {
+        let mut state = self.state.lock();
+        state.detached = true;
+        if let Some(snapshot) = state.snapshot.take() {
+            self.snapshots.release(snapshot);
+        }
+    }
+    pub(super) fn has_notifications(&self) -> bool {
+        self.flags.load(Ordering::Acquire) != 0
+    }
+    pub(super) fn take_notifications(&self) -> TxnNotifications {
+        let mut state = self.state.lock();
+        let flags = self.flags.fetch_and(!CHANGED, Ordering::AcqRel);
+        TxnNotifications {
+            flags,
+            changes: std::mem::take(&mut state.changes),
+            checked: std::mem::take(&mut state.checked),
+            any_checked: std::mem::take(&mut state.any_checked),
+            phantom: std::mem::take(&mut state.phantom),
+            gap_writes: std::mem::take(&mut state.gap_writes),
+            snapshot: state.snapshot.take(),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LockWaitResult {
+    /// The lock was granted. The value is true if the request had to wait.
+    Granted(bool),
+    /// The request was refused because it would deadlock.
+    Deadlock,
+    /// The lock wait timed out.
+    Timeout,
+    /// The kill flag was set.
+    Killed,
+    /// The wait was interrupted by a notification in the inbox.
+    Notified,
+}
+
+#[derive(Debug, Default)]
+struct LockManagerState {
+    table: LockTable,
+    inboxes: HashMap<LockOwner, Arc<TxnInbox>>,
+    sealed: HashMap<LockOwner, HashSet<Key>>,
+}
+
+impl LockManagerState {
+    /// Runs a request. If it would deadlock and another owner is the victim, ends that owner's wait and repeats it.
+    fn request_breaking_deadlocks(
+        &mut self,
+        owner: LockOwner,
+        request: &mut dyn FnMut(&mut LockTable) -> AcquireResult,
+    ) -> AcquireResult {
+        loop {
+            let result = request(&mut self.table);
+            if result != AcquireResult::Deadlock {
+                return result;
+            }
+            let weight = |member| Some(self.inboxes.get(&member)?.weight.load(Ordering::Relaxed));
+            let victim = self.table.deadlock_victim(owner, weight);
+            let Some(inbox) = self.inboxes.get(&victim).filter(|_| victim != owner) else { return result };
+            inbox.state.lock().is_deadlock_victim = true;
+            let mut woken = self.table.cancel(victim).unwrap_or_default();
+            woken.push(victim);
+            self.wake(&woken);
+        }
+    }
+
+    fn wake(&self, owners: &[LockOwner]) {
+        for inbox in owners.iter().filter_map(|owner| self.inboxes.get(owner)) {
+            inbox.state.lock().granted = true;
+            inbox.wake.notify_one();
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct LockManager {
+    inner: Mutex<LockManagerState>,
+    next: AtomicU64,
+    /// Whether any transaction holds a gap lock.
+    any_gap_locks: AtomicBool,
+    /// Whether any transaction has sealed a key, which makes it conflict with other transactions' read checks
+    /// of that key.
+    any_sealed: AtomicBool,
+    pub(super) waits: LockWaitStats,
+    snapshots: Arc<SnapshotRegistry>,
+}
+
+impl LockManager {
+    pub(super) fn new(snapshots: Arc<SnapshotRegistry>) -> LockManager {
+        LockManager { snapshots, ..LockManager::default() }
+    }
+
+    /// Registers a new lock owner and its inbox. The owner must be passed to [`LockManager::release`].
+    pub(super) fn register(&self, options: &TxnOptions) -> (LockOwner, Arc<TxnInbox>) {
+        let owner = LockOwner(self.next.fetch_add(1, Ordering::Relaxed));
+        let inbox = Arc::new(TxnInbox {
+            connection: options.connection,
+            isolation: options.requested_isolation,
+            uses_lock_server: options.cluster_row_locks,
+            begun: Some(runtime::now()),
+            weight: AtomicU64::new(0),
+            flags: AtomicU8::new(0),
+            state: Mutex::default(),
+            wake: Condvar::new(),
+            snapshots: self.snapshots.clone(),
+        });
+        self.inner.lock().inboxes.insert(owner, inbox.clone());
+        (owner, inbox)
+    }
+
+    /// Acquires a lock, waiting at most `wait`.
+    pub(super) fn acquire(
+        &self,
+        requester: (LockOwner, &TxnInbox),
+        key: &Key,
+        mode: LockMode,
+        wait: Duration,
+        killed: &AtomicBool,
+    ) -> LockWaitResult {
+        self.request_and_wait(requester, wait, killed, &mut |table| table.acquire(requester.0, key, mode))
+    }
+
+    /// Waits at most `wait` for uncommitted inserts in the range, and optionally takes a gap lock. Also
+    /// returns the owner's number of gap locks.
+    pub(super) fn lock_range(
+        &self,
+        requester: (LockOwner, &TxnInbox),
+        (range, lock_gap): (KeySpan<'_>, bool),
+        wait: Duration,
+        killed: &AtomicBool,
+    ) -> (LockWaitResult, usize) {
+        let mut ranges = 0;
+        let waited = self.request_and_wait(requester, wait, killed, &mut |table| {
+            let entered = table.lock_range(requester.0, range, lock_gap);
+            ranges = table.gap_locks(requester.0);
+            self.any_gap_locks.fetch_or(lock_gap, Ordering::Relaxed);
+            entered
+        });
+        (waited, ranges)
+    }
+
+    /// Repeats the request until it is granted or fails, because a woken owner does not always hold the lock.
+    fn request_and_wait(
+        &self,
+        (owner, inbox): (LockOwner, &TxnInbox),
+        wait: Duration,
+        killed: &AtomicBool,
+        request: &mut dyn FnMut(&mut LockTable) -> AcquireResult,
+    ) -> LockWaitResult {
+        let (mut deadline, mut recorded_wait) = (None, None);
+        loop {
+            let mut inner = self.inner.lock();
+            if wait.is_zero() {
+                if request(&mut inner.table) == AcquireResult::Granted {
+                    return LockWaitResult::Granted(false);
+                }
+                // The request is withdrawn before others can see it, so it cannot be part of a deadlock.
+                let woken = inner.table.cancel(owner).unwrap_or_default();
+                inner.wake(&woken);
+                return LockWaitResult::Timeout;
+            }
+            match inner.request_breaking_deadlocks(owner, request) {
+                AcquireResult::Granted => return LockWaitResult::Granted(deadline.is_some()),
+                AcquireResult::Deadlock => return LockWaitResult::Deadlock,
+                AcquireResult::Waiting => drop(inner),
+            }
+            recorded_wait.get_or_insert_with(|| self.waits.begin(runtime::now()));
+            let deadline = *deadline.get_or_insert_with(|| runtime::now() + wait);
+            if let Some(reason) = self.wait_for_grant((owner, inbox), deadline, killed) {
+                return reason;
+            }
+            if inbox.state.lock().is_deadlock_victim {
+                return LockWaitResult::Deadlock;
+            }
+        }
+    }
+
+    /// Sleeps until the owner is woken, and returns `None`. If the wait ends otherwise, cancels the request
+    /// and returns the reason.
+    fn wait_for_grant(
+        &self,
+        (owner, inbox): (LockOwner, &TxnInbox),
+        deadline: Instant,
+        killed: &AtomicBool,
+    ) -> Option<LockWaitResult> {
+        let reason = loop {
+            let mut state = inbox.state.lock();
+            if std::mem::take(&mut state.granted) {
+                return None;
+            }
+            if inbox.has_notifications() {
+                break LockWaitResult::Notified;
+            }
+            if killed.load(Ordering::Relaxed) {
+                break LockWaitResult::Killed;
+            }
+            let now = runtime::now();
+            if now >= deadline {
+                break LockWaitResult::Timeout;
+            }
+            drop(inbox.wake.wait_until(state, deadline.min(now + KILL_POLL)));
+        };
+        let mut inner = self.inner.lock();
+        match inner.table.cancel(owner) {
+            Some(woken) => {
+                inner.wake(&woken);
+                Some(reason)
+            }
+            // The lock was granted after the last check.
+            None => {
+                inbox.state.lock().granted = false;
+                None
+            }
+        }
+    }
+
+    pub(super) fn lock_record_gap(&self, owner: LockOwner, gap: &RecordGap) {
+        let mut inner = self.inner.lock();
+        inner.table.lock_record_gap(owner, gap);
+        self.any_gap_locks.store(true, Ordering::Relaxed);
+    }
+
+    /// Releases the lock on `key` if it is one of the owner's recent locks. Returns whether it was released.
+    pub(super) fn release_recent(&self, owner: LockOwner, key: &Key) -> bool {
+        let mut inner = self.inner.lock();
+        let woken = inner.table.release_recent(owner, key);
+        inner.wake(woken.as_deref().unwrap_or_default());
+        woken.is_some()
+    }
+
+    /// Releases the owner's locks on the sorted `keys`. Returns whether another owner was waiting for one.
+    pub(super) fn release_keys(&self, owner: LockOwner, keys: &[Key]) -> bool {
+        let mut inner = self.inner.lock();
+        let woken = inner.table.release_keys(owner, keys);
+        inner.wake(&woken);
+        !woken.is_empty()
+    }
+
+    /// Returns whether a gap lock covers the key. The table is not locked if no gap lock is known to exist.
+    pub(super) fn is_gap_locked(&self, key: &Key) -> bool {
+        self.any_gap_locks.load(Ordering::Relaxed) && self.inner.lock().table.is_gap_locked(key)
+    }
+
+    /// Releases all of the owner's locks and unregisters it.
+    pub(super) fn release(&self, owner: LockOwner) {
+        let mut inner = self.inner.lock();
+        loop {
+            let (woken, more) = inner.table.release_up_to(owner, RELEASE_BATCH_LOCKS);
+            inner.wake(&woken);
+            if !more {
+                break;
+            }
+            inner = self.inner.yield_to_waiters(inner);
+        }
+        inner.inboxes.remove(&owner);
+        if inner.sealed.remove(&owner).is_some() {
+            self.any_sealed.store(!inner.sealed.is_empty(), Ordering::Relaxed);
+        }
+        if self.any_gap_locks.load(Ordering::Relaxed) {
+            self.any_gap_locks.store(inner.table.has_gap_locks(), Ordering::Relaxed);
+        }
+    }
+
+    /// Notifies the transactions that hold locks on the keys that the committed `txn` has written.
+    pub(super) fn notify_changed(&self, txn: &Txn) {
+        let inner = self.inner.lock();
+        if inner.table.is_empty() {
+            return;
+        }
+        for write in &txn.writes {
+            for (owner, _) in inner.table.holders(&write.key) {
+                if let Some(inbox) = inner.inboxes.get(&owner) {
+                    let sealed = txn.checks.binary_search_by(|check| check.key.cmp(&write.key)).is_ok();
+                    let update = (write.value.is_some() && !sealed).then(|| write.version(txn.id));
+                    let change = LockedKeyChange { key: write.key.clone(), height: write.height(), update };
+                    inbox.notify(CHANGED, |state| state.changes.push(change));
+                }
+            }
+        }
+    }
+
+    /// Notifies the holders of all keys in the ranges, because a large transaction may have changed any of
+    /// them.
+    pub(super) fn notify_ranges_changed(&self, ranges: &[KeyRange]) {
+        let inner = self.inner.lock();
+        for (key, owner) in inner.table.holders_within(ranges) {
+            if let Some(inbox) = inner.inboxes.get(&owner) {
+                let change = LockedKeyChange { key: key.clone(), height: UNKNOWN_HEIGHT, update: None };
+                inbox.notify(CHANGED, |state| state.changes.push(change));
+            }
+        }
+    }
+
+    /// Notifies the transactions into whose gap locks the committed `txn` may have written.
+    pub(super) fn notify_gap_writes(&self, txn: &Txn) {
+        let inner = self.inner.lock();
+        let owners = inner.table.gap_owners().filter(|owner| inner.table.is_gap_written_by(*owner, txn));
+        for (owner, inbox) in owners.filter_map(|owner| inner.inboxes.get_key_value(&owner)) {
+            inbox.notify(CHANGED, |state| {
+                if inbox.uses_lock_server && state.gap_writes.len() < GAP_WRITES_MAX {
+                    let is_locked = |write: &WrittenSpan| {
+                        inner.table.has_gap_lock_within(*owner, &write.first, &write.last)
+                    };
+                    state.gap_writes.extend(WrittenSpan::all_of(txn).filter(is_locked));
+                } else {
+                    state.phantom = true;
+                }
+            });
+        }
+    }
+
+    /// Returns the parts of the half-open range from `start` to `end` that the owner has gap-locked.
+    pub(super) fn gap_locks_within(&self, owner: LockOwner, start: &Key, end: &Key) -> Vec<(Key, Key)> {
+        let inner = self.inner.lock();
+        let parts = inner
+            .table
+            .gap_ranges(owner)
+            .map(|(from, to)| (from.max(start), to.map_or(end, |to| to.min(end))));
+        parts.filter(|(from, to)| from < to).map(|(from, to)| (from.clone(), to.clone())).collect()
+    }
+
+    /// Returns the owner's gap locks, encoded as the read ranges of a proposal.
+    pub(super) fn read_ranges(&self, owner: LockOwner) -> Vec<ReadCheck> {
+        read_ranges::encode(self.inner.lock().table.gap_ranges(owner))
+    }
+
+    /// Registers the lock owner to be notified when another transaction commits with a read check on the key.
+    pub(super) fn seal(&self, owner: LockOwner, key: &Key) {
+        let mut inner = self.inner.lock();
+        inner.sealed.entry(owner).or_default().insert(key.clone());
+        self.any_sealed.store(true, Ordering::Relaxed);
+    }
+
+    /// Notifies the transactions that have sealed a key on which the committed `txn` has a read check. The
+    /// read checks of a large transaction are unknown, so every transaction that has sealed any key is
+    /// notified.
+    pub(super) fn notify_read_checks(&self, txn: &Txn) {
+        if !self.any_sealed.load(Ordering::Relaxed) {
+            return;
+        }
+        let inner = self.inner.lock();
+        for (owner, sealed) in &inner.sealed {
+            let Some(inbox) = inner.inboxes.get(owner) else { continue };
+            if txn.bulk.is_some() {
+                inbox.notify(CHANGED, |state| state.any_checked = true);
+                continue;
+            }
+            let checked = txn.checks.iter().filter(|check| sealed.contains(&check.key));
+            let checked: Vec<Key> = checked.map(|check| check.key.clone()).collect();
+            if !checked.is_empty() {
+                inbox.notify(CHANGED, |state| state.checked.extend(checked));
+            }
+        }
+    }
+
+    /// Sets a notification flag for every registered owner.
+    pub(super) fn notify_all(&self, flag: u8) {
+        for inbox in self.inner.lock().inboxes.values() {
+            inbox.notify(flag, |_| {});
+        }
+    }
+
+    /// Lists the registered transactions with their held and requested locks.
+    pub(super) fn list(&self) -> Vec<OpenTransaction> {
+        let inner = self.inner.lock();
+        let mut locks: HashMap<LockOwner, Vec<RowLock>> = HashMap::new();
+        for (owner, lock) in inner.table.list(LISTED_MAX) {
+            locks.entry(owner).or_default().push(to_row_lock(lock));
+        }
+        let transaction = |(owner, inbox): (&LockOwner, &Arc<TxnInbox>)| OpenTransaction {
+            // MySQL has no transaction 0.
+            id: owner.0 + 1,
+            connection: inbox.connection,
+            isolation: inbox.isolation,
+            age: inbox.begun.map_or(Duration::ZERO, runtime::elapsed),
+            locks: locks.remove(owner).unwrap_or_default(),
+        };
+        let mut all: Vec<OpenTransaction> = inner.inboxes.iter().map(transaction).collect();
+        all.sort_by_key(|transaction| transaction.id);
+        all
+    }
+
+    /// Returns the numbers of locked keys and of waiting transactions.
+    pub(super) fn counts(&self) -> (usize, usize) {
+        let inner = self.inner.lock();
+        (inner.table.len(), inner.table.waiting())
+    }
+}
