@@ -10,3 +10,4 @@ pub(crate) mod liveness;
 pub(crate) mod named_locks;
 pub(crate) mod schema;
 pub(crate) mod unique_inserts;
+pub(crate) mod xa;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::args::RunArgs;
 use super::clients::{
     bank, freshness, hot_rows, idle_transactions, job_queue, list_append, liveness, named_locks, schema,
-    unique_inserts,
+    unique_inserts, xa,
 };
 use super::cluster::{ClusterEndpoints, ClusterError, TestCluster};
 use super::connect::{Connector, TABLE_SCAN_TIMEOUT};
@@ -85,15 +85,18 @@ pub(super) fn run(
         let changes_schema = plan.is_some();
         if changes_schema {
             scope.spawn(migrate);
+            if cluster.topology().single_master {
+                scope.spawn(|| xa::run(Connector::new(&endpoints.writers, endpoints, context, 0), context));
+            }
             scope.spawn(|| freshness::run(endpoints, context));
             scope.spawn(|| liveness::run(endpoints, context));
             scope.spawn(|| {
                 idle_transactions::run(Connector::new(&endpoints.writers, endpoints, context, 0), context)
             });
         }
-        let nemesis = plan
-            .as_mut()
-            .map(|plan| scope.spawn(move || strike(cluster, plan, context, args.seconds, fault_counts)));
+        let nemesis = plan.as_mut().map(|plan| {
+            scope.spawn(move || strike(cluster, endpoints, plan, context, args.seconds, fault_counts))
+        });
         report_progress(context, args.seconds, fault_counts);
         let during_faults = context.progress();
         let faults = nemesis.map(|thread| thread.join());
@@ -230,6 +233,7 @@ fn require_progress(
 /// Injects and reverts faults for `seconds`. The caller must revert any faults that are still active then.
 fn strike(
     cluster: &dyn TestCluster,
+    endpoints: &ClusterEndpoints,
     plan: &mut FaultSchedule,
     context: &RunContext,
     seconds: u64,
@@ -246,6 +250,7 @@ fn strike(
         if wait(Duration::from_millis(round.delay_ms)) {
             return Ok(());
         }
+        liveness::start_rebuild(endpoints, &round.faults[0].targets);
         let mut injected = Vec::new();
         for strike in &round.faults {
             let affected = cluster.inject_fault(strike)?;

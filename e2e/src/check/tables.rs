@@ -12,7 +12,7 @@ use super::clients::bank::{ACCOUNTS, INITIAL_BALANCE};
 use super::clients::hot_rows::COUNTERS;
 use super::clients::list_append::{ActiveListPool, parse_elements};
 use super::clients::schema;
-use super::clients::{freshness, liveness};
+use super::clients::{freshness, liveness, xa};
 use super::cluster::{ClusterEndpoints, Endpoint};
 use super::connect::{self, TABLE_SCAN_TIMEOUT};
 
@@ -20,7 +20,8 @@ use super::connect::{self, TABLE_SCAN_TIMEOUT};
 const TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-pub(crate) const TABLES: [&str; 10] = [
+pub(crate) const TABLES: [&str; 11] = [
+    "check_xa",
     "check_probes",
     "check_lists",
     "check_elements",
@@ -96,7 +97,7 @@ pub(crate) fn create_tables(endpoints: &ClusterEndpoints) -> Result<(), CheckErr
     let mut statements: Vec<String> =
         TABLES.iter().map(|name| format!("DROP TABLE IF EXISTS {name}")).collect();
     statements.extend(ActiveListPool::setup_statements());
-    statements.push(liveness::CREATE_TABLE.into());
+    statements.extend(liveness::SETUP.into_iter().chain(xa::SETUP).map(str::to_owned));
     statements.extend(freshness::setup_statements(&endpoints.password));
     let accounts: Vec<String> =
         (0..ACCOUNTS).map(|account| format!("({account}, {INITIAL_BALANCE})")).collect();

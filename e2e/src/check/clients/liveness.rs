@@ -1,19 +1,24 @@
 //! Liveness workload: measures how long a fault of one instance stalls the writers on the others. Each instance
-//! has a client that writes to a small table, which another client keeps rebuilding.
+//! has a client that writes to a table, which the faulty instance is rebuilding when its fault begins.
 
 use std::sync::Mutex;
 use std::time::Duration;
 
 use consistency_checker::Micros;
+use mysql::prelude::Queryable;
 
 use crate::check::cluster::ClusterEndpoints;
-use crate::check::connect::Connector;
+use crate::check::connect::{self, Connector};
 use crate::check::context::RunContext;
+use crate::check::faults::FaultTargets;
 
-pub(crate) const CREATE_TABLE: &str =
-    "CREATE TABLE check_probes (instance VARCHAR(99) PRIMARY KEY, n BIGINT)";
+/// The additional rows make a rebuild last long enough for a fault to interrupt it.
+pub(crate) const SETUP: [&str; 2] = [
+    "CREATE TABLE check_probes (instance VARCHAR(99) PRIMARY KEY, n BIGINT)",
+    "INSERT INTO check_probes WITH RECURSIVE s (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < 999) SELECT i, 0 FROM s",
+];
 const WRITE_INTERVAL: Duration = Duration::from_millis(100);
-const REBUILD_INTERVAL: Duration = Duration::from_millis(500);
+const REBUILD_HEAD_START: Duration = Duration::from_millis(150);
 /// A writer is healthy at the start of a fault if it has committed this recently.
 const HEALTHY_MICROS: Micros = 1_000_000;
 
@@ -58,12 +63,25 @@ pub(crate) fn run(endpoints: &ClusterEndpoints, context: &RunContext) {
                 }
             });
         }
-        let mut connector = Connector::new(&endpoints.writers, endpoints, context, 0);
-        while !context.wait(REBUILD_INTERVAL) {
-            connector.switch_endpoint();
-            connector.connection().map(|link| link.run("ALTER TABLE check_probes FORCE"));
-        }
     });
+}
+
+/// Starts a rebuild on the instance at which a fault is aimed, and returns while it is likely to be running.
+pub(crate) fn start_rebuild(endpoints: &ClusterEndpoints, targets: &FaultTargets) {
+    let name = match targets {
+        FaultTargets::Named(names) => names.first(),
+        FaultTargets::PartialPartition(name, _) => name.as_ref(),
+        FaultTargets::Writer => None,
+    };
+    let instance = endpoints.instances.iter().find(|(other, _)| Some(other) == name);
+    if let Ok(mut conn) =
+        connect::open(endpoints, instance.map_or(&endpoints.writers[0], |(_, endpoint)| endpoint))
+    {
+        let (sender, finished) = std::sync::mpsc::channel();
+        std::thread::spawn(move || sender.send(conn.query_drop("ALTER TABLE check_probes FORCE").is_ok()));
+        // A replica refuses the statement at once.
+        let _ = finished.recv_timeout(REBUILD_HEAD_START);
+    }
 }
 
 #[cfg(test)]
