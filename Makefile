@@ -200,11 +200,20 @@ store-test: suite-tools ## Restore a cluster from an object store (SeaweedFS) af
 pools-test: suite-tools ## Test connection pools against a stale endpoint; POOLS="python go java" selects languages
 	@$(stage) $@ 900 e2e/pools/run.py $(or $(POOLS),python go)
 
+bugs-test: suite-tools ## Check that `playground test` finds the bugs of e2e/buggy; ONLY=names selects programs, FULL=1 runs all scenarios
+	@.ci/setup lint go:golang
+	@python3 -m venv $(TARGET)/buggy
+	@$(TARGET)/buggy/bin/pip install --quiet --disable-pip-version-check --requirement examples/clients/requirements.txt
+	@npm install --silent --no-audit --no-fund --no-package-lock --prefix e2e/buggy
+	@go -C e2e/buggy vet . && go -C e2e/buggy build -o $(abspath $(TARGET))/buggy/bank .
+	@$(stage) $@ 2300 $(TARGET)/buggy/bin/python -u e2e/buggy/check_verdicts.py $(TARGET) $(ONLY)
+	@$(if $(ONLY),,$(stage) $@-tutorial 600 e2e/docs.sh docs/tutorials/finding-bugs.md)
+
 checker: suite-tools ## Run `make faults` for 30 seconds in each playground mode
 	@$(stage) $@-single-master 300 $(MAKE) faults MODE=single-master SECONDS=30
 	@$(stage) $@-multi-master 300 $(MAKE) faults MODE=multi-master SECONDS=30
 
-docs-test: suite-tools book ## Run the commands of the README, the quickstart and the tutorials as they are written
+docs-test: suite-tools book ## Run the commands of the README, the quickstart and the multi-master tutorial as they are written
 	@$(stage) $@ 600 e2e/docs.sh
 
 charts-test: ## Lint and render the Helm charts, and test the Argo CD health checks and the alerts; needs Helm or micromamba

@@ -88,6 +88,12 @@ interface Conflict {
   again: boolean;
 }
 
+interface FaultReport {
+  rules: { rule: string; hits: number; state: string }[];
+  users: { user: string; instance: string; errors: string; recovery_ms: number | null }[];
+  unavailable: string[];
+}
+
 interface LockReport {
   locks: LockEntry[];
   row_locks: Record<string, string>;

@@ -204,6 +204,14 @@ written_for_mysql() {
   fi
 }
 
+finds_a_bug() {
+  local report
+  report=$(engine run --rm "$image" borealis-node playground test --scenarios deadlock \
+    --setup "mysql -u admin app -e 'CREATE TABLE t (n INT)'" -- mysql -u admin app -e 'INSERT INTO t VALUES (1)' 2>&1)
+  echo "$report"
+  [[ $report == *"Error 1213 is not handled"* ]]
+}
+
 expect "the first query is answered" first_answer
 mkdir -p "$libraries"
 declare -A getting
@@ -215,6 +223,7 @@ for who in "${users[@]}"; do
 done
 expect "MySQL's clients and the playground's commands work inside" clients_inside
 expect "the operator and kubectl's plugin are in it" operator_inside
+expect "playground test runs in it" finds_a_bug
 expect "it stops in time, and its volume keeps the rows" stop_and_start
 expect "a read-only container of another user" hardened
 expect "an idle container pauses, stays healthy, and resumes for a client of the socket" pauses_and_resumes

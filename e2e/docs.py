@@ -248,7 +248,7 @@ def run_page(page: Path, target: Path) -> int:
     steps = [step for step in parse(page.read_text()) if step.marker != "skip"]
     if not steps:
         raise PageError("the page has no commands to run")
-    with open_session(target, "target/debug/borealis-node playground down --yes\n") as session:
+    with open_session(target, "target/debug/borealis-node playground down --yes\n", 300) as session:
         session.run_all(steps)
     return len(steps)
 

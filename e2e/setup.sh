@@ -41,10 +41,22 @@ bookstore_is_unchanged_by_another_apply() {
   applied=$(k apply -f "$root/examples/bookstore") && echo "$applied" && [ "$(grep -c ' unchanged$' <<<"$applied")" = 3 ] && ready bookstore \
     && diff <(echo "$before") <(bookstore_state)
 }
+bookstore_loses_a_reply() {
+  setup_sql bookstore-cluster "ALTER SYSTEM SIMULATE DISCONNECT AFTER COMMIT ON store.orders FOR USER 'web'" \
+    && grep 'ERROR 20' <<<"$(bookstore_as web 'INSERT INTO orders (book_id, quantity) VALUES (1, 77)' 2>&1)" \
+    && setup_returns bookstore-cluster 'SELECT COUNT(*) FROM store.orders WHERE quantity = 77;
+      SELECT HITS FROM information_schema.BOREALIS_FAULTS' "1 1"
+}
+bookstore_applies_realism_at_once() {
+  "$work/kubectl-aurora" -n "$namespace" realism bookstore auroraDefaults=true \
+    && setup_returns bookstore-cluster 'SELECT LENGTH(@@sql_mode)' 0
+}
 bookstore() {
   expect "bookstore: one apply of the folder reaches Ready and takes the snapshot" bookstore_is_ready || return
   expect "bookstore: a second apply changes nothing" bookstore_is_unchanged_by_another_apply
   expect "bookstore: the users have their passwords and only their grants" bookstore_users_have_their_grants
+  expect "bookstore: a fault rule drops the reply to a commit" bookstore_loses_a_reply
+  expect "bookstore: realism settings are active when the command returns" bookstore_applies_realism_at_once
   k delete -f "$root/examples/bookstore" --timeout=60s >/dev/null
 }
 

@@ -12,6 +12,8 @@ mod action;
 pub mod cluster_view;
 mod conflicts;
 pub mod failover_timeline;
+mod faults;
+mod instance_queries;
 mod locks;
 mod metrics;
 pub mod restore_points;

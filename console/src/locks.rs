@@ -3,23 +3,16 @@
 //! The data comes from `performance_schema`, over one SQL connection to each instance. The instances are
 //! queried only on request, and all browsers share each result for a short time.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Arc;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crds::cluster::ClusterMode;
 use node_api::NodeStatus;
 use serde::Serialize;
-use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout_at};
 
-use crate::cluster_view::{ClusterView, EndpointView, NodeState};
-use crate::sessions::{ConsoleLogin, ROWS_MAX, SqlRequest, SqlSessions};
+use crate::cluster_view::ClusterView;
+use crate::instance_queries::{InstanceQueries, InstanceSession, SqlRow};
+use crate::sessions::{ConsoleLogin, ROWS_MAX};
 
-/// How long a report is reused.
-const REPORT_LIFETIME: Duration = Duration::from_millis(500);
-/// How long a report waits for the instances.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Row locks are not listed if an instance has more than this many, because listing a lock reads its row.
 const ROW_LOCKS_MAX: u64 = 5_000;
 /// Connection IDs advance in steps of this size, starting at the instance's ordinal plus 1.
@@ -38,8 +31,6 @@ const ROW_LOCKS_SQL: &str = "SELECT LOCK_TYPE, CONCAT_WS('.', OBJECT_SCHEMA, OBJ
     CONCAT_WS(' ', INDEX_NAME, LOCK_DATA), SUBSTRING_INDEX(ENGINE_LOCK_ID, ':', -1), LOCK_MODE, LOCK_STATUS, THREAD_ID, \
     MAX(LOCK_STATUS = 'WAITING') OVER (PARTITION BY SUBSTRING_INDEX(ENGINE_LOCK_ID, ':', -1)) AS awaited \
     FROM performance_schema.data_locks WHERE LOCK_TYPE = 'RECORD' AND THREAD_ID <> 0 ORDER BY awaited DESC";
-
-type SqlRow = Vec<Option<String>>;
 
 /// Body of the response to `GET /v1/locks`.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -92,6 +83,7 @@ struct LockSession {
 }
 
 /// What one instance reported.
+#[derive(Default)]
 struct InstanceLocks {
     row_lock_scope: String,
     rows: Vec<SqlRow>,
@@ -100,36 +92,19 @@ struct InstanceLocks {
 
 /// Queries the instances for their locks.
 #[derive(Default)]
-pub(crate) struct LockMonitor {
-    sessions: Arc<SqlSessions>,
-    /// The unfinished query of each instance. An instance that does not respond gets no further queries.
-    queries: HashMap<String, JoinHandle<Option<InstanceLocks>>>,
-    last_report: Option<(Instant, LockReport)>,
-}
+pub(crate) struct LockMonitor(InstanceQueries<InstanceLocks>);
 
 impl LockMonitor {
     pub(crate) async fn report(&mut self, cluster: &ClusterView, login: &ConsoleLogin) -> LockReport {
-        if let Some((_, report)) = self.last_report.as_ref().filter(|(at, _)| at.elapsed() < REPORT_LIFETIME)
-        {
-            return report.clone();
-        }
-        let instances = || cluster.nodes.iter().filter(|node| node.instance);
-        for node in instances().filter(|node| node.state == NodeState::Ready) {
-            let Some(endpoint) = cluster.endpoints.iter().find(|one| one.name == node.name) else { continue };
-            self.queries.entry(node.name.clone()).or_insert_with(|| {
-                tokio::spawn(query_instance(self.sessions.clone(), login.clone(), endpoint.clone()))
-            });
-        }
-        let deadline = Instant::now() + RESPONSE_TIMEOUT;
         let (mut report, mut entries) = (LockReport::default(), BTreeMap::new());
-        for node in instances() {
-            let Some(locks) = self.finish_query(&node.name, deadline).await else {
-                report.unavailable.push(node.name.clone());
+        for (name, locks) in self.0.run(cluster, login, query_instance).await {
+            let Some(locks) = locks else {
+                report.unavailable.push(name.clone());
                 continue;
             };
             // In multi-master mode, an instance also lists sessions of other instances.
             let instance_of = |connection| match cluster.mode {
-                ClusterMode::SingleMaster => Some(node.name.clone()),
+                ClusterMode::SingleMaster => Some(name.clone()),
                 ClusterMode::MultiMaster => find_instance_of_connection(cluster, connection),
             };
             for (target, session, granted) in
@@ -143,43 +118,23 @@ impl LockMonitor {
                 let sessions = if granted { &mut entry.holders } else { &mut entry.waiters };
                 sessions.insert(session);
             }
-            report.row_locks.insert(node.name.clone(), locks.row_lock_scope);
+            report.row_locks.insert(name.clone(), locks.row_lock_scope.clone());
             report.truncated |= locks.truncated;
         }
         report.locks = entries.into_values().collect();
         report.locks.sort_by_key(|entry| entry.waiters.is_empty());
-        self.last_report = Some((Instant::now(), report.clone()));
-        report
-    }
 
-    async fn finish_query(&mut self, instance: &str, deadline: Instant) -> Option<InstanceLocks> {
-        let result = timeout_at(deadline, self.queries.get_mut(instance)?).await.ok()?;
-        self.queries.remove(instance);
-        result.ok()?
+        report
     }
 }
 
-async fn query_instance(
-    sessions: Arc<SqlSessions>,
-    login: ConsoleLogin,
-    endpoint: EndpointView,
-) -> Option<InstanceLocks> {
-    let (sessions, login, endpoint) = (&sessions, &login, &endpoint);
-    let query = move |sql: &'static str| async move {
-        let request = SqlRequest {
-            session: "locks".into(),
-            endpoint: endpoint.name.clone(),
-            sql: sql.into(),
-            last: false,
-        };
-        sessions.run_statement(request, login, &endpoint.host, endpoint.port).await?.into_rows()
-    };
-    let mut summary = query(SUMMARY_SQL).await?.pop()?.into_iter().flatten();
+async fn query_instance(session: InstanceSession) -> Option<InstanceLocks> {
+    let mut summary = session.query(SUMMARY_SQL).await?.pop()?.into_iter().flatten();
     let (row_lock_scope, row_lock_count) = (summary.next()?, summary.next()?.parse::<u64>().ok()?);
-    let mut rows = query(METADATA_LOCKS_SQL).await?;
+    let mut rows = session.query(METADATA_LOCKS_SQL).await?;
     let mut truncated = rows.len() == ROWS_MAX || row_lock_count > ROW_LOCKS_MAX;
     if (1..=ROW_LOCKS_MAX).contains(&row_lock_count) {
-        let row_locks = query(ROW_LOCKS_SQL).await?;
+        let row_locks = session.query(ROW_LOCKS_SQL).await?;
         truncated |= row_locks.len() == ROWS_MAX;
         rows.extend(row_locks);
     }

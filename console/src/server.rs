@@ -26,6 +26,7 @@ use crate::action::ActionError;
 use crate::cluster_view::ConsoleAction;
 use crate::conflicts::RecentConflicts;
 use crate::failover_timeline::FailoverTimeline;
+use crate::faults::FaultMonitor;
 use crate::locks::LockMonitor;
 use crate::metrics::MetricsSample;
 use crate::restore_points::RestorePoints;
@@ -33,7 +34,7 @@ use crate::sessions::{SqlRequest, SqlSessions};
 use crate::write_trace;
 
 /// The static files: URL path, content type and contents.
-const STATIC_FILES: [(&str, &str, &str); 19] = [
+const STATIC_FILES: [(&str, &str, &str); 20] = [
     ("/", "text/html; charset=utf-8", include_str!("../web/index.html")),
     ("/style.css", "text/css", include_str!("../web/style.css")),
     ("/app.js", "text/javascript", include_str!("../web/app.js")),
@@ -50,6 +51,7 @@ const STATIC_FILES: [(&str, &str, &str); 19] = [
     ("/application.js", "text/javascript", include_str!("../web/application.js")),
     ("/lessons.js", "text/javascript", include_str!("../web/lessons.js")),
     ("/pools.js", "text/javascript", include_str!("../web/pools.js")),
+    ("/faults.js", "text/javascript", include_str!("../web/faults.js")),
     ("/locks.js", "text/javascript", include_str!("../web/locks.js")),
     ("/jobs.js", "text/javascript", include_str!("../web/jobs.js")),
     ("/icon.svg", "image/svg+xml", include_str!("../web/icon.svg")),
@@ -73,6 +75,7 @@ struct ConsoleState {
     sources: SseChannels,
     sessions: SqlSessions,
     locks: Mutex<LockMonitor>,
+    faults: Mutex<FaultMonitor>,
 }
 
 pub(crate) fn router(console: ConsoleConfig, sources: SseChannels) -> Router {
@@ -81,12 +84,14 @@ pub(crate) fn router(console: ConsoleConfig, sources: SseChannels) -> Router {
         sources,
         sessions: SqlSessions::default(),
         locks: Mutex::default(),
+        faults: Mutex::default(),
     });
     let mut app = Router::new()
         .route("/v1/cluster", get(cluster))
         .route("/v1/account", get(get_admin_account))
         .route("/v1/events", get(events))
         .route("/v1/locks", get(get_locks))
+        .route("/v1/faults", get(get_faults))
         .route("/v1/writes/next", get(get_next_write_trace))
         .route("/v1/actions", post(run_action))
         .route("/v1/sql", post(run_sql));
@@ -221,6 +226,12 @@ async fn get_locks(State(state): State<Arc<ConsoleState>>) -> Response {
     let cluster = state.console.cluster.borrow().clone();
     let login = state.console.login.borrow().clone();
     Json(state.locks.lock().await.report(&cluster, &login).await).into_response()
+}
+
+async fn get_faults(State(state): State<Arc<ConsoleState>>) -> Response {
+    let cluster = state.console.cluster.borrow().clone();
+    let login = state.console.login.borrow().clone();
+    Json(state.faults.lock().await.report(&cluster, &login).await).into_response()
 }
 
 async fn get_next_write_trace(State(state): State<Arc<ConsoleState>>) -> Response {

@@ -179,13 +179,38 @@ describe("single-master", () => {
     assert.match(await cluster.page.locator(".endpoint").first().textContent(), new RegExp(`:${status.cluster.port}`));
   });
 
-  test("lessons come first, and sections for the other mode are hidden", async () => {
+  test("the cluster comes first, and sections for the other mode are hidden", async () => {
     await cluster.page.locator("#past").waitFor();
-    const titles = ["Lessons", "Cluster", "Write path", "Locks", "Failovers", "Backtrack and snapshots", "Metrics"];
+    const titles = [
+      "Cluster",
+      "Lessons",
+      "Your application",
+      "Write path",
+      "Locks",
+      "Failovers",
+      "Backtrack and snapshots",
+      "Metrics",
+    ];
     assert.deepEqual(await cluster.sections(), titles);
-    const first = await cluster.page.getByRole("button", { name: "Start lesson" }).first().boundingBox();
-    assert.ok(first.y + first.height < cluster.page.viewportSize().height, "the first lesson is below the fold");
+    const first = await cluster.page.locator(".member.node").first().boundingBox();
+    assert.ok(first.y + first.height < cluster.page.viewportSize().height, "the cluster is below the fold");
     await cluster.offersOtherMode("Two writers update the same row", "multi-master");
+  });
+
+  test("fault rules, a user's errors and the realism settings are shown", async () => {
+    const section = cluster.page.locator("#faults");
+    const sql = (text) => cluster.page.evaluate(async (one) => (await import("./dom.js")).query("cluster", one), text);
+    await sql("CREATE TABLE aimed (id INT); ALTER SYSTEM SIMULATE ERROR 1213 BEFORE WRITE ON aimed");
+    await assert.rejects(sql("INSERT INTO aimed VALUES (1)"), /Deadlock/);
+    await sql("INSERT INTO aimed VALUES (1)");
+    await section.scrollIntoViewIfNeeded();
+    await section.getByRole("row", { name: "ERROR 1213 BEFORE WRITE ON `app`.`aimed` 1 fired" }).waitFor();
+    await section.getByRole("row", { name: /admin .*1213 \(1\) [\d.]+\sm?s/ }).waitFor();
+    await section.getByRole("button", { name: "Apply the settings" }).click();
+    await section.getByText("active settings").waitFor();
+    assert.deepEqual(await sql("SELECT @@borealis_stale_endpoint_seconds"), [["20"]]);
+    await section.getByRole("button", { name: "Turn off" }).click();
+    await section.getByText("off: no simulated").waitFor();
   });
 
   test("the page links to the manual and offers a mysql command without the password", async () => {
@@ -391,7 +416,16 @@ describe("multi-master", () => {
 
   test("the page shows conflicts and does not offer failovers", async () => {
     await cluster.page.locator("#past").waitFor();
-    const titles = ["Lessons", "Cluster", "Write path", "Conflicts", "Locks", "Backtrack and snapshots", "Metrics"];
+    const titles = [
+      "Cluster",
+      "Lessons",
+      "Your application",
+      "Write path",
+      "Conflicts",
+      "Locks",
+      "Backtrack and snapshots",
+      "Metrics",
+    ];
     assert.deepEqual(await cluster.sections(), titles);
     assert.equal(await cluster.page.getByRole("button", { name: /Kill the writer|planned failover/ }).count(), 0);
     await cluster.offersOtherMode("The writer fails", "single-master");

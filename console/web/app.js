@@ -4,6 +4,7 @@ import * as conflicts from "./conflicts.js";
 import * as connect from "./connect.js";
 import { byId, find, say } from "./dom.js";
 import * as failovers from "./failovers.js";
+import * as faults from "./faults.js";
 import * as lessons from "./lessons.js";
 import * as locks from "./locks.js";
 import * as past from "./past.js";
@@ -32,7 +33,7 @@ const on = (name, ...takers) =>
     for (const take of takers) take(now);
   });
 on("cluster", topology.draw, connect.see, writes.see, conflicts.see, failovers.see, past.see, charts.see, lessons.see);
-on("cluster", locks.see);
+on("cluster", locks.see, faults.see);
 on("conflicts", conflicts.draw);
 on("story", failovers.draw, charts.mark, past.hear, lessons.hear);
 on("past", past.draw);

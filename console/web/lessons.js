@@ -17,7 +17,7 @@ import {
 } from "./dom.js";
 import { dropped } from "./dropped.js";
 import { jobQueue } from "./jobs.js";
-import { fate, handOver, KEEPS, pools, RENEWS, restoreEndpoint, STALE, slowEndpoint } from "./pools.js";
+import { fate, handOver, isReadOnly, KEEPS, pools, RENEWS, restoreEndpoint, STALE, slowEndpoint } from "./pools.js";
 import { explained } from "./terms.js";
 import { mend, UNKNOWN, writerOf } from "./topology.js";
 
@@ -306,7 +306,7 @@ const LESSONS = [
         button: "Make the default pool evict on error 1290",
         do: async (lesson) => {
           lesson.at = Date.now();
-          for (const client of lesson.application.clients) client.leaves = ({ error }) => error?.code === 1290;
+          for (const client of lesson.application.clients) client.leaves = isReadOnly;
           await until(() => fate(lesson.application, KEEPS, lesson.at).taken >= 3);
         },
       },

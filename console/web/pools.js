@@ -7,7 +7,8 @@ import { actOrThrow, query } from "./dom.js";
 
 export const KEEPS = "Default pool";
 export const RENEWS = "Evicting pool";
-const READ_ONLY = 1290;
+/** @param {Pick<Answer, "error">} answer */
+export const isReadOnly = ({ error }) => error?.code === 1290 || error?.code === 1836;
 /** For how long the cluster endpoint leads to the old writer during the lesson, in seconds. */
 export const STALE = 8;
 const VARIABLE = "borealis_stale_endpoint_seconds";
@@ -18,7 +19,7 @@ const VARIABLE = "borealis_stale_endpoint_seconds";
  */
 export const pools = (order) => [
   { name: KEEPS, endpoint: "cluster", ask: order("default") },
-  { name: RENEWS, endpoint: "cluster", ask: order("evicting"), leaves: ({ error }) => error?.code === READ_ONLY },
+  { name: RENEWS, endpoint: "cluster", ask: order("evicting"), leaves: isReadOnly },
 ];
 
 /**
@@ -50,7 +51,7 @@ export const handOver = () => actOrThrow("fail_over");
 export function fate(application, pool, since) {
   const all = application.since(since).filter(({ client }) => client === pool);
   return {
-    refused: all.filter(({ error }) => error?.code === READ_ONLY).length,
+    refused: all.filter(isReadOnly).length,
     taken: all.filter(({ error }) => !error).length,
   };
 }

@@ -47,6 +47,15 @@ pub struct RealismSpec {
     /// preset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub instance_class: Option<String>,
+    /// Whether failures look as on Aurora: a replica refuses writes with error 1836, a promoted replica closes its
+    /// connections, and connections to a frozen writer hang. Defaults to false, also with the Aurora preset. It
+    /// has no effect in MultiMaster mode.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub aurora_failures: Option<bool>,
+    /// Whether the cluster has Aurora's default sql_mode, which is empty, and refuses SET GLOBAL. Defaults to
+    /// false, also with the Aurora preset.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub aurora_defaults: Option<bool>,
 }
 
 /// Preset that supplies defaults for the other realism fields. Aurora uses values that are documented or
@@ -68,6 +77,8 @@ const FIELDS: &[(&str, FieldShape)] = &[
     ("minFailoverSeconds", FieldShape::Any),
     ("maxFailoverSeconds", FieldShape::Any),
     ("instanceClass", FieldShape::Any),
+    ("auroraFailures", FieldShape::Any),
+    ("auroraDefaults", FieldShape::Any),
 ];
 
 /// The server variables for failovers and replicas, which apply only in single-master mode.
@@ -78,6 +89,7 @@ pub(crate) const SINGLE_MASTER_PARAMETERS: [&str; 4] = [
     "borealis_max_failover_seconds",
 ];
 
+const FAILURES_PARAMETER: &str = "borealis_aurora_failures";
 /// The server variable that an instance class sets.
 const CONNECTIONS_PARAMETER: &str = "max_connections";
 
@@ -104,6 +116,8 @@ impl RealismSpec {
             min_failover_seconds: Some(6),
             max_failover_seconds: Some(16),
             instance_class: Some("db.t4g.medium".to_owned()),
+            aurora_failures: None,
+            aurora_defaults: None,
         }
     }
 
@@ -126,6 +140,12 @@ impl RealismSpec {
                 Some((name, value)) if FIELDS.iter().any(|(field, _)| *field == name) => {
                     match (name, value.parse::<i32>()) {
                         ("preset" | "instanceClass", _) => (name, Value::from(value)),
+                        ("auroraFailures" | "auroraDefaults", _) => {
+                            let is_on = value
+                                .parse::<bool>()
+                                .map_err(|_| format!("{name} must be true or false, not {value:?}"))?;
+                            (name, Value::from(is_on))
+                        }
                         (_, Ok(number)) => (name, Value::from(number)),
                         (_, Err(_)) => {
                             return Err(format!("{name} must be an integer without a unit, not {value:?}"));
@@ -191,6 +211,7 @@ impl RealismSpec {
                 None => active.push(assignment),
             }
         }
+        active.dedup();
         let active = if active.is_empty() { "none".to_owned() } else { active.join(" ") };
         format!("active settings: {active}{warnings}")
     }
@@ -206,6 +227,8 @@ impl RealismSpec {
             min_failover_seconds,
             max_failover_seconds,
             instance_class,
+            aurora_failures: _,
+            aurora_defaults: _,
         } = self;
         let within = |value: &Option<i32>, limit| value.is_none_or(|value| (0..=limit).contains(&value));
         let at = |field: &str| format!("spec.realism.{field}");
@@ -264,8 +287,27 @@ impl RealismSpec {
             let (assignment, value) = (format!("instanceClass={class}"), max_connections(class)?.to_string());
             Some(EffectiveSetting { assignment, parameter: CONNECTIONS_PARAMETER, value })
         });
-        numbers.chain(class).collect()
+        let switches = [
+            ("auroraFailures", self.aurora_failures, FAILURES_PARAMETER, "ON"),
+            ("auroraDefaults", self.aurora_defaults, "sql_mode", ""),
+            ("auroraDefaults", self.aurora_defaults, "borealis_allow_set_global", "OFF"),
+        ];
+        let switches = switches.into_iter().filter(|(_, is_on, ..)| *is_on == Some(true)).map(
+            |(field, _, parameter, value)| EffectiveSetting {
+                assignment: format!("{field}=true"),
+                parameter,
+                value: value.to_owned(),
+            },
+        );
+        numbers.chain(class).chain(switches).collect()
     }
+}
+
+/// Returns whether these server variables make failures look as on Aurora.
+pub fn has_aurora_failures(parameters: &BTreeMap<String, String>) -> bool {
+    parameters
+        .get(FAILURES_PARAMETER)
+        .is_some_and(|value| ["ON", "1", "TRUE"].contains(&value.to_uppercase().as_str()))
 }
 
 /// Returns the longest simulated failover delay that these server variables allow.

@@ -1886,6 +1886,19 @@ spec:
                   test applications against them. Disabled by default.
                 nullable: true
                 properties:
+                  auroraDefaults:
+                    description: |-
+                      Whether the cluster has Aurora's default sql_mode, which is empty, and refuses SET GLOBAL. Defaults to
+                      false, also with the Aurora preset.
+                    nullable: true
+                    type: boolean
+                  auroraFailures:
+                    description: |-
+                      Whether failures look as on Aurora: a replica refuses writes with error 1836, a promoted replica closes its
+                      connections, and connections to a frozen writer hang. Defaults to false, also with the Aurora preset. It
+                      has no effect in MultiMaster mode.
+                    nullable: true
+                    type: boolean
                   instanceClass:
                     description: |-
                       Aurora instance class, such as db.r6g.large, whose default max_connections is applied to each

@@ -10,7 +10,8 @@ public class Pool {
 
     @java.lang.Override
     public Override adjudicate(SQLException error) {
-      return error.getErrorCode() == 1290 ? Override.MUST_EVICT : Override.CONTINUE_EVICT;
+      int code = error.getErrorCode();
+      return code == 1290 || code == 1792 || code == 1836 ? Override.MUST_EVICT : Override.CONTINUE_EVICT;
     }
   }
 

@@ -15,7 +15,7 @@ if manner == "taught":
 
     @event.listens_for(engine, "handle_error")
     def leave_a_reader(context: sqlalchemy.engine.ExceptionContext) -> None:
-        if context.original_exception.args[0] == 1290:
+        if context.original_exception.args[0] in {1290, 1792, 1836}:
             context.is_disconnect = True
 
 

@@ -16,7 +16,7 @@ import pymysql
 
 DUPLICATE_KEY = 1062
 # Storage is unavailable, conflict, read-only instance, three connection errors, and unknown commit outcome.
-RETRYABLE_ERRORS = {1030, 1213, 1290, 2003, 2006, 2013, 3024}
+RETRYABLE_ERRORS = {1030, 1053, 1213, 1290, 1836, 2003, 2006, 2013, 3024}
 RETRY_SECONDS = 60
 
 

@@ -6,17 +6,10 @@
 //! Invariant: progress is recorded in the database itself, so a worker can be stopped at any point.
 
 pub(crate) mod connection;
-mod databases;
-mod definers;
-mod grants;
 pub(crate) mod import;
 mod import_job;
-mod init_sql;
 mod pass;
-mod script;
 mod sources;
-pub(crate) mod sql;
-mod users;
 mod worker;
 
 use std::collections::{BTreeSet, HashMap};

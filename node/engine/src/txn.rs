@@ -748,6 +748,10 @@ impl StoreTxn for EngineTxn {
         self.write_set.get(key).is_some()
     }
 
+    fn has_written_table(&self, table: u32) -> bool {
+        let prefix = table.to_be_bytes();
+        self.write_set.range(&prefix, None).next().is_some_and(|(key, _)| key.starts_with(&prefix))
+    }
     fn savepoint(&self) -> Savepoint {
         self.write_set.savepoint()
     }

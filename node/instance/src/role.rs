@@ -299,6 +299,9 @@ impl RunningInstance {
                 && writing != now.writer_slot.is_some()
             {
                 (writing, since) = (now.writer_slot.is_some(), Instant::now());
+                if writing && now.takeover.as_ref().is_some_and(|takeover| takeover.from.is_some()) {
+                    server.on_promotion();
+                }
                 server.set_writer(writing);
                 if !writing {
                     server.close_all();

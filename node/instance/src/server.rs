@@ -244,6 +244,13 @@ impl MysqlServer {
             tracing::warn!(%error, "cannot clean up the previous writer's unfinished work now; the cleanup runs later, when a statement needs it");
         }
     }
+    /// Call this when the instance has replaced another writer. Aurora restarts the replica that it promotes.
+    pub(crate) fn on_promotion(&self) {
+        self.backend.instance.faults.user_errors.record_promotion();
+        if integer_variable(&self.backend.instance.variables, "borealis_aurora_failures", 0) != 0 {
+            self.close_all();
+        }
+    }
     pub(crate) fn set_administrator(&self, user: &str, password: &str) {
         self.backend.sessions.set_administrator(user, password);
     }
@@ -259,6 +266,7 @@ impl MysqlServer {
         if let Some(warning) = variables.ineffective_parameters().get(name) {
             tracing::warn!(parameter = name, "{warning}");
         }
+        self.backend.instance.host.on_global_variable_set(variables);
         self.connect_to_lock_server();
         applied.unwrap_or_else(|error| ParameterUpdate::Refused(error.to_string()))
     }

@@ -364,6 +364,9 @@ impl ConnectionRegistry {
     pub fn kill_query(&self, id: u32) -> bool {
         self.find(id).inspect(|entry| entry.inner.lock().interrupt()).is_some()
     }
+    pub fn has_client_left(&self, id: u32) -> bool {
+        self.find(id).is_none_or(|entry| is_disconnected(&entry.socket))
+    }
     /// Closes a connection. Returns false if it does not exist.
     pub fn kill_connection(&self, id: u32) -> bool {
         self.find(id).inspect(|entry| entry.close(CloseReason::Killed, true)).is_some()

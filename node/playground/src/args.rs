@@ -8,6 +8,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use crds::target_time::TargetTime;
 
 use crate::dns_names::Domain;
+use crate::fault_test::TestArgs;
 use crate::object_store::RestoreFromStoreArgs;
 use crate::verify::VerifyArgs;
 
@@ -80,6 +81,14 @@ pub(crate) enum PlaygroundCommand {
         #[arg(short = 'f', long = "file", value_name = "FILE")]
         file: PathBuf,
     },
+    /// Run a program through Aurora's failures on a temporary cluster, and report what it does wrong.
+    ///
+    /// The program must connect to $DATABASE_URL, do the same work in every run, and exit with 0 if it succeeds.
+    /// Exit codes: 0 if no scenario fails, 1 if one does, 2 if the program cannot be tested, 130 if interrupted.
+    #[command(
+        after_help = "Examples:\n  borealis-node playground test --init schema.sql -- python checkout.py\n  borealis-node playground test -f cluster.yaml --setup 'npm run migrate' --junit faults.xml -- npm test"
+    )]
+    Test(Box<TestArgs>),
     /// Kill processes (SIGKILL). The processes stay down until you run `start`.
     ///
     /// If you select the writer as `writer` or by its zone, the command waits for the new writer and reports
@@ -122,7 +131,8 @@ pub(crate) enum PlaygroundCommand {
     Realism {
         /// `aurora` for the preset, `off`, or individual settings, which may also follow `aurora`:
         /// staleEndpointSeconds=10 replicaLagMilliseconds=50 minFailoverSeconds=6 maxFailoverSeconds=16
-        /// instanceClass=db.t4g.medium. The arguments replace all earlier settings.
+        /// instanceClass=db.t4g.medium auroraFailures=true auroraDefaults=true.
+        /// The arguments replace all earlier settings.
         #[arg(value_name = "SETTING")]
         settings: Vec<String>,
     },

@@ -19,6 +19,7 @@ use crate::data_dir::{DataDir, DataDirError, UNPACKED, command_hint};
 use crate::point_in_time;
 use crate::process;
 use crate::snapshots::{self, SnapshotDir, SnapshotError, SnapshotReport, format_size};
+use crate::sql_setup::SqlSetup;
 use crate::status::shell_quote;
 
 /// Copies the current rows of the base backup in `from`, without deleted rows or old versions, to a new base
@@ -182,6 +183,7 @@ pub(crate) fn clone(layout: &DataDir, args: &CloneArgs) -> Result<(), Playground
     };
     // The clone keeps the password, so applications only need to change the port.
     to.copy_password_from(layout)?;
+    SqlSetup::load(layout)?.for_clone().store(&to)?;
     drop(dir_lock);
     let mut up =
         Command::new(process::current_binary().map_err(system_error("locate the borealis-node binary"))?);

@@ -90,6 +90,8 @@ fn client_arguments(
         format!("--port={}", address.port),
         format!("--user={}", credentials.user),
         format!("--database={}", credentials.database),
+        // The client would otherwise take the character set from the locale.
+        "--default-character-set=utf8mb4".to_owned(),
     ];
     arguments.extend(connection.map(OsString::from));
     arguments.extend_from_slice(rest);

@@ -351,7 +351,7 @@ fn build_manifest(
     first: Option<&ContainerInitSettings>,
     options: &ServerOptions,
     environment: EnvLookup<'_>,
-) -> Result<(AuroraClusterManifest, PathBuf), PlaygroundError> {
+) -> Result<(AuroraClusterManifest, manifest::ManifestOrigin), PlaygroundError> {
     let get = |name| value(name, environment).map_err(ContainerError::from);
     let path = get("BOREALIS_MANIFEST")?.map(PathBuf::from);
     let (mut manifest, origin) = manifest::read(path.as_deref(), None)?;
@@ -388,7 +388,7 @@ fn build_manifest(
     let overrides =
         options.parameters.clone().into_iter().map(|(name, value)| (name, IntOrString::Text(value)));
     spec.parameters.extend(overrides);
-    Ok((manifest, path.unwrap_or(origin)))
+    Ok((manifest, origin))
 }
 
 fn invalid_setting(name: &'static str, allowed: &'static str, value: String) -> PlaygroundError {

@@ -6,6 +6,7 @@
 //! DATA_DIR/control.sock       the supervisor's control socket
 //! DATA_DIR/mysql.sock         a container's socket for MySQL clients
 //! DATA_DIR/password           the database administrator's password, readable only by the owner
+//! DATA_DIR/setup.json         the users' passwords and the pending init SQL, readable only by the owner
 //! DATA_DIR/tls/               TLS certificates; clients trust ca.crt
 //! DATA_DIR/storage/NAME/      a storage node's disk
 //! DATA_DIR/storage.new/       replacement disks, during `restore`
@@ -166,6 +167,9 @@ impl DataDir {
     }
     pub(crate) fn password_file(&self) -> PathBuf {
         self.root.join("password")
+    }
+    pub(crate) fn setup_file(&self) -> PathBuf {
+        self.root.join("setup.json")
     }
     pub(crate) fn tls_dir(&self) -> PathBuf {
         self.root.join("tls")
@@ -493,6 +497,8 @@ impl DataDir {
             "playground.json",
             "playground.json.new",
             "playground.json.part",
+            "setup.json",
+            "setup.json.part",
             "lock",
         ] {
             let path = self.root.join(file);

@@ -50,6 +50,8 @@ pub(crate) struct EndpointRoutes {
     pub(crate) instance_names: BTreeMap<u16, String>,
     /// Whether new connections wait, because the cluster is pausing, paused or resuming.
     pub(crate) holds_connections: bool,
+    /// Whether the endpoints stay silent about a failed instance, as a dead host does.
+    pub(crate) has_aurora_failures: bool,
     /// The count of connections, which all endpoints of the cluster share.
     pub(crate) clients: ClientConnections,
 }

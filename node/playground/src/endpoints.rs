@@ -85,7 +85,10 @@ pub(crate) async fn handle_connection(
     let deadline = time::Instant::now() + BACKEND_WAIT_TIMEOUT;
     let Some((target, backend, mut pipe)) = route_connection(&endpoint, &client, &mut routes, deadline).await
     else {
-        return send_unavailable_error(&client, &endpoint);
+        if !routes.borrow().has_aurora_failures {
+            send_unavailable_error(&client, &endpoint);
+        }
+        return;
     };
     // Nothing is ever written to the pipe, so the read completes when the connection closes.
     let mut byte = [0];
@@ -158,10 +161,14 @@ async fn hand_off_socket(handoff: &HandoffSender, client: &StdStream) -> io::Res
 }
 
 /// Completes when another instance becomes the writer. Until then the old writer keeps its connections, and
-/// the storage nodes fence it if necessary.
+/// the storage nodes fence it if necessary. With `auroraFailures`, it keeps them afterwards too.
 async fn wait_for_new_writer(backend: &RouteTarget, routes: &mut watch::Receiver<EndpointRoutes>) {
     // An error means that the playground is shutting down.
-    let _ = routes.wait_for(|now| now.writer.as_ref().is_some_and(|writer| writer != backend)).await;
+    let _ = routes
+        .wait_for(|now| {
+            !now.has_aurora_failures && now.writer.as_ref().is_some_and(|writer| writer != backend)
+        })
+        .await;
 }
 
 /// Sends the client an error packet instead of the server greeting.

@@ -31,6 +31,7 @@ mod endpoint_routing;
 mod endpoints;
 mod failover;
 mod fault_proxy;
+mod fault_test;
 mod instance_list;
 mod listeners;
 mod logs;
@@ -44,6 +45,7 @@ mod process_commands;
 mod process_config;
 mod restore_points;
 mod snapshots;
+mod sql_setup;
 mod startup;
 mod startup_progress;
 mod status;
@@ -95,6 +97,10 @@ pub enum PlaygroundError {
     Failover(#[from] FailoverError),
     #[error(transparent)]
     Connect(#[from] ConnectError),
+    #[error(transparent)]
+    Setup(#[from] sql_setup::SetupError),
+    #[error(transparent)]
+    Test(#[from] fault_test::TestError),
     #[error(
         "the instances exit at startup, so the cluster was stopped. Last lines of the log of {instance}:\n{log}"
     )]
@@ -129,6 +135,7 @@ impl PlaygroundError {
     /// Returns 2 for invalid user input and 1 for any other failure.
     pub fn exit_code(&self) -> u8 {
         match self {
+            PlaygroundError::Test(error) => error.exit_code(),
             PlaygroundError::Manifest(_)
             | PlaygroundError::Layout(
                 DataDirError::NotADataDir { .. }
@@ -154,6 +161,7 @@ impl PlaygroundError {
             | PlaygroundError::Target(_)
             | PlaygroundError::Failover(_)
             | PlaygroundError::Connect(_)
+            | PlaygroundError::Setup(_)
             | PlaygroundError::InstancesCrashed { .. }
             | PlaygroundError::Archive(_)
             | PlaygroundError::Export(_)
@@ -179,7 +187,7 @@ pub fn run(
     check: ParameterValidator,
     export: ExportBackupFn,
 ) -> Result<(), PlaygroundError> {
-    // `up` chooses its own directory, and `validate` and `list` need none.
+    // `up` chooses its own directory, and `validate`, `test` and `list` need none.
     let data_dir = || match &args.data_dir {
         Some(path) => DataDir::at(path),
         None => DefaultDataDirs::from_environment()?.current(),
@@ -195,6 +203,7 @@ pub fn run(
         PlaygroundCommand::Logs(args) => logs::logs(&data_dir()?, args),
         PlaygroundCommand::List(args) => default_dirs::list(args.output),
         PlaygroundCommand::Validate { file } => up::validate(file, check),
+        PlaygroundCommand::Test(test) => Ok(fault_test::run(test, args.data_dir.as_deref(), check)?),
         PlaygroundCommand::Kill(args) => process(ProcessAction::Kill, args),
         PlaygroundCommand::Stop(args) => process(ProcessAction::Stop, args),
         PlaygroundCommand::Start(args) => process(ProcessAction::Start, args),

@@ -1,5 +1,7 @@
 //! Reads a manifest and checks that it is valid and compatible with the existing data.
 
+mod objects;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -59,8 +61,21 @@ pub(crate) fn to_spec_parameters<'a>(
 pub(crate) struct ValidatedManifest {
     pub(crate) manifest: AuroraClusterManifest,
     pub(crate) cluster: ValidatedCluster,
+    pub(crate) origin: ManifestOrigin,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct ManifestOrigin {
     /// The manifest's path, or a description of its source, for error messages.
-    pub(crate) origin: PathBuf,
+    pub(crate) path: PathBuf,
+    /// The content of the file, if the user has passed one.
+    pub(crate) text: Option<String>,
+}
+
+impl ManifestOrigin {
+    pub(crate) fn without_file(path: impl Into<PathBuf>) -> Self {
+        Self { path: path.into(), text: None }
+    }
 }
 
 /// Returns the default manifest without its archive, because the playground's snapshots and clones need none.
@@ -74,7 +89,7 @@ fn default_manifest() -> AuroraClusterManifest {
 pub(crate) fn read(
     path: Option<&Path>,
     last: Option<&PlaygroundMetadata>,
-) -> Result<(AuroraClusterManifest, PathBuf), ManifestError> {
+) -> Result<(AuroraClusterManifest, ManifestOrigin), ManifestError> {
     let Some(path) = path else {
         let from_record = |last: &PlaygroundMetadata| AuroraClusterManifest {
             metadata: ManifestMetadata { name: last.cluster.clone(), ..ManifestMetadata::default() },
@@ -83,16 +98,47 @@ pub(crate) fn read(
         };
         return Ok((
             last.map_or_else(default_manifest, from_record),
-            PathBuf::from("stored or default manifest"),
+            ManifestOrigin::without_file("stored or default manifest"),
         ));
     };
     let read_error = |source| ManifestError::Read { path: path.to_path_buf(), source };
-    if is_standard_input(path) {
-        let (text, origin) = (std::io::read_to_string(std::io::stdin()), PathBuf::from("standard input"));
-        return Ok((parse(&origin, &text.map_err(read_error)?)?, origin));
+    let (text, path) = if is_standard_input(path) {
+        (std::io::read_to_string(std::io::stdin()), PathBuf::from("standard input"))
+    } else {
+        let path =
+            if path.is_dir() { find_cluster_file(path).map_err(read_error)? } else { path.to_path_buf() };
+        (std::fs::read_to_string(&path), path)
+    };
+    let text = text.map_err(read_error)?;
+    Ok((parse(&path, &text)?, ManifestOrigin { path, text: Some(text) }))
+}
+
+fn find_cluster_file(dir: &Path) -> std::io::Result<PathBuf> {
+    let mut clusters = Vec::new();
+    for path in objects::manifest_files(dir)? {
+        for object in objects::objects_in(&std::fs::read_to_string(&path)?) {
+            match object["kind"].as_str() {
+                Some("AuroraCluster") => clusters.push(path.clone()),
+                Some(kind) => warn_if_ignored(kind, &path),
+                None => {}
+            }
+        }
     }
-    let text = std::fs::read_to_string(path).map_err(read_error)?;
-    Ok((parse(path, &text)?, path.to_path_buf()))
+    match clusters.len() {
+        1 => Ok(clusters.remove(0)),
+        count => {
+            Err(std::io::Error::other(format!("the directory has {count} AuroraClusters: pass one file")))
+        }
+    }
+}
+
+fn warn_if_ignored(kind: &str, path: &Path) {
+    if !["ConfigMap", "Secret"].contains(&kind) {
+        print_notice(&format!(
+            "Warning: the {kind} in {} is ignored, because it applies only on Kubernetes.",
+            path.display()
+        ));
+    }
 }
 
 pub(crate) fn is_standard_input(path: &Path) -> bool {
@@ -102,12 +148,7 @@ pub(crate) fn is_standard_input(path: &Path) -> bool {
 fn parse(path: &Path, text: &str) -> Result<AuroraClusterManifest, ManifestError> {
     let (manifest, other_kinds) = manifest::parse_among_other_objects(text)
         .map_err(|errors| ManifestError::Invalid { path: path.to_path_buf(), errors })?;
-    for kind in other_kinds {
-        print_notice(&format!(
-            "Warning: the {kind} in {} is ignored, because the playground reads only the AuroraCluster.",
-            path.display()
-        ));
-    }
+    other_kinds.iter().for_each(|kind| warn_if_ignored(kind, path));
     Ok(manifest)
 }
 
@@ -115,22 +156,22 @@ fn parse(path: &Path, text: &str) -> Result<AuroraClusterManifest, ManifestError
 pub(crate) fn read_from_snapshot(
     path: &Path,
     backup_manifest: &BackupManifest,
-) -> Result<(AuroraClusterManifest, PathBuf), ManifestError> {
+) -> Result<(AuroraClusterManifest, ManifestOrigin), ManifestError> {
     let mut manifest = match &backup_manifest.cluster_manifest {
         Some(text) => parse(path, text)?,
         None => default_manifest(),
     };
     // Drop the backup location, because it belongs to the snapshot's source cluster.
     manifest.spec.backup = None;
-    Ok((manifest, path.to_path_buf()))
+    Ok((manifest, ManifestOrigin::without_file(path)))
 }
 
 /// Validates a manifest and rejects the fields that the playground does not support.
 pub(crate) fn validate_for_playground(
     manifest: AuroraClusterManifest,
-    origin: PathBuf,
+    origin: ManifestOrigin,
 ) -> Result<ValidatedManifest, ManifestError> {
-    let invalid = |errors| ManifestError::Invalid { path: origin.clone(), errors };
+    let invalid = |errors| ManifestError::Invalid { path: origin.path.clone(), errors };
     let cluster = validate(&manifest).map_err(invalid)?;
     if cluster.hibernated {
         let message = "the playground cannot run a hibernated cluster: remove this field".to_owned();
@@ -142,22 +183,13 @@ pub(crate) fn validate_for_playground(
         let error = SpecError { field: "spec.bootstrap".to_owned(), message: message.to_owned() };
         return Err(invalid(vec![error]));
     }
-    let setup = &cluster.setup;
-    let setup_fields = [
-        ("spec.bootstrap.import", setup.import.is_some()),
-        ("spec.bootstrap.initSQL", !setup.scripts.is_empty()),
-        ("spec.databases", !setup.databases.is_empty()),
-        ("spec.users", !setup.users.is_empty()),
-    ];
-    let message = "is supported only on Kubernetes. In the playground, remove this field and run the SQL \
-                   with `borealis-node playground connect < FILE`";
-    let errors: Vec<SpecError> = setup_fields
-        .into_iter()
-        .filter(|(_, is_set)| *is_set)
-        .map(|(field, _)| SpecError { field: field.to_owned(), message: message.to_owned() })
-        .collect();
-    if !errors.is_empty() {
-        return Err(invalid(errors));
+    if cluster.setup.import.is_some() {
+        let message = "is supported only on Kubernetes. In the playground, remove this field and load a dump \
+                       with `borealis-node playground connect < FILE`";
+        return Err(invalid(vec![SpecError {
+            field: "spec.bootstrap.import".to_owned(),
+            message: message.to_owned(),
+        }]));
     }
     Ok(ValidatedManifest { manifest, cluster, origin })
 }
@@ -177,7 +209,7 @@ pub(crate) fn check_parameters(
     let errors: Vec<SpecError> = accepted.cluster.parameters.iter().filter_map(to_error).collect();
     match errors.is_empty() {
         true => Ok(()),
-        false => Err(ManifestError::Invalid { path: accepted.origin.clone(), errors }),
+        false => Err(ManifestError::Invalid { path: accepted.origin.path.clone(), errors }),
     }
 }
 
@@ -211,7 +243,7 @@ pub(crate) fn check_compatible_with_data(
     if errors.is_empty() {
         return Ok(());
     }
-    let (path, data_dir) = (origin.clone(), layout.root().to_path_buf());
+    let (path, data_dir) = (origin.path.clone(), layout.root().to_path_buf());
     Err(ManifestError::IncompatibleWithData { path, data_dir, errors })
 }
 
@@ -222,14 +254,12 @@ mod tests {
     #[test]
     fn fields_that_only_the_operator_applies_are_rejected() {
         let (mut manifest, origin) = read(None, None).expect("the default manifest is valid");
-        manifest
-            .spec
-            .databases
-            .push(crds::setup::DatabaseSpec { name: "reports".into(), ..Default::default() });
+        let import = serde_json::json!({ "import": { "host": "source", "secretName": "login", "databases": ["app"] } });
+        manifest.spec.bootstrap = serde_json::from_value(import).expect("a bootstrap spec");
         let Err(ManifestError::Invalid { errors, .. }) = validate_for_playground(manifest, origin) else {
-            panic!("the playground accepted spec.databases");
+            panic!("the playground accepted spec.bootstrap.import");
         };
-        assert!(errors[0].to_string().starts_with("spec.databases: is supported only on Kubernetes"));
+        assert!(errors[0].to_string().starts_with("spec.bootstrap.import: is supported only on Kubernetes"));
     }
 
     #[test]

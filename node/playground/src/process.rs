@@ -22,16 +22,22 @@ use rustix::process::{Pid, Signal, getpid, getppid, kill_process, set_parent_pro
 ///
 /// Must be called on a thread that outlives the child, such as the supervisor's main thread: the kernel kills
 /// the child when the *thread* that spawned it exits.
-#[allow(unsafe_code)] // There is no safe API for running code between fork and exec.
 pub(crate) fn spawn(
     mut command: Command,
     handoff_receiver: Option<HandoffReceiver>,
     log: File,
 ) -> io::Result<Child> {
-    command.arg0("borealis-node").stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    command.arg0("borealis-node").stdin(Stdio::null());
     if let Some(handoff_receiver) = handoff_receiver {
         command.arg("--side-door").stdin(OwnedFd::from(handoff_receiver));
     }
+    spawn_in_session(command, log)
+}
+
+/// Spawns any program in its own session, with the same lifetime as [`spawn`] gives a child.
+#[allow(unsafe_code)] // There is no safe API for running code between fork and exec.
+pub(crate) fn spawn_in_session(mut command: Command, log: File) -> io::Result<Child> {
+    command.stdout(log.try_clone()?).stderr(log);
     let supervisor = getpid();
     // SAFETY: only async-signal-safe functions may run between fork and exec. The closure calls setsid, prctl
     // and getppid, and builds an error from an errno, which does not allocate.

@@ -27,6 +27,7 @@ use crate::instance_list::{INSTANCES_MAX, InstanceListEntry};
 use crate::managed_process::NodeProcess;
 use crate::ports::{self, PortBlock, PortsError, loopback};
 use crate::process;
+use crate::sql_setup::SqlSetup;
 use crate::status::Credentials;
 use crate::web_console::ConsoleListener;
 
@@ -47,6 +48,7 @@ pub(crate) struct ClusterSetup {
     /// The cluster's manifest, serialized.
     pub(crate) manifest: String,
     pub(crate) credentials: Credentials,
+    pub(crate) sql_setup: SqlSetup,
     /// The binary that all processes run.
     pub(crate) binary: PathBuf,
     /// Addresses of the cluster endpoint and the reader endpoint. Empty in multi-master mode.

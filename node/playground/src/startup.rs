@@ -24,6 +24,7 @@ use crate::ports::{self, PortBlock, PortsError};
 use crate::process;
 use crate::process_config::{self, AllocatedAddresses, ClusterSetup};
 use crate::snapshots::SnapshotDir;
+use crate::sql_setup::SqlSetup;
 use crate::startup_progress::StartupProgress;
 use crate::status::Credentials;
 use crate::supervisor::{self, ShutdownCause};
@@ -65,6 +66,10 @@ impl ReservedCluster {
         let previous_record = layout.record()?;
         if let Some(previous_record) = &previous_record {
             manifest::check_compatible_with_data(&accepted, layout, previous_record)?;
+        }
+        // The background process of `up --detach` finds what the foreground process has stored.
+        if accepted.origin.text.is_some() && args.accepted_manifest.is_none() {
+            SqlSetup::load(layout)?.resolve(&accepted)?.store(layout)?;
         }
         let bootstraps = args.from_snapshot.is_some() || args.store.from_store;
         let from_snapshot =
@@ -185,6 +190,7 @@ impl ReservedCluster {
         let (sender, routes) = watch::channel(EndpointRoutes::default());
         let setup = ClusterSetup {
             pending_restart: <_>::default(),
+            sql_setup: SqlSetup::load(&layout)?,
             console: ConsoleListener {
                 listener: console,
                 key: data_dir::random_password()?,

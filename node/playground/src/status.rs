@@ -24,6 +24,12 @@ pub(crate) struct StatusReport {
     /// Reader endpoint; none in multi-master mode.
     pub(crate) reader: Option<EndpointAddress>,
     pub(crate) credentials: Credentials,
+    /// The password of each account in `spec.users`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) users: BTreeMap<String, String>,
+    /// Whether the manifest's databases, users or init SQL are still being applied.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) applying_setup: bool,
     pub(crate) instances: Vec<InstanceReport>,
     pub(crate) storage: Vec<StorageReport>,
     /// URL of the console, including its access key.
@@ -191,7 +197,7 @@ impl StatusReport {
         let writer = self.mode == ClusterMode::MultiMaster
             || self.instances.is_empty()
             || self.instances.iter().any(writes);
-        writer && self.unready_processes().is_empty()
+        writer && !self.applying_setup && self.unready_processes().is_empty()
     }
 
     pub(crate) fn unready_processes(&self) -> Vec<(String, ProcessState)> {
@@ -200,7 +206,7 @@ impl StatusReport {
         storage.chain(instances).filter(|(_, state)| *state != ProcessState::Ready).collect()
     }
 
-    /// Formats the endpoints, each with a `mysql` command to paste, followed by the parameter warnings.
+    /// Formats the endpoints, each with a `mysql` command to paste, followed by the users and warnings.
     pub(crate) fn format_endpoints(&self) -> String {
         let mut rows = vec![["ENDPOINT", "ADDRESS", "TARGET", "CONNECT"].map(str::to_owned)];
         let mut add = |name: &str, host: &str, port: u16, target: String| {
@@ -220,9 +226,13 @@ impl StatusReport {
         for InstanceReport { name, host, port, .. } in &self.instances {
             add(name, host, *port, name.clone());
         }
-        let warnings: String =
-            self.ineffective_parameters.values().map(|warning| format!("Warning: {warning}.\n")).collect();
-        format!("{}{}{warnings}", format_columns(&rows), if warnings.is_empty() { "" } else { "\n" })
+        let users = self
+            .users
+            .iter()
+            .map(|(name, password)| format!("The password of {name} is {}\n", shell_quote(password)));
+        let warnings = self.ineffective_parameters.values().map(|warning| format!("Warning: {warning}.\n"));
+        let notes: String = users.chain(warnings).collect();
+        format!("{}{}{notes}", format_columns(&rows), if notes.is_empty() { "" } else { "\n" })
     }
 
     pub(crate) fn format_table(&self) -> String {
@@ -376,6 +386,8 @@ pub(crate) mod tests {
                 write_error: None,
             }],
             console: None,
+            users: BTreeMap::new(),
+            applying_setup: false,
             partitions: None,
             hosts: Vec::new(),
             custom_endpoints: Vec::new(),

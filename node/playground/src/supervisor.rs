@@ -12,6 +12,7 @@ mod realism;
 mod reconfigure;
 mod restore;
 mod snapshot_schedule;
+mod sql_setup;
 mod state_publisher;
 
 use std::collections::BTreeSet;
@@ -37,6 +38,7 @@ use crate::control::{self, ControlReplyTarget, ControlRequest, ControlResponse};
 use crate::data_dir::DataDirError;
 use crate::managed_process::{LifecycleState, NodeProcess, RunningProcess, StopReason};
 use crate::process_config::ClusterSetup;
+use crate::sql_setup::{SetupError, SqlSetup};
 use crate::startup_progress::{PROGRESS_INTERVAL, StartupProgress};
 use crate::status::StatusReport;
 use crate::status_watch::watch_node_status;
@@ -80,6 +82,7 @@ enum SupervisorEvent {
         reply_to: ControlReplyTarget,
     },
     RestoreFinished,
+    SqlSetupFinished(Result<SqlSetup, SetupError>),
     Archive(archive::ArchiverEvent),
     /// Timer for checking whether a scheduled snapshot is due.
     ScheduleDue,
@@ -124,6 +127,7 @@ struct Supervisor {
     /// The instance that the cluster endpoint last routed to.
     last_routed_writer: Option<String>,
     announced: bool,
+    has_started_sql_setup: bool,
     /// Reports startup progress. Set only when running in the foreground, until the cluster is ready.
     progress: Option<StartupProgress>,
     /// The error that made the supervisor abandon the start.
@@ -166,6 +170,7 @@ pub(crate) async fn run(
         highest_epoch: 0,
         last_routed_writer: None,
         announced: false,
+        has_started_sql_setup: false,
         progress,
         startup_error: None,
         started: Instant::now(),
@@ -307,6 +312,7 @@ impl Supervisor {
             SupervisorEvent::PasswordDue => self.poll_password_file(),
             SupervisorEvent::ProgressDue => self.report_progress(),
             SupervisorEvent::AutoPauseDue => {}
+            SupervisorEvent::SqlSetupFinished(result) => self.finish_sql_setup(result),
             SupervisorEvent::StartupTimedOut => self.log_unready_processes(),
             SupervisorEvent::Interrupted(by) => {
                 info!(signal = by, "shutting down");

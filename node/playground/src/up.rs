@@ -14,6 +14,7 @@ use crate::control::ControlError;
 use crate::data_dir::{DataDir, DataDirError, command_hint};
 use crate::default_dirs::DefaultDataDirs;
 use crate::manifest::{self, ValidatedManifest};
+use crate::sql_setup::SqlSetup;
 use crate::startup::ReservedCluster;
 use crate::startup_progress::{PROGRESS_INTERVAL, StartupProgress};
 use crate::status::{StatusReport, shell_quote};
@@ -215,7 +216,14 @@ fn not_ready_error(
     PlaygroundError::NotReady {
         cluster: cluster.to_owned(),
         seconds: timeout.as_secs(),
-        missing: lines.collect::<Vec<_>>().join("\n"),
+        missing: lines
+            .chain(
+                report
+                    .filter(|report| report.applying_setup)
+                    .map(|_| "  the init SQL has not finished".to_owned()),
+            )
+            .collect::<Vec<_>>()
+            .join("\n"),
         data_dir: PathBuf::from(layout.root()),
     }
 }
@@ -262,6 +270,7 @@ pub(crate) fn validate(file: &Path, check: ParameterValidator) -> Result<(), Pla
     for (_, warning) in manifest::ignored_fields(&accepted.manifest.spec) {
         print_notice(&format!("Warning: {warning}."));
     }
+    SqlSetup::default().resolve(&accepted)?;
     let cluster = &accepted.cluster;
     print_line(&format!(
         "The manifest is valid: cluster {}, {} mode, instances: {}, storage nodes: {}.",

@@ -5,6 +5,7 @@ mod accounts;
 mod columns;
 mod constraints;
 mod events;
+pub(crate) mod faults;
 mod innodb;
 mod innodb_dictionary;
 mod locks;
@@ -283,6 +284,14 @@ fn server_table_rows(
         "PROCESSLIST" => processes::rows(catalog, ctx, false)?,
         "AURORA_FORWARDING_PROCESSLIST" => processes::rows(catalog, ctx, true)?,
         "REPLICA_HOST_STATUS" => replica_host_status(ctx),
+        "ro_replica_status" => ctx
+            .instance
+            .host
+            .replicas()
+            .into_iter()
+            .map(|r| vec![text(r.server_id), text(r.session_id), Value::Double(r.replica_lag_ms)])
+            .collect(),
+        "BOREALIS_USER_ERRORS" => faults::user_errors(ctx),
         "INNODB_CMP" | "INNODB_CMP_RESET" | "INNODB_CMPMEM" | "INNODB_CMPMEM_RESET" => {
             innodb::compression_rows(table)
         }

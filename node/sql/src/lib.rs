@@ -12,6 +12,7 @@ mod diagnostics;
 mod dml;
 mod events;
 mod explain;
+mod fault_rule_store;
 mod foreign_keys;
 pub mod forward;
 mod fulltext_search;
@@ -36,7 +37,7 @@ pub use node_sql_catalog::accounts::administrator::Administrator;
 pub use node_sql_catalog::plan::IsolationLevel;
 pub use node_sql_catalog::session::cluster_locks;
 pub use node_sql_catalog::storage::export_filter::DroppedDataFilter;
-pub use node_sql_catalog::storage::{encoding, format_versions, row_store};
+pub use node_sql_catalog::storage::{catalog_rows, encoding, format_versions, row_store};
 pub use node_sql_catalog::{
     accounts, column_conversion, context, fault_injection, name_case, parameters, variables,
 };

@@ -4,6 +4,7 @@
 //! changes; error 1213 rolls back the whole transaction. An autocommit statement that loses a commit conflict
 //! is retried a few times (`borealis_autocommit_retries`). Explicit transactions are never retried.
 
+mod alter_system;
 mod background_tasks;
 mod call;
 mod check_table;
@@ -15,6 +16,8 @@ mod events;
 mod execute;
 mod execute_ddl;
 mod failed_ddl_cleanup;
+mod fault_actions;
+mod fault_rules;
 mod forward;
 mod freshness;
 mod garbage_collector;
@@ -45,6 +48,7 @@ use node_locks::Mutex;
 use node_sql_catalog::accounts::{AccountName, AccountPolicy};
 use node_sql_catalog::catalog::{Catalog, ColumnDef};
 use node_sql_catalog::context::{KillSignal, SessionContext};
+use node_sql_catalog::fault_injection::InjectedFault;
 use node_sql_catalog::name_case::fold_name;
 use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::performance_schema::InstrumentedThread;
@@ -165,6 +169,7 @@ pub struct Session {
     /// Whether an UPDATE reports matched rows instead of changed rows as affected (CLIENT_FOUND_ROWS).
     found_rows: bool,
     transaction: TransactionState,
+    faults: fault_rules::SessionFaults,
     /// The catalog version that the current statement was planned for.
     catalog_at_plan: u64,
     /// Whether planning has already waited for the commits that the current statement must see.
@@ -240,6 +245,7 @@ impl Session {
     }
     /// Prepares a statement.
     pub fn prepare(&mut self, sql: &str) -> SqlResult<PreparedStatementInfo> {
+        self.follow_restart().map_err(|error| self.finalize_error(error))?;
         let (first, rest) = self.first_statement(sql);
         if first.trim().is_empty() {
             return Err(SqlError::empty_query());
@@ -255,6 +261,7 @@ impl Session {
         let columns = match &plan.translated.statement {
             Statement::Query(query) => query.columns.clone(),
             Statement::Show(show) => crate::show::columns(show),
+            Statement::InjectFault(InjectedFault::End) => alter_system::ended_rule_columns(),
             _ => Vec::new(),
         };
         let handle = self.next_handle;
@@ -291,6 +298,7 @@ impl Session {
         declared_types: &[ParameterType],
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
+        self.follow_restart().map_err(|error| self.finalize_error(error))?;
         let Some(prepared) = self.prepared.get(&handle).cloned() else {
             return Err(SqlError::unknown_statement(handle.to_string(), "mysqld_stmt_execute"));
         };
@@ -376,6 +384,7 @@ impl Session {
     }
     /// Stores the client's connection attributes.
     pub fn set_attributes(&mut self, attributes: Vec<(String, String)>) {
+        self.faults.is_client &= attributes.iter().all(|(name, _)| name != "borealis_internal");
         if let Some(thread) = &self.thread {
             *thread.attributes.lock() = attributes;
         }
@@ -583,11 +592,18 @@ impl Session {
             return ended;
         }
         let writes = self.slot.lock().txn.as_ref().is_some_and(|txn| txn.has_writes());
+        if writes && self.faults.is_observed {
+            return self.with_commit_faults(|session| session.commit_in_store(true));
+        }
+        self.commit_in_store(writes)
+    }
+
+    fn commit_in_store(&mut self, writes: bool) -> SqlResult<()> {
         let changing = if writes { self.acquire_global_write_lock().map(Some) } else { Ok(None) };
         let _changing = changing.map_err(|error| self.abort_statement(error))?;
         let txn = self.slot.lock().txn.take();
         let result = match txn {
-            Some(txn) if writes => self.engine.commit(txn),
+            Some(txn) if writes => self.engine.commit(txn).map(|()| self.record_commit_for_user()),
             Some(txn) if txn.validates_reads() => txn.commit().map_err(SqlError::from),
             _ => Ok(()),
         };
@@ -609,6 +625,7 @@ impl Session {
         self.transaction.next_isolation = None;
         self.transaction.next_read_only = None;
         self.transaction.savepoints.clear();
+        self.faults.writes.clear();
     }
 
     fn completion(&self) -> StatementCompletion {

@@ -480,6 +480,9 @@ impl StoreTxn for MemoryTxn {
     fn has_written(&self, key: &Key) -> bool {
         self.own.contains_key(key)
     }
+    fn has_written_table(&self, table: u32) -> bool {
+        self.own.keys().any(|key| key.starts_with(&table.to_be_bytes()))
+    }
     fn savepoint(&self) -> Savepoint {
         Savepoint(self.undo.len())
     }

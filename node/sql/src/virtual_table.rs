@@ -126,10 +126,11 @@ impl SystemTableProvider {
         object_filter: &SchemaObjectFilter<'_>,
     ) -> SqlResult<Vec<Vec<Value>>> {
         let view = self.schema.view(&self.context);
-        if table.name == "rds_configuration" {
-            return rds_configuration::rows(&view, &self.context);
+        match table.name.as_str() {
+            "rds_configuration" => rds_configuration::rows(&view, &self.context),
+            "BOREALIS_FAULTS" => information_schema::faults::rules(&view, &self.context),
+            _ => information_schema::rows(table, &view, &self.context, object_filter),
         }
-        information_schema::rows(table, &view, &self.context, object_filter)
     }
 }
 

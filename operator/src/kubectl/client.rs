@@ -6,6 +6,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use crds::cluster::AuroraCluster;
+use node_api::NodeStatus;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt;
@@ -169,6 +170,14 @@ impl Kubectl {
         }
         self.sleep(POLL_INTERVAL);
         Ok(())
+    }
+
+    /// Asks a pod for its status, through the API server's proxy.
+    pub(super) fn node_status(&self, cluster: &AuroraCluster, pod: &str) -> Result<NodeStatus, PluginError> {
+        let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
+        let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}:8080/proxy/v1/status");
+        serde_json::from_str(&self.run(&["get", "--raw", &path, "--request-timeout=5s"])?)
+            .map_err(PluginError::InvalidOutput)
     }
 
     pub(super) fn sleep(&self, length: Duration) {

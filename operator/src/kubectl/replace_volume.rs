@@ -71,16 +71,11 @@ fn wait_for_peers_to_catch_up(
     cluster: &AuroraCluster,
     node: &str,
 ) -> Result<(), PluginError> {
-    let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
     let nodes = cluster.status.clone().unwrap_or_default().storage.nodes;
-    let fetch_status = |name: &str| {
-        let path = format!("/api/v1/namespaces/{namespace}/pods/{name}:8080/proxy/v1/status");
-        let output = kubectl.run(&["get", "--raw", &path, "--request-timeout=5s"])?;
-        match serde_json::from_str(&output).map_err(PluginError::InvalidOutput)? {
-            NodeStatus::Storage(status) => Ok(status),
-            NodeStatus::Instance(_) | NodeStatus::Archive(_) => {
-                Err(PluginError::NoStorageStatus { name: name.to_owned() })
-            }
+    let fetch_status = |name: &str| match kubectl.node_status(cluster, name)? {
+        NodeStatus::Storage(status) => Ok(status),
+        NodeStatus::Instance(_) | NodeStatus::Archive(_) => {
+            Err(PluginError::NoStorageStatus { name: name.to_owned() })
         }
     };
     let voting = || nodes.iter().filter(|one| one.voting);

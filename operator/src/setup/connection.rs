@@ -9,14 +9,13 @@ use std::time::Duration;
 
 use mysql::Conn;
 use node_mysql_client::{CONNECT_TIMEOUT, ConnectionBuilder, TlsPolicy};
+use node_setup::sql::{SqlError, execute};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ParsedCertificate;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
-
-use super::sql::{SqlError, execute};
 
 /// The idle timeout makes the server release the locks of a client that has disappeared.
 const SESSION_SETTINGS: &str =

@@ -23,11 +23,11 @@ use std::time::Duration;
 use crds::setup::{ImportSource, ImportTlsMode};
 use mysql::Conn;
 use node_mysql_client::{ConnectionBuilder, TlsPolicy};
+use node_setup::definers;
+use node_setup::sql::{self, SqlError, execute, quote_name, quote_text};
 use tracing::info;
 
 use super::connection::{Connector, Credentials};
-use super::definers;
-use super::sql::{self, SqlError, execute, quote_name, quote_text};
 pub(crate) use journal::is_complete;
 use journal::{ImportJournal, ImportStage, WARNINGS_TABLE};
 use schema::{ObjectType, SourceSchema, StoredObject};

@@ -6,12 +6,12 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{DeleteParams, ListParams, PostParams};
+use node_setup::sql::digest;
 use serde_json::Value;
 
 use super::StepState;
 use super::import::MISMATCH_EXIT_CODE;
 use super::sources::{SourceError, Sources};
-use super::sql::digest;
 use crate::child_cache::observe_pod;
 use crate::controller::ownership::is_owned;
 

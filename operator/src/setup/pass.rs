@@ -12,15 +12,16 @@ use crds::conditions::ConditionType::{self, DatabasesApplied, Imported, InitSQLA
 use crds::setup::InitScript;
 use mysql::Conn;
 use node_api::MYSQL_PORT;
+use node_setup::databases;
+use node_setup::init_sql::{self, ScriptError, script_source};
+use node_setup::sql::SqlError;
+use node_setup::users::{self, UserError};
 use parking_lot::Mutex;
 
 use super::connection::Connector;
-use super::init_sql::{self, ScriptError};
-use super::sources::{SourceError, Sources, script_source};
-use super::sql::SqlError;
-use super::users::{self, UserError};
+use super::sources::{SourceError, Sources};
 use super::worker::Reporter;
-use super::{SetupTask, databases, import, import_job};
+use super::{SetupTask, import, import_job};
 
 /// Maximum number of failures that a condition's message lists.
 const FAILURES_SHOWN_MAX: usize = 5;

@@ -8,13 +8,13 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::PostParams;
 use kube::core::NamespaceResourceScope;
 use kube::{Api, Client, Resource, ResourceExt};
+use node_setup::init_sql::{LoadedScript, script_source};
+use node_setup::users::Password;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::SetupTask;
 use super::connection::{Credentials, trim_line_break};
-use super::init_sql::LoadedScript;
-use super::users::Password;
 use crate::child_cache::ClusterRef;
 use crate::controller::build::read_secret_value;
 use crate::controller::observe::random_token;
@@ -151,14 +151,6 @@ impl Sources {
                 self.api::<Secret>().create(&PostParams::default(), &secret).await.map_err(failed("create"))
             }
         }
-    }
-}
-
-/// Returns the kind of the object that holds a script, and the reference to it.
-pub(super) fn script_source(script: &InitScript) -> (&'static str, &KeyReference) {
-    match &script.secret_key_ref {
-        Some(reference) => ("Secret", reference),
-        None => ("ConfigMap", script.config_map_key_ref.as_ref().expect("a validated script has one source")),
     }
 }
 

@@ -1,10 +1,10 @@
-{{- if and .Values.crds.create (include "operator.definition.ours" (list . "3f6f2c14dfb17939" "auroraclusters.borealis.dev")) }}
+{{- if and .Values.crds.create (include "operator.definition.ours" (list . "bf3ee577b1c525fc" "auroraclusters.borealis.dev")) }}
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    borealis.dev/fingerprint: "3f6f2c14dfb17939"
+    borealis.dev/fingerprint: "bf3ee577b1c525fc"
   name: auroraclusters.borealis.dev
 spec:
   group: borealis.dev
@@ -1890,6 +1890,19 @@ spec:
                   test applications against them. Disabled by default.
                 nullable: true
                 properties:
+                  auroraDefaults:
+                    description: |-
+                      Whether the cluster has Aurora's default sql_mode, which is empty, and refuses SET GLOBAL. Defaults to
+                      false, also with the Aurora preset.
+                    nullable: true
+                    type: boolean
+                  auroraFailures:
+                    description: |-
+                      Whether failures look as on Aurora: a replica refuses writes with error 1836, a promoted replica closes its
+                      connections, and connections to a frozen writer hang. Defaults to false, also with the Aurora preset. It
+                      has no effect in MultiMaster mode.
+                    nullable: true
+                    type: boolean
                   instanceClass:
                     description: |-
                       Aurora instance class, such as db.r6g.large, whose default max_connections is applied to each

@@ -91,7 +91,8 @@ impl SqlHandler {
         let mut sink = ClientResultSink::new(out, &self.session, self.tracker.as_ref(), self.writable);
         let result = run(&mut self.session, &mut sink);
         self.stats.latency.record(started.elapsed(), 1);
-        sink.finish(result.inspect_err(|error| self.stats.record_error(error.code)))
+        sink.writable &= !self.session.has_simulated_error();
+        sink.finish(result.inspect_err(|error| self.stats.record_error(error.client_code())))
     }
 
     /// Replaces the session with a new one. The old session's transaction is rolled back.

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use node_core::ids::{Incarnation, VersionVector, WriterSlot};
 use node_core::liveness::InstanceHealth;
@@ -15,10 +15,15 @@ use node_sql::fault_injection::InjectedFault;
 use node_sql::format_versions;
 use node_sql::forward::{WriteForwarder, WriteForwardingEndpoint};
 use node_sql::row_store::StoreError;
+use node_sql::variables::GlobalVariables;
 use tracing::warn;
 
 use super::forward::ForwardingConnections;
+use crate::simulated_delays::SimulatedDelays;
 use crate::volume::{READ_TIMEOUT, VolumeHandle};
+
+/// How long fault injection waits for an instance. It exceeds the largest simulated replica lag.
+const INSTANCE_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Implements the SQL layer's host interface from the connection registry and the volume's status.
 pub(super) struct InstanceSqlHost {
@@ -123,10 +128,48 @@ impl SessionHost for InstanceSqlHost {
                 self.volume.disk_faults.inject(fault.clone());
                 Ok(())
             }
-            // Nothing to do here: a replica fault is written to the catalog, and reaches the replicas through
-            // replication.
-            InjectedFault::Replicas(_) => Ok(()),
+            InjectedFault::End => {
+                self.volume.disk_faults.clear();
+                Ok(())
+            }
+            // These faults reach the instances as catalog rows.
+            InjectedFault::Replicas(_) | InjectedFault::Rule(_) => Ok(()),
         }
+    }
+    fn step_down(&self) {
+        self.volume.step_down(false, INSTANCE_TIMEOUT);
+    }
+    fn wait_for_other_instances(&self, kill: &KillSignal) -> Vec<String> {
+        let (applied, began) = (self.engine.applied(), Instant::now());
+        let is_behind = |info: &&InstanceInfo| {
+            info.connected
+                && info.silent_ms == 0
+                && info.name != self.server_id
+                && !info.applied.covers(&applied)
+        };
+        loop {
+            let behind: Vec<String> = self
+                .volume
+                .status()
+                .borrow()
+                .instances
+                .iter()
+                .filter(is_behind)
+                .map(|info| info.name.clone())
+                .collect();
+            if behind.is_empty() || began.elapsed() >= INSTANCE_TIMEOUT || kill.wait(KILL_POLL) {
+                return behind;
+            }
+        }
+    }
+    fn has_client_left(&self, connection: u64) -> bool {
+        self.registry
+            .get()
+            .zip(u32::try_from(connection).ok())
+            .is_some_and(|(registry, id)| registry.has_client_left(id))
+    }
+    fn on_global_variable_set(&self, variables: &GlobalVariables) {
+        self.volume.set_simulated_delays(&SimulatedDelays::from_variables(variables));
     }
     fn storage_nodes(&self) -> u64 {
         self.volume.nodes as u64

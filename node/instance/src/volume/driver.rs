@@ -20,7 +20,8 @@ use node_core::instance::{
 use node_core::quorum::{ClusterMode, Quorum};
 use node_core::wire::{CachedEncoding, ChangeFeedItem, PeerIdentity, Reply, Request, Vote, Wire, WireWriter};
 use node_engine::{COMMIT_TIMEOUT, Engine};
-use node_sql::fault_injection::ReplicaFault;
+use node_sql::catalog_rows::{decode, fault_rules_key, replica_fault_key};
+use node_sql::fault_injection::rules::FaultRuleSet;
 use node_sql::format_versions;
 use node_storage::transport::Sender;
 use tokio::sync::{mpsc, watch};
@@ -434,7 +435,7 @@ impl VolumeDriver {
                 self.engine.apply(&items);
                 self.shared.traces.record_applied(&items);
                 if self.engine.catalog_version() != catalog {
-                    self.detect_replica_fault(&items);
+                    self.follow_fault_requests(&items);
                 }
             }
             InstanceAction::Reset(at) => self.engine.reset(&at),
@@ -474,19 +475,23 @@ impl VolumeDriver {
         }
     }
 
-    /// Activates a simulated replica fault if the catalog changes contain one for this instance.
-    fn detect_replica_fault(&mut self, items: &[ChangeFeedItem]) {
+    /// Starts and ends the simulated faults that the catalog changes request.
+    fn follow_fault_requests(&mut self, items: &[ChangeFeedItem]) {
         let transactions = items.iter().filter_map(|item| match item {
             ChangeFeedItem::Commit(txn) => Some(txn),
             ChangeFeedItem::Advance { .. } => None,
         });
-        let writes = transactions.flat_map(|txn| &txn.writes);
-        let fault =
-            writes.filter_map(|write| ReplicaFault::from_row(&write.key, write.value.as_ref())).last();
-        let is_target = |name: &Option<String>| name.as_ref().is_none_or(|name| *name == self.name);
-        if let Some(fault) = fault.filter(|fault| is_target(&fault.replica)) {
-            warn!(?fault, "ALTER SYSTEM is simulating a failure of this replica");
-            self.replica_faults.inject(fault);
+        for write in transactions.flat_map(|txn| &txn.writes) {
+            if write.key == replica_fault_key() {
+                self.replica_faults.on_row(write.height(), write.value.as_ref(), &self.name);
+            } else if write.key == fault_rules_key()
+                && write
+                    .value
+                    .as_ref()
+                    .is_some_and(|row| decode::<FaultRuleSet>(row).is_ok_and(|set| set.rules.is_empty()))
+            {
+                self.disk_faults.clear();
+            }
         }
     }
 
@@ -508,6 +513,9 @@ impl VolumeDriver {
         self.sync_promotion_tier();
         let (min_ms, max_ms) = self.shared.realism.failover();
         self.machine.set_failover_delay(min_ms, max_ms);
+        if let Some(request) = self.replica_faults.poll(self.machine.applied(), &self.name) {
+            self.handle_event(InstanceEvent::Request(request));
+        }
         if self.replica_faults.is_failing() {
             self.handle_event(InstanceEvent::SuspendFeed);
         }

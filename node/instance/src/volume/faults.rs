@@ -6,13 +6,22 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
+use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 use std::time::{Duration, Instant};
 
-use node_core::ids::StorageId;
+use bytes::Bytes;
+use node_core::ids::{Height, StorageId, VersionVector};
+use node_core::instance::SessionRequest;
+use node_core::wire::{BlockRequest, RowBlock};
 use node_locks::Mutex;
+use node_sql::catalog_rows::{key_after, replica_fault_key};
 use node_sql::fault_injection::{DiskFault, ReplicaFault};
+use tracing::warn;
+
+use super::SessionChannels;
 
 const DISK_SLICE: Duration = Duration::from_millis(100);
+const REPLICA_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const REPLICA_SLICE: Duration = Duration::from_secs(1);
 
 /// An injected fault, with a random value that is stable within each time slice.
@@ -48,6 +57,9 @@ impl DiskFaults {
     pub(crate) fn inject(&self, fault: DiskFault) {
         *self.0.lock() = Some(ActiveFault::new(fault));
     }
+    pub(crate) fn clear(&self) {
+        *self.0.lock() = None;
+    }
     /// Returns whether a fault is in progress.
     pub(super) fn is_active(&self) -> bool {
         self.0.lock().as_ref().is_some_and(|active| active.began.elapsed() < active.fault.duration)
@@ -73,17 +85,72 @@ impl DiskFaults {
 
 /// The fault injected into this replica, if any.
 #[derive(Default)]
-pub(super) struct ReplicaFaults(Option<ActiveFault<ReplicaFault>>);
+pub(super) struct ReplicaFaults {
+    active: Option<ActiveFault<ReplicaFault>>,
+    /// The version of the last catalog row that was read.
+    version: Height,
+    /// The last read of that row from storage, and when it began.
+    poll: Option<(Instant, Receiver<Result<RowBlock, String>>)>,
+}
 
 impl ReplicaFaults {
-    pub(super) fn inject(&mut self, fault: ReplicaFault) {
-        self.0 = Some(ActiveFault::new(fault));
+    /// Follows a version of the catalog row that requests a fault. A request for another replica changes nothing.
+    pub(super) fn on_row(&mut self, version: Height, value: Option<&Bytes>, name: &str) {
+        if version <= self.version {
+            return;
+        }
+        self.version = version;
+        let fault = value.and_then(ReplicaFault::from_row);
+        if fault.as_ref().and_then(|fault| fault.replica.as_ref()).is_none_or(|target| target == name) {
+            warn!(?fault, "ALTER SYSTEM has changed the simulated failure of this replica");
+            (self.active, self.poll) = (fault.map(ActiveFault::new), None);
+        }
     }
+
+    /// Returns a request for the row if one is due. The suspended feed cannot deliver the end of the fault.
+    pub(super) fn poll(
+        &mut self,
+        applied: &VersionVector,
+        name: &str,
+    ) -> Option<SessionRequest<SessionChannels>> {
+        self.active.as_ref()?;
+        if let Some((began, response)) = &self.poll {
+            match response.try_recv() {
+                Ok(Ok(block)) => match block.rows.first().and_then(|row| row.versions.first()) {
+                    Some(row) => self.on_row(row.ver.height, row.value.as_ref(), name),
+                    None => self.active = None,
+                },
+                Err(TryRecvError::Disconnected) if began.elapsed() >= REPLICA_POLL_INTERVAL => {
+                    self.poll = None
+                }
+                Ok(Err(_)) | Err(_) => {}
+            }
+            if self.poll.is_some() {
+                return None;
+            }
+        }
+        let ((sender, response), start) = (sync_channel(1), replica_fault_key());
+        self.poll = Some((Instant::now(), response));
+        let request = BlockRequest {
+            id: 0,
+            end: Some(key_after(&start)),
+            start,
+            reverse: false,
+            bytes_max: u32::MAX,
+            from: applied.clone(),
+            newest: true,
+            at_least: applied.clone(),
+        };
+        Some(SessionRequest::BlockRead(request, sender))
+    }
+
     /// Returns whether the replica simulates a failure, by not applying replicated transactions, in the
     /// current time slice.
     pub(super) fn is_failing(&mut self) -> bool {
-        self.0.take_if(|active| active.began.elapsed() >= active.fault.duration);
-        self.0.as_ref().is_some_and(|active| active.random_fraction(REPLICA_SLICE, 0) < active.fault.fraction)
+        self.active.take_if(|active| active.began.elapsed() >= active.fault.duration);
+        self.active
+            .as_ref()
+            .is_some_and(|active| active.random_fraction(REPLICA_SLICE, 0) < active.fault.fraction)
     }
 }
 

@@ -252,7 +252,10 @@ impl PlaygroundPlatform {
         spec.parameters = manifest::to_spec_parameters(&new.parameters);
         spec.backtrack_window = backtrack_window_spec(new.backtrack_window);
         spec.auto_pause = new.auto_pause.map(|after| AutoPause::from_seconds(after.as_secs()));
-        let accepted = manifest::validate_for_playground(manifest.clone(), PathBuf::from("the request"));
+        let accepted = manifest::validate_for_playground(
+            manifest.clone(),
+            manifest::ManifestOrigin::without_file("the request"),
+        );
         accepted.map(|_| manifest).map_err(|error| PlatformError::InvalidValue(error.to_string()))
     }
 

@@ -71,7 +71,9 @@ impl Platform for PlaygroundPlatform {
             cluster_dir.write_password(password).map_err(PlatformError::backend)?;
         }
         let cluster =
-            manifest::validate_for_playground(manifest, file).map_err(PlatformError::backend)?.cluster;
+            manifest::validate_for_playground(manifest, manifest::ManifestOrigin::without_file(file))
+                .map_err(PlatformError::backend)?
+                .cluster;
         let prepare: FallibleTask = match new.from {
             None => Box::new(|| Ok(())),
             Some(RestoreSource::DbSnapshot(name)) => {

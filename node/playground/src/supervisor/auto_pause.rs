@@ -139,6 +139,7 @@ impl Supervisor {
         };
         !self.restoring
             && self.has_writer()
+            && !self.setup.sql_setup.is_pending
             && self.setup.routes.borrow().stale_writer.is_none()
             && self.instances().all(|one| is_ready(one) || matches!(one.state, LifecycleState::Terminated(_)))
     }

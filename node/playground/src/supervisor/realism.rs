@@ -38,6 +38,7 @@ impl Supervisor {
         if let Err(error) = self.persist_realism(&manifest, before.as_ref()) {
             return self.respond(reply_to, ControlResponse::Rejected(error.to_string()));
         }
+        self.publish_state();
         let text = self.describe_realism(&manifest);
         let requests = self.build_settings_requests(|node_process| {
             node_process.running().is_some_and(|running| !running.paused)

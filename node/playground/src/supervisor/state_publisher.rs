@@ -48,6 +48,7 @@ impl Supervisor {
         }
         routes.instance_names = self.instances().map(|one| (one.number, one.name.clone())).collect();
         routes.holds_connections = self.auto_pause.holds_connections();
+        routes.has_aurora_failures = crds::realism::has_aurora_failures(&self.setup.cluster.parameters);
         routes.clients = self.setup.routes.borrow().clients.clone();
         let epoch = self.highest_epoch;
         self.setup.routes.send_if_modified(|current| {
@@ -79,13 +80,14 @@ impl Supervisor {
             }
             changed
         });
-        if self.announced && self.waiting_for_ready.is_empty() {
+        if self.announced && self.waiting_for_ready.is_empty() && !self.setup.sql_setup.is_pending {
             return;
         }
         let report = self.report();
         if let Some(progress) = &mut self.progress {
             progress.update(&report);
         }
+        self.start_sql_setup(&report);
         if report.is_ready() {
             self.announce_ready(&report);
         }
@@ -125,6 +127,8 @@ impl Supervisor {
             cluster: self.setup.endpoints.first().map(address),
             reader: self.setup.endpoints.get(1).map(address),
             credentials: self.setup.credentials.clone(),
+            users: self.setup.sql_setup.passwords.clone(),
+            applying_setup: self.setup.sql_setup.is_pending && self.instances().next().is_some(),
             instances: Vec::new(),
             storage: Vec::new(),
             console: self.setup.console.url(),

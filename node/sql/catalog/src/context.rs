@@ -18,7 +18,7 @@ use node_sql_types::types::Value;
 use crate::accounts::administrator::Administrator;
 use crate::accounts::sha_crypt::PasswordDigestCache;
 use crate::accounts::{Account, AccountName, AccountUsageTracker};
-use crate::fault_injection::InjectedFault;
+use crate::fault_injection::{InjectedFault, InstanceFaults};
 use crate::performance_schema::PerformanceSchema;
 use crate::plan::{LockedTable, VariableScope};
 use crate::schema::fulltext::RowCountCache;
@@ -101,6 +101,19 @@ pub trait SessionHost: Send + Sync + 'static {
     fn kill(&self, id: u64, connection: bool) -> bool;
     /// Injects a fault into this instance or into its communication with storage nodes.
     fn inject_fault(&self, fault: &InjectedFault) -> SqlResult<()>;
+    /// Gives up the writer role, and returns once this instance accepts no writes.
+    fn step_down(&self) {}
+    /// Waits a few seconds for the running instances to apply this one's commits. Returns the names of those that
+    /// have not.
+    fn wait_for_other_instances(&self, _kill: &KillSignal) -> Vec<String> {
+        Vec::new()
+    }
+    /// Returns whether the client has closed a connection whose statement is still running.
+    fn has_client_left(&self, _connection: u64) -> bool {
+        false
+    }
+    /// Applies the global variables that configure the process, before SET GLOBAL returns.
+    fn on_global_variable_set(&self, _variables: &GlobalVariables) {}
     /// Returns the number of storage nodes. ALTER SYSTEM SIMULATE treats each as one disk.
     fn storage_nodes(&self) -> u64;
     /// Returns `(name, value)` rows for SHOW GLOBAL STATUS, in addition to the counters that sessions
@@ -131,6 +144,7 @@ pub struct InstanceState {
     pub tables_being_filled: Mutex<HashSet<(String, String)>>,
     pub deadlock_log: Arc<DeadlockLog>,
     pub named_locks: NamedLocks,
+    pub faults: InstanceFaults,
     pub table_locks: MetadataLockManager,
     /// The locks that hold across instances. Set at startup, and only in multi-master mode.
     pub cluster_locks: OnceLock<Arc<ClusterLocks>>,
@@ -162,6 +176,7 @@ impl InstanceState {
             tables_in_ddl: Mutex::default(),
             tables_being_filled: Mutex::default(),
             named_locks: NamedLocks::default(),
+            faults: InstanceFaults::default(),
             table_locks: MetadataLockManager::default(),
             cluster_locks: OnceLock::new(),
             row_counts: RowCountCache::default(),

@@ -3,14 +3,22 @@
 //! The host process injects faults that affect this instance. A replica failure is requested on the writer
 //! but happens on the replica, so the request is replicated as a catalog row.
 
+pub mod rules;
+pub mod trace;
+pub mod user_errors;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use node_locks::Mutex;
 use node_sql_types::error::{SqlError, SqlResult};
 use serde::{Deserialize, Serialize};
 
-use crate::storage::catalog_rows::{decode, encode, replica_fault_key};
-use crate::storage::row_store::Key;
+use self::rules::{FaultRule, FaultRuleSet};
+use self::user_errors::UserErrorStats;
+use crate::storage::catalog_rows::{decode, encode};
 
 /// A fault requested by ALTER SYSTEM.
 #[derive(Clone, Debug, PartialEq)]
@@ -21,6 +29,19 @@ pub enum InjectedFault {
     Replicas(ReplicaFault),
     /// Storage nodes appear slow or unavailable to this instance.
     Disks(DiskFault),
+    Rule(FaultRule),
+    /// ALTER SYSTEM END SIMULATION.
+    End,
+}
+
+/// The state of fault injection that an instance's sessions share.
+#[derive(Default)]
+pub struct InstanceFaults {
+    /// The rules, with the catalog version at which they were read.
+    pub rules: Mutex<Option<(u64, Arc<FaultRuleSet>)>>,
+    /// The number of simulated zero-downtime restarts.
+    pub restarts: AtomicU64,
+    pub user_errors: UserErrorStats,
 }
 
 /// `SIMULATE … READ REPLICA FAILURE`.
@@ -67,13 +88,9 @@ impl ReplicaFault {
             u64::try_from((unix_time() + self.duration).as_millis()).map_err(SqlError::internal)?;
         encode(end_time_ms, &ReplicaFaultRow { fault: self.clone(), end_time_ms })
     }
-    /// Decodes a simulated replica failure from the catalog row that requests it. Returns `None` for any
-    /// other row, or if the fault has expired.
-    pub fn from_row(key: &Key, value: Option<&Bytes>) -> Option<ReplicaFault> {
-        if *key != replica_fault_key() {
-            return None;
-        }
-        let ReplicaFaultRow { fault, end_time_ms } = decode(value?).ok()?;
+    /// Decodes a simulated replica failure from the catalog row that requests it. Returns `None` if the fault has expired.
+    pub fn from_row(value: &Bytes) -> Option<ReplicaFault> {
+        let ReplicaFaultRow { fault, end_time_ms } = decode(value).ok()?;
         let duration = Duration::from_millis(end_time_ms).checked_sub(unix_time())?;
         Some(ReplicaFault { duration, ..fault })
     }

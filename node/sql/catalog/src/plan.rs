@@ -500,7 +500,7 @@ pub struct DeleteTarget {
 }
 
 /// A fully qualified table name.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct TableName {
     pub database: String,
     pub table: String,

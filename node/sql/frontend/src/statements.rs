@@ -2,6 +2,8 @@
 
 use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::catalog::{Routine, Trigger, check_identifier_length};
+use node_sql_catalog::fault_injection::InjectedFault;
+use node_sql_catalog::fault_injection::rules::FaultRule;
 use node_sql_catalog::plan::{
     AccountChange, AlterAction, AssignmentTarget, BindParameterSource, CallStatement, Ddl, ExplainStatement,
     GetDiagnostics, InstrumentationChange, LimitOffset, LockStatement, Query, RoleSelection, SetItem,
@@ -175,7 +177,8 @@ impl Binder<'_> {
             | Statement::Show(Show::CreateProgram { database, .. }) => {
                 self.fill_default_database(database)?
             }
-            Statement::Ddl(Ddl::Truncate(name)) => self.fill_default_database(&mut name.database)?,
+            Statement::InjectFault(InjectedFault::Rule(FaultRule { table: Some(name), .. }))
+            | Statement::Ddl(Ddl::Truncate(name)) => self.fill_default_database(&mut name.database)?,
             Statement::Ddl(Ddl::Rename(pairs)) => {
                 for name in pairs.iter_mut().flat_map(|(from, to)| [from, to]) {
                     self.fill_default_database(&mut name.database)?;

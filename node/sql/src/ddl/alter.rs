@@ -82,7 +82,8 @@ impl DdlExecutor<'_> {
         }
         let replaced = table.columns.iter().any(|column| is_column_replaced(&column.name, &request.parts));
         let needs_rebuild = replaced || request.parts.iter().any(|action| requires_rebuild(&table, action));
-        let algorithm = AlterAlgorithm::for_actions(&table, &draft, actions, self.foreign_key_checks);
+        let algorithm =
+            AlterAlgorithm::for_actions(&table, &draft, actions, self.foreign_key_checks, self.strict);
         algorithm.check_requested_clauses(actions)?;
         let copied = algorithm.copies_rows();
         let zeros = if copied { self.zero_dates() } else { AllowedZeroDates::ALL };

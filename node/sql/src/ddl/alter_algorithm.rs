@@ -12,6 +12,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnType;
 
 const TYPE_CHANGE_REASON: &str = "Cannot change column type INPLACE";
+const NULL_CONVERSION_REASON: &str = "cannot silently convert NULL values, as required in this SQL_MODE";
 const FOREIGN_KEY_REASON: &str = "Adding foreign keys needs foreign_key_checks=OFF";
 
 /// The cheapest InnoDB algorithm for a change, with MySQL's reason where it gives one.
@@ -32,6 +33,7 @@ impl AlterAlgorithm {
         new: &TableDef,
         actions: &[AlterAction],
         foreign_keys: bool,
+        is_strict: bool,
     ) -> Self {
         let needs = |action: &AlterAction| match action {
             AlterAction::AddColumn(column, _) => algorithm_for_new_column(column),
@@ -42,7 +44,13 @@ impl AlterAlgorithm {
                 let moves = *position != ColumnPosition::Default && now != Some(position_in_table);
                 let nullable = now.map_or(column.nullable, |now| new.columns[now].nullable);
                 let rebuilds = moves || before.nullable != nullable;
-                let least = if rebuilds { Self::InPlace } else { Self::Instant };
+                let least = match rebuilds {
+                    true if before.nullable && !nullable && !is_strict => {
+                        Self::Copy(Some(NULL_CONVERSION_REASON))
+                    }
+                    true => Self::InPlace,
+                    false => Self::Instant,
+                };
                 algorithm_for_type_change(&before.ty, &column.ty, is_indexed(old, old_name)).max(least)
             }
             AlterAction::AddIndex(spec) if spec.fulltext => {

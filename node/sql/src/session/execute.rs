@@ -8,7 +8,7 @@ use std::time::Instant;
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::Catalog;
 use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::fault_injection::InjectedFault;
+
 use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::plan::{
     AssignmentTarget, BindParameterSource, Delete, ExplainFormat, ExplainStatement, GetDiagnostics,
@@ -40,6 +40,19 @@ const ER_DUP_ENTRY: u16 = 1062;
 
 impl Session {
     pub(super) fn execute_statement(
+        &mut self,
+        statement: &Statement,
+        values: BindValues<'_>,
+        sink: &mut dyn ResultSink,
+    ) -> SqlResult<()> {
+        if self.faults.is_observed {
+            return self
+                .with_statement_faults(statement, |session| session.dispatch(statement, values, sink));
+        }
+        self.dispatch(statement, values, sink)
+    }
+
+    fn dispatch(
         &mut self,
         statement: &Statement,
         values: BindValues<'_>,
@@ -123,10 +136,7 @@ impl Session {
                 return self.execute_get_diagnostics(file_requested, values, sink);
             }
             Statement::Program(program) => self.run_program(program, sink)?,
-            Statement::InjectFault(InjectedFault::Replicas(fault)) => {
-                self.with_ddl_executor(|executor| executor.inject_replica_fault(fault))?;
-            }
-            Statement::InjectFault(fault) => self.context.instance.host.inject_fault(fault)?,
+            Statement::InjectFault(fault) => self.alter_system(fault, sink)?,
             Statement::Locking(lock) => self.execute_lock_statement(lock)?,
             Statement::Handler(HandlerStatement::Read(run_query)) => {
                 return self.execute_handler_read(run_query, sink);
@@ -446,15 +456,20 @@ impl Session {
         } else {
             0
         };
+        // A statement that hangs or fails at its commit must not hold up the others of a group.
+        let may_join_groups = retries > 0 && !self.faults.is_observed;
         let mut tries = 0;
+        let writes =
+            if retries > 0 && self.faults.is_observed { self.faults.writes.clone() } else { Vec::new() };
 
         loop {
             self.context.session.lock().statement.reserved_auto_increment.clear();
-            match self.try_dml_once(statement, values, retries > 0) {
-                Err(error) if error.is_conflict() && tries < retries => tries += 1,
+            match self.try_dml_once(statement, values, may_join_groups) {
+                Err(error) if error.is_conflict() && tries < retries && !self.faults.has_failed => tries += 1,
                 result => return result,
             }
             self.context.session.lock().reset_for_retry();
+            self.faults.writes.clone_from(&writes);
         }
     }
 

@@ -11,7 +11,7 @@ use node_sql_catalog::session::forwarding::{
     ForwardRequestError, ForwardedSession, WriteForwarder, WriteForwardingEndpoint,
 };
 use node_sql_catalog::session::xa::XaStatement;
-use node_sql_catalog::storage::row_store::StoreError;
+use node_sql_catalog::storage::row_store::{ReadFreshness, StoreError, TxnOptions};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, Value};
 
@@ -20,6 +20,7 @@ use super::plan_cache::PlanCache;
 use super::temporary::changes_only_local_tables;
 use super::{ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion};
 use crate::connection::BindValues;
+use crate::fault_rule_store::FaultRuleStore;
 use crate::forward::{
     ForwardRequest, ForwardResponseChunk, ForwardedCondition, ForwardedSessionState, decode_message,
     encode_message,
@@ -28,6 +29,9 @@ use crate::session::store::is_local_id;
 
 /// The variable that enables write forwarding. The writer does not get it, so it never forwards a statement again.
 const READ_CONSISTENCY: &str = "aurora_replica_read_consistency";
+
+/// Starts the request that counts a match of a fault rule. The rule's ID follows, and the response is one byte.
+const COUNT_MATCH_PREFIX: &[u8] = b"count fault match ";
 
 fn not_forwardable_error() -> SqlError {
     SqlError::unsupported("operation with write forwarding")
@@ -251,14 +255,35 @@ impl Session {
         }
     }
 
+    /// Asks the writer to count a match on this replica, and returns whether the rule fires.
+    pub(super) fn count_match_on_writer(&self, id: u64) -> SqlResult<bool> {
+        let (request, mut fires) = ([COUNT_MATCH_PREFIX, &id.to_be_bytes()].concat(), false);
+        let sent = self.connect_to_writer(ReadFreshness::Local)?.send_request(
+            &request,
+            &self.interrupt.kill,
+            &mut |response| {
+                fires = response == [1];
+                Ok(())
+            },
+        );
+        sent.map(|()| fires).map_err(|error| SqlError::internal(format!("{error:?}")))
+    }
+
+    fn connect_to_writer(&self, freshness: ReadFreshness) -> SqlResult<Box<dyn WriteForwarder>> {
+        let address = WriteForwardingEndpoint::read_current(
+            &*self.store,
+            TxnOptions { freshness, ..self.txn_options() },
+        )?;
+        self.context
+            .instance
+            .host
+            .connect_to_writer(&address.ok_or_else(|| SqlError::new(1429, "There is no writer yet"))?)
+    }
+
     fn forwarder(&mut self) -> SqlResult<&mut dyn WriteForwarder> {
         let forwarder = match self.forwarder.take() {
             Some(forwarder) => forwarder,
-            None => {
-                let address = WriteForwardingEndpoint::read_current(&*self.store, self.txn_options())?;
-                let address = address.ok_or_else(|| SqlError::new(1429, "There is no writer yet"))?;
-                self.context.instance.host.connect_to_writer(&address)?
-            }
+            None => self.connect_to_writer(ReadFreshness::Global)?,
         };
         Ok(&mut **self.forwarder.insert(forwarder))
     }
@@ -389,6 +414,10 @@ impl ForwardedStatementHandler {
         opened: impl FnOnce(Arc<SessionInterrupt>),
         send: &mut dyn FnMut(&[u8]) -> SqlResult<()>,
     ) -> SqlResult<()> {
+        if let Some(id) = request.strip_prefix(COUNT_MATCH_PREFIX).and_then(|id| id.try_into().ok()) {
+            let rules = FaultRuleStore { store: &*self.sessions.store, instance: &self.sessions.instance };
+            return send(&[rules.count_match(u64::from_be_bytes(id))?.into()]);
+        }
         let (request, mut values) = decode_message::<ForwardRequest>(request)?;
         let session = match &mut self.session {
             Some(session) => session,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use node_sql_catalog::fault_injection::{InjectedFault, trace};
 use node_sql_catalog::plan::{Show, Statement};
 use node_sql_catalog::storage::row_store::ReadFreshness;
 use node_sql_types::error::SqlResult;
@@ -39,7 +40,13 @@ impl Session {
     /// Waits for all acknowledged commits and returns true, if the session's consistency level promises them.
     fn catch_up(&self) -> SqlResult<bool> {
         let session = self.context.session.lock();
-        if session.variables.required_read_freshness(self.has_forwarded_write) == ReadFreshness::Local {
+        // In `playground test`, a replica lags only in the scenario that asks for it, so that results are repeatable.
+        let hides_lag = trace::is_enabled()
+            && session.variables.get("borealis_replica_lag_milliseconds")?.text() == "0"
+            && !self.store.is_writable();
+        if session.variables.required_read_freshness(self.has_forwarded_write) == ReadFreshness::Local
+            && !hides_lag
+        {
             return Ok(false);
         }
         let killed = session.kill.flag();
@@ -49,21 +56,35 @@ impl Session {
     }
 }
 
+/// Lists the exceptions, so that a new kind of statement waits.
 fn reads_catalog_when_run(statement: &Statement) -> bool {
     match statement {
-        Statement::CallProcedure(_)
-        | Statement::Ddl(_)
-        | Statement::Event(_)
-        | Statement::Use(_)
-        | Statement::SetRole(_) => true,
-        Statement::Show(show) => matches!(
-            show,
-            Show::CreateTable { .. }
-                | Show::CreateDatabase { .. }
-                | Show::CreateProgram { .. }
-                | Show::Grants { .. }
-                | Show::CreateUser { .. }
-        ),
-        _ => false,
+        Statement::Show(
+            Show::InnodbStatus | Show::Volume | Show::Warnings { .. } | Show::WarningCount { .. },
+        ) => false,
+        Statement::InjectFault(fault) => matches!(fault, InjectedFault::Rule(_)),
+        // The plan records the stored objects that these use.
+        Statement::Query(_)
+        | Statement::SelectInto(..)
+        | Statement::Explain(_)
+        | Statement::Insert(_)
+        | Statement::Update(_)
+        | Statement::Delete(_)
+        | Statement::Set(_)
+        | Statement::Do(_)
+        | Statement::Kill { .. } => false,
+        // These act on the session's or the instance's state, or plan their own statement.
+        Statement::Transaction(_)
+        | Statement::Xa(_)
+        | Statement::Locking(_)
+        | Statement::Handler(_)
+        | Statement::Prepare { .. }
+        | Statement::Execute { .. }
+        | Statement::Deallocate(_)
+        | Statement::GetDiagnostics(_)
+        | Statement::Instrumentation(_)
+        | Statement::Flush { .. }
+        | Statement::NoOp => false,
+        _ => true,
     }
 }

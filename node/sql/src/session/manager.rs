@@ -13,6 +13,7 @@ use node_sql_catalog::session::forwarding::WriteForwardingEndpoint;
 use node_sql_catalog::storage::row_store::RowStore;
 use node_sql_types::error::{SqlError, SqlResult};
 
+use super::fault_rules::SessionFaults;
 use crate::connection::QueryEngine;
 use crate::schema::SchemaCache;
 use crate::virtual_table::SystemTableProvider;
@@ -81,6 +82,7 @@ impl SessionManager {
         let mut session = self.create_session(connection_id, user, client_host, account)?;
         self.instance.usage.open_connection(&account_name, &rules)?;
         session.limits = Some((account_name, rules));
+        session.faults = SessionFaults::for_client(&self.instance);
         if let Some(database) = database {
             session.use_database(database)?;
         }
@@ -153,6 +155,7 @@ impl SessionManager {
             interrupt,
             found_rows: false,
             transaction: TransactionState::default(),
+            faults: SessionFaults::default(),
             catalog_at_plan: 0,
             is_caught_up: false,
             plans: PlanCache::default(),

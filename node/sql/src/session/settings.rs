@@ -102,15 +102,29 @@ impl Session {
         Ok(found)
     }
 
+    /// On Aurora, no account has the privileges for SET GLOBAL.
+    fn check_scope_allowed(&self, scope: VariableScope) -> SqlResult<()> {
+        if scope == VariableScope::Global
+            && !self.context.session.lock().variables.is_enabled("borealis_allow_set_global")
+        {
+            return Err(SqlError::specific_access_denied_error("SUPER or SYSTEM_VARIABLES_ADMIN"));
+        }
+        Ok(())
+    }
+
     fn set_variable(&mut self, scope: VariableScope, name: &str, to: AssignedValue) -> SqlResult<()> {
         let level = ["aurora_mm_session_consistency_level", "aurora_replica_read_consistency"];
         if self.in_transaction() && level.contains(&name) {
             let text = format!("Variable '{name}' cannot be changed while a transaction is open");
             return Err(SqlError::new(1568, text));
         }
+        self.check_scope_allowed(scope)?;
         self.check_isolation_assignment(name, &to)?;
         let before = self.autocommit();
         self.context.session.lock().set_variable(scope, name, to)?;
+        if scope == VariableScope::Global {
+            self.context.instance.host.on_global_variable_set(&self.context.instance.variables);
+        }
         if name == "autocommit" && !before && self.autocommit() {
             // MySQL commits the open transaction when autocommit is switched on.
             self.commit()?;
@@ -136,6 +150,7 @@ impl Session {
             self.transaction.next_read_only = read_only.or(self.transaction.next_read_only);
             return Ok(());
         };
+        self.check_scope_allowed(scope)?;
         // A session-level setting overrides an earlier one for the next transaction.
         if scope == VariableScope::Session && !self.transaction.is_explicit {
             self.transaction.next_isolation = self.transaction.next_isolation.filter(|_| isolation.is_none());

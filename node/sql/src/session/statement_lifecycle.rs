@@ -38,9 +38,13 @@ impl Session {
             sink.set_timeouts(read, write);
             session.variables.profiling().then(Instant::now)
         };
-        let result = self
-            .run_with_retry(sql, bound, sink)
-            .map_err(|error| self.add_expression_to_range_error(error, sql));
+        self.faults.begin_statement();
+        let mut result = self.follow_restart().and_then(|()| self.run_with_retry(sql, bound, sink));
+        if self.faults.is_disconnecting {
+            result = Err(SqlError::disconnect());
+        }
+        let result =
+            result.map_err(|error| self.finalize_error(self.add_expression_to_range_error(error, sql)));
         memory_budget::end_statement();
         if let Some(begun) = profiled.filter(|_| !is_show_profile(sql)) {
             let mut session = self.context.session.lock();
@@ -147,6 +151,7 @@ impl Session {
         if self.should_forward(&plan.translated.statement)? {
             return self.forward(sql, values, sink);
         }
+        self.load_fault_rules(sql, &plan)?;
         let converter = {
             let variables = &self.context.session.lock().variables;
             ParameterConverter { zone: variables.zone(), charset: variables.charsets().0 }

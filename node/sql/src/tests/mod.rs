@@ -55,7 +55,10 @@ impl SessionHost for SingleWriterHost {
         false
     }
     fn inject_fault(&self, fault: &InjectedFault) -> SqlResult<()> {
-        Err(SqlError::new(1105, format!("{fault:?}")))
+        match fault {
+            InjectedFault::Crash | InjectedFault::Disks(_) => Err(SqlError::new(1105, format!("{fault:?}"))),
+            _ => Ok(()),
+        }
     }
     fn storage_nodes(&self) -> u64 {
         6

@@ -150,7 +150,15 @@ impl SqlError {
     }
     /// Returns whether this is the error for writing to a read-only instance.
     pub fn is_read_only_server(&self) -> bool {
-        *self == Self::read_only_server()
+        *self == Self::read_only_server() || *self == Self::read_only_mode()
+    }
+    /// Not an error that a client receives: the server closes the connection without a reply.
+    pub fn disconnect() -> Self {
+        Self::new(0, "connection closed by the server")
+    }
+    /// Returns the code that the client sees, which is 2013 for a lost connection.
+    pub fn client_code(&self) -> u16 {
+        if self.code == 0 { 2013 } else { self.code }
     }
     pub fn deadlock() -> Self {
         let error = Self::new(1213, "Deadlock found when trying to get lock; try restarting transaction");

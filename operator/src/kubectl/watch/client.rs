@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use crds::cluster::ClusterMode;
 use mysql::Conn;
 use mysql::prelude::Queryable;
+use node_setup::sql::{SqlError, execute};
 
 use super::endpoints::LocalEndpoint;
 use crate::setup::connection::Credentials;
-use crate::setup::sql::{SqlError, execute};
 
 /// How long to wait for the response to a write before reconnecting.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -11,13 +11,13 @@ use futures::future::join_all;
 use k8s_openapi::api::core::v1::{Service, ServiceSpec};
 use mysql::Conn;
 use node_mysql_client::{ConnectionBuilder, TlsPolicy};
+use node_setup::sql::SqlError;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::kubectl::client::Kubectl;
 use crate::kubectl::error::PluginError;
 use crate::kubectl::forwarder::{Forwarder, StaleConnections, bind};
 use crate::setup::connection::{Credentials, start_relay};
-use crate::setup::sql::SqlError;
 
 /// The timeout for a direct TCP connection. It is short, because a Service that still routes to a deleted pod drops
 /// the first packet, and TCP would retransmit it only after a second.

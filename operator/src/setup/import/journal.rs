@@ -2,10 +2,10 @@
 
 use crds::setup::ImportProgress;
 use mysql::Conn;
+use node_setup::sql::{self, SqlError, execute, query, quote_text};
 use serde::{Deserialize, Serialize};
 
 use super::{ImportError, failed_to};
-use crate::setup::sql::{self, SqlError, execute, query, quote_text};
 
 const JOURNAL: &str = "borealis_operator.import_progress";
 const JOURNAL_COLUMNS: &str = "id INT PRIMARY KEY, entry TEXT NOT NULL";

@@ -4,13 +4,13 @@
 use std::time::{Duration, Instant};
 
 use mysql::Conn;
+use node_setup::sql::{RawRow, SqlError, execute, for_each_row, quote_name, quote_text};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::journal::ImportJournal;
 use super::schema::Table;
 use super::verify::{TableChecksum, describe_row, identifying_columns};
 use super::{ImportError, failed_to};
-use crate::setup::sql::{RawRow, SqlError, execute, for_each_row, quote_name, quote_text};
 
 /// An INSERT is sent once it has reached this size or number of rows.
 const BATCH_BYTES: usize = 1 << 20;

@@ -1,13 +1,11 @@
 //! Reads the definitions of the source's tables, views and stored programs.
 
 use mysql::Conn;
+use node_setup::grants::{ALL, Grants};
+use node_setup::sql::{SqlError, execute, query, query_row, quote_name, quote_text, without_auto_increment};
 
 use super::rows::Column;
 use super::{ImportError, failed_to};
-use crate::setup::grants::{ALL, Grants};
-use crate::setup::sql::{
-    SqlError, execute, query, query_row, quote_name, quote_text, without_auto_increment,
-};
 
 #[derive(Debug)]
 pub(super) struct Table {

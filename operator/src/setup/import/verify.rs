@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use mysql::Conn;
+use node_setup::sql::{RawRow, SqlError, quote_text};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::rows::{Column, ValueFormat, scan};
 use super::schema::Table;
-use crate::setup::sql::{RawRow, SqlError, quote_text};
 
 /// The search for a row divides the table into this many buckets, and keeps the rows of one bucket in memory.
 const BUCKETS: u64 = 1 << 16;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::context::KillSignal;
 use crate::storage::catalog_rows::{decode, forwarding_endpoint_key, stamp};
-use crate::storage::row_store::{ReadFreshness, ReadMode, RowStore, TxnOptions};
+use crate::storage::row_store::{ReadMode, RowStore, TxnOptions};
 
 /// The address and secret with which replicas forward writes to the writer. Stored in a catalog row that
 /// clients cannot read.
@@ -66,7 +66,7 @@ impl WriteForwardingEndpoint {
     }
     /// Reads the current writer's endpoint from the catalog.
     pub fn read_current(store: &dyn RowStore, options: TxnOptions) -> SqlResult<Option<Self>> {
-        let mut txn = store.begin(TxnOptions { freshness: ReadFreshness::Global, ..options });
+        let mut txn = store.begin(options);
         txn.begin_statement()?;
         let decode_endpoint = |row: Bytes| Ok(Self { writer_term: stamp(&row), ..decode(&row)? });
         txn.get(&forwarding_endpoint_key(), ReadMode::Latest)?.map(decode_endpoint).transpose()

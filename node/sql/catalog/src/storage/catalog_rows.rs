@@ -28,6 +28,7 @@ const KIND_FAULT: u8 = 13;
 const KIND_FORWARDING_ENDPOINT: u8 = 14;
 const KIND_RDS_CONFIGURATION: u8 = 20;
 const KIND_VOLUME_SETTINGS: u8 = 21;
+const KIND_FAULT_RULES: u8 = 22;
 
 const SCAN_BATCH_ROWS: usize = 200;
 
@@ -124,6 +125,9 @@ pub fn replica_fault_key() -> Key {
     catalog_key(KIND_FAULT, &[])
 }
 
+pub fn fault_rules_key() -> Key {
+    catalog_key(KIND_FAULT_RULES, &[])
+}
 /// Returns the key of the row that holds the writer's write-forwarding endpoint.
 pub fn forwarding_endpoint_key() -> Key {
     catalog_key(KIND_FORWARDING_ENDPOINT, &[])

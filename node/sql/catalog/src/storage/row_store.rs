@@ -532,6 +532,7 @@ pub trait StoreTxn: Send {
     fn intend_write(&mut self, _key: &Key) {}
     /// Returns whether the transaction has written or deleted a key.
     fn has_written(&self, key: &Key) -> bool;
+    fn has_written_table(&self, table: u32) -> bool;
     /// Returns a savepoint at the transaction's current state.
     fn savepoint(&self) -> Savepoint;
     /// Undoes every change made since the savepoint. Locks are kept, except those of undone inserts.

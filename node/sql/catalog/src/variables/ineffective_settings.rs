@@ -19,6 +19,7 @@ const UNSUPPORTED_MODES: SqlMode = SqlMode::PAD_CHAR_TO_FULL_LENGTH.union(SqlMod
 
 /// Variables that configure failovers and replicas, which a multi-master cluster does not have.
 const SINGLE_MASTER_VARIABLES: &[&str] = &[
+    "borealis_aurora_failures",
     "borealis_max_failover_seconds",
     "borealis_min_failover_seconds",
     "borealis_replica_lag_milliseconds",

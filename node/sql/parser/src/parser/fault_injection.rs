@@ -1,7 +1,8 @@
-//! Parsing of Aurora's fault injection queries (`ALTER SYSTEM …`).
+//! Parsing of Aurora's fault injection queries and of fault rules (`ALTER SYSTEM …`).
 
 use std::time::Duration;
 
+use node_sql_catalog::fault_injection::rules::{FaultAction, FaultEvent, FaultRule, FaultTiming};
 use node_sql_catalog::fault_injection::{DiskFault, InjectedFault, ReplicaFault};
 use node_sql_types::error::{SqlError, SqlResult};
 
@@ -29,7 +30,14 @@ impl Parser<'_> {
             self.skip_any_keyword(&["INSTANCE", "DISPATCHER", "NODE"]);
             return Ok(InjectedFault::Crash);
         }
-        let share = self.parse_after_keyword("SIMULATE", Self::parse_percentage)?;
+        if self.skip_word("END SIMULATION") {
+            return Ok(InjectedFault::End);
+        }
+        self.expect_word("SIMULATE")?;
+        if !matches!(self.peek(), TokenKind::Int(_) | TokenKind::Decimal(_)) {
+            return self.parse_fault_rule().map(InjectedFault::Rule);
+        }
+        let share = self.parse_percentage()?;
         self.expect_word("PERCENT")?;
         if self.skip_word("READ REPLICA FAILURE") {
             let named = self.skip_word("TO") && !self.skip_word("ALL");
@@ -59,6 +67,25 @@ impl Parser<'_> {
             delay,
             duration: self.parse_for_interval()?,
         }))
+    }
+
+    fn parse_fault_rule(&mut self) -> SqlResult<FaultRule> {
+        let action = match self.parse_if_keyword("ERROR", Self::parse_unsigned)? {
+            Some(code) => FaultAction::Error(u16::try_from(code).unwrap_or(u16::MAX)),
+            None => self.expect_one_of(&FaultAction::KEYWORDS)?,
+        };
+        let timing = self.expect_one_of(&FaultTiming::KEYWORDS)?;
+        let mut rule = FaultRule::new(action, timing, self.expect_one_of(&FaultEvent::KEYWORDS)?);
+        rule.table = self.parse_if_keyword("ON", Self::parse_table_name)?;
+        rule.if_exists = rule.table.is_some() && self.skip_word("IF EXISTS");
+        rule.pattern = self.parse_if_keyword("LIKE", Self::parse_identifier_or_string)?;
+        rule.user = self.parse_if_keyword("FOR USER", Self::parse_identifier_or_string)?;
+        rule.skip = self.parse_if_keyword("SKIP", Self::parse_unsigned)?.unwrap_or(rule.skip);
+        rule.times = self.parse_if_keyword("TIMES", Self::parse_unsigned)?.unwrap_or(rule.times);
+        if self.is_word("FOR") {
+            rule.lifetime = self.parse_for_interval()?;
+        }
+        rule.validate().map(|()| rule)
     }
 
     /// Parses a percentage and returns it as a fraction between 0 and 1.

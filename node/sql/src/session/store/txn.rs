@@ -185,6 +185,9 @@ impl StoreTxn for SessionTxn {
     fn has_written(&self, key: &Key) -> bool {
         self.volume.has_written(key)
     }
+    fn has_written_table(&self, table: u32) -> bool {
+        self.volume.has_written_table(table)
+    }
     fn savepoint(&self) -> Savepoint {
         Savepoint((self.local.records.len() << VOLUME_SAVEPOINT_BITS) | self.volume.savepoint().0)
     }

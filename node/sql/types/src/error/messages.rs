@@ -119,6 +119,8 @@ messages! {
     1290 secure_file_priv_denied() "The MySQL server is running with the --secure-file-priv option so it cannot execute this statement"
     /// The instance is read-only.
     1290 read_only_server() "The MySQL server is running with the --read-only option so it cannot execute this statement"
+    /// The form of error 1290 that Aurora MySQL 3 reports.
+    1836 read_only_mode() "Running in read-only mode"
     1291 duplicated_value_in_type(name, twin, kind) "Column '{name}' has duplicated value '{twin}' in {kind}"
     1292 truncated_wrong_value(text) "Truncated incorrect DOUBLE value: '{text}'"
     1294 invalid_on_update(name) "Invalid ON UPDATE clause for '{name}' column"

@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 /// Why a statement failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum SqlError {
+pub enum SqlError {
     #[error("error {code}: {message}")]
     Server { code: u16, message: String },
     #[error("the connection failed: {0}")]
@@ -36,7 +36,7 @@ impl From<mysql::Error> for SqlError {
 impl SqlError {
     /// Returns whether the statement may have taken effect: the connection was lost, the storage did not
     /// answer (1030, 1180, 3024), or the statement was interrupted (1053, 1317).
-    pub(super) fn has_unknown_outcome(&self) -> bool {
+    pub fn has_unknown_outcome(&self) -> bool {
         matches!(
             self,
             SqlError::Connection(_) | SqlError::Server { code: 1030 | 1053 | 1180 | 1317 | 3024, .. }
@@ -44,13 +44,13 @@ impl SqlError {
     }
 
     /// Returns whether a retry may succeed. That includes a lock wait timeout (1205), a conflict (1213) and a
-    /// writer that has become a replica (1290).
-    pub(super) fn is_transient(&self) -> bool {
-        self.has_unknown_outcome() || matches!(self, SqlError::Server { code: 1205 | 1213 | 1290, .. })
+    /// writer that has become a replica (1290, 1836).
+    pub fn is_transient(&self) -> bool {
+        self.has_unknown_outcome() || matches!(self, SqlError::Server { code: 1205 | 1213 | 1290 | 1836, .. })
     }
 
     /// Removes the server's message, which can quote the statement.
-    pub(super) fn redacted(self) -> SqlError {
+    pub fn redacted(self) -> SqlError {
         match self {
             SqlError::Server { code, .. } => SqlError::Server {
                 code,
@@ -62,11 +62,11 @@ impl SqlError {
 }
 
 /// The values of a row as the server sent them; `None` is NULL.
-pub(super) type RawRow = Vec<Option<Vec<u8>>>;
+pub type RawRow = Vec<Option<Vec<u8>>>;
 
 /// Runs a statement and passes each row to `visit`. Unlike the driver's `query_drop`, this function also
 /// reports an error that follows the first result. If `visit` fails, the connection must be closed.
-pub(super) fn for_each_row<E: From<SqlError>>(
+pub fn for_each_row<E: From<SqlError>>(
     connection: &mut Conn,
     statement: &str,
     mut visit: impl FnMut(RawRow) -> Result<(), E>,
@@ -87,15 +87,12 @@ fn raw_row(row: Row) -> RawRow {
     row.unwrap_raw().into_iter().map(bytes).collect()
 }
 
-pub(crate) fn execute(connection: &mut Conn, statement: &str) -> Result<(), SqlError> {
+pub fn execute(connection: &mut Conn, statement: &str) -> Result<(), SqlError> {
     for_each_row(connection, statement, |_| Ok(()))
 }
 
 /// Returns the first `N` columns of each row as text. NULL becomes an empty string.
-pub(super) fn query<const N: usize>(
-    connection: &mut Conn,
-    statement: &str,
-) -> Result<Vec<[String; N]>, SqlError> {
+pub fn query<const N: usize>(connection: &mut Conn, statement: &str) -> Result<Vec<[String; N]>, SqlError> {
     let mut rows = Vec::new();
     for_each_row(connection, statement, |row| {
         let values = row.into_iter().take(N).map(|value| String::from_utf8(value.unwrap_or_default()));
@@ -108,15 +105,12 @@ pub(super) fn query<const N: usize>(
 }
 
 /// Like [`query`], for a statement that returns one row.
-pub(super) fn query_row<const N: usize>(
-    connection: &mut Conn,
-    statement: &str,
-) -> Result<[String; N], SqlError> {
+pub fn query_row<const N: usize>(connection: &mut Conn, statement: &str) -> Result<[String; N], SqlError> {
     query(connection, statement)?.pop().ok_or(SqlError::UnexpectedResult("no row"))
 }
 
 /// Returns all values of a result, each followed by a line break.
-pub(super) fn query_bytes(connection: &mut Conn, statement: &str) -> Result<Vec<u8>, SqlError> {
+pub fn query_bytes(connection: &mut Conn, statement: &str) -> Result<Vec<u8>, SqlError> {
     let mut bytes = Vec::new();
     for_each_row(connection, statement, |row| {
         for value in row {
@@ -130,17 +124,13 @@ pub(super) fn query_bytes(connection: &mut Conn, statement: &str) -> Result<Vec<
 
 /// Waits briefly for a named lock, which the server releases when the session ends. Returns whether the
 /// session got it.
-pub(super) fn try_lock(connection: &mut Conn, name: &str) -> Result<bool, SqlError> {
+pub fn try_lock(connection: &mut Conn, name: &str) -> Result<bool, SqlError> {
     let [result] = query_row(connection, &format!("SELECT GET_LOCK({}, 5)", quote_text(name)))?;
     Ok(result == "1")
 }
 
 /// Creates a table in the operator's database unless it exists. `table` includes the database.
-pub(super) fn ensure_journal_table(
-    connection: &mut Conn,
-    table: &str,
-    columns: &str,
-) -> Result<(), SqlError> {
+pub fn ensure_journal_table(connection: &mut Conn, table: &str, columns: &str) -> Result<(), SqlError> {
     match execute(connection, &format!("SELECT 1 FROM {table} LIMIT 0")) {
         Err(SqlError::Server { code: 1049 | 1146, .. }) => {}
         other => return other,
@@ -149,17 +139,17 @@ pub(super) fn ensure_journal_table(
     execute(connection, &format!("CREATE TABLE IF NOT EXISTS {table} ({columns}) COLLATE utf8mb4_bin"))
 }
 
-pub(super) fn quote_name(name: &str) -> String {
+pub fn quote_name(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
 /// Returns a string literal for a session without the SQL mode `NO_BACKSLASH_ESCAPES`.
-pub(super) fn quote_text(text: &str) -> String {
+pub fn quote_text(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''").replace('\0', "\\0"))
 }
 
 /// Returns the SHA-256 hash of a list of byte strings, in hexadecimal.
-pub(super) fn digest(parts: &[&[u8]]) -> String {
+pub fn digest(parts: &[&[u8]]) -> String {
     let mut hash = Sha256::new();
     for part in parts {
         hash.update((part.len() as u64).to_le_bytes());
@@ -169,7 +159,7 @@ pub(super) fn digest(parts: &[&[u8]]) -> String {
 }
 
 /// Removes the table option `AUTO_INCREMENT=N` from a table's definition, because inserts change it.
-pub(super) fn without_auto_increment(definition: &str) -> String {
+pub fn without_auto_increment(definition: &str) -> String {
     match definition.split_once(" AUTO_INCREMENT=") {
         Some((before, after)) => {
             format!("{before}{}", after.trim_start_matches(|char: char| char.is_ascii_digit()))

@@ -14,7 +14,7 @@ pub(super) use session_state::{LostState, plan_replay};
 /// A script that cannot be run.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {problem}")]
-pub(super) struct ParseError {
+pub struct ParseError {
     line: usize,
     problem: &'static str,
 }

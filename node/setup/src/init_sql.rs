@@ -6,6 +6,7 @@
 //!   statement is sent again only if that is known to be safe, or if a person has asked for it.
 //! - The session holds a named lock, so a new session starts only after the previous one has ended.
 
+use crds::setup::{InitScript, KeyReference};
 use mysql::Conn;
 
 use super::definers;
@@ -25,7 +26,7 @@ const JOURNAL_COLUMNS: &str = "name VARCHAR(63) PRIMARY KEY,
 const LOCK: &str = "borealis_operator.init_sql";
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ScriptError {
+pub enum ScriptError {
     #[error(transparent)]
     Parse(#[from] ParseError),
     #[error("line {line}: {error}")]
@@ -53,7 +54,7 @@ pub(super) enum ScriptError {
 }
 
 impl ScriptError {
-    pub(super) fn is_transient(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         match self {
             ScriptError::Statement { error, .. } | ScriptError::Journal(error) => error.is_transient(),
             other => matches!(other, ScriptError::Locked),
@@ -62,14 +63,15 @@ impl ScriptError {
 }
 
 /// A script and its text. It has no `Debug`, because the text may come from a Secret.
-pub(super) struct LoadedScript {
-    pub(super) name: String,
-    pub(super) text: String,
-    pub(super) is_secret: bool,
+#[derive(Clone, serde::Serialize, serde::Deserialize)]
+pub struct LoadedScript {
+    pub name: String,
+    pub text: String,
+    pub is_secret: bool,
 }
 
 impl LoadedScript {
-    pub(super) fn digest(&self) -> String {
+    pub fn digest(&self) -> String {
         digest(&[self.text.as_bytes()])
     }
 
@@ -80,14 +82,14 @@ impl LoadedScript {
 }
 
 /// Returns the name of each completed script, and the hash of the text that it had.
-pub(super) fn completed_scripts(connection: &mut Conn) -> Result<Vec<[String; 2]>, SqlError> {
+pub fn completed_scripts(connection: &mut Conn) -> Result<Vec<[String; 2]>, SqlError> {
     sql::ensure_journal_table(connection, JOURNAL, JOURNAL_COLUMNS)?;
     query(connection, &format!("SELECT name, completed_digest FROM {JOURNAL} WHERE completed_digest <> ''"))
 }
 
 /// Keeps a failed script from starting again if the journal has lost its row. The script would otherwise repeat the
 /// changes that a backtrack was meant to undo.
-pub(super) fn hold_if_undone(connection: &mut Conn, script: &LoadedScript) -> Result<(), SqlError> {
+pub fn hold_if_undone(connection: &mut Conn, script: &LoadedScript) -> Result<(), SqlError> {
     let (name, marker) = (quote_text(&script.name), script.undone_marker());
     execute(
         connection,
@@ -96,7 +98,7 @@ pub(super) fn hold_if_undone(connection: &mut Conn, script: &LoadedScript) -> Re
 }
 
 /// Runs the statements of a script that have not run yet, in a new session. The journal table must exist.
-pub(super) fn run(mut connection: Conn, script: &LoadedScript, database: &str) -> Result<(), ScriptError> {
+pub fn run(mut connection: Conn, script: &LoadedScript, database: &str) -> Result<(), ScriptError> {
     let statements = script::parse(&script.text)?;
     if !sql::try_lock(&mut connection, LOCK)? {
         return Err(ScriptError::Locked);
@@ -391,5 +393,13 @@ impl ScriptRunner<'_> {
     fn update_journal(&mut self, assignments: &str) -> Result<(), SqlError> {
         let name = quote_text(&self.script.name);
         execute(&mut self.connection, &format!("UPDATE {JOURNAL} SET {assignments} WHERE name = {name}"))
+    }
+}
+
+/// Returns the kind of the object that holds a script, and the reference to it.
+pub fn script_source(script: &InitScript) -> (&'static str, &KeyReference) {
+    match &script.secret_key_ref {
+        Some(reference) => ("Secret", reference),
+        None => ("ConfigMap", script.config_map_key_ref.as_ref().expect("a validated script has one source")),
     }
 }

@@ -5,7 +5,7 @@ use mysql::Conn;
 
 use super::sql::{SqlError, execute, query, quote_name, quote_text};
 
-pub(super) fn apply(connection: &mut Conn, database: &DatabaseSpec) -> Result<(), SqlError> {
+pub fn apply(connection: &mut Conn, database: &DatabaseSpec) -> Result<(), SqlError> {
     let columns = "schema_name, default_character_set_name, default_collation_name";
     let existing = query(connection, &format!("SELECT {columns} FROM information_schema.schemata"))?;
     let existing = existing.into_iter().find(|[name, _, _]| *name == database.name);

@@ -12,7 +12,7 @@ const PASSWORD_HASH: &str = "*626F7265616C69732D706C616365686F6C646572";
 
 /// Creates a placeholder with all privileges on `databases`, unless the account exists. Returns whether it did.
 /// `definer` is `user@host`, without quotes.
-pub(super) fn create_placeholder(
+pub fn create_placeholder(
     connection: &mut Conn,
     definer: &str,
     databases: &[String],
@@ -35,7 +35,7 @@ pub(super) fn create_placeholder(
 }
 
 /// Drops the account if it is a placeholder, and returns whether it was. `account` is SQL text.
-pub(super) fn drop_placeholder(connection: &mut Conn, account: &str) -> Result<bool, SqlError> {
+pub fn drop_placeholder(connection: &mut Conn, account: &str) -> Result<bool, SqlError> {
     match query_bytes(connection, &format!("SHOW CREATE USER {account}")) {
         Ok(definition) if String::from_utf8_lossy(&definition).contains(PASSWORD_HASH) => {
             execute(connection, &format!("DROP USER {account}")).map(|()| true)

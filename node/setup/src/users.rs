@@ -19,14 +19,14 @@ const GRANTS_JOURNAL: &str = "borealis_operator.managed_grants";
 const GRANTS_JOURNAL_COLUMNS: &str = "name VARCHAR(32), host VARCHAR(255), PRIMARY KEY (name, host)";
 
 /// A user's password. It has no `Debug`, so that it cannot be logged.
-pub(super) struct Password {
-    pub(super) text: String,
+pub struct Password {
+    pub text: String,
     /// Identifies the version of the Secret.
-    pub(super) version: String,
+    pub version: String,
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum UserError {
+pub enum UserError {
     #[error(transparent)]
     Account(#[from] SqlError),
     /// The account exists and has its password.
@@ -36,7 +36,7 @@ pub(super) enum UserError {
 
 /// Locks the managed accounts that `users` no longer lists, and stops managing them. Returns the name, host
 /// and hash of the other managed accounts.
-pub(super) fn lock_removed(
+pub fn lock_removed(
     connection: &mut Conn,
     users: &[UserSpec],
     administrator: &str,
@@ -58,7 +58,7 @@ pub(super) fn lock_removed(
 }
 
 /// Creates or updates an account. `managed` is the result of [`lock_removed`].
-pub(super) fn apply(
+pub fn apply(
     connection: &mut Conn,
     user: &UserSpec,
     password: &Password,

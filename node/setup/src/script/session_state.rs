@@ -86,7 +86,7 @@ fn is_name(token: &Token<'_>) -> bool {
 
 /// A statement that needs session state which cannot be restored.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct LostState {
+pub struct LostState {
     pub(crate) set_on_line: usize,
     pub(crate) used_on_line: usize,
 }

@@ -6,19 +6,19 @@ use crds::setup::GrantSpec;
 
 use super::sql::{SqlError, quote_name};
 
-pub(super) const ALL: &str = "ALL PRIVILEGES";
+pub const ALL: &str = "ALL PRIVILEGES";
 const GRANT_OPTION: &str = "GRANT OPTION";
 
 /// The privileges and roles of an account.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Grants {
+pub struct Grants {
     /// The privileges by object, both spelled as in `SHOW GRANTS`.
-    pub(super) privileges: BTreeMap<String, BTreeSet<String>>,
+    pub privileges: BTreeMap<String, BTreeSet<String>>,
     roles: Vec<String>,
 }
 
 impl Grants {
-    pub(super) fn parse<'a>(lines: impl IntoIterator<Item = &'a str>) -> Grants {
+    pub fn parse<'a>(lines: impl IntoIterator<Item = &'a str>) -> Grants {
         let mut grants = Grants::default();
         for line in lines.into_iter().filter_map(|line| line.strip_prefix("GRANT ")) {
             let granted = split_outside_quotes(line, " TO ")[0];
@@ -38,7 +38,7 @@ impl Grants {
         grants
     }
 
-    pub(super) fn from_spec(specs: &[GrantSpec]) -> Grants {
+    pub fn from_spec(specs: &[GrantSpec]) -> Grants {
         let mut grants = Grants::default();
         for GrantSpec { privileges, database, table } in specs {
             let object = match table {
@@ -56,7 +56,7 @@ impl Grants {
 
     /// Returns the statements that turn these grants of `account` into `desired`. They leave the privileges
     /// that the account keeps in place, except when `ALL` is reduced to a list.
-    pub(super) fn changes_to(&self, desired: &Grants, account: &str) -> Vec<String> {
+    pub fn changes_to(&self, desired: &Grants, account: &str) -> Vec<String> {
         let has = |grants: &Grants, object: &str, name: &str| {
             let names = grants.privileges.get(object);
             names.is_some_and(|names| names.contains(name) || (names.contains(ALL) && name != GRANT_OPTION))
@@ -80,7 +80,7 @@ impl Grants {
 
 /// Returns a wider form of a `REVOKE` that failed because its table or column was dropped. Older images check that
 /// the table exists unless the statement includes `CREATE`, and that each named column exists.
-pub(super) fn widen_revoke(statement: &str, error: &SqlError) -> Option<String> {
+pub fn widen_revoke(statement: &str, error: &SqlError) -> Option<String> {
     let [name, rest] = split_outside_quotes(statement.strip_prefix("REVOKE ")?, " ON ")[..] else {
         return None;
     };

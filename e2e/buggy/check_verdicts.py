@@ -1,0 +1,143 @@
+"""Checks that fault rules and `playground test` find the bugs of these programs, and accuse no corrected one.
+
+usage: check_verdicts.py TARGET_DIRECTORY [NAME...], where NAME is rules, shop, bank or tickets
+With FULL=1, a buggy program runs through all scenarios, and not only the one that must expose it.
+"""
+
+import contextlib
+import io
+import json
+import os
+import runpy
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+from typing import Any
+
+import sqlalchemy
+
+HERE = Path(__file__).resolve().parent
+EXAMPLES = HERE.parents[1] / "examples"
+TARGET = Path(sys.argv[1]).resolve()
+PLAYGROUND = [str(TARGET / (os.environ.get("PROFILE") or "debug") / "borealis-node"), "playground"]
+PROGRAMS = {
+    "shop": [sys.executable, "shop.py"],
+    "bank": [str(TARGET / "buggy/bank")],
+    "tickets": ["node", "tickets.mjs"],
+}
+# The program, its bug, the scenario that exposes the bug, and the expected problem.
+BUGS = [
+    ("shop", "new-key-per-attempt", "lost-reply", "applied-twice"),
+    ("shop", "no-deadlock-retry", "deadlock", "unhandled-error"),
+    ("shop", "ignores-errors", "lost-commit", "silently-lost"),
+    ("shop", "evicts-only-1290", "failover", "old-writer"),
+    ("shop", "no-timeout", "hang", "missing-timeout"),
+    ("bank", "no-idempotency-key", "lost-reply", "applied-twice"),
+    ("bank", "retries-statement", "deadlock", "partial-transaction"),
+    ("bank", "ignores-commit-error", "lost-commit", "silently-lost"),
+    ("bank", "keeps-read-only", "failover", "old-writer"),
+    ("bank", "one-writer", "writer-loss", "no-other-writer"),
+    ("tickets", "no-transaction", "lost-write", "silently-lost"),
+    ("tickets", "no-conflict-retry", "conflict", "unhandled-error"),
+    ("tickets", "trusts-replica", "replica-lag", "stale-read"),
+    ("tickets", "counts-on-replica", "replica-lag", "stale-read"),
+]
+RULES = ["DISCONNECT AFTER COMMIT ON orders", "ERROR 1213 BEFORE WRITE ON orders"]
+HOLD_REPLICAS = "100 PERCENT READ REPLICA FAILURE FOR INTERVAL 1 MINUTE"
+ROUNDS = 100
+
+
+def check_program(name: str, bug: str = "corrected", scenario: str = "", problem: str = "") -> bool:
+    mode = {"": "both", "conflict": "multi-master", "writer-loss": "multi-master"}.get(scenario, "single-master")
+    options = ["--init", "schema.sql", "-o", "json", "--mode", mode]
+    if scenario and not os.environ.get("FULL"):
+        options += ["--scenarios", scenario, "--recovery-timeout", "10"]
+    began = time.monotonic()
+    run = subprocess.run(
+        [*PLAYGROUND, "test", *options, "--", *PROGRAMS[name], bug],
+        cwd=HERE,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    results = json.loads(run.stdout)["scenarios"]
+    if problem:
+        is_right = run.returncode == 1 and any(
+            (one["scenario"], one["problem"]) == (scenario, problem) for one in results
+        )
+    else:
+        is_right = run.returncode == 0 and all(one["outcome"] == "passed" or not one["rule"] for one in results)
+    print(f"{'ok' if is_right else 'FAIL':6}{name} {bug}: {len(results)} scenarios in {time.monotonic() - began:.0f} s")
+    if not is_right:
+        print(run.stderr, *(line for one in results for line in one["output"]), sep="\n")
+    return is_right
+
+
+def survives(admin: sqlalchemy.Connection, service: dict[str, Any], rule: str) -> bool:
+    count = sqlalchemy.text("SELECT COUNT(*) FROM orders")
+    before: int = admin.scalars(count).one()
+    admin.exec_driver_sql(f"ALTER SYSTEM SIMULATE {rule}")
+    try:
+        order = service["place_order"]()
+        if rule == HOLD_REPLICAS:
+            with contextlib.redirect_stdout(io.StringIO()):
+                service["print_receipt"](order)
+    except (sqlalchemy.exc.OperationalError, sqlalchemy.exc.NoResultFound):
+        return False
+    finally:
+        if any(hits != 1 for _, hits in admin.exec_driver_sql("ALTER SYSTEM END SIMULATION")):
+            sys.exit(f"{rule} did not fire once")
+    return bool(admin.scalar(count) == before + 1)
+
+
+def check_rules(mode: str) -> bool:
+    """Runs the checkout example. In multi-master mode, the rule is set on another writer than the service uses."""
+    with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as cleanup:
+
+        def playground(*words: str, script: str = "") -> str:
+            return subprocess.check_output(
+                [*PLAYGROUND, *words, "--data-dir", directory], input=script, text=True, stderr=subprocess.DEVNULL
+            )
+
+        cleanup.callback(playground, "down")
+        playground("up", "--detach", "--port", "0", "-f", str(EXAMPLES / f"{mode}.yaml"))
+        playground("connect", script=(EXAMPLES / "checkout/schema.sql").read_text())
+        status = json.loads(playground("status", "-o", "json"))
+        endpoints = (
+            [status[name] for name in ("cluster", "cluster", "reader")] if status["cluster"] else status["instances"]
+        )
+        urls = [
+            f"mysql+pymysql://admin:{status['credentials']['password']}@127.0.0.1:{one['port']}/app"
+            for one in endpoints
+        ]
+        os.environ.update(DATABASE_URL=urls[1], DATABASE_READER_URL=urls[2])
+        sys.modules.pop("database", None)
+        services = [runpy.run_path(str(EXAMPLES / "checkout" / name)) for name in ("buggy.py", "corrected.py")]
+        admin = cleanup.enter_context(sqlalchemy.create_engine(urls[0], isolation_level="AUTOCOMMIT").connect())
+        if not status["cluster"]:
+            admin.exec_driver_sql("SET aurora_mm_session_consistency_level = 'REGIONAL_RAW'")
+        verdicts = []
+        for rule in [*RULES, HOLD_REPLICAS] if status["cluster"] else RULES:
+            buggy, corrected = (sum(survives(admin, service, rule) for _ in range(ROUNDS)) for service in services)
+            verdicts.append((buggy, corrected) == (0, ROUNDS))
+            print(
+                f"{'ok' if verdicts[-1] else 'FAIL':6}{mode}, {rule}: buggy passes {buggy}, corrected {corrected} of {ROUNDS}"
+            )
+        return all(verdicts)
+
+
+def main(names: list[str]) -> int:
+    sys.path.append(str(EXAMPLES / "checkout"))
+    verdicts: list[bool] = []
+    for name in names or ["rules", *PROGRAMS]:
+        if name == "rules":
+            verdicts += map(check_rules, ["single-master", "multi-master"])
+        else:
+            verdicts += [check_program(name), *(check_program(*bug) for bug in BUGS if bug[0] == name)]
+    return 0 if all(verdicts) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[2:]))

@@ -1,0 +1,11 @@
+//! Applies a manifest's databases, users and init SQL over a MySQL connection, for the operator and the playground.
+
+#![allow(missing_docs, reason = "only items whose name and type are not self-explanatory are documented")]
+
+pub mod databases;
+pub mod definers;
+pub mod grants;
+pub mod init_sql;
+mod script;
+pub mod sql;
+pub mod users;

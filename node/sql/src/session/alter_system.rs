@@ -1,0 +1,94 @@
+//! Executes ALTER SYSTEM: Aurora's fault injection queries, and the statements that add and end fault rules.
+
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::context::WarningLevel;
+use node_sql_catalog::fault_injection::InjectedFault;
+use node_sql_catalog::fault_injection::rules::{FaultAction, FaultEvent, FaultRule};
+use node_sql_catalog::plan::TableName;
+use node_sql_catalog::storage::catalog_rows::replica_fault_key;
+use node_sql_catalog::storage::format_versions::FAULT_RULES;
+use node_sql_catalog::storage::row_store::ReadMode;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnMeta, ColumnType, Value};
+
+use super::{ResultSink, Session};
+
+pub(super) fn ended_rule_columns() -> Vec<ColumnMeta> {
+    vec![
+        ColumnMeta::expression("Rule", ColumnType::varchar(1024)),
+        ColumnMeta::expression("Hits", ColumnType::BIGINT),
+    ]
+}
+
+impl Session {
+    pub(super) fn alter_system(&mut self, fault: &InjectedFault, sink: &mut dyn ResultSink) -> SqlResult<()> {
+        self.context.instance.host.inject_fault(fault)?;
+        let affects_other_instances = match fault {
+            InjectedFault::Crash | InjectedFault::Disks(_) => false,
+            InjectedFault::Replicas(fault) => {
+                self.with_ddl_executor(|executor| executor.inject_replica_fault(fault)).map(|()| true)?
+            }
+            // A replica matches only reads, and applies all commits before it is promoted.
+            InjectedFault::Rule(rule) => {
+                self.add_fault_rule(rule).map(|()| rule.event == FaultEvent::Read)?
+            }
+            InjectedFault::End => self.end_simulation(sink)?,
+        };
+        let host = &self.context.instance.host;
+        if affects_other_instances || host.multi_master() && matches!(fault, InjectedFault::Rule(_)) {
+            for name in host.wait_for_other_instances(&self.interrupt.kill) {
+                let text =
+                    format!("The statement takes effect on {name} only when that instance has caught up");
+                self.context.session.lock().warn(WarningLevel::Warning, 1105, text);
+            }
+        }
+        Ok(())
+    }
+
+    fn add_fault_rule(&self, rule: &FaultRule) -> SqlResult<()> {
+        let (host, view) = (&self.context.instance.host, self.schema_view().without_temporary_tables());
+        let refuse = |text: &str| Err(SqlError::new(1105, text));
+        if !host.all_instances_support_format(FAULT_RULES)? {
+            return Err(SqlError::unsupported("fault rules until all instances are upgraded"));
+        }
+        if rule.action == FaultAction::Failover && (host.multi_master() || host.replicas().len() < 2) {
+            return refuse("FAILOVER needs a single-master cluster with a replica. Use CRASH instead");
+        }
+        if let Some(TableName { database, table }) = &rule.table {
+            match view.table(database, table)? {
+                None if !rule.if_exists => return Err(SqlError::no_such_table(database, table)),
+                Some(found) if found.view.is_some() || found.id == 0 => {
+                    return refuse("A fault rule needs a base table, not a view or a system table");
+                }
+                _ => {}
+            }
+        }
+        if let Some(user) = &rule.user
+            && !view.accounts()?.iter().any(|account| account.name.user == *user)
+        {
+            return refuse(&format!("There is no user '{user}'"));
+        }
+        self.fault_rule_store().update(|rules, _| rules.add(rule.clone(), self.cluster_wide_id()))
+    }
+
+    /// Sends the ended rules to the client. Returns whether a replica failure had been requested.
+    fn end_simulation(&self, sink: &mut dyn ResultSink) -> SqlResult<bool> {
+        let (ended, had_replica_fault) = self.fault_rule_store().update(|rules, txn| {
+            let had_replica_fault = txn.get(&replica_fault_key(), ReadMode::Update)?.is_some();
+            txn.delete(replica_fault_key())?;
+            Ok((std::mem::take(&mut rules.rules), had_replica_fault))
+        })?;
+        sink.columns(&ended_rule_columns())?;
+        for stored in ended {
+            sink.row(&[Value::Text(stored.rule.to_string()), Value::UInt(stored.hits())])?;
+            if stored.hits() == 0 {
+                self.context.session.lock().warn(
+                    WarningLevel::Warning,
+                    1105,
+                    format!("This rule never fired: {}", stored.rule),
+                );
+            }
+        }
+        Ok(had_replica_fault)
+    }
+}

@@ -1,0 +1,283 @@
+//! Matches a session's statements and commits against the fault rules (`docs/rfcs/0023-fault-rules.md`).
+
+use std::sync::atomic::Ordering;
+
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::context::InstanceState;
+use node_sql_catalog::fault_injection::rules::{
+    FaultAction, FaultEvent, FaultTiming, StoredRule, normalized_statement,
+};
+use node_sql_catalog::fault_injection::trace::{self, TraceEvent, TracedWrite};
+use node_sql_catalog::plan::{Statement, TableName, Transaction};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::like::like_matches;
+
+use super::Session;
+use super::locks::statement_tables;
+use super::plan_cache::CachedPlan;
+use crate::fault_rule_store::FaultRuleStore;
+
+/// How many distinct writes of a transaction are kept for LIKE and for the trace.
+const WRITES_MAX: usize = 200;
+
+#[derive(Default)]
+pub(super) struct SessionFaults {
+    /// False for the sessions of the server and of the operator, which no rule matches.
+    pub(super) is_client: bool,
+    /// Whether there are rules or a trace. Otherwise, statements skip this module.
+    pub(super) is_observed: bool,
+    /// The active rules for this session, and the catalog version at which they were read.
+    rules: Vec<StoredRule>,
+    catalog_version: Option<u64>,
+    statement: String,
+    /// The open transaction's distinct writes.
+    pub(super) writes: Vec<TracedWrite>,
+    /// Set for the server's own retry of a statement or of its commit, which must not match again.
+    is_statement_retry: bool,
+    pub(super) is_commit_retry: bool,
+    /// Whether a rule has made the current statement fail.
+    pub(super) has_failed: bool,
+    pub(super) is_disconnecting: bool,
+    /// The instance's counts when the session last acted on them.
+    pub(super) seen_restarts: u64,
+    seen_interruptions: u64,
+}
+
+impl SessionFaults {
+    pub(super) fn for_client(instance: &InstanceState) -> Self {
+        Self {
+            is_client: true,
+            seen_restarts: instance.faults.restarts.load(Ordering::Acquire),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn begin_statement(&mut self) {
+        (self.has_failed, self.is_statement_retry, self.is_commit_retry) = (false, false, false);
+    }
+}
+
+/// Returns whether a statement reads or writes, its verb, and the base tables that it uses in that way.
+fn classify(statement: &Statement) -> Option<(FaultEvent, &'static str, Vec<TableName>)> {
+    let (event, verb) = match statement {
+        Statement::Insert(_) => (FaultEvent::Write, "INSERT"),
+        Statement::Update(_) => (FaultEvent::Write, "UPDATE"),
+        Statement::Delete(_) => (FaultEvent::Write, "DELETE"),
+        _ => (FaultEvent::Read, "SELECT"),
+    };
+    let mut tables: Vec<TableName> = statement_tables(statement)
+        .into_iter()
+        .filter(|(table, is_written)| {
+            table.id != 0 && table.temporary.is_none() && (*is_written || event == FaultEvent::Read)
+        })
+        .map(|(table, _)| TableName { database: table.database.clone(), table: table.name.clone() })
+        .collect();
+    tables.dedup();
+    (!tables.is_empty()).then_some((event, verb, tables))
+}
+
+impl Session {
+    pub(super) fn fault_rule_store(&self) -> FaultRuleStore<'_> {
+        FaultRuleStore { store: &*self.store, instance: &self.context.instance }
+    }
+
+    pub(super) fn cluster_wide_id(&self) -> (u64, u64) {
+        (self.incarnation, self.context.session.lock().connection_id)
+    }
+
+    /// Returns whether the last statement's error came from a fault rule.
+    pub fn has_simulated_error(&self) -> bool {
+        self.faults.has_failed
+    }
+
+    /// Brings the session's rules up to date for a statement that has just been planned.
+    pub(super) fn load_fault_rules(&mut self, sql: &str, plan: &CachedPlan) -> SqlResult<()> {
+        if self.faults.catalog_version != Some(self.catalog_at_plan)
+            && self.faults.is_client
+            && self.may_match(plan)
+        {
+            let (id, user) = (self.cluster_wide_id(), self.context.session.lock().user.clone());
+            let applies = |stored: &&StoredRule| {
+                stored.creator != id && stored.rule.user.as_ref().is_none_or(|name| *name == user)
+            };
+            self.faults.rules =
+                self.fault_rule_store().read()?.rules.iter().filter(applies).cloned().collect();
+            (self.faults.catalog_version, self.faults.is_observed) = (Some(self.catalog_at_plan), true);
+        }
+        if self.faults.is_observed {
+            self.faults.rules.retain(StoredRule::is_active);
+            self.faults.is_observed = !self.faults.rules.is_empty() || trace::is_enabled();
+        }
+        if self.faults.is_observed {
+            self.faults.statement = normalized_statement(&self.statement_digest(sql).text);
+        }
+        Ok(())
+    }
+
+    /// Other statements do not read the rules, so that they work without a quorum.
+    fn may_match(&self, plan: &CachedPlan) -> bool {
+        match plan.translated.statement {
+            Statement::CallProcedure(_) => true,
+            Statement::Transaction(Transaction::Rollback { .. }) => false,
+            _ => {
+                plan.uses_stored_objects || self.slot.lock().txn.as_ref().is_some_and(|txn| txn.has_writes())
+            }
+        }
+    }
+
+    pub(super) fn trace(&self, event: impl FnOnce() -> TraceEvent) {
+        if trace::is_enabled() {
+            trace::append(self.context.instance.host.server_id(), self.cluster_wide_id().1, event());
+        }
+    }
+
+    /// Runs a statement between the rules that precede and follow it.
+    pub(super) fn with_statement_faults<T>(
+        &mut self,
+        statement: &Statement,
+        run: impl FnOnce(&mut Self) -> SqlResult<T>,
+    ) -> SqlResult<T> {
+        // A write that a replica refuses is not a match.
+        let classified =
+            classify(statement).filter(|(event, ..)| *event == FaultEvent::Read || self.store.is_writable());
+        let Some((event, verb, tables)) = classified else { return run(self) };
+        let matching = self.matching_rules(event, &tables, &[&self.faults.statement]);
+        let is_retry = std::mem::take(&mut self.faults.is_statement_retry);
+        if event == FaultEvent::Write {
+            let write =
+                TracedWrite { statement: self.faults.statement.clone(), verb: verb.to_owned(), tables };
+            if !is_retry {
+                self.trace(|| TraceEvent::Write(write.clone()));
+            }
+            if !self.faults.writes.contains(&write) && self.faults.writes.len() < WRITES_MAX {
+                self.faults.writes.push(write);
+            }
+        } else if !self.store.is_writable() {
+            self.trace(|| TraceEvent::ReplicaRead(tables));
+        }
+        if !is_retry {
+            self.fire(&matching, FaultTiming::Before, None)?;
+        }
+        let result =
+            run(self).inspect_err(|error| self.faults.is_statement_retry = error.retry_reason().is_some())?;
+        self.fire(&matching, FaultTiming::After, None).map(|()| result)
+    }
+
+    /// Commits a transaction that has writes, between the rules that precede and follow the commit.
+    pub(super) fn with_commit_faults(
+        &mut self,
+        commit: impl FnOnce(&mut Self) -> SqlResult<()>,
+    ) -> SqlResult<()> {
+        let writes = self.faults.writes.clone();
+        let changed = self.changed_tables(&writes).inspect_err(|_| self.reset_transaction())?;
+        let statements: Vec<&String> = writes.iter().map(|write| &write.statement).collect();
+        let matching = self.matching_rules(FaultEvent::Commit, &changed, &statements);
+        if !std::mem::take(&mut self.faults.is_commit_retry) {
+            self.fire(&matching, FaultTiming::Before, None).inspect_err(|_| self.reset_transaction())?;
+        }
+        let is_autocommit = !self.keeps_transaction_open();
+        commit(self)
+            .inspect_err(|error| self.faults.is_commit_retry = is_autocommit && error.is_conflict())?;
+        self.trace(|| TraceEvent::Commit { writes: writes.clone(), changed });
+        self.fire(&matching, FaultTiming::After, Some(&writes))
+    }
+
+    /// Returns the tables that the transaction has changed, among those of `writes` and of the rules.
+    fn changed_tables(&self, writes: &[TracedWrite]) -> SqlResult<Vec<TableName>> {
+        let (view, mut changed) = (self.schema_view().without_temporary_tables(), Vec::new());
+        let of_rules = self.faults.rules.iter().flat_map(|stored| &stored.rule.table);
+        for name in writes.iter().flat_map(|write| &write.tables).chain(of_rules) {
+            if !changed.contains(name)
+                && let Some(table) = view.table(&name.database, &name.table)?
+                && self.slot.lock().txn.as_ref().is_some_and(|txn| txn.has_written_table(table.id))
+            {
+                changed.push(name.clone());
+            }
+        }
+        Ok(changed)
+    }
+
+    fn matching_rules(
+        &self,
+        event: FaultEvent,
+        tables: &[TableName],
+        statements: &[&String],
+    ) -> Vec<StoredRule> {
+        let is_like = |pattern: &String| {
+            statements
+                .iter()
+                .any(|text| like_matches(&text.to_lowercase(), &pattern.to_lowercase(), Some('\\'), None))
+        };
+        let matches = |StoredRule { rule, .. }: &&StoredRule| {
+            rule.event == event
+                && rule.table.as_ref().is_none_or(|table| tables.contains(table))
+                && rule.pattern.as_ref().is_none_or(is_like)
+                && (rule.action != FaultAction::Failover || self.store.is_writable())
+        };
+        self.faults.rules.iter().filter(matches).cloned().collect()
+    }
+
+    /// Counts a match of each rule in turn, until one makes the statement fail.
+    fn fire(
+        &mut self,
+        matching: &[StoredRule],
+        timing: FaultTiming,
+        committed: Option<&[TracedWrite]>,
+    ) -> SqlResult<()> {
+        for stored in matching.iter().filter(|stored| stored.rule.timing == timing) {
+            // A CALL can run for long after its session has read the rules.
+            let counted = self.fault_rule_store().read().and_then(|current| {
+                match current.rules.iter().any(|it| it.id == stored.id && it.is_active()) {
+                    false => Ok(false),
+                    true if self.store.is_writable() => self.fault_rule_store().count_match(stored.id),
+                    true => self.count_match_on_writer(stored.id),
+                }
+            });
+            match counted {
+                Ok(false) => {}
+                Ok(true) => {
+                    self.trace(|| TraceEvent::Fault(committed.unwrap_or(&self.faults.writes).to_vec()));
+                    self.simulate_fault(stored).inspect_err(|_| self.faults.has_failed = true)?;
+                }
+                // An error would wrongly tell the client that its statement had no effect.
+                Err(error) => {
+                    tracing::warn!(%error, rule = %stored.rule, "a fault rule does not fire, because its hit cannot be recorded")
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn record_commit_for_user(&mut self) {
+        let stats = &self.context.instance.faults.user_errors;
+        let interruptions = stats.interruptions();
+        if self.faults.is_client && self.faults.seen_interruptions != interruptions {
+            self.faults.seen_interruptions = interruptions;
+            stats.record_commit(&self.context.session.lock().user);
+        }
+    }
+
+    /// Returns the error that the client receives, and counts it.
+    pub(super) fn finalize_error(&mut self, mut error: SqlError) -> SqlError {
+        if self.faults.is_disconnecting {
+            error = SqlError::disconnect();
+        } else if error.is_read_only_server()
+            && !self.faults.has_failed
+            && self.context.session.lock().variables.is_enabled("borealis_aurora_failures")
+        {
+            error = SqlError::read_only_mode();
+        }
+        if !self.in_transaction() {
+            self.faults.writes.clear();
+        }
+        if self.faults.is_client {
+            self.context
+                .instance
+                .faults
+                .user_errors
+                .record_error(&self.context.session.lock().user, error.client_code());
+            self.trace(|| TraceEvent::Error(error.client_code()));
+        }
+        error
+    }
+}
