@@ -1,7 +1,7 @@
 """Checks that fault rules and `playground test` find the bugs of these programs, and accuse no corrected one.
 
 usage: check_verdicts.py TARGET_DIRECTORY [NAME...], where NAME is rules, shop, bank or tickets
-With FULL=1, a buggy program runs through all scenarios, and not only the one that must expose it.
+With FULL=1, each rule is tried 100 times, and a buggy program runs through all scenarios instead of one.
 """
 
 import contextlib
@@ -46,7 +46,7 @@ BUGS = [
 ]
 RULES = ["DISCONNECT AFTER COMMIT ON orders", "ERROR 1213 BEFORE WRITE ON orders"]
 HOLD_REPLICAS = "100 PERCENT READ REPLICA FAILURE FOR INTERVAL 1 MINUTE"
-ROUNDS = 100
+ROUNDS = 100 if os.environ.get("FULL") else 5
 
 
 def check_program(name: str, bug: str = "corrected", scenario: str = "", problem: str = "") -> bool:

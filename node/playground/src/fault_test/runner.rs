@@ -58,7 +58,7 @@ impl Run {
             return Ok(());
         }
         let hint = if self.exit.is_none() {
-            ". It must exit by itself; if it needs longer, raise --timeout"
+            ". It must exit when its work is done; if it needs longer, raise --timeout"
         } else {
             ""
         };

@@ -8,6 +8,8 @@ use std::path::Path;
 use node_sql_catalog::fault_injection::trace::{TraceEvent, TraceRecord, TracedWrite};
 use node_sql_catalog::plan::TableName;
 
+const WRITES_NAMED_MAX: usize = 4;
+
 /// Transactions are of the same kind if they have the same write statements, in any order and number.
 pub(super) type TransactionKind = BTreeSet<TracedWrite>;
 
@@ -21,7 +23,9 @@ pub(super) fn describe(writes: &[TracedWrite]) -> String {
         let tables: Vec<&str> = write.tables.iter().map(|name| name.table.as_str()).collect();
         format!("{} {}", write.verb, tables.join(", "))
     };
-    writes.iter().map(describe).collect::<Vec<_>>().join("; ")
+    let mut names: Vec<String> = writes.iter().map(describe).collect();
+if names.len() > WRITES_NAMED_MAX + 1 { let omitted = WRITES_NAMED_MAX - 1..names.len() - 1; names.splice(omitted.clone(), [format!("{} more writes", omitted.len())]); }
+names.join("; ")
 }
 
 #[derive(Default)]
