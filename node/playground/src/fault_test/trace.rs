@@ -24,8 +24,11 @@ pub(super) fn describe(writes: &[TracedWrite]) -> String {
         format!("{} {}", write.verb, tables.join(", "))
     };
     let mut names: Vec<String> = writes.iter().map(describe).collect();
-if names.len() > WRITES_NAMED_MAX + 1 { let omitted = WRITES_NAMED_MAX - 1..names.len() - 1; names.splice(omitted.clone(), [format!("{} more writes", omitted.len())]); }
-names.join("; ")
+    if names.len() > WRITES_NAMED_MAX + 1 {
+        let omitted = WRITES_NAMED_MAX - 1..names.len() - 1;
+        names.splice(omitted.clone(), [format!("{} more writes", omitted.len())]);
+    }
+    names.join("; ")
 }
 
 #[derive(Default)]
