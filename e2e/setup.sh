@@ -21,8 +21,8 @@ bookstore_is_ready() {
   k apply -f "$root/examples/bookstore" && becomes_ready bookstore \
     && k wait --for=condition=Ready --timeout=60s aurorasnapshot/bookstore-initial
 }
+bookstore_as() { mysql_at bookstore-cluster "$(secret_value "bookstore-user-$1" password)" -u "$1" -NBe "$2" store; }
 bookstore_users_have_their_grants() {
-  bookstore_as() { mysql_at bookstore-cluster "$(secret_value "bookstore-user-$1" password)" -u "$1" -NBe "$2" store; }
   wait_until 10 "web can log in" bookstore_as web 'DO 0' \
     && bookstore_as web 'INSERT INTO orders (book_id, quantity) VALUES (1, 2)' \
     && [ "$(bookstore_as analyst 'SELECT COUNT(*), SUM(stock) FROM books' | xargs)" = "3 47" ] \

@@ -127,7 +127,8 @@ mod tests {
             let extra: Vec<OsString> = extra.iter().map(OsString::from).collect();
             client_arguments(&address, &report.credentials, &extra).join(" ".as_ref())
         };
-        let connection = "--host=127.0.0.1 --port=3306 --user=admin --database=app";
+        let connection =
+            "--host=127.0.0.1 --port=3306 --user=admin --database=app --default-character-set=utf8mb4";
         assert_eq!(line(&["-N"]), format!("--no-defaults {connection} -N").as_str());
         assert_eq!(line(&["--defaults-file=a", "-N"]), format!("--defaults-file=a {connection} -N").as_str());
     }

@@ -189,6 +189,11 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
         PARAMETER_TESTS,
         "server_character_set_replaces_the_clients_without_the_handshake",
     ),
+    (
+        &["borealis_allow_set_global", "borealis_aurora_failures"],
+        include_str!("fault_rules.rs"),
+        "rules_reach_replicas_and_survive_a_failover",
+    ),
     (&["performance_schema"], include_str!("variables.rs"), "parameters_without_effect_are_reported"),
 ];
 
