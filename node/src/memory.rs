@@ -14,19 +14,17 @@ const PURGE_DELAY: mi_option_t = 15;
 /// A value for mimalloc's purge delay that is so long that other threads effectively never return memory to
 /// the operating system.
 const DISABLED_PURGE_DELAY_MS: c_long = 24 * 3_600_000;
-const PURGE_INTERVAL: Duration = Duration::from_secs(1);
-/// How often freed memory is returned to the operating system under a container's memory limit. It is short,
-/// because memory freed by one part of the process is soon needed by another.
-const PURGE_INTERVAL_IN_CONTAINER: Duration = Duration::from_millis(50);
+/// Under a small memory limit, memory that one part of the process frees is soon needed by another. The interval
+/// between purges therefore grows with the limit, by a millisecond for this many bytes.
+const BUDGET_BYTES_PER_MS: usize = 10 << 20;
+const PURGE_INTERVAL_MIN: Duration = Duration::from_millis(50);
+const PURGE_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// Starts the thread that returns freed memory to the operating system.
 #[allow(unsafe_code)]
 pub(crate) fn start_purge_thread() {
-    let interval = if node_storage::memory::row_memory_budget() == usize::MAX {
-        PURGE_INTERVAL
-    } else {
-        PURGE_INTERVAL_IN_CONTAINER
-    };
+    let milliseconds = node_storage::memory::row_memory_budget() / BUDGET_BYTES_PER_MS;
+    let interval = Duration::from_millis(milliseconds as u64).clamp(PURGE_INTERVAL_MIN, PURGE_INTERVAL_MAX);
     let thread = std::thread::Builder::new().name("memory".to_owned()).spawn(move || {
         // SAFETY: this only stores an integer option, which the allocator may read at any time.
         unsafe { mi_option_set(PURGE_DELAY, DISABLED_PURGE_DELAY_MS) };
