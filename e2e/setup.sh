@@ -42,9 +42,11 @@ bookstore_is_unchanged_by_another_apply() {
     && diff <(echo "$before") <(bookstore_state)
 }
 bookstore_loses_a_reply() {
+  local reply
   setup_sql bookstore-cluster "ALTER SYSTEM SIMULATE DISCONNECT AFTER COMMIT ON store.orders FOR USER 'web'" \
-    && grep 'ERROR 20' <<<"$(bookstore_as web 'INSERT INTO orders (book_id, quantity) VALUES (1, 77)' 2>&1)" \
-    && setup_returns bookstore-cluster 'SELECT COUNT(*) FROM store.orders WHERE quantity = 77;
+    && reply=$(! bookstore_as web 'INSERT INTO orders (book_id, quantity) VALUES (1, 3)' 2>&1) && echo "$reply" \
+    && grep 'ERROR 20' <<<"$reply" \
+    && setup_returns bookstore-cluster 'SELECT COUNT(*) FROM store.orders WHERE quantity = 3;
       SELECT HITS FROM information_schema.BOREALIS_FAULTS' "1 1"
 }
 bookstore_applies_realism_at_once() {
