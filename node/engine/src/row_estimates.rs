@@ -79,11 +79,7 @@ impl Engine {
         }
         let sample = Arc::new(self.sample_range(range));
         let mut all = self.row_estimates.0.lock();
-        if all.len() == all.capacity() {
-            all.retain(|_, sample| runtime::elapsed(sample.taken) < SAMPLE_TTL);
-            let kept = all.len();
-            all.reserve(kept);
-        }
+        all.retain(|_, sample| runtime::elapsed(sample.taken) < SAMPLE_TTL);
         all.insert(range.start.clone(), sample.clone());
         sample
     }

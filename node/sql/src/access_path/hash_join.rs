@@ -36,12 +36,8 @@ impl HashJoinKey {
     ) {
         let path = choice.path;
         let equal = usize::from(path.equal);
-        if path.by_key
-            || path.offset
-            || path.null_mask | path.list_mask != 0
-            || path.reversed_parts != 0
-            || path.loose.is_some()
-        {
+        let lists = choice.arguments.iter().take(equal).any(|&taken| offered[taken].is_in);
+        if path.by_key || path.offset || path.null_mask != 0 || lists {
             return;
         }
         let index = table.indexes.get(usize::from(path.index));
@@ -69,7 +65,7 @@ impl HashJoinKey {
         }
         if more > 0 {
             // Hash table probes ignore index range bounds, so SQLite must check them.
-            choice.enforced = choice.enforced.min(equal);
+            choice.enforced = equal;
             choice.rows = (choice.rows / ROWS_PER_VALUE.powi(more as i32)).max(1.0);
             choice.cost =
                 choice.cost.min(statistics.rows_for_planning() / ASSUMED_PROBES + choice.rows + 10.0);

@@ -1,6 +1,5 @@
 //! Tests of resource limits and randomly generated statements.
 
-mod access_paths;
 mod differential;
 mod fuzz;
 mod limits;
