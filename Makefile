@@ -281,6 +281,9 @@ bench: ## Compare throughput and latency with MySQL, MariaDB and Galera
 	@bench/run.sh --threads 64 --rounds 1 --subjects single,multi,galera,sync \
 	  --tests oltp_update_index,oltp_write_only,oltp_read_write,oltp_insert --output bench/results-64.md
 
+bench-everyday: ## Compare schemas, migrations, imports and queries with MySQL 8.0, at two sizes
+	@bench/everyday.sh
+
 bench-tpcc: ## Compare TPC-C through three writers with Galera and MySQL
 	@bench/run.sh --tests tpcc --warehouses 2 --seconds 20 --rounds 1 --subjects multi,multi-locks,sync,mysql --output bench/tpcc.md
 

@@ -87,7 +87,7 @@ try:
 
     for server in (own, cluster):
         for table in ("order_line", "orders", "customer", "stock", "item", "supplier", "new_order"):
-            subprocess.run([*server, "-e", f"SELECT COUNT(*) FROM {table}"], check=True, stdout=subprocess.DEVNULL)
+            subprocess.run([*server, "-e", f"CHECKSUM TABLE {table}"], check=True, stdout=subprocess.DEVNULL)
 
     rows, ratios = [], []
     for n in map(int, wanted.split(",")):

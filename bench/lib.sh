@@ -173,6 +173,21 @@ mariadb_server() {
   }
 }
 
+mysql_home() {
+  PYTHONPATH=compat python3 -c 'import pathlib, servers, sys; print(servers.mysql_home(pathlib.Path(sys.argv[1])))' \
+    "${CARGO_TARGET_DIR:-target}/compat"
+}
+
+# mysql_server NAME PORT EXTRA...: like mariadb_server, for a new MySQL 8.0.
+mysql_server() {
+  local dir=$work/$1 mysqld
+  mysqld=("$(mysql_home)/bin/mysqld" --no-defaults --user="$(id -un)" --datadir="$dir")
+  "${mysqld[@]}" --initialize-insecure 2>"$dir.log"
+  "${mysqld[@]}" --port="$2" --bind-address=127.0.0.1 --socket="$dir/socket" --mysqlx=OFF "${@:3}" 2>>"$dir.log" &
+  pids+=($!)
+  wait_sql "$2"
+}
+
 galera_ports=() galera_group=() galera_hosts=(127.0.0.1 127.0.0.1 127.0.0.1)
 
 # galera_server I ADDRESS: the server of that number joins the cluster of that address (gcomm:// begins one).

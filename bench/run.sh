@@ -90,19 +90,13 @@ peer() {
 
 # standalone mariadb|mysql: one server that flushes its log at each commit, without a binary log.
 standalone() {
-  local port home dir=$work/standalone
+  local port dir=$work/standalone
   port=$(free_port)
   if [ "$1" = mariadb ]; then
     mariadb_server standalone "$port"
   else
-    home=$(PYTHONPATH=compat python3 -c 'import pathlib, servers, sys; print(servers.mysql_home(pathlib.Path(sys.argv[1])))' \
-      "${CARGO_TARGET_DIR:-target}/compat")
-    local mysqld=("$home/bin/mysqld" --no-defaults --user="$(id -un)" --datadir="$dir")
-    "${mysqld[@]}" --initialize-insecure 2>"$dir.log"
-    "${mysqld[@]}" --port="$port" --bind-address=127.0.0.1 --socket="$dir/socket" --mysqlx=OFF --skip-log-bin \
-      --innodb-flush-log-at-trx-commit=1 --innodb-buffer-pool-size=512M --max-connections=400 2>>"$dir.log" &
-    pids+=($!)
-    wait_sql "$port"
+    mysql_server standalone "$port" --skip-log-bin --innodb-flush-log-at-trx-commit=1 --innodb-buffer-pool-size=512M \
+      --max-connections=400
   fi
   sql "$port" 'create database app'
   peer "$1" "$port"

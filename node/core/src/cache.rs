@@ -119,6 +119,10 @@ impl PendingFetch {
 /// most this many writes, and `RECENT_BYTES` bytes.
 const RECENT_WRITES: usize = if cfg!(test) { 8 } else { 1024 };
 const RECENT_BYTES: usize = 1 << 20;
+/// The number of fetches of large scans that are assumed to be still in use.
+const SCAN_FETCHES_KEPT: usize = 4;
+/// Older fetches than this many have fitted into the cache, and are treated like other blocks.
+const SCAN_FETCHES_MAX: usize = 16;
 
 /// The most recently applied transactions, oldest first, each with the cache's version vector from just
 /// before it was applied.
@@ -176,6 +180,10 @@ pub struct Cache {
     stats: CacheStats,
     /// The CLOCK eviction hand: the start key of the last block visited.
     clock_hand: Key,
+    /// The ranges that the latest fetch added.
+    last_installed: Vec<(Key, Option<Key>)>,
+    /// The ranges that large scans have added, by fetch, oldest first. They are evicted before all others.
+    scanned: VecDeque<Vec<(Key, Option<Key>)>>,
     change_count: u64,
     /// `None` until the volume enables tombstone purging.
     tombstones: Option<TombstoneIndex>,
@@ -365,7 +373,8 @@ impl Cache {
             }
         }
         self.change_count += 1;
-        for (start, end) in self.uncovered_ranges(&start, block.end.as_ref()) {
+        self.last_installed = self.uncovered_ranges(&start, block.end.as_ref());
+        for (start, end) in self.last_installed.clone() {
             let from = block.lower_bound(&start);
             let to = end.as_ref().map_or(block.rows.len(), |end| block.lower_bound(end));
             self.insert_rows(start, end, &block.rows[from..to]);
@@ -545,8 +554,26 @@ impl Cache {
         self.applied.join(at);
     }
 
-    /// Evicts blocks that were unused for a full CLOCK sweep until the cache fits in `budget` bytes.
+    /// Marks the rows of the latest [`Cache::install`] as those of a large scan, which must not evict the working set.
+    pub fn evict_last_install_first(&mut self) {
+        if self.scanned.len() == SCAN_FETCHES_MAX {
+            self.scanned.pop_front();
+        }
+        self.scanned.push_back(std::mem::take(&mut self.last_installed));
+    }
+
+    /// Evicts the blocks of large scans, and then those that were unused for a full CLOCK sweep, until the cache fits
+    /// in `budget` bytes.
     pub fn evict(&mut self, budget: usize) {
+        while self.stats.bytes > budget && self.scanned.len() > SCAN_FETCHES_KEPT {
+            for (start, end) in self.scanned.pop_front().unwrap_or_default() {
+                let range = (Bound::Included(start), end.map_or(Bound::Unbounded, Bound::Excluded));
+                for start in self.blocks.range(range).map(|(start, _)| start.clone()).collect::<Vec<_>>() {
+                    self.remove(&start);
+                    self.stats.evicted += 1;
+                }
+            }
+        }
         while self.stats.bytes > budget {
             let after = (Bound::Excluded(&self.clock_hand[..]), Bound::Unbounded);
             let next = self.blocks.range::<[u8], _>(after).next();
@@ -579,6 +606,15 @@ impl Cache {
             let from = block.lower_bound(start).min(to);
             each(block.rows[from..to].first().map(|row| &row.key), to - from)
         })
+    }
+
+    pub fn contains(&self, key: &[u8]) -> bool {
+        self.block_at(key).is_some()
+    }
+
+    /// Returns whether the whole range is cached.
+    pub fn covers(&self, start: &Key, end: Option<&Key>) -> bool {
+        self.uncovered_ranges(start, end).is_empty()
     }
 
     fn block_at(&self, key: &[u8]) -> Option<(&Key, &CachedBlock)> {

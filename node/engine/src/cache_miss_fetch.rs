@@ -113,7 +113,7 @@ impl Engine {
         reverse: bool,
         bytes_max: u32,
         waited: &mut bool,
-        read: &mut dyn FnMut(&Cache),
+        read: &mut dyn FnMut(&mut Cache),
     ) -> Result<FetchOutcome, StoreError> {
         if io.reset_count.is_some_and(|reset_count| reset_count != self.reset_count.load(Ordering::SeqCst)) {
             // Storage no longer keeps the versions that the snapshot needs.
@@ -149,11 +149,11 @@ impl Engine {
         result
     }
 
-    fn install_block(
+    pub(super) fn install_block(
         &self,
         id: BlockFetchId,
         mut block: RowBlock,
-        read: &mut dyn FnMut(&Cache),
+        read: &mut dyn FnMut(&mut Cache),
     ) -> Result<FetchOutcome, StoreError> {
         Cache::detach_large_values(&mut block);
         let horizon = self.snapshots.horizon();

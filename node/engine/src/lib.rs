@@ -29,6 +29,7 @@ mod lock_wait_stats;
 mod locking;
 mod next_key_locks;
 mod parent_locks;
+mod prefetch;
 mod read_validation;
 mod reads;
 mod row_estimates;
@@ -167,6 +168,8 @@ pub struct Engine {
     fetch_count: AtomicU64,
     conflicts: ConflictLog,
     row_estimates: RangeSampleCache,
+    /// The size of the row cache in bytes, which `innodb_buffer_pool_size` changes.
+    pub cache_size: Arc<AtomicUsize>,
     /// Wakes the sessions that wait for cluster locks.
     pub lock_rows: Arc<LockRowWatches>,
     /// Set at startup, and only in multi-master mode.
@@ -182,6 +185,7 @@ impl Engine {
         };
         let snapshots = Arc::new(SnapshotRegistry::default());
         Engine {
+            cache_size: Arc::new(AtomicUsize::new(config.cache_bytes)),
             config,
             cache: RwLock::new(Cache::new(VersionVector::new())),
             cache_change_count: AtomicU64::new(0),
@@ -232,6 +236,10 @@ impl Engine {
         self.transactions_bytes.load(Ordering::Relaxed).saturating_mul(COMMIT_MEMORY_HALVES) / 2
     }
 
+    fn cache_size(&self) -> usize {
+        self.cache_size.load(Ordering::Relaxed)
+    }
+
     /// Returns how much memory the cache may use now.
     fn cache_budget(&self) -> usize {
         self.cache_budget_given_large_values(memory_budget::reserved_bytes())
@@ -239,7 +247,7 @@ impl Engine {
 
     fn cache_budget_given_large_values(&self, large_values: usize) -> usize {
         let others = self.transaction_memory().saturating_add(large_values);
-        self.config.cache_bytes.min(self.config.memory_bytes.saturating_sub(others))
+        self.cache_size().min(self.config.memory_bytes.saturating_sub(others))
     }
 
     /// Accounts for `by` more bytes of transaction memory and shrinks the cache. Returns whether the total is
@@ -264,7 +272,7 @@ impl Engine {
     }
 
     fn shrink_cache(&self, budget: usize) {
-        if budget < self.config.cache_bytes && self.cache.read().stats().bytes > budget {
+        if budget < self.cache_size() && self.cache.read().stats().bytes > budget {
             self.update_cache(|cache| cache.evict(budget));
         }
     }

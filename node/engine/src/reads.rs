@@ -15,10 +15,14 @@ use super::Engine;
 use super::cache_miss_fetch::{FetchOutcome, ReadContext};
 
 /// Approximate fetch size when a point read misses the cache.
-const POINT_BYTES: u32 = 8 << 10;
+pub(super) const POINT_BYTES: u32 = 8 << 10;
 /// Initial fetch size when a scan misses the cache. It doubles with every miss in the statement.
 pub(super) const SCAN_BYTES: u32 = 16 << 10;
 const SCAN_BYTES_MAX: u32 = 256 << 10;
+/// Once a statement's scans have fetched this fraction of the cache's size, they evict only their own rows.
+const SCAN_SHARE_DIVISOR: usize = 4;
+/// After this many misses in one batch, a scan fetches across cached blocks instead of once for each gap.
+const MISSES_BEFORE_REREADING: usize = 2;
 /// A scan releases the cache lock after this many rows, so that it does not block updates.
 const BATCH_ROWS: usize = 256;
 const BATCH_VISITS: usize = 1024;
@@ -111,7 +115,8 @@ impl Engine {
         }
     }
 
-    /// Returns the non-deleted rows of a key range, up to the request's limit.
+    /// Returns the non-deleted rows of a key range, up to the request's limit. `prefetch` grows by the bytes requested
+    /// from storage.
     pub(super) fn read_range(
         &self,
         io: ReadContext<'_>,
@@ -121,18 +126,30 @@ impl Engine {
         let (start, end) = (request.start.clone(), request.end.cloned());
         let mut cursor = ScanCursor { request, start, end, rows: Vec::new() };
         let changes = self.cache_change_count.load(Ordering::Acquire);
-        let max_bytes = u32::try_from(self.config.cache_bytes / 16).unwrap_or(u32::MAX);
-        let mut waited = false;
+        let max_bytes = u32::try_from(self.cache_size() / 16).unwrap_or(u32::MAX).min(SCAN_BYTES_MAX);
+        let (mut waited, mut misses) = (false, 0);
         loop {
             let mut ended = cursor.scan_cached_rows(&self.cache.read());
             while let CacheScanOutcome::Gap(mut gap) = ended {
+                if misses >= MISSES_BEFORE_REREADING {
+                    if request.reverse {
+                        gap.start = request.start.min(&gap.start).clone();
+                    } else {
+                        gap.end = request.end.zip(gap.end.as_ref()).map(|(a, b)| a.max(b).clone());
+                    }
+                }
+                misses += 1;
                 clip_to_table(&mut gap, request.start, request.reverse);
+                let is_large = *prefetch as usize > self.cache_size() / SCAN_SHARE_DIVISOR;
                 let bytes = (*prefetch).min(max_bytes).max(POINT_BYTES);
                 let mut next = None;
                 let fetched = self.fetch(io, gap, request.reverse, bytes, &mut waited, &mut |cache| {
                     next = Some(cursor.scan_cached_rows(cache));
+                    if is_large {
+                        cache.evict_last_install_first();
+                    }
                 })?;
-                *prefetch = (*prefetch * 2).min(SCAN_BYTES_MAX);
+                *prefetch = prefetch.saturating_add(bytes);
                 waited &= fetched == FetchOutcome::Retry;
                 ended = next.unwrap_or(CacheScanOutcome::Stopped);
             }
@@ -183,7 +200,7 @@ pub(super) fn next_key(key: &Key) -> Key {
 
 /// Limits a read from storage to the table in which the scan started (the first four key bytes), while the
 /// scan is still in that table. Rows of other tables are rarely needed.
-fn clip_to_table(gap: &mut CacheGap, start: &Key, reverse: bool) {
+pub(super) fn clip_to_table(gap: &mut CacheGap, start: &Key, reverse: bool) {
     let Some(table) = start.first_chunk::<4>() else { return };
     if reverse {
         if gap.start[..] < table[..] {

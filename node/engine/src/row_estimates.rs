@@ -79,7 +79,11 @@ impl Engine {
         }
         let sample = Arc::new(self.sample_range(range));
         let mut all = self.row_estimates.0.lock();
-        all.retain(|_, sample| runtime::elapsed(sample.taken) < SAMPLE_TTL);
+        if all.len() == all.capacity() {
+            all.retain(|_, sample| runtime::elapsed(sample.taken) < SAMPLE_TTL);
+            let kept = all.len();
+            all.reserve(kept);
+        }
         all.insert(range.start.clone(), sample.clone());
         sample
     }

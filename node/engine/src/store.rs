@@ -125,6 +125,10 @@ impl RowStore for EngineStore {
         self.engine.estimate_rows(range)
     }
 
+    fn is_cached(&self, range: &KeyRange) -> bool {
+        self.engine.cache.read().covers(&range.start, range.end.as_ref())
+    }
+
     fn sample_keys(&self, range: &KeyRange) -> Vec<Bytes> {
         self.engine.sample(range).keys.clone()
     }

@@ -531,6 +531,11 @@ impl StoreTxn for EngineTxn {
         self.snapshot().map(|_| ())
     }
 
+    fn prefetch(&mut self, keys: &mut dyn Iterator<Item = &Key>) -> Result<(), StoreError> {
+        self.ensure_readable()?;
+        self.engine.prefetch(self.read_context(), &mut keys.filter(|key| self.write_set.get(key).is_none()))
+    }
+
     fn get(&mut self, key: &Key, mode: ReadMode) -> Result<Option<Bytes>, StoreError> {
         self.ensure_can_read(mode)?;
         let lock = match mode {

@@ -141,6 +141,7 @@ pub(crate) fn start(
         numeric_server_id: u32::from(config.ordinal) + 1,
         multi_master,
         auto_increment: store.auto_increment_step(),
+        cache_size: Some(engine.cache_size.clone()),
         parameters: config.parameters.clone(),
     })?;
     for (parameter, warning) in variables.ineffective_parameters() {

@@ -2,11 +2,13 @@
 //! cells to SQLite.
 
 mod adaptive_hash_join;
+mod group_scans;
 mod hash_table;
 mod locking_reads;
 mod snapshot_reads;
+mod system_tables;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -14,7 +16,8 @@ use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::performance_schema::RowIoCounts;
 
 use node_sql_catalog::storage::catalog_rows::{definition_key, key_after};
-use node_sql_catalog::storage::encoding::{Cell, ColumnOffsets, cell_at, push_key};
+use node_sql_catalog::storage::encoding::{Cell, ColumnOffsets, cell_at};
+use node_sql_catalog::storage::key_parts::decode_column;
 use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::format_timestamp_in_zone;
@@ -23,6 +26,7 @@ use node_sql_types::types::{ColumnType, Value};
 
 use self::locking_reads::LockingScan;
 use self::snapshot_reads::IndexOverlay;
+use self::system_tables::SystemTableRows;
 use crate::access_path::{
     AccessPath, KeyOrRange, ROWS_BY_HIDDEN_KEY, ScanConstraintValue, keys_and_ranges_to_read,
 };
@@ -43,7 +47,14 @@ pub(crate) struct TableScan {
     path: AccessPath,
     /// The key spans still to be read. The first one shrinks as the scan advances.
     spans: VecDeque<KeyOrRange>,
+    /// The current batch. A row is empty if only its index entry has been read.
     rows: Vec<(Key, Bytes)>,
+    /// The index entries of a batch whose rows have not been read.
+    index_keys: Vec<Key>,
+    /// Whether SQLite has asked an index-only scan for a cell that is not in the index.
+    needs_rows: bool,
+    /// Number of rows that OFFSET has yet to skip.
+    skipped_rows: usize,
     at: usize,
     batch: usize,
     /// Number of rows still needed to satisfy the LIMIT.
@@ -71,77 +82,6 @@ pub(crate) struct TableScan {
     uses_hash_table: bool,
 }
 
-/// The rows of a system table, and the positions of those that match the current scan.
-#[derive(Default)]
-struct SystemTableRows {
-    rows: Option<Vec<Vec<Value>>>,
-    /// If set, `rows` only covers the tables that match these filter values.
-    only: Option<Vec<Value>>,
-    found: Vec<usize>,
-    /// Row positions, keyed by the values of the columns in the bit mask `by`.
-    index: HashMap<Vec<u8>, Vec<usize>>,
-    by: i32,
-}
-
-impl SystemTableRows {
-    fn row(&self, position: usize) -> Option<&Vec<Value>> {
-        self.rows.as_ref()?.get(*self.found.get(position)?)
-    }
-
-    fn find(&mut self, table: &TableDef, by: i32, filter_values: &[Value]) {
-        let rows = self.rows.as_deref().unwrap_or_default();
-        self.found.clear();
-        if by == 0 || !filter_values.iter().all(|value| matches!(value, Value::Text(_))) {
-            self.found.extend(0..rows.len());
-            return;
-        }
-        let columns: Vec<usize> =
-            (0..table.columns.len().min(31)).filter(|position| by >> position & 1 == 1).collect();
-        let key_of = |values: &mut dyn Iterator<Item = &Value>| {
-            let mut key = Vec::new();
-            for (value, column) in values.zip(&columns) {
-                push_key(value, &table.columns[*column].ty, None, &mut key);
-            }
-            key
-        };
-        if self.by != by {
-            self.by = by;
-            self.index.clear();
-            for (position, row) in rows.iter().enumerate() {
-                let key = key_of(&mut columns.iter().map(|column| &row[*column]));
-                self.index.entry(key).or_default().push(position);
-            }
-        }
-        self.found.extend(self.index.get(&key_of(&mut filter_values.iter())).into_iter().flatten());
-    }
-}
-
-/// Returns whether a scan of a system table with these filter values can match rows that describe `database`,
-/// or the table `name` in that database.
-fn filter_matches_object(
-    table: &TableDef,
-    by: i32,
-    filter_values: &[Value],
-    database: &str,
-    name: Option<&str>,
-) -> bool {
-    let filtered_columns =
-        table.columns.iter().take(31).enumerate().filter(|(position, _)| by >> position & 1 == 1);
-    filtered_columns.zip(filter_values).all(|((_, column), text)| {
-        let known = match column.name.as_str() {
-            "TABLE_SCHEMA" => Some(database),
-            "TABLE_NAME" => name,
-            _ => None,
-        };
-        let key_of = |value: &Value| {
-            let mut key = Vec::new();
-            push_key(value, &column.ty, None, &mut key);
-            key
-        };
-        known.is_none_or(|known| !matches!(text, Value::Text(_)) || key_of(&known.into()) == key_of(text))
-    })
-}
-
 impl TableScan {
     pub(crate) fn new(module: Arc<VirtualTableModule>) -> Self {
         Self {
@@ -149,6 +89,9 @@ impl TableScan {
             path: AccessPath::default(),
             spans: VecDeque::new(),
             rows: Vec::new(),
+            index_keys: Vec::new(),
+            needs_rows: false,
+            skipped_rows: 0,
             at: 0,
             batch: FIRST_BATCH_ROWS,
             remaining_rows: usize::MAX,
@@ -194,38 +137,20 @@ impl TableScan {
             self.may_end_early = slot.has_limit && !path.limit;
             (slot.zone, slot.mode(self.module.access), LockingScan::new(&mut slot, &self.module, path))
         };
-        self.spans = keys_and_ranges_to_read(&self.module.table, path, conditions, self.zone).into();
+        // A locking read must lock the rows that a loose scan would skip.
+        self.path.loose.take_if(|_| self.mode != ReadMode::Snapshot);
+        self.spans =
+            keys_and_ranges_to_read(&self.module.table, &mut self.path, conditions, self.zone).into();
+        self.skipped_rows = skip;
         self.fetch_batch()?;
-        for _ in 0..skip {
-            if self.at_end() {
-                break;
+        while self.skipped_rows > 0 && !self.at_end() {
+            self.skipped_rows -= 1;
+            if self.skipped_rows == 0 {
+                self.batch = FIRST_BATCH_ROWS;
             }
             self.locking.is_row_matched = true;
             self.advance()?;
         }
-        Ok(())
-    }
-
-    /// Starts a scan of a system table for the rows that have `filter_values` in the columns of the bit mask
-    /// `by`.
-    pub(crate) fn start_system_table_scan(&mut self, by: i32, filter_values: &[Value]) -> SqlResult<()> {
-        self.at = 0;
-        let Some(computed) = &self.module.computed else { return Ok(()) };
-        // Reuse the computed rows where possible, because a join restarts the scan of its inner table for
-        // every outer row.
-        let other = |only: &Vec<Value>| *only != filter_values;
-        if self.computed.rows.is_none() || self.computed.only.as_ref().is_some_and(other) {
-            // Most queries scan a system table once and filter on one user table, so compute only the rows
-            // that describe that table. A second scan indicates a join, so it computes all rows.
-            let first = self.computed.rows.is_none() && by != 0;
-            let table = &*self.module.table;
-            let rows = computed.rows(table, &|database, name| {
-                !first || filter_matches_object(table, by, filter_values, database, name)
-            })?;
-            let only = first.then(|| filter_values.to_vec());
-            self.computed = SystemTableRows { rows: Some(rows), only, ..SystemTableRows::default() };
-        }
-        self.computed.find(&self.module.table, by, filter_values);
         Ok(())
     }
 
@@ -265,28 +190,43 @@ impl TableScan {
     }
 
     fn stored_cell(&mut self, column: usize) -> SqlResult<Cell<'_>> {
-        let module = &self.module;
-        let Some((key, bytes)) = self.rows.get(self.at) else { return Ok(Cell::Null) };
-        let (column, zone) = utc_column_source(&module.table, column)
-            .map_or((column, self.zone), |source| (source, SqlTimeZone::UTC));
-        let Some(before) = module.missing_column_values.get(column) else {
+        let table = &*self.module.table;
+        if self.at >= self.rows.len() {
+            return Ok(Cell::Null);
+        }
+        let (column, zone) =
+            utc_column_source(table, column).map_or((column, self.zone), |source| (source, SqlTimeZone::UTC));
+        let Some(before) = self.module.missing_column_values.get(column) else {
             self.locking.is_row_matched = true;
-            return Ok(Cell::Bytes(key));
+            return Ok(Cell::Bytes(&self.rows[self.at].0));
         };
+        let ty = &table.columns[column].ty;
+        let index = self.secondary_index(table);
+        let (key, row) = &mut self.rows[self.at];
+        if row.is_empty() {
+            let mut keys =
+                index.zip(self.index_keys.get(self.at)).into_iter().chain(table.primary().zip(Some(&*key)));
+            if let Some(cell) = keys.find_map(|(index, key)| decode_column(table, index, key, column)) {
+                return Ok(cell_in_time_zone(cell, ty, zone, &mut self.in_zone));
+            }
+            *row = fetch_row(&self.module, key)?;
+            (self.needs_rows, self.batch) = (true, FIRST_BATCH_ROWS);
+        }
         if !self.is_located {
-            self.located.reset(module.table.columns.len());
+            self.located.reset(table.columns.len());
             self.is_located = true;
         }
-        let cell = match self.located.find(&module.table.columns, bytes, column)? {
+        let cell = match self.located.find(&table.columns, row, column)? {
             0 => Cell::from(before),
-            offset => cell_at(bytes, offset).unwrap_or(Cell::Null),
+            offset => cell_at(row, offset).unwrap_or(Cell::Null),
         };
-        Ok(cell_in_time_zone(cell, &module.table.columns[column].ty, zone, &mut self.in_zone))
+        Ok(cell_in_time_zone(cell, ty, zone, &mut self.in_zone))
     }
 
     /// Reads the next batch of rows, which is empty at the end of the scan.
     fn fetch_batch(&mut self) -> SqlResult<()> {
         self.rows.clear();
+        self.index_keys.clear();
         self.at = 0;
         let module = self.module.clone();
         let mut slot = module.slot.lock();
@@ -328,13 +268,8 @@ impl TableScan {
     }
 
     /// Queues the part of a range that follows the key `last` in scan order.
-    fn continue_after(&mut self, mut range: KeyRange, last: &Key) {
-        if self.path.descending {
-            range.end = Some(last.clone());
-        } else {
-            range.start = key_after(last);
-        }
-        self.spans.push_front(KeyOrRange::Range(range));
+    fn continue_after(&mut self, range: KeyRange, last: &Key) {
+        self.spans.push_front(KeyOrRange::Range(range_after(range, last, self.path.descending)));
     }
 }
 
@@ -359,5 +294,19 @@ fn cell_in_time_zone<'a>(
             Cell::Text(text.as_bytes())
         }
         (cell, _) => cell,
+    }
+}
+
+/// Reads a row that the scan has found in an index or in a join's hash table.
+fn fetch_row(module: &VirtualTableModule, key: &Key) -> SqlResult<Bytes> {
+    let row = module.slot.lock().txn.as_mut().map(|txn| txn.get(key, ReadMode::Snapshot)).transpose()?;
+    row.flatten().ok_or_else(|| SqlError::internal("a scan found the key of a row that does not exist"))
+}
+
+fn range_after(range: KeyRange, last: &Key, descending: bool) -> KeyRange {
+    if descending {
+        KeyRange { end: Some(last.clone()), ..range }
+    } else {
+        KeyRange { start: key_after(last), ..range }
     }
 }

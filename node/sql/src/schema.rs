@@ -18,6 +18,7 @@ use node_sql_catalog::catalog::{
 use node_sql_catalog::context::{InstanceState, SessionContext};
 use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_catalog::schema::stored_program::{CompiledRoutine, StoredProgram};
+use node_sql_catalog::schema::stored_statistics::{MIN_STORED_ROWS, count_small_table};
 use node_sql_catalog::storage::catalog_rows::{
     accounts_range, all_events_range, all_tables_range, database_key, databases_range, decode, routine_key,
     routines_ranges, scan_all, table_key, table_version_stamp, tables_range,
@@ -54,11 +55,13 @@ fn system_database(name: &str) -> Option<DatabaseDef> {
 
 type ReferencingForeignKeys = Arc<Vec<ReferencingForeignKey>>;
 
-/// Cached catalog objects other than tables, valid for one catalog version.
+/// Cached catalog objects, valid for one catalog version.
 #[derive(Default)]
 struct CachedCatalogObjects {
     version: u64,
     databases: Option<Vec<DatabaseDef>>,
+    /// The table definitions of catalog key ranges, by the start of the range.
+    table_lists: HashMap<Key, Vec<Arc<TableDef>>>,
     routines: HashMap<Key, Arc<CompiledRoutine>>,
     /// Foreign keys, by the parent table that they reference. Those of all tables are loaded together.
     children: Option<HashMap<(String, String), ReferencingForeignKeys>>,
@@ -203,8 +206,26 @@ impl SchemaView {
 
     /// Returns the table definitions in a key range, including the temporary tables of all sessions.
     fn load_table_definitions(&self, range: &KeyRange) -> SqlResult<Vec<Arc<TableDef>>> {
-        let rows = scan_all(&mut *self.begin(self.freshness)?, range, ReadMode::Snapshot)?;
-        self.cache.tables.read_all(range, rows)
+        let version = self.cache.refresh();
+        let mut txn = self.begin(self.freshness)?;
+        // Taking the snapshot may apply other instances' changes to the catalog.
+        txn.take_snapshot()?;
+        self.cache.refresh();
+        if let Some(tables) = self.cache.cached.read().table_lists.get(&range.start) {
+            return Ok(tables.clone());
+        }
+        let tables = self.cache.tables.read_all(range, scan_all(&mut *txn, range, ReadMode::Snapshot)?)?;
+        self.update_cache(version, |cached| {
+            _ = cached.table_lists.insert(range.start.clone(), tables.clone())
+        });
+        Ok(tables)
+    }
+
+    pub(crate) fn permanent_table_by_id(&self, id: u32) -> SqlResult<Option<Arc<TableDef>>> {
+        Ok(self
+            .load_table_definitions(&all_tables_range())?
+            .into_iter()
+            .find(|table| table.id == id && table.temporary.is_none() && table.view.is_none()))
     }
 
     /// Returns the internal catalog name of one of the session's temporary tables.
@@ -325,8 +346,13 @@ impl Catalog for SchemaView {
             return Ok(TableStats::default());
         }
         let store = self.store();
-        let rows = store.estimate_rows(&index_range(table.id, ROW_INDEX));
-        let statistics = self.cache.instance.statistics.get(table, &**store).with_rows(rows);
+        let (range, statistics) =
+            (index_range(table.id, ROW_INDEX), self.cache.instance.statistics.get(table, &**store));
+        let mut rows = store.estimate_rows(&range);
+        if !statistics.is_from_storage() && rows < Some(MIN_STORED_ROWS) && !store.is_cached(&range) {
+            rows = Some(count_small_table(table.id, &mut *self.begin(ReadFreshness::Local)?, &self.killed)?);
+        }
+        let statistics = statistics.with_rows(rows);
         let changed_micros = self.cache.instance.performance.table_io.lock().last_modified(table.id);
         let counts =
             TableStats { statistics, next_auto_increment: None, last_modified_micros: changed_micros };

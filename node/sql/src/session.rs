@@ -34,6 +34,7 @@ mod privileges;
 mod promotion_cleanup;
 mod settings;
 mod statement_lifecycle;
+mod statistics;
 pub(crate) mod store;
 mod temporary;
 mod time_limit;

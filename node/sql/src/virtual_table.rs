@@ -17,7 +17,7 @@ use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::context::{InstanceState, SessionContext};
 use node_sql_catalog::performance_schema::StatementTableIo;
 use node_sql_catalog::plan::{IsolationLevel, TableAccess, utc_column_name};
-use node_sql_catalog::storage::encoding::{Cell, ROW_INDEX, backfilled_value, index_range};
+use node_sql_catalog::storage::encoding::{Cell, backfilled_value};
 use node_sql_catalog::storage::row_store::{ReadMode, RowStore, StoreTxn};
 use node_sql_functions::{MIN_SHARED_BYTES, set_large_result};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -145,6 +145,8 @@ pub(crate) struct VirtualTableModule {
     /// Each column's value in rows that were written before the column was added.
     pub(crate) missing_column_values: Vec<Value>,
     declaration: CString,
+    /// The distinct access paths that have been planned. SQLite refers to them by position.
+    paths: Mutex<Vec<AccessPath>>,
 }
 
 impl VirtualTableModule {
@@ -166,12 +168,23 @@ impl VirtualTableModule {
             computed,
             missing_column_values: before,
             declaration,
+            paths: Mutex::default(),
         })
+    }
+    fn number_of_path(&self, path: AccessPath) -> c_int {
+        let mut paths = self.paths.lock();
+        let position = paths.iter().position(|known| *known == path).unwrap_or_else(|| {
+            paths.push(path);
+            paths.len() - 1
+        });
+        position as c_int
+    }
+    pub(crate) fn path(&self, number: c_int) -> AccessPath {
+        self.paths.lock()[number as usize]
     }
     /// Returns the table's estimated row count.
     pub(crate) fn estimated_rows(&self) -> usize {
-        let rows = self.store.estimate_rows(&index_range(self.table.id, ROW_INDEX));
-        rows.map_or(1000, |rows| usize::try_from(rows).unwrap_or(usize::MAX))
+        self.instance.statistics.get(&self.table, &*self.store).rows_for_planning() as usize
     }
 }
 
@@ -360,6 +373,7 @@ fn constraint_op(code: u8) -> ConstraintOp {
         ffi::SQLITE_INDEX_CONSTRAINT_IS => ConstraintOp::Is,
         ffi::SQLITE_INDEX_CONSTRAINT_ISNULL => ConstraintOp::IsNull,
         ffi::SQLITE_INDEX_CONSTRAINT_ISNOT => ConstraintOp::IsNot,
+        ffi::SQLITE_INDEX_CONSTRAINT_NE => ConstraintOp::Ne,
         ffi::SQLITE_INDEX_CONSTRAINT_GT => ConstraintOp::Gt,
         ffi::SQLITE_INDEX_CONSTRAINT_GE => ConstraintOp::Ge,
         ffi::SQLITE_INDEX_CONSTRAINT_LT => ConstraintOp::Lt,
@@ -419,11 +433,17 @@ unsafe fn plan_scan(module: &VirtualTableModule, info: &mut ffi::sqlite3_index_i
         })
         .collect();
     let statistics = module.instance.statistics.get(table, &*module.store);
+    let hint = constraints.iter().position(|c| c.op == ConstraintOp::Ne && c.column == table.columns.len());
+    // SAFETY: `position` is below the number of constraints.
+    let hint = hint.and_then(|position| unsafe { literal_operand(raw, position) });
+    let group_hint = hint.and_then(|hint| serde_json::from_str(&hint.text()).ok());
     let purpose = {
         let state = module.slot.lock();
         ScanPurpose {
             access: module.access,
             has_limit: state.has_limit,
+            used_columns: info.colUsed,
+            group_hint: group_hint.as_ref(),
             is_dml_target: state.search.tables.contains(&table.id),
         }
     };
@@ -436,8 +456,23 @@ unsafe fn plan_scan(module: &VirtualTableModule, info: &mut ffi::sqlite3_index_i
     if matches!(module.access, TableAccess::Snapshot | TableAccess::DmlSource) && !reads_utc_columns {
         HashJoinKey::extend_plan(table, &statistics, &constraints, info.colUsed, &mut choice);
     }
+    info.idxNum = module.number_of_path(choice.path);
     // SAFETY: `info` and its arrays are valid during this call.
     unsafe { write_index_info(info, &choice) }
+}
+
+/// Returns the value that a constraint compares with, if it is a literal in the SQL text.
+///
+/// # Safety
+///
+/// `info` is the argument of a running `best_index`, and has a constraint at `position`.
+unsafe fn literal_operand(info: *mut ffi::sqlite3_index_info, position: usize) -> Option<Value> {
+    let mut value = std::ptr::null_mut();
+    // SAFETY: guaranteed by the caller. On success, the value is valid until `best_index` returns.
+    unsafe {
+        (ffi::sqlite3_vtab_rhs_value(info, position as c_int, &mut value) == ffi::SQLITE_OK)
+            .then(|| copy_value(value))
+    }
 }
 
 /// Plans a system table scan, which filters by equality on string columns. SQLite checks these constraints
@@ -460,6 +495,11 @@ fn plan_system_table_scan(
         }
     }
     filters.sort_unstable();
+    // The binder passes a LIKE pattern as `TABLE_NAME IS NOT pattern`, with the pattern as a binary string.
+    let is_pattern = |c: &Constraint| {
+        c.usable && c.op == ConstraintOp::IsNot && Some(c.column) == table.column("TABLE_NAME")
+    };
+    filters.extend(constraints.iter().position(is_pattern).map(|at| (constraints[at].column, at)));
     for ((_, position), argument) in filters.iter().zip(1..) {
         // SAFETY: `position` is below `nConstraint`, the length of this array.
         unsafe { (*info.aConstraintUsage.add(*position)).argvIndex = argument };
@@ -477,15 +517,14 @@ unsafe fn write_index_info(info: &mut ffi::sqlite3_index_info, choice: &AccessPl
         // SAFETY: `constraint` is below `nConstraint`, the length of this array.
         let usage = unsafe { &mut *info.aConstraintUsage.add(constraint) };
         usage.argvIndex = argument;
-        usage.omit = u8::from(argument as usize <= choice.enforced);
+        usage.omit = u8::from(argument as usize <= choice.enforced || choice.hint == Some(constraint));
     }
-    if choice.path.in_position > 0 {
-        let constraint = choice.arguments[usize::from(choice.path.in_position) - 1];
+    for (_, &constraint) in choice.arguments.iter().enumerate().filter(|(at, _)| choice.path.is_list(*at)) {
         // SAFETY: `constraint` is below `nConstraint`. This requests the whole IN list in one call of
         // `filter`.
         unsafe { ffi::sqlite3_vtab_in(raw, constraint as c_int, 1) };
     }
-    info.idxNum = choice.path.to_sqlite_idx_num();
+
     info.orderByConsumed = c_int::from(choice.ordered);
     info.estimatedCost = choice.cost;
     info.estimatedRows = choice.rows as i64;
@@ -577,13 +616,12 @@ unsafe extern "C" fn filter(
             }
             Err(error) => return to_sqlite_code(Err(error), cursor),
         }
-        let path = AccessPath::from_sqlite_idx_num(bits);
+        let path = cursor.module.path(bits);
         let mut arguments: Vec<ScanConstraintValue> = Vec::with_capacity(values.len());
         for (position, &value) in values.iter().enumerate() {
-            // SAFETY: the values are arguments of this call; `write_index_info` requested the IN list at
-            // `in_position`.
+            // SAFETY: the values are arguments of this call; `write_index_info` requested each IN list as a whole.
             arguments.push(unsafe {
-                if path.in_position > 0 && position + 1 == usize::from(path.in_position) {
+                if path.is_list(position) {
                     ScanConstraintValue::Many(copy_in_list(value))
                 } else {
                     ScanConstraintValue::One(copy_value(value))

@@ -19,6 +19,7 @@ mod forwarding;
 mod harness;
 mod hot_rows;
 mod isolation;
+mod large_tables;
 mod load;
 mod manifest_setup;
 mod mariadb;

@@ -194,3 +194,38 @@ fn index_entries_of_a_new_row_are_written_without_reads() {
     let found = other.begin().get(&entry, ReadMode::Snapshot).expect("it reads");
     assert_eq!(found, Some(row), "it has replaced what was deleted");
 }
+
+#[test]
+fn prefetched_rows_take_one_round_trip() {
+    let shared = FakeVolume::new();
+    fill(&shared.instance(ClusterMode::SingleMaster, 0, 64 << 20), 20_000, 200);
+    for cache_bytes in [2 << 20, 64 << 20] {
+        let cold = shared.instance(ClusterMode::SingleMaster, 0, cache_bytes);
+        let numbers: Vec<u32> = (0..100).map(|n| n * 7919 % 20_000).chain(600..700).collect();
+        let mut txn = cold.begin();
+        txn.take_snapshot().expect("it reads");
+        let before = cold.engine.stats().fetches;
+        txn.prefetch(&mut numbers.iter().map(|n| key(*n)).collect::<Vec<_>>().iter()).expect("it reads");
+        for n in numbers {
+            assert_eq!(txn.get(&key(n), ReadMode::Snapshot), Ok(Some(vec![n as u8; 200].into())));
+        }
+        assert_eq!(cold.engine.stats().fetches - before, 1);
+    }
+}
+
+#[test]
+fn large_scan_keeps_the_working_set() {
+    let shared = FakeVolume::new();
+    fill(&shared.instance(ClusterMode::SingleMaster, 0, 64 << 20), 20_000, 1000);
+    let reader = shared.instance(ClusterMode::SingleMaster, 0, 4 << 20);
+    let fetches_of_scan = |first: u32, end: u32| {
+        let (range, before) =
+            (KeyRange { start: key(first), end: Some(key(end)) }, reader.engine.stats().fetches);
+        let rows = reader.begin().scan(&range, false, usize::MAX, ReadMode::Snapshot).expect("it reads");
+        assert_eq!(rows.len() as u32, end - first);
+        reader.engine.stats().fetches - before
+    };
+    assert!(fetches_of_scan(0, 500) > 0);
+    assert!(fetches_of_scan(1000, 20_000) < 100);
+    assert_eq!(fetches_of_scan(0, 500), 0);
+}

@@ -173,6 +173,11 @@ pub struct IndexDef {
 }
 
 impl IndexDef {
+    /// Returns the prefix length of a key part, if the index does not hold the whole column.
+    pub fn prefix_length(&self, part: usize) -> Option<u32> {
+        self.prefixes.get(part).copied().flatten()
+    }
+
     /// Returns whether the index can be used to look up rows for a foreign key on these columns.
     pub fn supports_foreign_key(&self, columns: &[usize]) -> bool {
         let no_prefixes = self.prefixes.iter().take(columns.len()).all(Option::is_none);
@@ -498,6 +503,19 @@ impl<'de> Deserialize<'de> for TableDef {
 }
 
 impl TableDef {
+    /// Returns the whole columns by which an index's keys are sorted. A non-unique index continues with the primary key.
+    pub fn sorted_key_parts<'t>(&'t self, index: &'t IndexDef) -> impl Iterator<Item = usize> + 't {
+        let tail = self.primary().filter(|primary| !index.unique && self.has_current_sort_order(primary));
+        let parts = |key: &'t IndexDef| {
+            key.columns.iter().enumerate().map(|(part, column)| (*column, key.prefix_length(part)))
+        };
+        [index]
+            .into_iter()
+            .chain(tail)
+            .flat_map(parts)
+            .map_while(|(column, prefix)| prefix.is_none().then_some(column))
+    }
+
     /// Returns the definition as a session sees it, with the defaults of TIMESTAMP columns in its time zone.
     pub fn in_time_zone(&self, zone: SqlTimeZone) -> Cow<'_, Self> {
         let mut table = Cow::Borrowed(self);

@@ -8,6 +8,7 @@ mod accounts;
 mod ddl;
 mod handler_statements;
 mod maintenance;
+pub mod scan_hints;
 mod show;
 
 use std::sync::Arc;

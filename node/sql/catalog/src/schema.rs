@@ -9,3 +9,4 @@ pub mod partitions;
 pub mod sort_order;
 pub mod statistics;
 pub mod stored_program;
+pub mod stored_statistics;

@@ -4,4 +4,5 @@ pub mod catalog_rows;
 pub mod encoding;
 pub mod export_filter;
 pub mod format_versions;
+pub mod key_parts;
 pub mod row_store;

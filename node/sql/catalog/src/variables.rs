@@ -7,7 +7,7 @@ mod stored_program_scope;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use node_locks::RwLock;
@@ -70,6 +70,8 @@ pub struct InstanceInfo {
     pub multi_master: bool,
     /// `(auto_increment_increment, auto_increment_offset)`.
     pub auto_increment: (u64, u64),
+    /// The size of the instance's row cache, which `innodb_buffer_pool_size` shows and sets.
+    pub cache_size: Option<Arc<AtomicUsize>>,
     /// Values from the cluster's `parameters`.
     pub parameters: Vec<(String, String)>,
 }
@@ -83,6 +85,7 @@ pub struct GlobalVariables {
     /// Variables that have only global scope.
     global_only: RwLock<VariableMap>,
     transaction_limit: TransactionSizeLimit,
+    cache_size: Arc<AtomicUsize>,
     /// Whether `@@borealis_row_locks` is CLUSTER in multi-master mode, cached because every transaction reads it.
     cluster_row_locks: AtomicBool,
     /// The query log settings, cached because every statement reads them.
@@ -118,6 +121,10 @@ impl GlobalVariables {
             ("auto_increment_increment", positive(info.auto_increment.0)),
             ("auto_increment_offset", positive(info.auto_increment.1)),
         ]);
+        if let Some(size) = &info.cache_size {
+            instance_defaults
+                .insert("innodb_buffer_pool_size", positive(size.load(Ordering::Relaxed) as u64));
+        }
         if info.port != 0 {
             instance_defaults.insert("port", i64::from(info.port).into());
         }
@@ -125,6 +132,7 @@ impl GlobalVariables {
             session_defaults: RwLock::default(),
             global_only: RwLock::default(),
             transaction_limit: TransactionSizeLimit::default(),
+            cache_size: info.cache_size.clone().unwrap_or_default(),
             cluster_row_locks: AtomicBool::new(false),
             logging: QueryLogSettings::default(),
             multi_master: info.multi_master,
@@ -201,6 +209,9 @@ impl GlobalVariables {
             "borealis_row_locks" => {
                 self.cluster_row_locks
                     .store(self.multi_master && value.text() == "CLUSTER", Ordering::Relaxed);
+            }
+            "innodb_buffer_pool_size" => {
+                self.cache_size.store(value.text().parse().unwrap_or(usize::MAX), Ordering::Relaxed)
             }
             "general_log" => self.logging.general.store(value == Value::Int(1), Ordering::Relaxed),
             "slow_query_log" => self.logging.slow.store(value == Value::Int(1), Ordering::Relaxed),

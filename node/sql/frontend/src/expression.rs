@@ -8,6 +8,7 @@ pub(crate) mod compare;
 pub(crate) mod conditional;
 pub(crate) mod fulltext;
 pub(crate) mod functions;
+mod implied_conditions;
 pub(crate) mod operator_chains;
 mod operators;
 pub(crate) mod out_of_range;
@@ -250,7 +251,13 @@ impl Binder<'_> {
                     _ => sql!("({} IS NULL)", value.sql()),
                 })
             }
-            _ => self.bind_condition(expr),
+            _ => {
+                let written = self.bind_condition(expr)?;
+                Ok(match self.implied_index_condition(expr)? {
+                    Some(implied) => sql!("({} AND {})", written, implied),
+                    None => written,
+                })
+            }
         }
     }
 

@@ -5,5 +5,6 @@ pub(crate) mod from;
 pub(crate) mod grouping;
 pub(crate) mod join_order;
 pub(crate) mod or_factoring;
+pub(crate) mod scan_hints;
 pub(crate) mod select;
 pub(crate) mod transitive_equalities;

@@ -51,6 +51,14 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         let timed = digits.len() > 8 && !fraction.is_empty();
         Ok(if timed { format!("{digits}.{fraction}").into() } else { Value::Int(number) })
     }),
+    ("shorten_datetime", |args, _| {
+        // Cuts a DATETIME(6) to the length of a column's values if that drops only zeros. Otherwise it already sorts
+        // correctly among them.
+        let text = args.text(0)?;
+        let parts = usize::try_from(args.int(1)?).ok().and_then(|length| text.split_at_checked(length));
+        let exact = parts.filter(|(_, rest)| !rest.contains(|c| matches!(c, '1'..='9')));
+        Ok(exact.map_or(&*text, |(short, _)| short).into())
+    }),
     ("date_operand", |args, ctx| {
         // Converts a value for comparison with a DATE. Midnight becomes a plain date, so that an index can be
         // used.

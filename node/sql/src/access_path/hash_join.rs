@@ -36,8 +36,12 @@ impl HashJoinKey {
     ) {
         let path = choice.path;
         let equal = usize::from(path.equal);
-        let lists = choice.arguments.iter().take(equal).any(|&taken| offered[taken].is_in);
-        if path.by_key || path.offset || path.null_mask != 0 || lists {
+        if path.by_key
+            || path.offset
+            || path.null_mask | path.list_mask != 0
+            || path.reversed_parts != 0
+            || path.loose.is_some()
+        {
             return;
         }
         let index = table.indexes.get(usize::from(path.index));
@@ -65,7 +69,7 @@ impl HashJoinKey {
         }
         if more > 0 {
             // Hash table probes ignore index range bounds, so SQLite must check them.
-            choice.enforced = equal;
+            choice.enforced = choice.enforced.min(equal);
             choice.rows = (choice.rows / ROWS_PER_VALUE.powi(more as i32)).max(1.0);
             choice.cost =
                 choice.cost.min(statistics.rows_for_planning() / ASSUMED_PROBES + choice.rows + 10.0);

@@ -2,7 +2,6 @@
 //! restarts have cost as much as a full scan, the table is loaded into a [hash table](super::hash_table). A
 //! join therefore costs at most twice the optimum, whatever the planner estimated.
 
-use bytes::Bytes;
 use node_sql_catalog::storage::catalog_rows::key_after;
 use node_sql_catalog::storage::encoding::{Cell, ROW_INDEX, index_prefix, index_range};
 use node_sql_catalog::storage::row_store::{Key, ReadMode};
@@ -22,7 +21,7 @@ const HASH_BUILD_COST: usize = 2;
 /// The accumulated cost of scan restarts at which building a hash table is first considered.
 const FIRST_CHECK_COST: usize = 16 * RESTART_COST;
 
-/// Identifies a scan by its encoded access path and the address of its plan's label string. This
+/// Identifies a scan by the number of its access path and the address of its plan's label string. This
 /// distinguishes the scans that SQLite runs on one table for the branches of an OR.
 pub(crate) type ScanId = (i32, usize);
 
@@ -73,9 +72,13 @@ impl TableScan {
             HashTableState::Unavailable => {}
             HashTableState::NotBuilt => {
                 repeated.starts += 1;
-                let path = AccessPath::from_sqlite_idx_num(plan.0);
+                let path = self.module.path(plan.0);
                 let index = self.module.table.indexes.get(usize::from(path.index));
-                let row = if index.is_some_and(|index| !index.primary) { INDEX_FETCH_COST } else { 1 };
+                let row = if !path.is_index_only && index.is_some_and(|index| !index.primary) {
+                    INDEX_FETCH_COST
+                } else {
+                    1
+                };
                 let spent = repeated.starts * RESTART_COST + self.read * row;
                 if spent < repeated.next_check_cost {
                     return Ok(false);
@@ -161,7 +164,8 @@ impl TableScan {
             // The hash table lacks this column, so fetch the full row. SQLite sometimes reads columns that it
             // did not report as used, especially the row key.
             let tail = gathered.key().to_vec();
-            self.rows = vec![self.fetch_full_row(&tail)?];
+            let key = Key::from([index_prefix(self.module.table.id, ROW_INDEX), tail].concat());
+            self.rows = vec![(key.clone(), super::fetch_row(&self.module, &key)?)];
             (self.at, self.is_located) = (0, false);
             return self.stored_cell(column);
         }
@@ -177,17 +181,5 @@ impl TableScan {
             zone,
             in_zone,
         ))
-    }
-
-    fn fetch_full_row(&self, tail: &[u8]) -> SqlResult<(Key, Bytes)> {
-        let mut key = index_prefix(self.module.table.id, ROW_INDEX);
-        key.extend_from_slice(tail);
-        let key = Key::from(key);
-        let mut slot = self.module.slot.lock();
-        let row = slot.txn.as_mut().map(|txn| txn.get(&key, ReadMode::Snapshot)).transpose()?;
-        let row = row
-            .flatten()
-            .ok_or_else(|| SqlError::internal("a row in the join hash table no longer exists"))?;
-        Ok((key, row))
     }
 }

@@ -43,7 +43,7 @@ impl LockingScan {
         // A SELECT reads the row of a unique lookup before it evaluates any condition, and keeps it locked.
         let keeps_row = || {
             !is_dml_target
-                && path.in_position == 0
+                && path.list_mask == 0
                 && module
                     .table
                     .indexes
@@ -71,6 +71,7 @@ impl TableScan {
         let result = match span {
             KeyOrRange::Point(key) => self.lock_row(key, txn),
             KeyOrRange::Range(range) => self.lock_batch(table, range, txn),
+            KeyOrRange::Groups(range, part) => self.read_next_group(table, &range, part, txn),
         };
         txn.set_provisional_locking(false);
         result
@@ -78,6 +79,20 @@ impl TableScan {
 
     fn may_wait(&self) -> bool {
         !self.module.access.is_nowait() && !self.module.access.skips_locked_rows()
+    }
+
+    /// Finds the first key of a range. Locks the gap before it, but not its row.
+    pub(super) fn seek_with_locks(
+        &self,
+        range: &KeyRange,
+        descending: bool,
+        txn: &mut dyn StoreTxn,
+    ) -> SqlResult<Option<(Key, Key)>> {
+        let access = self.module.access;
+        Ok(txn
+            .scan(range, descending, 1, gap_lock_mode(access))
+            .map_err(|error| map_lock_error(error, access))?
+            .pop())
     }
 
     fn lock_row(&mut self, key: Key, txn: &mut dyn StoreTxn) -> SqlResult<()> {
@@ -114,12 +129,9 @@ impl TableScan {
             }
         }
         let scan_mode = match index {
-            // SKIP LOCKED does not wait for the rows that other transactions are inserting.
-            _ if access.skips_locked_rows() => ReadMode::Latest,
-            _ if access.is_nowait() => ReadMode::GapLockNoWait,
-            Some(_) => ReadMode::GapLock,
-            None if self.locking.is_semi_consistent => ReadMode::Optimistic,
-            None => self.mode,
+            None if self.may_wait() && self.locking.is_semi_consistent => ReadMode::Optimistic,
+            None if self.may_wait() => self.mode,
+            _ => gap_lock_mode(access),
         };
         if self.locking.last_key.is_none() && !access.skips_locked_rows() {
             self.lock_range_start(&range, index.is_some(), txn)?;
@@ -144,6 +156,9 @@ impl TableScan {
             txn.request_locks(
                 &mut found.iter().flat_map(|(entry, row_key)| [(entry, intent), (row_key, intent)]),
             )?;
+        }
+        if index.is_some() {
+            txn.prefetch(&mut found.iter().map(|(_, row_key)| row_key))?;
         }
         for (key, value) in found {
             match index {
@@ -290,5 +305,17 @@ fn map_lock_error(error: StoreError, access: TableAccess) -> SqlError {
     match error {
         StoreError::LockTimeout if access.is_nowait() => SqlError::lock_nowait(),
         error => error.into(),
+    }
+}
+
+/// Returns the mode of a scan that leaves the locking of rows to its caller.
+fn gap_lock_mode(access: TableAccess) -> ReadMode {
+    // SKIP LOCKED does not wait for the rows that other transactions are inserting.
+    if access.skips_locked_rows() {
+        ReadMode::Latest
+    } else if access.is_nowait() {
+        ReadMode::GapLockNoWait
+    } else {
+        ReadMode::GapLock
     }
 }

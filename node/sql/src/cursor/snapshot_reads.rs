@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use bytes::Bytes;
 use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_entry, index_range};
 use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode, StoreTxn};
 use node_sql_types::error::SqlResult;
 
-use super::TableScan;
+use super::{TableScan, range_after};
 use crate::access_path::KeyOrRange;
 
 /// Corrections to the snapshot of a secondary index.
@@ -61,6 +62,13 @@ impl IndexOverlay {
     }
 }
 
+/// The keys and values that one step of a scan has found.
+struct EntryBatch {
+    entries: Vec<(Key, Bytes)>,
+    /// The key at which the scan stopped before the end of its range.
+    last: Option<Key>,
+}
+
 impl TableScan {
     pub(super) fn read_snapshot(
         &mut self,
@@ -68,27 +76,92 @@ impl TableScan {
         span: KeyOrRange,
         txn: &mut dyn StoreTxn,
     ) -> SqlResult<()> {
-        let range = match span {
-            KeyOrRange::Point(key) => return self.read_snapshot_row(key, txn),
-            KeyOrRange::Range(range) => range,
-        };
-        let limit = self.batch.min(self.remaining_rows);
-        let mut found = txn.scan(&range, self.path.descending, limit, ReadMode::Snapshot)?;
-        let last = found.get(limit - 1).map(|(key, _)| key.clone());
+        let limit =
+            self.batch.min(if self.skipped_rows > 0 { self.skipped_rows } else { self.remaining_rows });
+        match span {
+            KeyOrRange::Point(key) => {
+                let mut more = Vec::new();
+                while more.len() + 1 < limit
+                    && let Some(KeyOrRange::Point(next)) =
+                        self.spans.pop_front_if(|it| matches!(it, KeyOrRange::Point(_)))
+                {
+                    more.push(next);
+                }
+                if !more.is_empty() {
+                    txn.prefetch(&mut more.iter().chain([&key]))?;
+                }
+                [key].into_iter().chain(more).try_for_each(|key| self.read_snapshot_row(key, txn))
+            }
+            KeyOrRange::Range(range) => {
+                let EntryBatch { entries, last } =
+                    self.scan_snapshot(table, &range, self.path.descending, limit, txn)?;
+                if let Some(last) = last {
+                    self.continue_after(range, &last);
+                }
+                self.set_batch(table, entries, txn)
+            }
+            KeyOrRange::Groups(range, part) => self.read_next_group(table, &range, part, txn),
+        }
+    }
+
+    fn scan_snapshot(
+        &mut self,
+        table: &TableDef,
+        range: &KeyRange,
+        descending: bool,
+        limit: usize,
+        txn: &mut dyn StoreTxn,
+    ) -> SqlResult<EntryBatch> {
+        let mut entries = txn.scan(range, descending, limit, ReadMode::Snapshot)?;
+        let last = entries.get(limit - 1).map(|(key, _)| key.clone());
         if let Some(index) = self.secondary_index(table) {
             let overlay = match &mut self.overlay {
                 Some(overlay) if overlay.index == index.id => overlay,
                 other => other.insert(IndexOverlay::new(table, index, txn)?),
             };
             if !overlay.rows.is_empty() {
-                overlay.apply(&mut found, &range, last.as_ref(), self.path.descending);
+                overlay.apply(&mut entries, range, last.as_ref(), descending);
             }
-            found.into_iter().try_for_each(|(_, row_key)| self.read_snapshot_row(row_key, txn))?;
-        } else {
-            self.rows = found;
         }
-        if let Some(last) = last {
-            self.continue_after(range, &last);
+        Ok(EntryBatch { entries, last })
+    }
+
+    /// Returns the first key of a range with its value.
+    pub(super) fn seek_in_snapshot(
+        &mut self,
+        table: &TableDef,
+        mut range: KeyRange,
+        descending: bool,
+        txn: &mut dyn StoreTxn,
+    ) -> SqlResult<Option<(Key, Bytes)>> {
+        loop {
+            let EntryBatch { entries, last } = self.scan_snapshot(table, &range, descending, 1, txn)?;
+            match last {
+                Some(last) if entries.is_empty() => range = range_after(range, &last, descending),
+                _ => return Ok(entries.into_iter().next()),
+            }
+        }
+    }
+
+    /// Makes the rows of these entries of the scanned index the current batch.
+    pub(super) fn set_batch(
+        &mut self,
+        table: &TableDef,
+        entries: Vec<(Key, Bytes)>,
+        txn: &mut dyn StoreTxn,
+    ) -> SqlResult<()> {
+        if self.secondary_index(table).is_none() {
+            self.rows = entries;
+        } else if self.path.is_index_only && !self.needs_rows || entries.len() <= self.skipped_rows {
+            for (entry, row_key) in entries {
+                self.index_keys.push(entry);
+                self.rows.push((row_key, Bytes::new()));
+            }
+        } else {
+            if entries.len() > 1 {
+                txn.prefetch(&mut entries.iter().map(|(_, row_key)| row_key))?;
+            }
+            entries.into_iter().try_for_each(|(_, row_key)| self.read_snapshot_row(row_key, txn))?;
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ use node_sql_catalog::catalog::{
 use node_sql_catalog::plan::{AlterAction, PartitionChange, TableName};
 use node_sql_catalog::schema::fulltext::TokenizerOptions;
 use node_sql_catalog::schema::indexes::check_key_lengths;
+use node_sql_catalog::schema::stored_statistics::StoredStatistics;
 use node_sql_catalog::storage::catalog_rows::{KeysPendingDeletion, database_key, key_after, table_key};
 use node_sql_catalog::storage::encoding::{IndexEntry, ROW_INDEX, decode_row, index_entries, index_range};
 use node_sql_catalog::storage::format_versions::TOKENIZER_OPTIONS;
@@ -22,6 +23,7 @@ use super::partitions::needs_row_validation;
 use super::{BATCH_KEYS, DdlExecutor, SORT_BUFFER_BYTES, mark_keys_for_garbage_collection, write_table};
 use crate::auto_increment;
 use crate::connection::with_translate_context;
+use crate::dml::current_time;
 use crate::rows::duplicate_entry;
 
 /// The actions of an ALTER TABLE, grouped by how they are executed.
@@ -138,6 +140,11 @@ impl DdlExecutor<'_> {
         request: &AlterRequest<'_>,
     ) -> SqlResult<TableDef> {
         let mut new = apply_alter_actions(old, &request.parts)?;
+        for column in new.columns.iter_mut().filter(|column| column.id >= old.next_column_id) {
+            if column.default == Some(ColumnDefault::CurrentTimestamp) {
+                column.backfill_value = current_time(&column.ty, self.now_micros, self.zone).display();
+            }
+        }
         self.update_own_constraints(old, &mut new)?;
         for key in &request.keys {
             self.lock_parent_table(txn, &new, key)?;
@@ -325,6 +332,11 @@ impl DdlExecutor<'_> {
         }
         self.has_garbage = true;
         self.carry_over_auto_increment(txn, old, new, request)?;
+        if new.id != old.id
+            && let Some(statistics) = StoredStatistics::load(old.id, &**self.store)?
+        {
+            statistics.save(new.id, txn)?;
+        }
         for key in &request.keys {
             self.register_with_parent_table(txn, new, key)?;
         }
@@ -485,10 +497,7 @@ fn requires_rebuild(table: &TableDef, action: &AlterAction) -> bool {
     };
     match action {
         AlterAction::AddColumn(column, _) => {
-            let computed = matches!(
-                column.default,
-                Some(ColumnDefault::CurrentTimestamp | ColumnDefault::Expression(_))
-            );
+            let computed = matches!(column.default, Some(ColumnDefault::Expression(_)));
             column.auto_increment || computed || column.generated.is_some()
         }
         AlterAction::AddCheck(check) => check.enforced,

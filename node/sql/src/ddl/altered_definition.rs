@@ -155,8 +155,7 @@ fn value_for_existing_rows(column: &ColumnDef) -> Option<String> {
             Some(apply_utc_offset(text.into(), || SqlTimeZone::UTC).into_owned())
         }
         Some(ColumnDefault::Literal(text)) => Some(text.clone()),
-        // Adding a column with one of these defaults rebuilds the table, which writes a value into every
-        // existing row.
+        // The statement's time is filled in later, and an expression is evaluated by a rebuild.
         Some(ColumnDefault::CurrentTimestamp | ColumnDefault::Expression(_)) => None,
         Some(ColumnDefault::Null) | None if column.nullable => None,
         Some(ColumnDefault::Null) | None => implicit_default(&column.ty).display(),

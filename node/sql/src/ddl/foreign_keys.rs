@@ -322,7 +322,12 @@ impl DdlExecutor<'_> {
         if old.temporary.is_some() || !renamed && self.catalog.referencing_foreign_keys(old)?.is_empty() {
             return Ok(());
         }
+        let quoted_name = serde_json::to_vec(&old.name).map_err(SqlError::internal)?;
+        let mentions = memchr::memmem::Finder::new(&quoted_name);
         for (_, row) in scan_all(txn, &all_tables_range(), ReadMode::Latest)? {
+            if mentions.find(&row).is_none() {
+                continue;
+            }
             let mut child: TableDef = decode(&row)?;
             if child.id == old.id
                 || child.id == new.id

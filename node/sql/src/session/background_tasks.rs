@@ -2,6 +2,7 @@
 
 use super::failed_ddl_cleanup::FailedDdlCleanup;
 use super::garbage_collector::GarbageCollector;
+use super::statistics::StatisticsUpdater;
 use super::{Session, SessionManager};
 
 /// The state of an instance's background threads, which all of its sessions share.
@@ -9,6 +10,7 @@ use super::{Session, SessionManager};
 pub(super) struct BackgroundTasks {
     pub(super) garbage_collector: GarbageCollector,
     pub(super) failed_ddl_cleanup: FailedDdlCleanup,
+    pub(super) statistics: StatisticsUpdater,
 }
 
 impl Session {

@@ -415,6 +415,9 @@ impl Session {
     }
 
     fn show(&mut self, show: &Show, sink: &mut dyn ResultSink) -> SqlResult<()> {
+        if let Show::Maintenance { analyzed, .. } = show {
+            analyzed.iter().try_for_each(|table| self.store_statistics(*table))?;
+        }
         if let Show::Maintenance { rows, checked, .. } = show
             && !checked.is_empty()
         {

@@ -72,6 +72,7 @@ impl Session {
         let (examined, scans) = {
             let touched = &mut self.slot.lock().touched;
             let read = (touched.rows_examined(), touched.full_scans);
+            touched.row_count_changes().for_each(|(table, change)| self.note_row_count_change(table, change));
             performance.table_io.lock().add(touched, now);
             read
         };

@@ -207,6 +207,9 @@ impl RowStore for SessionStore {
         }
         Some(self.local.lock().estimate_count(range) as u64)
     }
+    fn is_cached(&self, range: &KeyRange) -> bool {
+        is_local_key(&range.start) || self.volume.is_cached(range)
+    }
     fn sample_keys(&self, range: &KeyRange) -> Vec<Key> {
         if !is_local_key(&range.start) {
             return self.volume.sample_keys(range);

@@ -1,5 +1,6 @@
 //! Tests of resource limits and randomly generated statements.
 
+mod access_paths;
 mod differential;
 mod fuzz;
 mod limits;

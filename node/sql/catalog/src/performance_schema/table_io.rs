@@ -44,6 +44,15 @@ impl StatementTableIo {
             None => self.per_index.push(((table, index), rows)),
         }
     }
+    /// Returns changes to the row counts of tables, with the tables' IDs.
+    pub fn row_count_changes(&self) -> impl Iterator<Item = (u32, i64)> {
+        let changes = self
+            .per_index
+            .iter()
+            .map(|((table, _), rows)| (*table, rows.inserted as i64 - rows.deleted as i64));
+        changes.filter(|(_, change)| *change != 0)
+    }
+
     pub fn rows_examined(&self) -> u64 {
         self.per_index.iter().map(|(_, reads)| reads.fetched).sum()
     }

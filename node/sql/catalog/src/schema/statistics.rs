@@ -1,16 +1,17 @@
 //! Table and index statistics, used by the planner and shown as CARDINALITY in `information_schema`. They are
-//! sampled from a few cached keys of each index, and refreshed on demand when stale.
+//! sampled from the cache if it holds the whole table, and otherwise read from its [`StoredStatistics`].
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use node_locks::Mutex;
-use node_sql_types::types::{ColumnType, StorageClass};
 
+use super::stored_statistics::StoredStatistics;
 use crate::catalog::{IndexDef, TableDef};
 use crate::storage::catalog_rows::table_version_stamp;
 use crate::storage::encoding::{KEY_PREFIX_LEN, ROW_INDEX, index_range, prefix_range};
+use crate::storage::key_parts::key_column_end_offset;
 use crate::storage::row_store::RowStore;
 
 /// Statistics are refreshed after this time, or when the table's size changes by a factor of two.
@@ -26,6 +27,8 @@ pub struct TableStatistics {
     rows_per_key: Vec<Vec<f64>>,
     /// The table is so new that MySQL would not have computed its cardinalities yet.
     too_new: bool,
+    /// Whether the row count is known to describe rows that are not cached.
+    is_from_storage: bool,
 }
 
 impl TableStatistics {
@@ -36,6 +39,9 @@ impl TableStatistics {
     /// Returns the row count for the planner, which never assumes an empty table.
     pub fn rows_for_planning(&self) -> f64 {
         self.rows.unwrap_or(1000).max(10) as f64
+    }
+    pub fn is_from_storage(&self) -> bool {
+        self.is_from_storage
     }
     /// Returns the estimated rows per distinct value of an index's first `columns` columns, if known.
     pub fn rows_per_key(&self, index: usize, columns: usize) -> Option<f64> {
@@ -52,15 +58,29 @@ impl TableStatistics {
 
     /// Returns these statistics with an updated row count.
     pub fn with_rows(self: Arc<Self>, rows: Option<u64>) -> Arc<Self> {
-        if rows.is_none() || rows == self.rows { self } else { Arc::new(Self { rows, ..(*self).clone() }) }
+        if rows.is_none() || rows == self.rows || self.is_from_storage && rows < self.rows {
+            self
+        } else {
+            Arc::new(Self { rows, ..(*self).clone() })
+        }
     }
 
-    fn sample(table: &TableDef, rows: Option<u64>, store: &dyn RowStore) -> Self {
-        let rows_per_key =
-            table.indexes.iter().map(|index| sample_rows_per_key(table, index, store).unwrap_or_default());
+    fn new(
+        table: &TableDef,
+        cached_rows: Option<u64>,
+        stored: Option<&StoredStatistics>,
+        store: &dyn RowStore,
+    ) -> Self {
+        let rows_per_key = table.indexes.iter().map(|index| {
+            stored
+                .and_then(|stored| stored.rows_per_key(index))
+                .or_else(|| sample_rows_per_key(table, index, store))
+                .unwrap_or_default()
+        });
         let age = SystemTime::UNIX_EPOCH + Duration::from_secs(table.created);
         let too_new = age.elapsed().is_ok_and(|age| age < MAX_AGE);
-        Self { rows, rows_per_key: rows_per_key.collect(), too_new }
+        let rows = cached_rows.max(stored.map(|stored| stored.rows));
+        Self { rows, rows_per_key: rows_per_key.collect(), too_new, is_from_storage: stored.is_some() }
     }
 }
 
@@ -84,34 +104,10 @@ fn sample_rows_per_key(table: &TableDef, index: &IndexDef, store: &dyn RowStore)
     (!keys.is_empty()).then(|| parts.into_iter().map(|part| keys.len() as f64 / part).collect())
 }
 
-/// Returns the end offset of the key column that starts at `at`; see [`crate::storage::encoding::push_key`].
-fn key_column_end_offset(key: &[u8], at: usize, ty: &ColumnType) -> Option<usize> {
-    let (null, body) = (*key.get(at)? == 0, at + 1);
-    let ended_by =
-        |end: u8, from: usize| Some(from + key.get(from..)?.iter().position(|byte| *byte == end)? + 1);
-    let end = match ty.storage_class() {
-        _ if null => body,
-        StorageClass::Integer | StorageClass::Real => body + 8,
-        StorageClass::Text if matches!(ty, ColumnType::Time(_)) => body + 8,
-        StorageClass::Decimal => match key.get(body)? {
-            0 => ended_by(0xff, body + 3)?,
-            1 => body + 1,
-            _ => ended_by(0, body + 3)?,
-        },
-        StorageClass::Text | StorageClass::Blob => {
-            let mut end = ended_by(0, body)?;
-            while key.get(end) == Some(&0xff) {
-                end = ended_by(0, end + 1)?;
-            }
-            end + 1
-        }
-    };
-    (end <= key.len()).then_some(end)
-}
-
 struct CachedStatistics {
     stamp: u64,
     sampled_at: Instant,
+    cached_rows: u64,
     statistics: Arc<TableStatistics>,
 }
 
@@ -133,19 +129,38 @@ impl StatisticsCache {
         let rows = store.estimate_rows(&index_range(table.id, ROW_INDEX));
         let stamp = table_version_stamp(table);
         if let Some(cached) = self.entries.lock().get(&table.id) {
-            let (before, rows) = (cached.statistics.rows(), rows.unwrap_or(0));
+            let (before, rows) = (cached.cached_rows, rows.unwrap_or(0));
             let similar_size = rows <= before.saturating_mul(2) && before <= rows.saturating_mul(2);
             if cached.stamp == stamp && similar_size && cached.sampled_at.elapsed() < MAX_AGE {
                 return cached.statistics.clone();
             }
         }
-        let mut statistics = TableStatistics::sample(table, rows, store);
+        let is_cached = |index: u32| store.is_cached(&index_range(table.id, index));
+        let has_all_rows = is_cached(ROW_INDEX);
+        let mut stored = None;
+        if !has_all_rows || !table.indexes.iter().all(|index| index.primary || is_cached(index.id)) {
+            // If storage is unavailable, the statement's own reads report that.
+            stored = StoredStatistics::load(table.id, store).ok().flatten();
+        }
+        let mut statistics = TableStatistics::new(table, rows, stored.as_ref(), store);
+        if has_all_rows {
+            (statistics.rows, statistics.is_from_storage) = (rows, false);
+        }
         statistics.too_new &= !self.analyzed.lock().contains(&table.id);
         let statistics = Arc::new(statistics);
-        let cached = CachedStatistics { stamp, sampled_at: Instant::now(), statistics: statistics.clone() };
+        let cached = CachedStatistics {
+            stamp,
+            sampled_at: Instant::now(),
+            cached_rows: rows.unwrap_or(0),
+            statistics: statistics.clone(),
+        };
         let mut all = self.entries.lock();
         // Evict entries that have not been used recently, which also removes dropped tables.
-        all.retain(|_, cached| cached.sampled_at.elapsed() < MAX_AGE * 60);
+        if all.len() == all.capacity() {
+            all.retain(|_, cached| cached.sampled_at.elapsed() < MAX_AGE * 60);
+            let kept = all.len();
+            all.reserve(kept);
+        }
         all.insert(table.id, cached);
         statistics
     }

@@ -1,8 +1,8 @@
 //! Binary encoding of keys and rows.
 //!
 //! A key is `table id (4, big-endian) ‖ index id (2) ‖ columns`. Each column is a marker byte (0 for NULL, 1
-//! for a value, 2 for an integer above `i64::MAX`) followed by bytes that sort like the column's values. Keys
-//! are never decoded: the row's value holds every column, including the original string where the key holds
+//! for a value, 2 for an integer above `i64::MAX`) followed by bytes that sort like the column's values. The
+//! row's value holds every column, including the original string where the key holds
 //! only its collation weights.
 //!
 //! The value of a secondary index entry is the row key. In a unique index, an entry without NULLs is keyed by

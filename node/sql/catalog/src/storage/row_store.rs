@@ -179,6 +179,15 @@ pub struct KeyRange {
     pub end: Option<Key>,
 }
 
+impl KeyRange {
+    /// Returns the keys that are in both ranges, or `None` if there are none.
+    pub fn intersection(&self, other: &Self) -> Option<Self> {
+        let start = (&self.start).max(&other.start).clone();
+        let end = self.end.iter().chain(&other.end).min().cloned();
+        end.as_ref().is_none_or(|end| start < *end).then_some(Self { start, end })
+    }
+}
+
 /// The isolation levels that the row store implements.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Isolation {
@@ -372,6 +381,10 @@ pub trait RowStore: Send + Sync + 'static {
     fn catalog_version(&self) -> u64;
     /// Returns a rough estimate of the rows in a range, for query planning.
     fn estimate_rows(&self, range: &KeyRange) -> Option<u64>;
+    /// Returns whether all of a range is cached. If not, estimates and samples describe only the cached part.
+    fn is_cached(&self, _range: &KeyRange) -> bool {
+        true
+    }
     /// Returns a few evenly spaced keys from a range, or none if nothing is known about it.
     fn sample_keys(&self, _range: &KeyRange) -> Vec<Key> {
         Vec::new()
@@ -424,6 +437,10 @@ pub trait StoreTxn: Send {
     }
     /// Takes the snapshot now (START TRANSACTION WITH CONSISTENT SNAPSHOT).
     fn take_snapshot(&mut self) -> Result<(), StoreError>;
+    /// Loads keys that the transaction is about to read into the cache, in one round trip.
+    fn prefetch(&mut self, _keys: &mut dyn Iterator<Item = &Key>) -> Result<(), StoreError> {
+        Ok(())
+    }
     /// Reads one key.
     fn get(&mut self, key: &Key, mode: ReadMode) -> Result<Option<Bytes>, StoreError>;
     /// Returns up to `limit` rows of the range in key order (descending if `reverse`). Fewer than `limit`

@@ -168,9 +168,14 @@ impl GlobalVariables {
         let default = self.default_value(variable)?;
         let parsed = value.map_or_else(|| Ok(default.clone()), |text| parse_parameter(name, variable, text));
         // Server options have more forms than variables, such as `log_bin=NAME` and `binlog_format=OFF`.
-        let is_unparsed = parsed.is_err() && configures_missing_component(variable);
+        let is_cache_size = variable.name == "innodb_buffer_pool_size";
+        let is_unparsed = parsed.is_err() && (is_cache_size || configures_missing_component(variable));
         let value = if is_unparsed { default.clone() } else { parsed? };
         let no_effect = match variable.scopes {
+            // RDS parameter groups give this size as a formula.
+            _ if is_unparsed && is_cache_size => {
+                Some(IneffectiveSetting::reverted(variable, "its value is not a size in bytes", default))
+            }
             _ if is_unparsed => Some(IneffectiveSetting::reverted(variable, NO_SUCH_COMPONENT, default)),
             VariableScopes::Session if value != default => {
                 Some(IneffectiveSetting::reverted(variable, "only a session can set it", default))

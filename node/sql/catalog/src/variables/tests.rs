@@ -202,7 +202,7 @@ fn options_of_innodb_and_the_binary_log_never_stop_a_start() {
         ("default_authentication_plugin", "sha256_password"),
         ("enforce-gtid-consistency", "true"),
         ("gtid-mode", "ON"),
-        ("innodb_buffer_pool_size", "64M"),
+        ("innodb_buffer_pool_size", "{DBInstanceClassMemory*3/4}"),
         ("innodb_doublewrite", "0"),
         ("log_bin", "mysql-bin"),
         ("server_audit_events", "CONNECT,QUERY"),

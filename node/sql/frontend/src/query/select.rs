@@ -311,6 +311,7 @@ impl Binder<'_> {
         let filter = select.filter.as_ref().filter(|_| !options.unfiltered).map(factor_disjunctions);
         let filter = self.bind_where_clause(select.from.as_ref(), filter.as_deref())?;
 
+        let filter = self.add_scan_hint(select, context, filter)?;
         let filter = self.add_match_markers(filter);
         self.record_group_expressions(select)?;
         self.enter_clause("field list", SelectAliasPriority::No);

@@ -86,6 +86,9 @@ impl StoreTxn for SessionTxn {
     fn take_snapshot(&mut self) -> Result<(), StoreError> {
         self.volume.take_snapshot()
     }
+    fn prefetch(&mut self, keys: &mut dyn Iterator<Item = &Key>) -> Result<(), StoreError> {
+        self.volume.prefetch(&mut keys.filter(|key| !is_local_key(key)))
+    }
     fn get(&mut self, key: &Key, mode: ReadMode) -> Result<Option<Bytes>, StoreError> {
         if is_local_key(key) {
             return Ok(self.read_local(key));
@@ -95,6 +98,7 @@ impl StoreTxn for SessionTxn {
         let skips_lock = self.is_replica && mode == ReadMode::Share && key.starts_with(&[0; 4]);
         self.volume.get(key, if skips_lock { ReadMode::Latest } else { mode })
     }
+
     fn scan(
         &mut self,
         range: &KeyRange,

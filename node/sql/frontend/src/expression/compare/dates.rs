@@ -90,8 +90,25 @@ fn compare_dates(left: &TypedExpr, right: &TypedExpr) -> (Sql, Sql) {
         let time = |side: &TypedExpr| sql!("to_time({},{})", side.sql(), digits);
         return (time(left).collate("time"), time(right));
     }
+    if is_date(left) && is_date(right) && !left.is_column() && right.is_table_column() {
+        let (right, left) = compare_dates(right, left);
+        return (left, right);
+    }
+    if is_date(left) && is_date(right) && left.is_table_column() && !right.is_column() {
+        return compare_with_full_datetime(left, right.coerce_to(&ColumnType::DateTime(6)));
+    }
     let ty = ColumnType::DateTime(digits);
     (left.coerce_to(&ty), right.coerce_to(&ty))
+}
+
+/// Compares a date with a DATETIME(6). A column stays unchanged, so that its index can be used.
+fn compare_with_full_datetime(date: &TypedExpr, datetime: Sql) -> (Sql, Sql) {
+    if !date.is_table_column() {
+        return (date.coerce_to(&ColumnType::DateTime(6)), datetime);
+    }
+    let zero = temporal::DateTime::default();
+    let stored = if date.ty == ColumnType::Date { zero.format_date() } else { zero.format(fsp(&date.ty)) };
+    (date.sql(), sql!("shorten_datetime({},{})", datetime, stored.len()))
 }
 
 impl Binder<'_> {
@@ -142,7 +159,7 @@ impl Binder<'_> {
         let date = type_class(&left.ty) == TypeClass::Date;
         let Some(text) = right.string_literal() else {
             let right = sql!("datetime_or_zero({})", right.as_datetime());
-            return Ok((left.coerce_to(&ColumnType::DateTime(6)), right));
+            return Ok(compare_with_full_datetime(left, right));
         };
         let zeros = self.zero_dates();
         let local = self.shift_to_session_time_zone(text);
@@ -165,7 +182,7 @@ impl Binder<'_> {
         if !date && parsed.round(digits).micros == parsed.micros {
             return Ok((left.sql(), string_literal_sql(parsed.format(digits))));
         }
-        Ok((left.coerce_to(&ColumnType::DateTime(6)), string_literal_sql(parsed.format(6))))
+        Ok(compare_with_full_datetime(left, string_literal_sql(parsed.format(6))))
     }
 
     /// Converts a datetime literal that ends in a time zone offset to the session's time zone.

@@ -118,6 +118,14 @@ impl Binder<'_> {
         let mut sql = sql!("my_like({},{},{},{})", &text, pattern.as_string(), escaped, mode);
         if not {
             sql = sql!("(NOT {})", sql);
+        } else if escape.is_none()
+            && value.is_column()
+            && type_class(&value.ty) == TypeClass::Text
+            && (pattern.is_literal() || pattern.is_parameter())
+            && self.output.tables.iter().any(|used| used.table.id == 0)
+        {
+            // This always-true condition passes the pattern to the scan of a system table.
+            sql = sql!("({} AND {} IS NOT ifnull(CAST({} AS BLOB),x''))", sql, &text, pattern.sql());
         } else if let (Some(pattern_text), None, TypeClass::Text) =
             (pattern.string_literal(), escape, type_class(&value.ty))
             && value.implied_collation() == Some(collation)
@@ -126,11 +134,13 @@ impl Binder<'_> {
             let prefix: String = pattern_text
                 .chars()
                 .take_while(|c| !matches!(c, '%' | '_' | '\\') && common.sorts_by_prefix(*c))
+                .take_while(|c| c.is_alphanumeric() || c.is_ascii_punctuation())
                 .collect();
-            if !prefix.is_empty() && prefix.chars().all(char::is_alphanumeric) {
+            if !prefix.is_empty() {
                 let constant =
                     |text: String| TypedExpr::literal(Value::Text(text), ColumnType::varchar(26)).sql();
-                let (low, high) = (constant(prefix.clone()), constant(format!("{prefix}\u{10FFFF}")));
+                // In some collations, all supplementary characters have the weight of the last one.
+                let (low, high) = (constant(prefix.clone()), constant(prefix + &"\u{10FFFF}".repeat(32)));
                 sql = sql!("({} >= {} AND {} < {} AND {})", &text, low, &text, high, sql);
             }
         }

@@ -1,0 +1,60 @@
+//! Facts about a query that SQLite does not pass to a table scan.
+//!
+//! A hint travels as the always-true condition `_k <> hint` on the hidden row key. A scan may ignore it, because the
+//! query keeps all of its own conditions.
+
+use node_sql_types::types::Value;
+use serde::{Deserialize, Serialize};
+
+use crate::storage::encoding::{push_values, read_values};
+
+/// Says that a query needs one row of each group, or the rows with the smallest and largest value of a column. The
+/// hint is a JSON literal, so that the planner can read it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GroupHint {
+    pub group_columns: Vec<usize>,
+    /// The argument of MIN and MAX.
+    pub extreme_column: Option<usize>,
+    /// The number of comparisons in WHERE. A scan may skip rows only if it enforces all of them.
+    pub comparisons: usize,
+}
+
+/// A comparison in one branch of a condition's disjunctive normal form.
+pub struct KeysetComparison {
+    pub branch: i64,
+    pub column: usize,
+    /// `=`, `<`, `<=`, `>` or `>=`.
+    pub operator: String,
+    pub value: Value,
+}
+
+/// The catalog's table ID, with which no row key starts.
+const PACKED_PREFIX: [u8; 4] = [0; 4];
+
+impl KeysetComparison {
+    /// Packs the arguments of the SQL function `keyset_hint`, which are the four fields of each comparison.
+    pub fn pack(fields: &[Value]) -> Vec<u8> {
+        let mut packed = PACKED_PREFIX.to_vec();
+        push_values(fields, &mut packed);
+        packed
+    }
+
+    pub fn unpack(packed: &[u8]) -> Option<Vec<Self>> {
+        let comparison = |fields: &[Value]| {
+            let [Value::Int(branch), Value::Int(column), Value::Text(operator), value] = fields else {
+                return None;
+            };
+            Some(Self {
+                branch: *branch,
+                column: usize::try_from(*column).ok()?,
+                operator: operator.clone(),
+                value: value.clone(),
+            })
+        };
+        read_values(packed.strip_prefix(&PACKED_PREFIX)?)?.chunks(4).map(comparison).collect()
+    }
+
+    pub fn is_strict(&self) -> bool {
+        !self.operator.contains('=')
+    }
+}

@@ -1,0 +1,127 @@
+//! Scans of system tables, which compute only the rows about the databases and tables that a query names.
+
+use std::collections::HashMap;
+
+use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::storage::encoding::push_key;
+use node_sql_types::error::SqlResult;
+use node_sql_types::like::like_matches;
+use node_sql_types::types::Value;
+
+use super::TableScan;
+
+/// A join restarts the scan of its inner table for every outer row. After this many different filters, the scan
+/// computes all rows once.
+const FILTERS_MAX: usize = 8;
+
+/// The rows of a system table, and the positions of those that match the current scan.
+#[derive(Default)]
+pub(super) struct SystemTableRows {
+    rows: Option<Vec<Vec<Value>>>,
+    /// The objects that `rows` covers, and how often that has changed.
+    filter: ObjectFilter,
+    filter_count: usize,
+    pub(super) found: Vec<usize>,
+    /// Row positions, keyed by the values of the columns in the bit mask `by`.
+    index: HashMap<Vec<u8>, Vec<usize>>,
+    by: i32,
+}
+
+impl SystemTableRows {
+    pub(super) fn row(&self, position: usize) -> Option<&Vec<Value>> {
+        self.rows.as_ref()?.get(*self.found.get(position)?)
+    }
+
+    fn find(&mut self, table: &TableDef, by: i32, filter_values: &[Value]) {
+        let rows = self.rows.as_deref().unwrap_or_default();
+        self.found.clear();
+        if by == 0 || !filter_values.iter().all(|value| matches!(value, Value::Text(_))) {
+            self.found.extend(0..rows.len());
+            return;
+        }
+        let columns: Vec<usize> =
+            (0..table.columns.len().min(31)).filter(|position| by >> position & 1 == 1).collect();
+        let key_of = |values: &mut dyn Iterator<Item = &Value>| {
+            let mut key = Vec::new();
+            for (value, column) in values.zip(&columns) {
+                push_key(value, &table.columns[*column].ty, None, &mut key);
+            }
+            key
+        };
+        if self.by != by {
+            self.by = by;
+            self.index.clear();
+            for (position, row) in rows.iter().enumerate() {
+                let key = key_of(&mut columns.iter().map(|column| &row[*column]));
+                self.index.entry(key).or_default().push(position);
+            }
+        }
+        self.found.extend(self.index.get(&key_of(&mut filter_values.iter())).into_iter().flatten());
+    }
+}
+
+/// The objects whose rows a scan may need. It errs towards a match, because the rows are compared again.
+#[derive(Default, PartialEq)]
+struct ObjectFilter {
+    database: Option<String>,
+    table: Option<String>,
+    table_pattern: Option<String>,
+}
+
+impl ObjectFilter {
+    fn new(table: &TableDef, by: i32, values: &[Value], pattern: Option<&Value>) -> Self {
+        let columns =
+            table.columns.iter().take(31).enumerate().filter(|(position, _)| by >> position & 1 == 1);
+        let mut filter = Self::default();
+        for ((_, column), value) in columns.zip(values) {
+            let Value::Text(text) = value else { continue };
+            match column.name.as_str() {
+                "TABLE_SCHEMA" | "CONSTRAINT_SCHEMA" => filter.database = Some(text.clone()),
+                "TABLE_NAME" => filter.table = Some(text.clone()),
+                _ => {}
+            }
+        }
+        if let Some(Value::Bytes(pattern)) = pattern
+            && pattern.is_ascii()
+        {
+            filter.table_pattern = Some(String::from_utf8_lossy(pattern).to_ascii_lowercase());
+        }
+        filter
+    }
+
+    fn matches(&self, database: &str, table: Option<&str>) -> bool {
+        let may_equal = |wanted: &Option<String>, name: &str| {
+            wanted.as_ref().is_none_or(|it| {
+                it.trim_end().eq_ignore_ascii_case(name) || !it.is_ascii() || !name.is_ascii()
+            })
+        };
+        let may_be_like = |name: &str| {
+            let pattern = self.table_pattern.as_ref().filter(|_| name.is_ascii());
+            pattern.is_none_or(|pattern| like_matches(&name.to_ascii_lowercase(), pattern, Some('\\'), None))
+        };
+        may_equal(&self.database, database)
+            && table.is_none_or(|name| may_equal(&self.table, name) && may_be_like(name))
+    }
+}
+
+impl TableScan {
+    /// Starts a scan of a system table. The arguments are the values of the columns in the bit mask `by`, and
+    /// possibly a LIKE pattern for TABLE_NAME.
+    pub(crate) fn start_system_table_scan(&mut self, by: i32, arguments: &[Value]) -> SqlResult<()> {
+        self.at = 0;
+        let Some(provider) = &self.module.computed else { return Ok(()) };
+        let (table, filter_count) = (&*self.module.table, self.computed.filter_count + 1);
+        let (values, pattern) = arguments.split_at(by.count_ones() as usize);
+        let filter = ObjectFilter::new(table, by, values, pattern.first());
+        if self.computed.rows.is_none()
+            || self.computed.filter != filter && self.computed.filter != ObjectFilter::default()
+        {
+            let filter = if filter_count > FILTERS_MAX { ObjectFilter::default() } else { filter };
+            let rows = provider.rows(table, &|database, name| filter.matches(database, name))?;
+            self.computed =
+                SystemTableRows { rows: Some(rows), filter, filter_count, ..SystemTableRows::default() };
+        }
+        self.computed.find(table, by, values);
+        Ok(())
+    }
+}
