@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 
 use node_locks::Mutex;
+use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 
 use crate::accounts::double_sha256;
 
@@ -86,19 +86,23 @@ impl PasswordDigestCache {
 
 fn sha_crypt(password: &[u8], salt: &[u8], rounds: usize) -> String {
     let digest = |parts: &[&[u8]]| -> [u8; 32] {
-        parts.iter().fold(Sha256::new(), |hasher, part| hasher.chain_update(part)).finalize().into()
+        // Unlike sha2, ring is also fast in a development build.
+        let mut hasher = Context::new(&SHA256);
+        parts.iter().for_each(|part| hasher.update(part));
+        let mut hash = [0; 32];
+        hash.copy_from_slice(hasher.finish().as_ref());
+        hash
     };
     let repeated =
         |digest: [u8; 32], length: usize| -> Vec<u8> { digest.into_iter().cycle().take(length).collect() };
     let other = digest(&[password, salt, password]);
-    let mut hasher = Sha256::new().chain_update(password).chain_update(salt);
-    hasher.update(repeated(other, password.len()));
+    let mut input = [password, salt, &repeated(other, password.len())].concat();
     let mut length = password.len();
     while length > 0 {
-        hasher.update(if length & 1 == 1 { &other[..] } else { password });
+        input.extend(if length & 1 == 1 { &other[..] } else { password });
         length >>= 1;
     }
-    let mut last: [u8; 32] = hasher.finalize().into();
+    let mut last = digest(&[&input]);
     let password_bytes = repeated(digest(&[&password.repeat(password.len())]), password.len());
     let salt_bytes = repeated(digest(&[&salt.repeat(16 + usize::from(last[0]))]), salt.len());
     for round in 0..rounds {

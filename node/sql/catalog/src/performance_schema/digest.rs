@@ -9,7 +9,7 @@ use std::sync::{Arc, LazyLock};
 
 use node_sql_types::keywords::{FUNCTION_TOKENS, keywords};
 use node_sql_types::literals::upper_hex;
-use sha2::{Digest as _, Sha256};
+use ring::digest::SHA256;
 
 /// Maximum length of the digest text (`max_digest_length`).
 const MAX_DIGEST_TEXT_BYTES: usize = 1024;
@@ -246,7 +246,7 @@ pub fn digest(sql: &str, ansi_quotes: bool) -> Digest {
         text.truncate(text.floor_char_boundary(MAX_DIGEST_TEXT_BYTES));
         text.push_str(" ...");
     }
-    let hash = upper_hex(&Sha256::digest(text.as_bytes())).to_lowercase().into();
+    let hash = upper_hex(ring::digest::digest(&SHA256, text.as_bytes()).as_ref()).to_lowercase().into();
     Digest { text, hash }
 }
 

@@ -168,6 +168,8 @@ impl StatisticsCache {
 
 #[cfg(test)]
 mod tests {
+    use node_sql_types::types::ColumnType;
+
     use super::*;
     use crate::storage::encoding::push_key;
     use node_sql_types::types::Value;
