@@ -41,6 +41,8 @@ pub enum ParameterContext {
     TypedByValue(ParameterType),
     /// The value must be an integer of at least this size, as in LAG and NTILE.
     CountFrom(i64),
+    /// The value is assigned to a BIT column, which would store the characters of a DECIMAL.
+    Bits,
     Derived(ParameterType),
 }
 
@@ -127,11 +129,19 @@ impl ParameterConverter {
                 {
                     continue;
                 }
-                (ParameterContext::CountFrom(_), _) => {
-                    bind(at, ParameterBinding::Invalid);
+                (ParameterContext::CountFrom(least), value) => {
+                    let is_string =
+                        ParameterType::of_value(value, declared.get(at)) == Some(ParameterType::Text);
+                    match value.text().parse().ok().filter(|count| is_string && *count >= least) {
+                        Some(count) => values.to_mut()[at] = Value::Int(count),
+                        None => bind(at, ParameterBinding::Invalid),
+                    }
                     continue;
                 }
-                (ParameterContext::AnyValue, _) => continue,
+                (ParameterContext::Bits, _) if declared.get(at) == Some(&ParameterType::Decimal) => {
+                    (ParameterType::Decimal, None)
+                }
+                (ParameterContext::AnyValue | ParameterContext::Bits, _) => continue,
             };
             let Some(mut actual) = ParameterType::of_value(&values[at], declared.get(at)) else { continue };
             if let Some(converted) = self.interpret(&values[at], actual, expected) {

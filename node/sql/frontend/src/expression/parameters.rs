@@ -1,7 +1,7 @@
 //! Derives the type of each `?` parameter from its context, as MySQL 8.0 does when it prepares a statement.
 //!
 //! An expression is *untyped* if it is a parameter, or takes its type only from untyped operands, as `? + ?` does.
-//! It gets the type of the first typed operand beside it, or else the type that its operator expects.
+//! It gets its type from the typed operands beside it, or else the type that its operator expects.
 
 use node_sql_catalog::parameters::{ParameterBinding, ParameterContext, ParameterType};
 use node_sql_functions::{ArgType, signatures};
@@ -160,9 +160,9 @@ impl Binder<'_> {
 
     fn derive_operand_types(&mut self, expr: &Expr) -> SqlResult<()> {
         use BinaryOp::{BitAnd, BitOr, BitXor, IntegerDivide, ShiftLeft, ShiftRight};
-        self.share_type(&compared_operands(expr), ParameterType::Text)?;
+        self.share_type(&compared_operands(expr), ParameterType::Text, 1)?;
         if let Some((operands, default)) = type_sources(expr) {
-            return self.share_type(&operands, default);
+            return self.share_type(&operands, default, operands.len());
         }
         match &expr.kind {
             ExprKind::Binary(
@@ -217,28 +217,37 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// Gives the untyped operands the type of the first typed one, or else `default`. Rows do so column by column.
-    fn share_type(&mut self, operands: &[&Expr], default: ParameterType) -> SqlResult<()> {
+    /// Gives the untyped operands the common type of the first `source_count` typed ones, or else `default`.
+    /// Rows do so column by column.
+    fn share_type(
+        &mut self,
+        operands: &[&Expr],
+        default: ParameterType,
+        source_count: usize,
+    ) -> SqlResult<()> {
         if let Some(ExprKind::Row(first)) = operands.first().map(|first| &first.kind) {
             return (0..first.len()).try_for_each(|position| {
                 let column = operands.iter().filter_map(|row| {
                     if let ExprKind::Row(row) = &row.kind { row.get(position) } else { None }
                 });
-                self.share_type(&column.collect::<Vec<_>>(), default)
+                self.share_type(&column.collect::<Vec<_>>(), default, source_count)
             });
         }
         let (untyped, typed): (Vec<&Expr>, Vec<&Expr>) =
             operands.iter().partition(|operand| self.untyped_parameters(operand).is_some());
-        let mut ty = default;
-        if let Some(source) =
-            typed.into_iter().find(|operand| !untyped.is_empty() && operand.kind != ExprKind::Null)
-        {
+        let mut sources = Vec::new();
+        let typed = typed.into_iter().filter(|operand| !untyped.is_empty() && operand.kind != ExprKind::Null);
+        for source in typed.take(source_count) {
             let operand_count = self.operands.len();
-            let value = self.bind_expr(source)?;
+            sources.push((std::ptr::from_ref(source), self.bind_expr(source)?));
             self.operands.truncate(operand_count);
-            ty = parameter_type(&value.ty);
-            self.parameters.bound_operands.push((source, value));
         }
+        let ty = match &sources[..] {
+            [] => default,
+            [(_, only)] => parameter_type(&only.ty),
+            all => parameter_type(&self.unify_types(&all.iter().map(|(_, value)| value).collect::<Vec<_>>())),
+        };
+        self.parameters.bound_operands.extend(sources);
         untyped.into_iter().for_each(|operand| self.expect_type(operand, ty));
         Ok(())
     }
@@ -255,6 +264,15 @@ impl Binder<'_> {
             (_, Some(ParameterContext::CountFrom(_))) => self.typed_parameter(number, ParameterType::Int),
             _ => self.unconverted_parameter(number),
         }
+    }
+
+    /// Binds a parameter that is assigned to a column of type `ty`.
+    pub(crate) fn assigned_parameter(&mut self, number: usize, ty: &ColumnType) -> TypedExpr {
+        if !matches!(ty, ColumnType::Bit(_)) {
+            return self.unconverted_parameter(number);
+        }
+        self.parameters.set_context(number, ParameterContext::Bits);
+        self.bind_parameter(number)
     }
 
     /// Binds a parameter as a string, for a consumer that accepts a value of any type.
