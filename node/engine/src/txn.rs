@@ -39,9 +39,6 @@ pub struct EngineTxn {
     pub(super) volume: Arc<dyn Volume>,
     pub(super) options: TxnOptions,
     pub(super) snapshot: Option<OpenSnapshot>,
-    /// A snapshot taken when the statement began searching for rows without locking them. It stays open so
-    /// that, if a row moves to another key in the meantime, the tombstone at its old key is not purged.
-    optimistic_snapshot: Option<OpenSnapshot>,
     /// Whether this statement has already waited for all previously acknowledged commits to be applied.
     is_caught_up: bool,
     pub(super) write_set: WriteSet,
@@ -105,7 +102,6 @@ impl EngineTxn {
             volume,
             options,
             snapshot: None,
-            optimistic_snapshot: None,
             is_caught_up: false,
             write_set: WriteSet::default(),
             locked: KeyMap::default(),
@@ -138,9 +134,7 @@ impl EngineTxn {
             return Err(reason.clone());
         }
         self.process_notifications()?;
-        if self.engine.snapshots.has_expired(self.snapshot.as_ref())
-            || self.engine.snapshots.has_expired(self.optimistic_snapshot.as_ref())
-        {
+        if self.engine.snapshots.has_expired(self.snapshot.as_ref()) {
             return Err(self.abort_with_conflict(HISTORY_GONE.into()));
         }
         if self.reset_count != self.engine.reset_count.load(Ordering::SeqCst) {
@@ -171,7 +165,6 @@ impl EngineTxn {
         self.unread_locks.clear();
         (self.locked_key_bytes, self.gap_lock_count) = (0, 0);
         self.notified_heights.clear();
-        self.end_optimistic_read();
         if let Some(snapshot) = self.snapshot.take() {
             self.engine.snapshots.release(snapshot);
         }
@@ -394,18 +387,6 @@ impl EngineTxn {
         }
     }
 
-    fn begin_optimistic_read(&mut self, mode: ReadMode) {
-        if mode == ReadMode::Optimistic && self.optimistic_snapshot.is_none() {
-            self.optimistic_snapshot = Some(self.engine.snapshots.take());
-        }
-    }
-
-    fn end_optimistic_read(&mut self) {
-        if let Some(optimistic_snapshot) = self.optimistic_snapshot.take() {
-            self.engine.snapshots.release(optimistic_snapshot);
-        }
-    }
-
     fn own_or_committed_value(&self, key: &Key, committed: Option<RowVersion>) -> Option<Bytes> {
         self.write_set.get(key).map_or_else(|| committed?.value, Clone::clone)
     }
@@ -479,7 +460,6 @@ impl StoreTxn for EngineTxn {
     fn begin_statement(&mut self) -> Result<(), StoreError> {
         self.is_caught_up = false;
         self.provisional_locks.confirm_all();
-        self.end_optimistic_read();
         self.prefetch_bytes = SCAN_BYTES;
         if self.options.isolation == Isolation::ReadCommitted
             && self.doomed.is_none()
@@ -540,7 +520,7 @@ impl StoreTxn for EngineTxn {
         self.ensure_can_read(mode)?;
         let lock = match mode {
             ReadMode::Share => LockMode::Shared,
-            ReadMode::Update | ReadMode::LockIfUnchanged => LockMode::Exclusive,
+            ReadMode::Update => LockMode::Exclusive,
             _ => {
                 if mode == ReadMode::Snapshot {
                     // Take the snapshot even if this read does not need it, so that later reads see the same
@@ -563,7 +543,6 @@ impl StoreTxn for EngineTxn {
                         if self.depends_on_groups() && self.grouping.inherited(key).is_none() {
                             self.await_group_writes_within((key, Some(&next_key(key))))?;
                         }
-                        self.begin_optimistic_read(mode);
                         self.read_newest(key)?
                     }
                 };
@@ -574,12 +553,6 @@ impl StoreTxn for EngineTxn {
         let version = self.lock_and_read(key, lock, true, self.options.lock_wait, None)?;
         if let Some(own) = self.write_set.get(key) {
             return Ok(own.clone());
-        }
-        if mode == ReadMode::LockIfUnchanged
-            && let (Some(optimistic_snapshot), Some(version)) = (&self.optimistic_snapshot, &version)
-            && (!optimistic_snapshot.vector.sees(version.ver.txn) || self.grouping.inherited(key).is_some())
-        {
-            return Err(StoreError::RowChanged);
         }
         let row = version.and_then(|version| version.value);
         if row.is_none() {
@@ -600,11 +573,10 @@ impl StoreTxn for EngineTxn {
         self.ensure_can_read(mode)?;
         match mode {
             ReadMode::Snapshot => {}
-            ReadMode::Latest | ReadMode::Optimistic => self.wait_for_acknowledged_commits()?,
+            ReadMode::Latest => self.wait_for_acknowledged_commits()?,
             _ => self.before_current_read()?,
         }
-        self.begin_optimistic_read(mode);
-        let locks = !matches!(mode, ReadMode::Snapshot | ReadMode::Latest | ReadMode::Optimistic);
+        let locks = !matches!(mode, ReadMode::Snapshot | ReadMode::Latest);
         let mut rows = Vec::new();
         let (mut start, mut end) = (range.start.clone(), range.end.clone());
         while rows.len() < limit {

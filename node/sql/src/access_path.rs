@@ -230,12 +230,13 @@ pub(crate) fn choose_access_plan(
     // A plain read locks too at SERIALIZABLE, and on a small table the index costs it nothing.
     let is_locking = access != TableAccess::Snapshot || is_small;
     let may_stop_early = has_limit && access != TableAccess::Snapshot && !order.is_empty();
-    // On a small table, MySQL's SELECT prefers an index that gives the order to any range of another index.
+    // On a small table, MySQL's SELECT prefers an index that gives the order to a wide range of another index.
     let prefers_order = may_stop_early && is_small && statistics.rows() > 0 && !is_dml_target;
     let rank = |it: &IndexCandidate| {
-        let is_lookup = it.equal.iter().any(|&at| !constraints[at].is_in);
-
-        (prefers_order && !is_lookup && !it.ordered, it.cost)
+        let is_primary = it.index == 0 && table.primary().is_some();
+        let is_narrow = it.equal.iter().any(|&at| is_primary || !constraints[at].is_in)
+            || is_primary && it.low.is_some() && it.high.is_some();
+        (prefers_order && !is_narrow && !it.ordered, it.cost)
     };
     let avoids_full_scan = is_locking && best.equal.is_empty() && !best.has_range();
 

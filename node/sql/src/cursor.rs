@@ -5,6 +5,7 @@ mod adaptive_hash_join;
 mod group_scans;
 mod hash_table;
 mod locking_reads;
+mod semi_consistent_reads;
 mod snapshot_reads;
 mod system_tables;
 
@@ -167,9 +168,12 @@ impl TableScan {
             self.hash_table_mut().into_iter().for_each(JoinHashTable::advance);
             return Ok(());
         }
+        self.is_located = false;
+        if self.revisit_changed_row() {
+            return Ok(());
+        }
         self.release_row_unless_matched();
         self.at += 1;
-        self.is_located = false;
         if self.module.computed.is_none() && self.at >= self.rows.len() {
             return self.fetch_batch();
         }
@@ -196,11 +200,12 @@ impl TableScan {
         }
         let (column, zone) =
             utc_column_source(table, column).map_or((column, self.zone), |source| (source, SqlTimeZone::UTC));
-        let Some(before) = self.module.missing_column_values.get(column) else {
-            self.locking.is_row_matched = true;
-            return Ok(Cell::Bytes(&self.rows[self.at].0));
-        };
-        let ty = &table.columns[column].ty;
+        if column >= self.module.missing_column_values.len() {
+            // An empty key fails the test with which SQLite reports a match.
+            self.locking.is_row_matched = self.lock_matched_row()?;
+            return Ok(Cell::Bytes(if self.locking.is_row_matched { &self.rows[self.at].0 } else { &[] }));
+        }
+        let (ty, before) = (&table.columns[column].ty, &self.module.missing_column_values[column]);
         let index = self.secondary_index(table);
         let (key, row) = &mut self.rows[self.at];
         if row.is_empty() {

@@ -276,12 +276,8 @@ impl RowWriter<'_> {
 
     /// Locks a row and returns its latest version.
     pub(crate) fn read(&self, key: &Key) -> SqlResult<Option<Vec<Value>>> {
-        self.read_with_mode(key, ReadMode::Update)
-    }
-
-    pub(crate) fn read_with_mode(&self, key: &Key, mode: ReadMode) -> SqlResult<Option<Vec<Value>>> {
         let row = with_txn(self.slot, |txn| {
-            let row = txn.get(key, mode)?;
+            let row = txn.get(key, ReadMode::Update)?;
             // Declare the write even if the row stays unchanged: `SET n = n` is a common way to lock a row.
             txn.intend_write(key);
             Ok(row)

@@ -239,7 +239,7 @@ impl StatementRunner for FunctionOrTriggerRunner<'_> {
         match reason {
             // The calling statement must roll back and wait for the schema change.
             RetryReason::TableInDdl(table) => Err(SqlError::ddl_wait_timeout(table)),
-            RetryReason::StalePlan | RetryReason::RowChanged => Ok(()),
+            RetryReason::StalePlan => Ok(()),
         }
     }
     fn procedure(&mut self, database: &str, name: &str) -> SqlResult<Arc<CompiledRoutine>> {

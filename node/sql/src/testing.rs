@@ -108,7 +108,6 @@ impl RowStore for MemoryStore {
             owner: LockOwner(self.0.next_txn.fetch_add(1, Ordering::SeqCst)),
             options,
             snapshot: None,
-            peeked: None,
             own: BTreeMap::new(),
             undo: Vec::new(),
             checks: HashMap::new(),
@@ -200,7 +199,6 @@ struct MemoryTxn {
     owner: LockOwner,
     options: TxnOptions,
     snapshot: Option<u64>,
-    peeked: Option<u64>,
     own: BTreeMap<Key, Option<Bytes>>,
     undo: Vec<(Key, Option<Option<Bytes>>)>,
     checks: HashMap<Key, u64>,
@@ -281,12 +279,6 @@ impl MemoryTxn {
         Ok(())
     }
 
-    fn note_peek(&mut self, mode: ReadMode) {
-        if mode == ReadMode::Optimistic {
-            self.peeked.get_or_insert(self.store.now.load(Ordering::SeqCst));
-        }
-    }
-
     fn lock_wait_policy(&self) -> LockWait {
         LockWait::UpTo(self.options.lock_wait)
     }
@@ -301,7 +293,7 @@ impl MemoryTxn {
 
     fn lock_for(&mut self, key: &Key, mode: ReadMode) -> Result<(), StoreError> {
         match mode {
-            ReadMode::Update | ReadMode::LockIfUnchanged => self.check_at_commit(key, LockMode::Exclusive),
+            ReadMode::Update => self.check_at_commit(key, LockMode::Exclusive),
             ReadMode::Share => self.check_at_commit(key, LockMode::Shared),
             _ => Ok(()),
         }
@@ -372,7 +364,6 @@ impl Drop for MemoryTxn {
 
 impl StoreTxn for MemoryTxn {
     fn begin_statement(&mut self) -> Result<(), StoreError> {
-        self.peeked = None;
         if self.options.isolation == Isolation::ReadCommitted {
             self.snapshot = None;
         }
@@ -383,15 +374,10 @@ impl StoreTxn for MemoryTxn {
         Ok(())
     }
     fn get(&mut self, key: &Key, mode: ReadMode) -> Result<Option<Bytes>, StoreError> {
-        self.note_peek(mode);
         self.store.reads.fetch_add(1, Ordering::SeqCst);
         self.lock_for(key, mode)?;
         let time = self.read_timestamp(mode);
         let row = self.read(key, time);
-        let newest = self.version(key, u64::MAX);
-        if mode == ReadMode::LockIfUnchanged && self.peeked.is_some_and(|peeked| newest > peeked) {
-            return Err(StoreError::RowChanged);
-        }
         if row.is_none() && matches!(mode, ReadMode::Share | ReadMode::Update) && *key >= catalog_end() {
             self.enter(key, Some(&key_after(key)), self.lock_wait_policy())?;
             self.store.locks.lock().release_recent(self.owner, key);
@@ -406,9 +392,8 @@ impl StoreTxn for MemoryTxn {
         limit: usize,
         mode: ReadMode,
     ) -> Result<Vec<(Key, Bytes)>, StoreError> {
-        self.note_peek(mode);
         self.store.reads.fetch_add(1, Ordering::SeqCst);
-        if !matches!(mode, ReadMode::Snapshot | ReadMode::Latest | ReadMode::Optimistic) {
+        if !matches!(mode, ReadMode::Snapshot | ReadMode::Latest) {
             let found = self.scan(range, reverse, limit, ReadMode::Latest)?;
             let last = found.last().filter(|_| found.len() == limit).map(|(key, _)| key);
             let wait =

@@ -37,8 +37,7 @@ use crate::schema::{SchemaCache, rds_configuration};
 pub(crate) struct DmlSearch {
     /// The IDs of the target tables, in which the search locks more rows than match its condition.
     pub(crate) tables: Vec<u32>,
-    /// Whether an UPDATE at READ COMMITTED scans without locks, and waits only for the rows that it changes.
-    pub(crate) is_semi_consistent: bool,
+    pub(crate) is_update: bool,
     /// The position of the index that the latest scan of a target table reads.
     pub(crate) index: u8,
 }

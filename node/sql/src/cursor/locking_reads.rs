@@ -7,6 +7,7 @@ use node_sql_catalog::storage::row_store::{GapLockKind, Key, KeyRange, ReadMode,
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::TableScan;
+use super::semi_consistent_reads::SemiConsistentRow;
 use crate::access_path::{AccessPath, KeyOrRange};
 use crate::virtual_table::{SessionTxnState, VirtualTableModule};
 
@@ -20,8 +21,9 @@ const EXAMINED_ROWS_PER_ROW_AHEAD: usize = 16;
 pub(super) struct LockingScan {
     /// Whether an UPDATE or DELETE is searching its own table.
     pub(super) is_dml_target: bool,
-    /// Whether an UPDATE searches without locks, like InnoDB's semi-consistent read.
+    /// Whether an UPDATE locks only the rows that match, like InnoDB's semi-consistent read.
     is_semi_consistent: bool,
+    pub(super) row_state: SemiConsistentRow,
     is_read_committed: bool,
     /// Whether the scan unlocks the rows that do not satisfy the query's conditions.
     releases_rows: bool,
@@ -52,7 +54,7 @@ impl LockingScan {
         };
         Self {
             is_dml_target,
-            is_semi_consistent: is_dml_target && state.search.is_semi_consistent,
+            is_semi_consistent: is_dml_target && is_read_committed && state.search.is_update,
             is_read_committed,
             releases_rows: is_read_committed && path.reports_matches && !keeps_row(),
             ..Self::default()
@@ -67,6 +69,7 @@ impl TableScan {
         span: KeyOrRange,
         txn: &mut dyn StoreTxn,
     ) -> SqlResult<()> {
+        self.locking.row_state = SemiConsistentRow::NotApplicable;
         txn.set_provisional_locking(self.locking.is_read_committed);
         let result = match span {
             KeyOrRange::Point(key) => self.lock_row(key, txn),
@@ -95,7 +98,7 @@ impl TableScan {
             .pop())
     }
 
-    fn lock_row(&mut self, key: Key, txn: &mut dyn StoreTxn) -> SqlResult<()> {
+    pub(super) fn lock_row(&mut self, key: Key, txn: &mut dyn StoreTxn) -> SqlResult<()> {
         if self.may_wait() || try_lock_row(txn, &key, self.module.access)? {
             match txn.get(&key, self.mode)? {
                 Some(row) => self.rows.push((key, row)),
@@ -129,7 +132,7 @@ impl TableScan {
             }
         }
         let scan_mode = match index {
-            None if self.may_wait() && self.locking.is_semi_consistent => ReadMode::Optimistic,
+            None if self.may_wait() && self.locking.is_semi_consistent => ReadMode::Latest,
             None if self.may_wait() => self.mode,
             _ => gap_lock_mode(access),
         };
@@ -148,6 +151,9 @@ impl TableScan {
         };
         self.locking.last_key = Some(last.clone());
         self.continue_after(range, last);
+        if scan_mode == ReadMode::Latest && self.locking.is_semi_consistent {
+            return self.start_semi_consistent_batch(found, txn);
+        }
         if index.is_none() && self.may_wait() {
             self.rows = found;
             return Ok(());
@@ -206,7 +212,10 @@ impl TableScan {
         if !is_secondary && self.locking.is_semi_consistent || sees_end && path.high == 1 && ends_at_row() {
             return Ok(());
         }
-        if !self.may_wait() || path.low + path.high == 0 || !path.descending && sees_end {
+        // UPDATE and DELETE read an equality backwards as a range.
+        let is_range =
+            path.low + path.high > 0 || path.descending && path.equal > 0 && self.locking.is_dml_target;
+        if !self.may_wait() || !is_range || !path.descending && sees_end {
             return txn.lock_gap(bound, GapLockKind::SearchEnd);
         }
         txn.lock_gap(bound, GapLockKind::NextKey)?;

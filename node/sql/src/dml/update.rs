@@ -3,13 +3,12 @@
 use std::collections::HashSet;
 
 use node_sql_catalog::catalog::{TableDef, TriggerEvent};
-use node_sql_catalog::plan::{Delete, IsolationLevel, Query, Update, UpdateTarget};
-use node_sql_catalog::storage::row_store::{Key, ReadMode};
-use node_sql_types::error::{RetryReason, SqlResult};
+use node_sql_catalog::plan::{Delete, Query, Update, UpdateTarget};
+use node_sql_catalog::storage::row_store::Key;
+use node_sql_types::error::SqlResult;
 use node_sql_types::types::Value;
 
 use super::{DmlExecutor, DmlResult, generated_column_error, has_before_trigger, references_itself};
-use crate::rows::with_txn;
 use crate::spill::row_buffer::{BufferedRow, RowBuffer};
 use crate::virtual_table::DmlSearch;
 
@@ -50,8 +49,7 @@ impl DmlExecutor<'_> {
     ) -> SqlResult<u64> {
         let swap = |search: &mut DmlSearch| std::mem::swap(&mut self.engine.slot.lock().search, search);
         let several = targets.len() > 1 || select.tables.len() > 1;
-        // A semi-consistent search may be repeated, so it must not have run triggers.
-        let mut is_buffering = several || search.is_semi_consistent && !targets[0].table.triggers.is_empty();
+        let mut is_buffering = several;
         search.tables = targets.iter().map(|target| target.table.id).collect();
         swap(&mut search);
         let (mut buffer, mut count, mut scanned_index) = (RowBuffer::default(), 0, None);
@@ -93,30 +91,8 @@ impl DmlExecutor<'_> {
         Ok(count)
     }
 
-    /// Executes an UPDATE. Under READ COMMITTED it searches without locks, like InnoDB's semi-consistent
-    /// read, so it does not wait for rows that do not match. If a matched row changes before it is locked,
-    /// the search is repeated with locks.
+    /// Executes an UPDATE.
     pub(crate) fn update(&self, update: &Update) -> SqlResult<DmlResult> {
-        let slot = &self.engine.slot;
-        let isolation = slot.lock().isolation;
-        if matches!(isolation, IsolationLevel::RepeatableRead | IsolationLevel::Serializable) {
-            return self.update_rows(update, ReadMode::Update);
-        }
-        let mark = with_txn(slot, |txn| Ok(txn.savepoint()))?;
-        match self.update_rows(update, ReadMode::LockIfUnchanged) {
-            Err(error) if error.retry_reason() == Some(RetryReason::RowChanged) => {
-                with_txn(slot, |txn| {
-                    txn.rollback_to(mark);
-                    Ok(())
-                })?;
-                self.engine.context.session.lock().reset_for_retry();
-                self.update_rows(update, ReadMode::Update)
-            }
-            result => result,
-        }
-    }
-
-    pub(super) fn update_rows(&self, update: &Update, mode: ReadMode) -> SqlResult<DmlResult> {
         for target in &update.targets {
             self.lock_table_definition(&target.table)?;
             let column = |(position, _): &(usize, usize)| &target.table.columns[*position];
@@ -129,14 +105,13 @@ impl DmlExecutor<'_> {
             .iter()
             .map(|target| Target { table: &target.table, key: target.key, assignments: &target.assignments })
             .collect();
-        let search =
-            DmlSearch { is_semi_consistent: mode == ReadMode::LockIfUnchanged, ..DmlSearch::default() };
+        let search = DmlSearch { is_update: true, ..DmlSearch::default() };
         let strict = self.strict && !update.ignore;
         let (mut number, mut changed) = (0, 0);
         let matched = self.for_each_target_row(&update.select, &targets, search, &mut |row| {
             number += 1;
             let is_changed = self.apply_with_ignore(update.ignore, || {
-                self.update_row(&update.targets[row.target], &row.key, row.values, mode, number, strict)
+                self.update_row(&update.targets[row.target], &row.key, row.values, number, strict)
             })?;
             changed += u64::from(is_changed == Some(true));
             Ok(())
@@ -155,13 +130,12 @@ impl DmlExecutor<'_> {
         target: &UpdateTarget,
         key: &Key,
         values: Vec<Value>,
-        mode: ReadMode,
         number: usize,
         strict: bool,
     ) -> SqlResult<bool> {
         let table = &target.table;
         let writer = self.row_writer(table);
-        let Some(old) = writer.read_with_mode(key, mode)? else { return Ok(false) };
+        let Some(old) = writer.read(key)? else { return Ok(false) };
         let mut new = old.clone();
         for (&(column, _), value) in target.assignments.iter().zip(values) {
             new[column] = self.convert_assignment(table, column, value, (number, strict))?;

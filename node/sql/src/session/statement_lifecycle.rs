@@ -189,7 +189,7 @@ impl Session {
     pub(super) fn prepare_retry(&mut self, reason: RetryReason) -> SqlResult<()> {
         match reason {
             RetryReason::TableInDdl(table) => self.wait_for_table(table),
-            RetryReason::StalePlan | RetryReason::RowChanged => Ok(()),
+            RetryReason::StalePlan => Ok(()),
         }
     }
 

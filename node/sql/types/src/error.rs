@@ -43,8 +43,6 @@ pub enum RetryReason {
     /// A schema change is running on the table with this ID. MySQL would make the statement wait for the
     /// metadata lock.
     TableInDdl(u32),
-    /// A row changed after it was read, so the retry must lock rows while scanning.
-    RowChanged,
 }
 
 /// The diagnostic items that SIGNAL has set, as pairs of name and value.

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_sql_types::error::{ErrorTransactionEffect, RetryReason, SqlError};
+use node_sql_types::error::{ErrorTransactionEffect, SqlError};
 
 use crate::plan::IsolationLevel;
 use crate::session::deadlock_log::DeadlockLog;
@@ -31,9 +31,6 @@ pub enum StoreError {
     /// Row locks form a cycle. Error 1213; the whole transaction has been rolled back.
     #[error("deadlock among row locks")]
     Deadlock,
-    /// A row changed after the statement read it without a lock; see [`ReadMode::LockIfUnchanged`].
-    #[error("a row has changed since it was read")]
-    RowChanged,
     /// A row lock was not granted in time. Error 1205; only the statement is rolled back.
     #[error("lock wait timeout")]
     LockTimeout,
@@ -105,12 +102,6 @@ pub enum ReadMode {
     /// Like `GapLock`, but fails immediately with [`StoreError::LockTimeout`] if the range has an uncommitted
     /// insert.
     GapLockNoWait,
-    /// Reads like `Latest`, without locking. The statement later locks the rows that it needs with
-    /// `LockIfUnchanged`.
-    Optimistic,
-    /// For single keys: like `Update`, but fails if the key has changed since the statement's first
-    /// `Optimistic` read.
-    LockIfUnchanged,
     /// Takes a shared lock (`LOCK IN SHARE MODE`) and reads the latest committed version. The commit fails if
     /// that version is no longer current.
     Share,
@@ -124,8 +115,8 @@ impl ReadMode {
     pub fn lock_intent(self) -> Option<RowLockIntent> {
         match self {
             Self::Share => Some(RowLockIntent::Share),
-            Self::Update | Self::LockIfUnchanged => Some(RowLockIntent::Update),
-            Self::Snapshot | Self::Latest | Self::GapLock | Self::GapLockNoWait | Self::Optimistic => None,
+            Self::Update => Some(RowLockIntent::Update),
+            Self::Snapshot | Self::Latest | Self::GapLock | Self::GapLockNoWait => None,
         }
     }
 }
@@ -581,9 +572,6 @@ impl From<StoreError> for SqlError {
     fn from(error: StoreError) -> Self {
         match error {
             StoreError::Conflict { .. } | StoreError::Deadlock => Self::deadlock(),
-            StoreError::RowChanged => {
-                Self { effect: ErrorTransactionEffect::Retry(RetryReason::RowChanged), ..Self::deadlock() }
-            }
             StoreError::LockTimeout => Self::lock_timeout(),
             StoreError::ReadOnly => Self::read_only_server(),
             StoreError::Killed => Self::interrupted(),

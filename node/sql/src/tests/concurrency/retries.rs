@@ -88,7 +88,7 @@ fn procedure_is_not_retried_for_a_stale_snapshot() {
 }
 
 #[test]
-fn retried_update_sees_the_original_user_variables() {
+fn update_that_waited_for_a_changed_row_has_each_side_effect_once() {
     let server = TestServer::new();
     let (mut a, mut b) = (server.client(), server.client());
     a.run("CREATE TABLE t (id INT PRIMARY KEY, v INT, n INT); INSERT INTO t VALUES (1, 1, 0), (2, 1, 0)");
