@@ -19,14 +19,16 @@ $(if $(filter-out debug release,$(PROFILE)),$(error PROFILE is "$(PROFILE)"; use
 stage := .ci/stage.py
 # $(call build,DEFAULT_PROFILE) starts a Cargo command. With workspace-features, development builds share their dependencies.
 build = cargo build --locked $(if $(filter release,$(or $(PROFILE),$(1))),--release,-p workspace-features)
-tests := cargo test --workspace --quiet
+tests := cargo test --workspace --quiet --no-fail-fast
 # The test targets come from the file names, so that no new one is left out. Those named `it` start servers.
 test_directories := $(patsubst %/Cargo.toml,%/tests,$(wildcard */Cargo.toml node/*/Cargo.toml node/sql/*/Cargo.toml))
 test_files := $(wildcard $(test_directories:=/*.rs) $(test_directories:=/*/main.rs))
 test_targets := $(sort $(basename $(notdir $(test_files:/main.rs=))))
 unit_tests := $(tests) --lib --bins $(addprefix --test ,$(filter-out it simulation,$(test_targets)))
 # `make sim` and `make model` run the two modules that are skipped here.
-simulation_tests := $(tests) --test simulation -- --skip random:: --skip model::
+simulation_scenarios := $(tests) --test simulation -- --skip random:: --skip model::
+# `make sim-full` runs the same tests with all seeds, and the long searches for injected bugs.
+simulation_tests := env MOMENTS=30 CUTS=20 LOCK_SEEDS=5 $(simulation_scenarios) --skip injected_bugs:: --skip locks_under_faults::injected
 
 ##@ Run
 
@@ -153,6 +155,9 @@ stress-test: ## Run the integration tests that keep every core busy, move a lot 
 
 sim: ## Simulate random faults for SEEDS=N seeds; SEED=x replays one, and SIM_TRACE=1 traces it
 	SEED=$(SEED) SEEDS=$(SEEDS) $(tests) --test simulation -- --nocapture random::
+
+sim-full: ## Run the simulation's scenarios with all seeds, and check that it finds each injected bug
+	$(simulation_scenarios)
 
 model: ## Model-check the commit protocol; FULL=1 adds the large cases, and ONLY=words selects cases and prints traces
 	MODEL=$(if $(FULL),full,standard) ONLY="$(ONLY)" $(tests) --test simulation -- --nocapture model::

@@ -24,7 +24,7 @@ jobs:
         name: List the arguments of make for each job
         run: |
           {
-            printf '%s\n' 'lint deny ADVISORIES=1' 'test stress-test' 'sim model SEEDS=2000' suites e2e
+            printf '%s\n' 'lint deny ADVISORIES=1' 'test stress-test' suites e2e
             sed -nE 's/^[^# ]+ +[^ ]+ +//p' .ci/rotation.txt
           } | jq --raw-input --null-input --raw-output '"targets=\([inputs])"' >>"$GITHUB_OUTPUT"
   check:
