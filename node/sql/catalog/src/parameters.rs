@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 
 use node_sql_types::charset::Charset;
+use node_sql_types::collation::is_like_prefix_char;
 use node_sql_types::numeric_order::{decimal_parts, parse_leading_double};
 use node_sql_types::temporal::{format_time, pad_date_number, parse_datetime, parse_time};
 use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
@@ -43,6 +44,8 @@ pub enum ParameterContext {
     CountFrom(i64),
     /// The value is assigned to a BIT column, which would store the characters of a DECIMAL.
     Bits,
+    /// The value is a string: the pattern of a LIKE that an index may answer.
+    Pattern,
     Derived(ParameterType),
 }
 
@@ -56,6 +59,8 @@ pub enum ParameterBinding {
     Retyped(ParameterType),
     /// The value is a string that is not a valid number. The plan casts it to this type, with a warning.
     CastTo(ParameterType),
+    /// The value is a pattern that does not start with a wildcard.
+    PrefixPattern,
     /// The value is not allowed in its context.
     Invalid,
 }
@@ -122,6 +127,14 @@ impl ParameterConverter {
         for (at, context) in contexts.iter().enumerate().take(values.len()) {
             let (expected, derived) = match (*context, &values[at]) {
                 (ParameterContext::Derived(derived), _) => (derived, Some(derived)),
+                (ParameterContext::Pattern, Value::Text(pattern))
+                    if pattern.starts_with(is_like_prefix_char)
+                        && declared.get(at).is_none_or(|ty| *ty == ParameterType::Text) =>
+                {
+                    bind(at, ParameterBinding::PrefixPattern);
+                    continue;
+                }
+                (ParameterContext::Pattern, _) => (ParameterType::Text, Some(ParameterType::Text)),
                 (ParameterContext::TypedByValue(expected), _) => (expected, None),
                 (ParameterContext::CountFrom(least), Value::Int(count)) if *count >= least => continue,
                 (ParameterContext::CountFrom(least), Value::UInt(count))

@@ -3,7 +3,7 @@
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::charset::{Charset, replace_unrepresentable};
-use node_sql_types::collation::{CollationRule, compare, comparison_by_sqlite_name, push_weights};
+use node_sql_types::collation::{Collation, CollationRule, compare, comparison_by_sqlite_name, push_weights};
 use node_sql_types::error::SqlError;
 use node_sql_types::like::like_matches_cancellable;
 use node_sql_types::literals::upper_hex;
@@ -180,6 +180,11 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("my_bytes", |args, _| Ok(Value::Bytes(args.bytes(0)?.into_owned()))),
     ("my_char", char_from_codes),
     ("my_concat", |args, _| concat(args, |bytes| args.check_packet_limit("concat", bytes))),
+    ("like_prefix", |args, _| {
+        let collation =
+            u16::try_from(args.int(1)?).ok().and_then(Collation::by_id).ok_or(NullOrError::Null)?;
+        Ok(collation.like_prefix(&args.text(0)?).into())
+    }),
     ("my_like", like),
     ("my_locate", locate),
     ("my_strcmp", |args, _| {

@@ -168,9 +168,13 @@ impl Collation {
             _ => self.info.comparison,
         }
     }
-    /// Returns whether the strings that start with `c` sort next to each other.
-    pub fn sorts_by_prefix(self, c: char) -> bool {
-        !matches!(self.rule(), CollationRule::Unicode(unicode) if unicode.may_start_contraction(c))
+    /// Returns the start of a LIKE pattern by which all matching strings sort next to each other.
+    pub fn like_prefix(self, pattern: &str) -> &str {
+        let ends_prefix = |c| {
+            !is_like_prefix_char(c)
+                || matches!(self.rule(), CollationRule::Unicode(unicode) if unicode.may_start_contraction(c))
+        };
+        pattern.split_once(ends_prefix).map_or(pattern, |(prefix, _)| prefix)
     }
     /// Looks up a collation by name. `utf8_...` is accepted as MySQL's old spelling of `utf8mb3_...`.
     pub fn by_name(name: &str) -> Option<Self> {
@@ -341,6 +345,11 @@ pub fn charset_default_collation(name: &str) -> SqlResult<Collation> {
 
 pub fn collation_by_name(name: &str) -> SqlResult<Collation> {
     Collation::by_name(name).ok_or_else(|| SqlError::new(1273, format!("Unknown collation: '{name}'")))
+}
+
+/// Returns whether a character of a LIKE pattern can narrow the range of an index.
+pub fn is_like_prefix_char(c: char) -> bool {
+    c.is_alphanumeric() || c.is_ascii_punctuation() && !matches!(c, '%' | '_' | '\\')
 }
 
 #[cfg(test)]

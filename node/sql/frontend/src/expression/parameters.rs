@@ -137,6 +137,13 @@ impl Binder<'_> {
         self.ctx.parameters.get(number).copied().unwrap_or_default()
     }
 
+    /// Returns whether the pattern of a LIKE is a parameter whose value has a constant prefix.
+    pub(super) fn is_bound_prefix_pattern(&mut self, pattern: &Expr) -> bool {
+        let ExprKind::Param(number) = pattern.kind else { return false };
+        self.parameters.set_context(number, ParameterContext::Pattern);
+        self.parameter_binding(number) == ParameterBinding::PrefixPattern
+    }
+
     /// Gives an expression this type if it is untyped.
     pub(crate) fn expect_type(&mut self, expr: &Expr, ty: ParameterType) {
         if self.parameters.contexts.is_empty() {

@@ -40,7 +40,7 @@ fn everyday_lookups_read_few_rows() {
     for (query, expected) in [
         ("id FROM posts WHERE slug = ['POST-77']", "77"),
         ("id FROM posts WHERE slug IN (['post-7'], 'post-8')", "7 8"),
-        ("id FROM posts WHERE slug LIKE 'post-1999%'", "1999"),
+        ("id FROM posts WHERE slug LIKE ['post-1999%']", "1999"),
         ("id FROM posts WHERE slug = BINARY 'post-77'", "77"),
         ("id FROM posts WHERE site IN (1, [2]) AND number IN ([7], 8)", "36 41 37 42"),
         ("slug FROM posts WHERE sent = [0]", "post-0 post-1"),
@@ -90,6 +90,24 @@ fn everyday_lookups_read_few_rows() {
         }
     }
     assert_eq!(slow, []);
+}
+
+#[test]
+fn bound_patterns_find_the_same_rows_as_a_table_scan() {
+    let server = TestServer::new();
+    let mut client = server.client();
+    for collation in ["0900_ai_ci", "general_ci", "bin", "cs_0900_ai_ci"] {
+        client.run(&format!("DROP TABLE IF EXISTS t; CREATE TABLE t (id SERIAL, s VARCHAR(9) COLLATE utf8mb4_{collation}, KEY (s))"));
+        client.run(&format!("INSERT INTO t (s) VALUES ('12'), ({})", COLUMNS[2].1.join("), (")));
+        let patterns = ["a%", "%b%", "A", "ab_", "c%", "", "a😀%", "á%", "1%", "a\\%"].map(Value::from);
+        for pattern in patterns.into_iter().chain([Value::Null, Value::Int(12)]) {
+            let [indexed, plain] = ["s", "CONCAT(s)"].map(|operand| {
+                let sql = format!("SELECT id FROM t WHERE {operand} LIKE ? ORDER BY id + 0");
+                text_of(&client.execute(&sql, std::slice::from_ref(&pattern)).expect(&sql).rows)
+            });
+            assert_eq!(indexed, plain, "{collation}: {pattern:?}");
+        }
+    }
 }
 
 #[test]

@@ -105,8 +105,9 @@ impl Binder<'_> {
         escape: Option<&Expr>,
         not: bool,
     ) -> SqlResult<TypedExpr> {
-        let (value, pattern) =
-            (self.bind_expr(value)?.bit_as_bytes(), self.bind_expr(pattern)?.bit_as_bytes());
+        let value = self.bind_expr(value)?.bit_as_bytes();
+        let has_bound_prefix = value.is_table_column() && self.is_bound_prefix_pattern(pattern);
+        let pattern = self.bind_expr(pattern)?.bit_as_bytes();
         let binary = type_class(&value.ty) == TypeClass::Blob || type_class(&pattern.ty) == TypeClass::Blob;
         let common = self.require_common_collation(&[&value, &pattern], "like", !binary)?;
         let collation = if binary { "BINARY" } else { common.sqlite_name() };
@@ -126,21 +127,23 @@ impl Binder<'_> {
         {
             // This always-true condition passes the pattern to the scan of a system table.
             sql = sql!("({} AND {} IS NOT ifnull(CAST({} AS BLOB),x''))", sql, &text, pattern.sql());
-        } else if let (Some(pattern_text), None, TypeClass::Text) =
-            (pattern.string_literal(), escape, type_class(&value.ty))
+        } else if escape.is_none()
+            && type_class(&value.ty) == TypeClass::Text
             && value.implied_collation() == Some(collation)
         {
             // Add a range condition on the LIKE pattern's constant prefix, so that an index can be used.
-            let prefix: String = pattern_text
-                .chars()
-                .take_while(|c| !matches!(c, '%' | '_' | '\\') && common.sorts_by_prefix(*c))
-                .take_while(|c| c.is_alphanumeric() || c.is_ascii_punctuation())
-                .collect();
-            if !prefix.is_empty() {
-                let constant =
-                    |text: String| TypedExpr::literal(Value::Text(text), ColumnType::varchar(26)).sql();
-                // In some collations, all supplementary characters have the weight of the last one.
-                let (low, high) = (constant(prefix.clone()), constant(prefix + &"\u{10FFFF}".repeat(32)));
+            let constant = |text: &str| TypedExpr::literal(text.into(), ColumnType::varchar(26)).sql();
+            // In some collations, all supplementary characters have the weight of the last one.
+            let padding = "\u{10FFFF}".repeat(32);
+            let bounds = match pattern.string_literal().map(|pattern| common.like_prefix(pattern)) {
+                Some("") => None,
+                Some(prefix) => Some((constant(prefix), constant(&[prefix, &padding].concat()))),
+                None => has_bound_prefix.then(|| {
+                    let prefix = sql!("like_prefix({},{})", pattern.sql(), usize::from(common.info().id));
+                    (prefix.clone(), sql!("({} || {})", prefix, constant(&padding)))
+                }),
+            };
+            if let Some((low, high)) = bounds {
                 sql = sql!("({} >= {} AND {} < {} AND {})", &text, low, &text, high, sql);
             }
         }
