@@ -151,8 +151,13 @@ impl ParameterConverter {
                     }
                     continue;
                 }
-                (ParameterContext::Bits, _) if declared.get(at) == Some(&ParameterType::Decimal) => {
-                    (ParameterType::Decimal, None)
+                (ParameterContext::Bits, Value::Text(text))
+                    if declared.get(at) == Some(&ParameterType::Decimal) =>
+                {
+                    if let Some(number) = round_to_integer(text) {
+                        values.to_mut()[at] = number;
+                    }
+                    continue;
                 }
                 (ParameterContext::AnyValue | ParameterContext::Bits, _) => continue,
             };
@@ -250,6 +255,13 @@ fn parse_number(text: &str, expected: ParameterType) -> Option<(Value, Parameter
         let scale = i64::try_from(fraction_digits).ok()?.saturating_sub(exponent.parse().ok()?).clamp(0, 30);
         Some((decimal_text(&decimal_parts(text.as_bytes()).0, scale as u8).into(), Decimal))
     })
+}
+
+/// Rounds the text of a DECIMAL. Returns `None` if it is not one.
+fn round_to_integer(text: &str) -> Option<Value> {
+    let (exact, _) = parse_number(text, ParameterType::Decimal)?;
+    let rounded = decimal_text(&decimal_parts(exact.text().as_bytes()).0, 0);
+    Some(parse_number(&rounded, ParameterType::Unsigned)?.0)
 }
 
 /// Converts a value of type `actual` to the wider type `derived`.

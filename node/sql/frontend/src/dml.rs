@@ -399,13 +399,16 @@ impl Binder<'_> {
 
     /// Binds an inserted literal or parameter directly, so that SQLite need not evaluate it. Most inserted
     /// values are of this kind.
-    fn bind_literal_or_parameter(&self, kind: &ExprKind, ty: &ColumnType) -> Option<BindParameterSource> {
+    fn bind_literal_or_parameter(&mut self, kind: &ExprKind, ty: &ColumnType) -> Option<BindParameterSource> {
         if let Some(field) = self.load_data_field_index(kind) {
             return Some(BindParameterSource::Parameter(field));
         }
         Some(BindParameterSource::Constant(match kind {
             _ if self.may_exceed_client_charset(kind, ty) => return None,
-            ExprKind::Param(n) => return Some(BindParameterSource::Parameter(*n)),
+            ExprKind::Param(n) => {
+                self.note_assigned_parameter(*n, ty);
+                return Some(BindParameterSource::Parameter(*n));
+            }
             ExprKind::Str(text) if type_class(ty) == TypeClass::Blob => {
                 Value::Bytes(self.encode_in_client_charset(text))
             }

@@ -39,7 +39,10 @@ impl Binder<'_> {
     pub(super) fn bind_value_for_column(&mut self, value: &Expr, column: &ColumnDef) -> SqlResult<TypedExpr> {
         let ty = &column.ty;
         let assigned = match value.kind {
-            ExprKind::Param(number) => self.assigned_parameter(number, ty),
+            ExprKind::Param(number) => {
+                self.note_assigned_parameter(number, ty);
+                self.unconverted_parameter(number)
+            }
             _ => {
                 self.expect_type(value, parameter_type(ty));
                 self.bind_expr(value)?

@@ -273,13 +273,11 @@ impl Binder<'_> {
         }
     }
 
-    /// Binds a parameter that is assigned to a column of type `ty`.
-    pub(crate) fn assigned_parameter(&mut self, number: usize, ty: &ColumnType) -> TypedExpr {
-        if !matches!(ty, ColumnType::Bit(_)) {
-            return self.unconverted_parameter(number);
+    /// Records that a parameter is assigned to a column of type `ty`.
+    pub(crate) fn note_assigned_parameter(&mut self, number: usize, ty: &ColumnType) {
+        if matches!(ty, ColumnType::Bit(_)) {
+            self.parameters.set_context(number, ParameterContext::Bits);
         }
-        self.parameters.set_context(number, ParameterContext::Bits);
-        self.bind_parameter(number)
     }
 
     /// Binds a parameter as a string, for a consumer that accepts a value of any type.
