@@ -54,7 +54,7 @@ fn statistics_reach_other_instances_and_survive_a_restart() {
 
 #[test]
 fn buffer_pool_size_limits_the_cache() {
-    let extra_spec = "  parameters: {innodb_buffer_pool_size: 5M}\n";
+    let extra_spec = "  parameters: {innodb_buffer_pool_size: 5242880}\n";
     let cluster = PlaygroundFixture::up(&TestManifest { extra_spec, ..TestManifest::small() }, &[]);
     let mut connection = cluster.connect("cluster");
     create_table(&mut connection, "t", 800, 10_000);
