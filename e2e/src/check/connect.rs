@@ -52,6 +52,9 @@ pub(crate) struct ClientConnection<'a> {
     pub(crate) number: u64,
     /// Index of the connected instance.
     pub(crate) instance: usize,
+    /// Whether the instance was a replica when the connection was opened, so that its reads may be stale. After a
+    /// switchover, the cluster endpoint can still route to the old writer.
+    pub(crate) is_replica: bool,
     /// The session's current value of `innodb_snapshot_isolation`.
     snapshot_isolation: bool,
     /// Whether the session's isolation level is SERIALIZABLE.
@@ -200,11 +203,13 @@ impl<'a> Connector<'a> {
             context,
             number,
             instance: 0,
+            is_replica: false,
             snapshot_isolation: false,
             serializable: false,
             broken: false,
         };
-        let name: String = link.query("SELECT @@aurora_server_id").ok()?.pop()?;
+        let name: String;
+        (name, link.is_replica) = link.query("SELECT @@aurora_server_id, @@innodb_read_only").ok()?.pop()?;
         link.instance =
             self.cluster_endpoints.instances.iter().position(|(instance, _)| *instance == name)?;
         for setting in &self.settings {

@@ -57,9 +57,10 @@ pub(super) fn run(
     let mode = if cluster.topology().single_master { "single-master" } else { "multi-master" };
     print_line(&format!("seed {seed}: {mode}, {} s", args.seconds));
     let jobs = client_workloads(args.clients);
-    let context = RunContext::new(seed, jobs.len()).with_duration(args.seconds);
     let endpoints = cluster.endpoints().map_err(CheckError::Cluster)?;
     tables::create_tables(&endpoints)?;
+    // The clock starts here, so that the set-up does not count as a stall.
+    let context = RunContext::new(seed, jobs.len()).with_duration(args.seconds);
 
     let mut plan = (!kinds.is_empty()).then(|| FaultSchedule::new(seed, kinds, cluster.topology().clone()));
     let (all_lists, fault_counts) =
@@ -173,18 +174,12 @@ fn run_client(
         false => Connector::new(&endpoints.writers, endpoints, context, first).with_setting(LOCAL_READS),
     };
     let names: Vec<String> = endpoints.instances.iter().map(|(name, _)| name.clone()).collect();
-    let style = |only_reads: bool| list_append::ListClientOptions {
-        only_reads,
-        fresh: !only_reads,
-        // On a replica, SERIALIZABLE reads a snapshot, which may be out of date.
-        serializable: !(only_reads && cluster.topology().single_master),
-    };
     match workload {
         ClientWorkload::Lists => {
-            ClientHistory::Lists(list_append::run(number, writes(), context, pace, all, style(false)))
+            ClientHistory::Lists(list_append::run(number, writes(), context, pace, all, false))
         }
         ClientWorkload::ListReads => {
-            ClientHistory::Lists(list_append::run(number, reads(), context, pace, all, style(true)))
+            ClientHistory::Lists(list_append::run(number, reads(), context, pace, all, true))
         }
         ClientWorkload::Bank => {
             ClientHistory::Bank(bank::run(number, writes(), context, pace, &names, false))

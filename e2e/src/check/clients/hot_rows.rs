@@ -55,7 +55,7 @@ fn run_operation(
     let read = format!("SELECT n FROM check_counters WHERE id = {counter}");
     let increment = format!("UPDATE check_counters SET n = n + 1 WHERE id = {counter}");
     Some(match random.below(100) {
-        0..10 => CounterAction::Read(link.query(&read).ok()?.pop()?),
+        0..10 if !link.is_replica => CounterAction::Read(link.query(&read).ok()?.pop()?),
         10..15 => {
             let value = increment_in_transaction(link, &increment, &read);
             match value.ok().flatten().filter(|_| random.percent_chance(70)) {

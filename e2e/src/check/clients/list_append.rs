@@ -84,17 +84,6 @@ fn is_row_per_element(list: u32) -> bool {
     list % 4 == 3
 }
 
-/// Whether a client writes, and which consistency its reads must have.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ListClientOptions {
-    /// The client never writes.
-    pub(crate) only_reads: bool,
-    /// The client's reads must be linearizable.
-    pub(crate) fresh: bool,
-    /// Some of the client's transactions are SERIALIZABLE.
-    pub(crate) serializable: bool,
-}
-
 /// Appends to lists and reads them until the run ends.
 pub(crate) fn run(
     client: u32,
@@ -102,10 +91,10 @@ pub(crate) fn run(
     context: &RunContext,
     pace: Duration,
     lists: &ActiveListPool,
-    options: ListClientOptions,
+    only_reads: bool,
 ) -> Vec<Transaction> {
     let mut worker =
-        ListClient { random: Random::new(context.seed, client.into()), context, lists, client, options };
+        ListClient { random: Random::new(context.seed, client.into()), context, lists, client, only_reads };
     let mut done = Vec::new();
     while !context.wait_for_turn(pace) {
         if worker.random.percent_chance(1) {
@@ -155,13 +144,15 @@ struct ListClient<'a> {
     context: &'a RunContext,
     lists: &'a ActiveListPool,
     client: u32,
-    options: ListClientOptions,
+    /// Whether the client only reads, from replicas or from an instance's local state.
+    only_reads: bool,
 }
 
 impl ListClient<'_> {
     fn run_transaction(&mut self, link: &mut ClientConnection<'_>) -> Transaction {
-        let serializable = self.options.serializable && self.random.percent_chance(30);
-        let snapshot_isolation = !serializable && !self.options.only_reads && self.random.percent_chance(40);
+        // On a replica, SERIALIZABLE reads a snapshot, which may be out of date.
+        let serializable = !link.is_replica && self.random.percent_chance(30);
+        let snapshot_isolation = !serializable && !self.only_reads && self.random.percent_chance(40);
         let autocommit = self.random.percent_chance(35);
         let mut record = Transaction {
             client: self.client,
@@ -170,7 +161,7 @@ impl ListClient<'_> {
             began: self.context.now(),
             ended: 0,
             outcome: ClientOutcome::Refused,
-            fresh: self.options.fresh,
+            fresh: !self.only_reads && !link.is_replica,
             isolation: match (serializable, snapshot_isolation) {
                 (true, _) => Isolation::Serializable,
                 (false, true) => Isolation::Snapshot,
@@ -201,7 +192,7 @@ impl ListClient<'_> {
         done: &mut Vec<Operation>,
     ) -> ClientOutcome {
         let list = self.lists.pick(&mut self.random);
-        let step = match self.options.only_reads || self.random.percent_chance(50) {
+        let step = match self.only_reads || self.random.percent_chance(50) {
             true => self.choose_read(),
             false => ListStep::Append(list),
         };
@@ -236,7 +227,7 @@ impl ListClient<'_> {
     }
 
     fn choose_step(&mut self, snapshot_isolation: bool) -> ListStep {
-        if self.options.only_reads || self.random.percent_chance(45) {
+        if self.only_reads || self.random.percent_chance(45) {
             return self.choose_read();
         }
         let list = self.lists.pick(&mut self.random);
