@@ -29,6 +29,7 @@ TYPES = {
 STATEMENTS_PER_SHRINK = 500
 IDENTICAL, LITERALS_DIFFER = "identical", "differs with literals too"
 OTHER_RESULT, OTHER_ERROR = "a result differs", "only one server reports an error"
+RESULT_OF_LITERALS = "binding changes only MySQL's result"
 
 
 def mark_literals(statement: grammar.Part, rng: random.Random) -> None:
@@ -89,6 +90,11 @@ class BindingPlayer(generated.Player):
             return None
         return self.bound_difference
 
+    def answers_as_for_literals(self, sql: str) -> bool:
+        """After a difference, returns whether binding has changed only MySQL's result."""
+        literal, bound = self.answers[1], self.bound_answers[1]
+        return len(literal.results) == len(bound.results) and not generated.difference(sql, literal, bound)
+
 
 def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counter[str]:
     """Runs `count` statements that have literals, and writes each difference to the log."""
@@ -108,10 +114,13 @@ def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counte
         if not (found := player.differs(str(statement), table)):
             verdicts[LITERALS_DIFFER if player.bound_difference else IDENTICAL] += 1
             continue
-        verdicts[OTHER_RESULT if found.startswith("other") else OTHER_ERROR] += 1
-        if verdicts[OTHER_RESULT] + verdicts[OTHER_ERROR] <= count // STATEMENTS_PER_SHRINK:
+        verdict = OTHER_RESULT if found.startswith("other") else OTHER_ERROR
+        if verdict == OTHER_RESULT and player.answers_as_for_literals(str(statement)):
+            verdict = RESULT_OF_LITERALS
+        verdicts[verdict] += 1
+        if verdict == OTHER_RESULT and verdicts[verdict] <= count // STATEMENTS_PER_SHRINK:
             player.shrink(statement, table)
             player.differs(str(statement), table)
         protocol = "binary" if pair.is_binary else "text"
-        print(protocol, statement, *generated.only(*player.bound_answers), sep="\t", file=log, flush=True)
+        print(f"{protocol}: {verdict}", statement, *generated.only(*player.bound_answers), sep="\t", file=log, flush=True)
     return verdicts

@@ -142,7 +142,7 @@ fn match_increments(operations: &[CounterOperation], windows: &[ValueWindow]) ->
     periods.sort_unstable();
     let lost = |ended: Micros| Anomaly {
         kind: AnomalyKind::LostWrite,
-        description: format!("no value of the counter is left for the increment acknowledged at {ended} µs"),
+        description: format!("the increment acknowledged at {ended} µs was lost, or a later read missed it"),
     };
     let (mut periods, mut running) = (periods.into_iter().peekable(), BinaryHeap::new());
     for (value, window) in (1_u64..).zip(windows).filter(|(_, window)| !window.is_returned) {

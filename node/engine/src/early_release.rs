@@ -72,12 +72,13 @@ impl EngineTxn {
     pub(super) fn release_undone_inserts(&mut self, undone: &[Key]) {
         for key in undone.iter().filter(|key| !is_catalog_key(key)) {
             let Some(held) = self.locked.get(key).filter(|held| !held.live) else { continue };
-            // The key stays locked if the commit must verify that it is absent.
-            let is_verified = self.has_other_writers() && (held.check || self.validates_all_reads());
+            // If the commit must verify that the key is absent, the key stays locked or gets a verified gap lock.
+            let may_continue = match self.validates_all_reads() {
+                true => self.lock_absent_key(key).is_ok(),
+                false => self.has_other_writers() && held.check || self.release_lock(key),
+            };
             // An error recurs at the transaction's next operation, which can report it.
-            if !is_verified && !self.release_lock(key)
-                || self.lock_record_gap(key, GapLockKind::SearchEnd).is_err()
-            {
+            if !may_continue || self.lock_record_gap(key, GapLockKind::SearchEnd).is_err() {
                 return;
             }
         }

@@ -20,7 +20,6 @@ use node_core::wire::RowVersion;
 use node_locks::runtime;
 use node_sql_catalog::storage::row_store::{Isolation, StoreError};
 
-use super::deadlocks::LockGroup;
 use super::is_catalog_key;
 use super::lock_manager::{
     FENCED, LockWaitResult, LockedKeyChange, RESET, TxnInbox, TxnNotifications, UNKNOWN_HEIGHT,
@@ -183,6 +182,7 @@ impl EngineTxn {
         wait: Duration,
     ) -> Result<Option<RowVersion>, StoreError> {
         let exists = |version: &Option<RowVersion>| version.as_ref().is_some_and(|it| it.value.is_some());
+        self.lock_groups.add_request(key, LockMode::Insert);
         let was_locked = self.holds_lock(key);
         if was_locked && self.write_set.get(key).is_some() {
             return self.lock_for_insert(key, wait);
@@ -204,7 +204,9 @@ impl EngineTxn {
                 result => (result?, false),
             };
         if exists(&version) {
-            self.lock_groups.add(key, LockGroup::Record, LockMode::Shared);
+            if !was_locked {
+                self.lock_groups.add_record(key, LockMode::Shared);
+            }
             return Ok(version);
         }
         // As in InnoDB, the shared lock outlasts a row that disappears during the wait, so two such waiters deadlock.
@@ -375,7 +377,7 @@ impl EngineTxn {
         mode: LockMode,
         wait: Duration,
     ) -> Result<bool, StoreError> {
-        self.lock_groups.add(key, LockGroup::Table, mode);
+        self.lock_groups.add_request(key, mode);
         self.lock_key_in_cluster(key, mode, wait)?;
         let target = || LockTarget::Key { key: key.clone(), mode };
         let waited = self.wait_for_lock(wait, &target, &mut |txn, owner_and_inbox, left| {

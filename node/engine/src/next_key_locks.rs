@@ -9,10 +9,9 @@ use node_core::cache::ReadView;
 use node_core::ids::Key;
 use node_core::locks::messages::LockTarget;
 use node_core::locks::{LockMode, RecordGap};
-use node_sql_catalog::storage::encoding::{index_of_key, index_range, is_row_key};
+use node_sql_catalog::storage::encoding::{index_of_key, index_range};
 use node_sql_catalog::storage::row_store::{GapLockKind, StoreError};
 
-use super::deadlocks::LockGroup;
 use super::reads::{SCAN_BYTES, ScanRequest, next_key};
 use super::txn::EngineTxn;
 
@@ -42,11 +41,7 @@ impl EngineTxn {
         let key = Key::copy_from_slice(key);
         let waited = self.request_key(&key, mode, self.options.lock_wait)?;
         self.grouping.is_contended |= waited && is_exclusive && self.grouping.is_allowed;
-        self.lock_groups.add(
-            &key,
-            if is_row_key(&key) { LockGroup::Record } else { LockGroup::NextKey },
-            mode,
-        );
+        self.lock_groups.add_record(&key, mode);
         self.unread_locks.insert(key, mode);
         self.enforce_size_limits(0)
     }
@@ -82,9 +77,8 @@ impl EngineTxn {
         self.prepare_to_lock()?;
         let (_, start) = self.find_neighbor((&first, key), true)?;
         let (next, end) = self.find_neighbor((key, &last), false)?;
-        if kind == GapLockKind::SearchEnd {
-            let group = if next.is_some() { LockGroup::Gap } else { LockGroup::NextKey };
-            self.lock_groups.add(key, group, LockMode::Exclusive);
+        if kind == GapLockKind::SearchEnd || next.is_none() {
+            self.lock_groups.add_gap(key, next.is_none());
         }
         let gap = RecordGap { start, inside: key.clone(), end };
         // Only the lock server knows all uncommitted inserts that divide the gap.

@@ -71,6 +71,7 @@ impl EngineTxn {
         if version.is_none_or(|version| version.value.is_none()) {
             return self.lock_absent_key(key).map(|()| false);
         }
+        self.lock_groups.add_record(key, LockMode::Shared);
         self.parents.keys.insert(key.clone());
         Ok(true)
     }

@@ -557,7 +557,7 @@ impl StoreTxn for EngineTxn {
         let row = version.and_then(|version| version.value);
         if row.is_none() {
             self.lock_absent_key(key)?;
-        } else if is_new {
+        } else if is_new && !self.unread_locks.contains_key(key) {
             self.lock_groups.add(key, LockGroup::Record, lock);
         }
         Ok(row)
@@ -612,7 +612,11 @@ impl StoreTxn for EngineTxn {
 
     fn lock(&mut self, key: &Key, wait: LockWait) -> Result<Option<Bytes>, StoreError> {
         self.ensure_active()?;
+        let is_new = !self.locked.get(key).is_some_and(|held| held.covers(LockMode::Exclusive));
         let version = self.lock_for_insert(key, wait.timeout())?;
+        if is_new && version.as_ref().and_then(live_version).is_some() {
+            self.lock_groups.add_record(key, LockMode::Exclusive);
+        }
         Ok(self.own_or_committed_value(key, version))
     }
 
@@ -637,6 +641,10 @@ impl StoreTxn for EngineTxn {
 
     fn lock_gap(&mut self, key: &Key, kind: GapLockKind) -> Result<(), StoreError> {
         self.lock_record_gap(key, kind)
+    }
+
+    fn note_locking_read(&mut self, table: u32, is_exclusive: bool) {
+        self.lock_groups.add_intention(table, is_exclusive);
     }
 
     fn set_provisional_locking(&mut self, is_enabled: bool) {

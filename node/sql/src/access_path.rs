@@ -90,6 +90,17 @@ pub(crate) struct AccessPath {
     pub(crate) loose: Option<LooseScan>,
     /// The position of the keyset hint among the scan's arguments.
     pub(crate) keyset_argument: Option<u8>,
+    /// Whether SQLite sorts the rows that the scan returns.
+    pub(crate) needs_sort: bool,
+    /// The index that the scan reads instead, unless its own ranges are nearly empty.
+    pub(crate) ordering_index: Option<OrderingIndex>,
+}
+
+/// An index that gives the order of ORDER BY.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct OrderingIndex {
+    pub(crate) index: u8,
+    pub(crate) descending: bool,
 }
 
 /// A scan that skips from one group of index entries to the next.
@@ -169,6 +180,9 @@ impl IndexCandidate {
     fn has_range(&self) -> bool {
         self.low.is_some() || self.high.is_some()
     }
+    fn narrows(&self) -> bool {
+        !self.equal.is_empty() || self.has_range()
+    }
     /// Returns the constraints that select the key ranges.
     fn constraints(&self) -> impl Iterator<Item = usize> {
         self.equal.iter().copied().chain(self.low).chain(self.high)
@@ -229,27 +243,27 @@ pub(crate) fn choose_access_plan(
     let is_small = (statistics.rows() as f64) < table_rows;
     // A plain read locks too at SERIALIZABLE, and on a small table the index costs it nothing.
     let is_locking = access != TableAccess::Snapshot || is_small;
-    let may_stop_early = has_limit && access != TableAccess::Snapshot && !order.is_empty();
+    let is_known_small = is_small && statistics.rows() > 0;
+    // On a small table, MySQL's UPDATE and DELETE sort the rows rather than read an index only for its order.
+    let sorts_rows = is_known_small && is_dml_target;
+    let may_stop_early = has_limit && access != TableAccess::Snapshot && !order.is_empty() && !sorts_rows;
     // On a small table, MySQL's SELECT prefers an index that gives the order to a wide range of another index.
-    let prefers_order = may_stop_early && is_small && statistics.rows() > 0 && !is_dml_target;
+    let prefers_order = may_stop_early && is_known_small;
+    if prefers_order && let Some(plan) = planner.plan_index_dive() {
+        return plan;
+    }
     let rank = |it: &IndexCandidate| {
         let is_primary = it.index == 0 && table.primary().is_some();
         let is_narrow = it.equal.iter().any(|&at| is_primary || !constraints[at].is_in)
             || is_primary && it.low.is_some() && it.high.is_some();
-        (prefers_order && !is_narrow && !it.ordered, it.cost)
+        (prefers_order && !is_narrow && !it.ordered || sorts_rows && !it.narrows(), it.cost)
     };
-    let avoids_full_scan = is_locking && best.equal.is_empty() && !best.has_range();
+    let avoids_full_scan = is_locking && !best.narrows();
 
     let avoids_hiding_rows = access.skips_locked_rows() && !best.unique;
-    for (position, index) in table
-        .indexes
-        .iter()
-        .enumerate()
-        .take(usize::from(ROWS_BY_HIDDEN_KEY))
-        .filter(|(_, i)| !i.primary && i.is_ordered() && !i.invisible && table.has_current_sort_order(i))
-    {
-        let mut candidate = planner.evaluate_index(index, position as u8);
-        let narrows = !candidate.equal.is_empty() || candidate.has_range();
+    for (position, index) in usable_indexes(table).filter(|(_, index)| !index.primary) {
+        let mut candidate = planner.evaluate_index(index, position);
+        let narrows = candidate.narrows();
 
         if avoids_full_scan && (!candidate.equal.is_empty() || may_stop_early && candidate.ordered)
             || avoids_hiding_rows && narrows
@@ -262,13 +276,22 @@ pub(crate) fn choose_access_plan(
                 index.columns.iter().map(|at| f64::from(table.columns[*at].ty.protocol_length())).sum();
             candidate = candidate.with_cost(width / (width + 100.0), order);
         }
-        let helps =
-            counts_rows || candidate.loose.is_some() || narrows || candidate.ordered && !order.is_empty();
+        let helps = counts_rows
+            || candidate.loose.is_some()
+            || narrows
+            || candidate.ordered && !order.is_empty() && !sorts_rows;
         if helps && rank(&candidate) < rank(&best) {
             best = candidate;
         }
     }
     planner.build_access_plan(best)
+}
+
+/// Returns the indexes that can serve a scan, with their positions.
+fn usable_indexes(table: &TableDef) -> impl Iterator<Item = (u8, &IndexDef)> {
+    (0..ROWS_BY_HIDDEN_KEY)
+        .zip(&table.indexes)
+        .filter(|(_, index)| index.is_ordered() && !index.invisible && table.has_current_sort_order(index))
 }
 
 /// Returns whether a change of any column in SQLite's bit mask `used` also changes the row's entry in `index`.
@@ -303,6 +326,27 @@ impl ScanPlanner<'_> {
 
     fn has_keyset_hint(self) -> bool {
         self.purpose.group_hint.is_none() && self.row_key_constraint(ConstraintOp::Ne).is_some()
+    }
+
+    /// If one index selects a locking read's rows and another gives their order, leaves the choice to the execution.
+    fn plan_index_dive(self) -> Option<AccessPlan> {
+        if !matches!(self.purpose.access, TableAccess::Update | TableAccess::Share)
+            || self.row_key_constraint(ConstraintOp::Ne).is_some()
+        {
+            return None;
+        }
+        let (selecting, others): (Vec<_>, Vec<_>) = usable_indexes(self.table)
+            .map(|(position, index)| self.evaluate_index(index, position))
+            .partition(IndexCandidate::narrows);
+        if selecting.iter().any(|it| it.ordered || it.equal.iter().any(|at| !self.constraints[*at].is_in)) {
+            return None;
+        }
+        let ordering = others.iter().find(|it| it.ordered && it.direction.reversed_parts == 0)?;
+        let selecting = selecting.into_iter().min_by(|one, other| one.cost.total_cmp(&other.cost))?;
+        let mut plan = self.build_access_plan(IndexCandidate { ordered: true, enforced: 0, ..selecting });
+        plan.path.ordering_index =
+            Some(OrderingIndex { index: ordering.index, descending: ordering.direction.descending });
+        Some(plan)
     }
 
     /// Finds the constraints that select ranges of an index, and estimates the rows in those ranges.
@@ -448,6 +492,7 @@ impl ScanPlanner<'_> {
             is_index_only: candidate.is_index_only,
             loose: candidate.loose,
             keyset_argument: self.has_keyset_hint().then_some(arguments.len() as u8),
+            needs_sort: !candidate.ordered && !order.is_empty(),
             ..AccessPath::default()
         };
         let hint = self.row_key_constraint(ConstraintOp::Ne);

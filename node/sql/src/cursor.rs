@@ -4,6 +4,7 @@
 mod adaptive_hash_join;
 mod group_scans;
 mod hash_table;
+mod index_dives;
 mod locking_reads;
 mod semi_consistent_reads;
 mod snapshot_reads;
@@ -143,6 +144,9 @@ impl TableScan {
         self.spans =
             keys_and_ranges_to_read(&self.module.table, &mut self.path, conditions, self.zone).into();
         self.skipped_rows = skip;
+        if let Some(ordering) = path.ordering_index {
+            return self.start_with_index_dive(ordering);
+        }
         self.fetch_batch()?;
         while self.skipped_rows > 0 && !self.at_end() {
             self.skipped_rows -= 1;

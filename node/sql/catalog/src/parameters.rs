@@ -9,7 +9,9 @@ use std::borrow::Cow;
 use node_sql_types::charset::Charset;
 use node_sql_types::collation::is_like_prefix_char;
 use node_sql_types::numeric_order::{decimal_parts, parse_leading_double};
-use node_sql_types::temporal::{format_time, pad_date_number, parse_datetime, parse_time};
+use node_sql_types::temporal::{
+    AllowedZeroDates, DateTime, format_time, pad_date_number, parse_datetime, parse_time, parse_zero_date,
+};
 use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
 use node_sql_types::types::Value;
 use serde::{Deserialize, Serialize};
@@ -223,15 +225,24 @@ impl ParameterConverter {
     }
 
     fn parse_temporal(self, text: &str, expected: ParameterType) -> Option<(Value, ParameterType)> {
-        if expected == ParameterType::Time {
+        // A string with both a date and a time keeps its date, in case the statement is prepared again.
+        let is_datetime =
+            || text.trim().contains([' ', 'T']) && text.contains('-') && parse_datetime(text).is_some();
+        if expected == ParameterType::Time && !is_datetime() {
             return Some((format_time(parse_time(text)?, 6).into(), expected));
         }
-        let parsed = parse_datetime(&apply_utc_offset(text.into(), || self.zone))?;
+        let parsed = parse_partial_date(&apply_utc_offset(text.into(), || self.zone))?;
         Some(match parsed.time_micros() == 0 && !text.contains(':') {
             true => (parsed.format_date().into(), ParameterType::Date),
             false => (parsed.format(6).into(), ParameterType::DateTime),
         })
     }
+}
+
+/// Parses a date whose month or day may be zero. As in MySQL, `12:00:00` is therefore the date 2012-00-00.
+fn parse_partial_date(text: &str) -> Option<DateTime> {
+    let allowed = AllowedZeroDates { zero_date: false, zero_in_date: true, invalid_day: false };
+    parse_datetime(text).or_else(|| parse_zero_date(text, allowed))
 }
 
 /// Parses a whole string as the narrowest type that holds it, starting with `expected`.
@@ -271,7 +282,7 @@ fn widen(value: &Value, actual: ParameterType, derived: ParameterType) -> Option
         (_, ParameterType::Double) if actual.is_number() => {
             Value::Double(parse_leading_double(&value.text()))
         }
-        (ParameterType::Date, ParameterType::DateTime) => parse_datetime(&value.text())?.format(6).into(),
+        (ParameterType::Date, ParameterType::DateTime) => parse_partial_date(&value.text())?.format(6).into(),
         (ParameterType::DateTime, ParameterType::Time) => {
             format_time(parse_datetime(&value.text())?.time_micros(), 6).into()
         }

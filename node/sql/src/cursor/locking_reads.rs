@@ -54,7 +54,10 @@ impl LockingScan {
         };
         Self {
             is_dml_target,
-            is_semi_consistent: is_dml_target && is_read_committed && state.search.is_update,
+            is_semi_consistent: is_dml_target
+                && is_read_committed
+                && state.search.is_update
+                && !path.needs_sort,
             is_read_committed,
             releases_rows: is_read_committed && path.reports_matches && !keeps_row(),
             ..Self::default()
@@ -70,6 +73,7 @@ impl TableScan {
         txn: &mut dyn StoreTxn,
     ) -> SqlResult<()> {
         self.locking.row_state = SemiConsistentRow::NotApplicable;
+        txn.note_locking_read(table.id, self.mode == ReadMode::Update);
         txn.set_provisional_locking(self.locking.is_read_committed);
         let result = match span {
             KeyOrRange::Point(key) => self.lock_row(key, txn),
@@ -244,9 +248,10 @@ impl TableScan {
         let mut row_mode = self.mode;
         if self.may_wait() {
             txn.lock_unread(entry, self.mode == ReadMode::Update)?;
-            // A shared read that needs only the index does not lock the row.
-            let is_index_only =
-                self.mode == ReadMode::Share && self.path.is_covering && !txn.has_other_writers();
+            // A shared read that needs only the index does not lock the row. With other writers, FOR SHARE does,
+            // because FOR UPDATE on another instance conflicts with it only on the row.
+            let needs_row_lock = txn.has_other_writers() && self.module.access == TableAccess::Share;
+            let is_index_only = self.mode == ReadMode::Share && self.path.is_covering && !needs_row_lock;
             let entry_mode = if is_index_only {
                 std::mem::replace(&mut row_mode, ReadMode::Latest)
             } else {

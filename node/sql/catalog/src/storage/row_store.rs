@@ -471,6 +471,8 @@ pub trait StoreTxn: Send {
     fn lock_gap(&mut self, _key: &Key, _kind: GapLockKind) -> Result<(), StoreError> {
         Ok(())
     }
+    /// Counts InnoDB's intention lock on a table in the transaction's weight as a deadlock victim.
+    fn note_locking_read(&mut self, _table: u32, _is_exclusive: bool) {}
     /// Starts or stops taking provisional locks. A new lock that is granted without a wait stays provisional
     /// until the statement ends or another read locks the same key.
     fn set_provisional_locking(&mut self, _is_enabled: bool) {}

@@ -102,10 +102,10 @@ fn argument_type(call: &FunctionCall, position: usize) -> Option<ParameterType> 
             ParameterType::Int
         }
         ("sum" | "avg" | "sign", _) => ParameterType::Double,
-        ("timestampdiff" | "unix_timestamp" | "extract", _) | ("convert_tz" | "timestamp", 0) => {
+        ("timestampdiff" | "unix_timestamp" | "extract" | "time", _) | ("convert_tz" | "timestamp", 0) => {
             ParameterType::DateTime
         }
-        ("addtime" | "subtime", _) | ("timestamp", 1) => ParameterType::Time,
+        ("addtime" | "subtime" | "time_to_sec", _) | ("timestamp", 1) => ParameterType::Time,
         (name, _) => match signatures().get(name)?.arg_types(position) {
             ArgType::Integer => ParameterType::Int,
             ArgType::Real => ParameterType::Double,
@@ -186,9 +186,13 @@ impl Binder<'_> {
                     (ExprKind::Param(number), kind) => {
                         let expected = match kind {
                             ExprKind::Cast(_, ty @ ColumnType::Int { .. }) => parameter_type(ty),
+                            ExprKind::Cast(_, ColumnType::Time(_)) => ParameterType::DateTime,
                             _ => ParameterType::Text,
                         };
                         self.parameters.set_context(*number, ParameterContext::TypedByValue(expected));
+                    }
+                    (_, ExprKind::Cast(_, ColumnType::Time(_))) => {
+                        self.expect_type(inner, ParameterType::DateTime)
                     }
                     (_, ExprKind::Cast(_, ty)) => self.expect_type(inner, parameter_type(ty)),
                     _ => {}

@@ -131,6 +131,9 @@ impl StoreTxn for SessionTxn {
     fn lock_gap(&mut self, key: &Key, kind: GapLockKind) -> Result<(), StoreError> {
         if is_local_key(key) { Ok(()) } else { self.volume.lock_gap(key, kind) }
     }
+    fn note_locking_read(&mut self, table: u32, is_exclusive: bool) {
+        self.volume.note_locking_read(table, is_exclusive);
+    }
     fn set_provisional_locking(&mut self, is_enabled: bool) {
         self.volume.set_provisional_locking(is_enabled);
     }

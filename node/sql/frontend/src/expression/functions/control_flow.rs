@@ -77,7 +77,12 @@ impl Binder<'_> {
     fn coerce_to_common_type_unrounded(&self, operands: &[TypedExpr]) -> (ColumnType, Vec<Sql>) {
         let (ty, mut forms) = self.coerce_to_common_type(operands);
         if operands.iter().any(TypedExpr::has_extended_scale) && type_class(&ty) == TypeClass::Decimal {
-            forms = operands.iter().map(|value| value.unrounded().sql()).collect();
+            // A decimal is text in SQLite, which sorts every integer before every text.
+            let form = |value: &TypedExpr| match type_class(&value.ty) {
+                TypeClass::Int => sql!("CAST({} AS TEXT)", value.sql()),
+                _ => value.unrounded().sql(),
+            };
+            forms = operands.iter().map(form).collect();
         }
         (ty, forms)
     }
