@@ -139,7 +139,7 @@ hibernates() {
 protected() { # Kubernetes refuses, or the status says that it does not
   local said
   k patch auroracluster shop --type merge -p '{"spec":{"deletionProtection":true}}' >/dev/null
-  if kubectl api-resources --api-group=admissionregistration.k8s.io | grep -q ValidatingAdmissionPolicyBinding; then
+  if kubectl api-resources --api-group=admissionregistration.k8s.io | grep ValidatingAdmissionPolicyBinding >/dev/null; then
     wait_until 20 "it is protected" test_condition DeletionProtected True || return 1
     said=$(k delete auroracluster shop --wait=false 2>&1) && {
       echo "it was deleted"
