@@ -29,6 +29,8 @@ pub enum InjectedBug {
     FloorComparedByHeight,
     /// A tombstone is purged although a snapshot still reads the row that it deleted.
     TombstonePurgedEarly,
+    /// The rows of a dead range are removed although a snapshot does not see its marker.
+    DeadRangePurgedEarly,
     /// A storage node deletes a log segment once the row store has applied it, even if the applied rows are
     /// not durable yet.
     SegmentDroppedEarly,

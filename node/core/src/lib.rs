@@ -44,6 +44,7 @@ mod catch_up;
 pub mod commit_groups;
 pub mod connected_instances;
 pub mod coordinator;
+pub mod dead_ranges;
 pub mod election;
 pub mod feed;
 #[cfg(test)]

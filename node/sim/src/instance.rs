@@ -12,6 +12,7 @@ mod session;
 mod sql_host;
 mod statements;
 mod threads;
+mod truncation;
 mod volume;
 mod workload;
 

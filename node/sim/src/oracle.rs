@@ -19,6 +19,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use consistency_checker::list_append::{History, ListAction, Transaction};
 use node_core::coordinator::Proposal;
+use node_core::dead_ranges::marker_key;
 use node_core::ids::{
     BulkPayloadId, Epoch, Height, Key, KeyVersion, Seq, StreamPosition, TxnId, TxnOutcome, TxnStreamId,
     VersionVector, WriterSlot,
@@ -340,10 +341,15 @@ impl Oracle {
         let expected = self.visible_version(key, at).and_then(|(_, value)| value.as_ref());
         assert_eq!(read, expected, "the snapshot {at} of {key:?}");
     }
+    /// Returns whether a snapshot sees a marker for the key's table.
+    fn is_dead(&self, key: &Key, at: &VersionVector) -> bool {
+        key.get(..4).is_some_and(|table| self.visible_version(&marker_key(table), at).is_some())
+    }
     /// Asserts that a snapshot read returned the correct version.
     pub(crate) fn check_read(&self, key: &Key, at: &VersionVector, read: Option<&RowVersion>) {
         let expected = self.visible_version(key, at);
-        let same = read_matches_expected_version(expected, read, self.purging);
+        let same = read_matches_expected_version(expected, read, self.purging)
+            || read.is_none() && self.is_dead(key, at);
         assert!(same, "the snapshot {at} of {key:?} is {expected:?}, but {read:?} was read");
     }
     /// Asserts that a full scan of a snapshot returned the correct versions.
@@ -360,7 +366,8 @@ impl Oracle {
         for key in self.versions.keys().filter(|key| inside(key)) {
             let row = rows.next_if(|(have, _)| *have == key).map(|(_, version)| version);
             let expected = self.visible_version(key, &block.at);
-            let same = read_matches_expected_version(expected, row, block.purged);
+            let same = read_matches_expected_version(expected, row, block.purged)
+                || row.is_none() && self.is_dead(key, &block.at);
             assert!(same, "{key:?} at {} is {expected:?}, but node {node} has {row:?}", block.at);
         }
         assert!(rows.next().is_none(), "node {node} has rows that were never written");

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use node_core::connected_instances::is_version_needed;
+use node_core::dead_ranges::DeadRanges;
 use node_core::ids::{Key, KeyVersion, StreamPosition, TxnId, VersionVector, WriterSlot};
 use node_core::purge::{PurgeStage, is_purgeable};
 use node_core::storable;
@@ -48,6 +49,12 @@ pub(crate) struct SimRowStore {
     pub(crate) retained_max: usize,
     /// The stage of enabling tombstone purging. A change of stage is durable immediately.
     pub(crate) stage: PurgeStage,
+}
+
+fn dead_ranges(rows: &BTreeMap<Key, RowVersion>, horizon: &VersionVector) -> DeadRanges {
+    let mut dead = DeadRanges::default();
+    rows.iter().for_each(|(key, version)| dead.add_if_purgeable(key, version, horizon));
+    dead
 }
 
 impl RowStoreState {
@@ -148,7 +155,7 @@ impl SimRowStore {
             self.txns_since.clear();
         }
     }
-    /// Makes the rows durable and removes some of the purgeable tombstones, as a compaction does. Returns how
+    /// Makes the rows durable and removes some of the purgeable rows, as a compaction does. Returns how
     /// many were removed.
     pub(crate) fn purge(&mut self, low: &VersionVector, random: &mut Random) -> u64 {
         if self.stage != PurgeStage::Active {
@@ -157,7 +164,10 @@ impl SimRowStore {
         self.state.apply(&[], low, self.retained_max);
         let RowStoreState { latest, history, applied, purged, .. } = &mut self.state;
         purged.join(&low.meet(applied));
-        let gone = latest.extract_if(.., |_, version| is_purgeable(version, purged) && random.chance(70));
+        let dead = dead_ranges(latest, purged);
+        let gone = latest.extract_if(.., |key, version| {
+            (is_purgeable(version, purged) || dead.contains(key)) && random.chance(70)
+        });
         let count = gone.map(|(key, _)| history.remove(&key)).count();
         self.durable = self.state.clone();
         self.txns_since.clear();
@@ -171,9 +181,10 @@ impl SimRowStore {
     pub(crate) fn purge_state(&self) -> (PurgeStage, VersionVector) {
         (self.stage, self.state.purged.clone())
     }
-    /// Returns the rows that are not tombstones.
+    /// Returns the rows that are neither tombstones nor in a dead range.
     pub(crate) fn live_rows(&self) -> impl Iterator<Item = (&Key, &RowVersion)> {
-        self.state.latest.iter().filter(|(_, version)| version.value.is_some())
+        let dead = dead_ranges(&self.state.latest, &self.state.applied);
+        self.state.latest.iter().filter(move |(key, version)| version.value.is_some() && !dead.contains(key))
     }
     pub(crate) fn lose_power(&mut self, random: &mut Random) {
         let kept = random.below(self.txns_since.len() as u64 + 1) as usize;

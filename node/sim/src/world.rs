@@ -55,6 +55,8 @@ pub struct SimConfig {
     pub invalid_keys: bool,
     /// Clients also write a table whose index is rebuilt meanwhile.
     pub schema_changes: bool,
+    /// Clients also replace a table, which leaves dead key ranges.
+    pub dead_ranges: bool,
     /// Clients also lock ranges and run SERIALIZABLE transactions.
     pub range_reads: bool,
     /// When multi-master writers send their proposals through another instance.
@@ -90,6 +92,7 @@ impl SimConfig {
             fragment_bytes: None,
             invalid_keys: false,
             schema_changes: false,
+            dead_ranges: false,
             range_reads: false,
             round_sharing: RoundSharing::UnderLoad,
             hot_rows: false,
@@ -147,6 +150,7 @@ impl SimConfig {
             invalid_keys,
             mixed_versions,
             schema_changes,
+            dead_ranges: seed % 5 == 4,
             round_sharing,
             range_reads,
             hot_rows,
@@ -240,6 +244,7 @@ impl Simulation {
         }
         workload.invalid_keys = setup.invalid_keys;
         workload.schema_changes = setup.schema_changes;
+        workload.dead_ranges = setup.dead_ranges;
         workload.range_reads = setup.range_reads;
         // A restored cluster would reuse the incarnation numbers in the lock rows.
         workload.counters = setup.counters && !setup.checkpoints && !setup.archive;

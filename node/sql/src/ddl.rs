@@ -8,7 +8,7 @@
 //!
 //! A long schema change uses several transactions, and the last one makes it visible atomically
 //! ([`multi_transaction_ddl`]). The key range of a dropped table or index is recorded in a catalog row called
-//! a *garbage* row, and a background thread deletes those keys in batches.
+//! a *garbage* row, and a background thread disposes of those keys ([`garbage_collection`]).
 
 mod accounts;
 mod alter;
@@ -17,6 +17,7 @@ mod altered_definition;
 mod check_table;
 mod events;
 mod foreign_keys;
+mod garbage_collection;
 mod multi_transaction_ddl;
 mod partitions;
 mod rebuild;
@@ -29,7 +30,6 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node_core::liveness::InstanceHealth;
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::{
     Catalog, DatabaseDef, ForeignKey, ReferencingForeignKey, TableDef, TableState,
@@ -39,15 +39,11 @@ use node_sql_catalog::plan::{Ddl, TableName};
 use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_catalog::storage::catalog_rows::{
     KeysPendingDeletion, PendingDdl, all_tables_range, database_key, decode, definition_key, encode,
-    encode_with_format, events_range, key_after, next_table_id_key, pending_ddl_key, pending_deletion_key,
-    pending_deletions_range, routines_ranges, scan_all, table_key, table_version_stamp, tables_range,
-    temporary_table_key, temporary_tables_range,
+    encode_with_format, events_range, next_table_id_key, pending_ddl_key, pending_deletion_key,
+    routines_ranges, scan_all, table_key, table_version_stamp, tables_range, temporary_table_key,
 };
-use node_sql_catalog::storage::encoding::{index_range, table_range};
 use node_sql_catalog::storage::format_versions;
-use node_sql_catalog::storage::row_store::{
-    Key, LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions,
-};
+use node_sql_catalog::storage::row_store::{LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::time_zone::SqlTimeZone;
@@ -60,9 +56,7 @@ pub(crate) use accounts::resolve_roles;
 
 /// Number of keys read, deleted or written per transaction.
 const BATCH_KEYS: usize = 2_000;
-/// Maximum total size of the keys deleted in one garbage collection transaction. It is small because storage
-/// nodes with a full disk refuse large transactions, even those that only delete.
-const GC_BATCH_MAX_BYTES: usize = 128 << 10;
+
 /// Size of the sort buffer for the entries of a new index. They are written in key order, because random
 /// order would thrash the block cache.
 const SORT_BUFFER_BYTES: usize = 8 << 20;
@@ -551,68 +545,6 @@ impl DdlExecutor<'_> {
             Some(_) => Err(SqlError::wrong_object_type(&name.database, &name.table, "BASE TABLE")),
             None => Ok(table),
         }
-    }
-
-    // ---- garbage collection ----
-
-    /// Deletes the keys of dropped tables and indexes, in batches. Several threads or instances may run this
-    /// concurrently.
-    pub(crate) fn collect_garbage(&mut self) -> SqlResult<()> {
-        self.drop_abandoned_temporary_tables()?;
-        let rows = self.transaction(|_, txn| scan_all(txn, &pending_deletions_range(), ReadMode::Latest))?;
-        if !rows.is_empty() {
-            // Keys that were committed just before the table or index was dropped have to be deleted too.
-            self.wait_for_earlier_commits()?;
-        }
-        for (key, row) in rows {
-            let garbage: KeysPendingDeletion = decode(&row)?;
-            self.delete_garbage_keys(&key, &garbage)?;
-        }
-        Ok(())
-    }
-
-    /// Drops the temporary tables of instances that have died.
-    fn drop_abandoned_temporary_tables(&mut self) -> SqlResult<()> {
-        let rows = self.transaction(|_, txn| scan_all(txn, &temporary_tables_range(), ReadMode::Latest))?;
-        for (key, row) in rows {
-            let owned: PendingDdl = decode(&row)?;
-            if self.host.writer_health(&owned.owner, owned.writer_term) != InstanceHealth::Gone {
-                continue;
-            }
-            self.transaction(|executor, txn| {
-                let definition = table_key(&owned.database, &owned.table);
-                if let Some(row) = txn.lock(&definition, executor.wait)? {
-                    mark_keys_for_garbage_collection(txn, decode::<TableDef>(&row)?.id, None)?;
-                    txn.delete(definition)?;
-                }
-                Ok(txn.delete(key.clone())?)
-            })?;
-        }
-        Ok(())
-    }
-
-    fn delete_garbage_keys(&mut self, key: &Key, garbage: &KeysPendingDeletion) -> SqlResult<()> {
-        let mut range = match garbage.index {
-            None => table_range(garbage.table),
-            Some(index) => index_range(garbage.table, index),
-        };
-        loop {
-            let next = self.transaction(|_, txn| {
-                let rows = txn.scan(&range, false, BATCH_KEYS, ReadMode::Latest)?;
-                let mut bytes = 0;
-                for (key, _) in &rows {
-                    txn.delete(key.clone())?;
-                    bytes += key.len();
-                    if bytes >= GC_BATCH_MAX_BYTES {
-                        return Ok(Some(key_after(key)));
-                    }
-                }
-                Ok(rows.last().filter(|_| rows.len() == BATCH_KEYS).map(|(last, _)| key_after(last)))
-            })?;
-            let Some(next) = next else { break };
-            range.start = next;
-        }
-        self.transaction(|_, txn| Ok(txn.delete(key.clone())?))
     }
 }
 

@@ -211,7 +211,7 @@ pub(crate) fn new_manifest(
 ) -> BackupManifest {
     BackupManifest {
         format: BACKUP_FORMAT,
-        rows_format: ROWS_FORMAT,
+        rows_format: format_versions::PURGED_ROWS_FORMAT,
         cluster,
         volume,
         created_at_ms: created_at.0,
@@ -233,7 +233,8 @@ pub(crate) fn write_base_backup(
     for (path, content) in &files.small_files {
         builder.write_file(format!("{ROWS_DIR}/{path}"), content)?;
     }
-    builder.finish(manifest).map(drop)
+    let rows_format = manifest.rows_format.max(files.format);
+    builder.finish(BackupManifest { rows_format, ..manifest }).map(drop)
 }
 
 /// If the disk holds a base backup to bootstrap from, restores it into the row store and returns its version

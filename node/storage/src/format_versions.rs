@@ -27,8 +27,11 @@ use crate::disk::{self, FileError, file_error};
 pub(crate) const VOLUME_FORMAT: u32 = 2;
 /// Format version of the accept log's segments and records.
 pub(crate) const LOG_FORMAT: u32 = 4;
-/// Format version of the row store's keys and values. In this version, tombstones may have been purged.
-pub(crate) const ROWS_FORMAT: u32 = 2;
+/// The newest format version of the row store. A store gets it before it first removes the rows of a dead range,
+/// which earlier releases would mistake for damage.
+pub(crate) const ROWS_FORMAT: u32 = 3;
+/// The row store's format version from which tombstones may have been purged.
+pub(crate) const PURGED_ROWS_FORMAT: u32 = 2;
 /// The row store's format version before deleted rows were purged. It has the same encoding, and stays in use
 /// until all nodes run a release that purges, so that until then an upgrade can be rolled back.
 pub(crate) const UNPURGED_ROWS_FORMAT: u32 = 1;

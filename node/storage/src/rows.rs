@@ -37,6 +37,7 @@ use crate::format_versions::{self, FormatError, ROWS_FORMAT, UNPURGED_ROWS_FORMA
 mod backup_files;
 mod compaction;
 mod compaction_filter;
+mod dead_ranges;
 mod digest;
 mod export;
 mod handle;
@@ -303,7 +304,7 @@ impl RowStore {
         Ok(backlog.map(|(items, _)| items.into_iter().filter_map(record).collect()))
     }
     /// Reads a key range with every version that a snapshot at or after `request.from` may see. Once purging
-    /// is active, rows that are deleted in all those snapshots are omitted.
+    /// is active, rows that are deleted in all those snapshots are omitted, and so are dead ranges.
     pub(crate) fn read_block(&self, request: &BlockRequest) -> Result<RowBlock, RowStoreError> {
         let (start, end) = (request.start.clone(), request.end.clone());
         let limit = (request.bytes_max as usize).min(BLOCK_BYTES_MAX);
@@ -314,6 +315,7 @@ impl RowStore {
         // Check whether purging is active only after starting the scan, so that the result accounts for any
         // tombstone that was purged before the scan could see it.
         let purged = self.purge_stage() == PurgeStage::Active;
+        let dead = self.dead_ranges();
         let mut block =
             RowBlock { id: request.id, start, end, rows: Vec::new(), at: scan.at.clone(), purged };
         let oldest = if request.newest { scan.at.clone() } else { request.from.clone() };
@@ -329,7 +331,7 @@ impl RowStore {
                 break;
             }
             last = found.key.clone();
-            if purged && is_purgeable(found.newest_version(), &oldest) {
+            if purged && is_purgeable(found.newest_version(), &oldest) || dead.contains(&found.key) {
                 // Count one byte per skipped row, so that a read of a long deleted range still ends in
                 // bounded time.
                 bytes += 1;

@@ -182,16 +182,20 @@ fn backtrack_restores_dropped_table_and_is_reversible() {
     run(&mut client, "CREATE TABLE kept (id INT PRIMARY KEY, body LONGTEXT)");
     // The value is larger than one message can hold.
     run(&mut client, "INSERT INTO kept VALUES (1, REPEAT('large', 200000))");
+    // Enough rows to leave a dead range.
+    run(&mut client, "CREATE TABLE many (n INT)");
+    run(&mut client, &format!("INSERT INTO many VALUES {}", ["(1)"; 1500].join(",")));
     let before = cluster.wait_for_restore_point();
     run(&mut client, "INSERT INTO kept VALUES (2, 'late')");
     let late = cluster.wait_for_restore_point();
-    run(&mut client, "DROP TABLE kept");
+    run(&mut client, "DROP TABLE kept, many");
     cluster.wait_for_restore_point();
     let said = cluster.playground(&["backtrack", "--to", &before.to_string()]);
     assert!(said.starts_with(&format!("Restored the cluster to {before} in")), "{said}");
     let mut client = cluster.connect("cluster");
     assert_eq!(query_value(&mut client, "SELECT COUNT(*) FROM kept"), 1);
     assert_eq!(query_value(&mut client, "SELECT LENGTH(body) FROM kept"), 1_000_000);
+    assert_eq!(query_value(&mut client, "SELECT SUM(n) FROM many"), 1500);
     run(&mut client, "INSERT INTO kept VALUES (3, 'another way')");
     let other = cluster.wait_for_restore_point();
     println!("{}", cluster.playground(&["backtrack", "--to", &late.to_string()]));

@@ -41,6 +41,9 @@ pub(super) enum WorkloadOp {
     WriteInvalidKey,
     /// A statement on the table whose index is rebuilt.
     Schema(SchemaOp),
+    /// A replacement of the table of [`super::truncation`], and a plain read of that table.
+    ReplaceTable,
+    ReadReplacedTable,
     /// The client is idle for this many microseconds.
     Think(u64),
     /// A statement that is rolled back to its savepoint.
@@ -73,6 +76,8 @@ pub(crate) struct Workload {
     pub(crate) invalid_keys: bool,
     /// Whether some transactions write or alter a table with an index.
     pub(crate) schema_changes: bool,
+    /// Whether some transactions replace a table that others read.
+    pub(crate) dead_ranges: bool,
     /// Whether some transactions lock ranges or are SERIALIZABLE.
     pub(crate) range_reads: bool,
     /// Whether most transactions are autocommit statements that compete for a few rows.
@@ -123,6 +128,7 @@ impl Workload {
                 .then(|| (*pick_random(random, &[20, 100, 300]), *pick_random(random, &[60, 200, 500]))),
             invalid_keys: false,
             schema_changes: false,
+            dead_ranges: false,
             range_reads: false,
             hot_rows: false,
             counters: false,
@@ -155,6 +161,17 @@ impl Workload {
                 false => SchemaOp::Write(random.below(schema::ROWS)),
             };
             return TxnScript::schema(op, random.chance(self.global));
+        }
+        if self.dead_ranges && random.chance(15) {
+            let ops = match writer && random.chance(50) {
+                true => vec![WorkloadOp::ReplaceTable],
+                false => vec![
+                    WorkloadOp::Get(vec![0]),
+                    WorkloadOp::Think(random.below(400_000)),
+                    WorkloadOp::ReadReplacedTable,
+                ],
+            };
+            return TxnScript { ops, global: random.chance(self.global), ..TxnScript::default() };
         }
         let writes = writer || random.chance(5);
         let autocommit = random.chance(if self.hot_rows { 92 } else { 40 });

@@ -6,6 +6,7 @@ mod ranges;
 use node_core::quorum::ClusterMode;
 
 use super::cluster_locks::{EARLIER_COMMIT_SEEN, LOCK_EXCLUDES, LockRival, RIVAL_FENCED};
+use super::dead_ranges::{NO_FALSE_REPAIR, OLD_SNAPSHOT_WHOLE, RANGE_RECLAIMED};
 use super::injected_bugs::{InjectedProtocolBug, ProtocolRules};
 use super::properties::{
     AGREEMENT, ALL_ABORTED, ALL_COMMITTED, ALL_DECIDED, BOTH_COMMIT, EXCLUSIVITY, FAST_COMMIT, NO_ORPHAN,
@@ -435,6 +436,7 @@ impl ModelCheckCase {
 fn purge_cases() -> Vec<ModelCheckCase> {
     let stale = |name, bug| bug_case(name, ModelKind::Purging, &[bug], &[NO_STALE_WRITE]);
     let wrong = |name, bug| bug_case(name, ModelKind::Purging, &[bug], &[ROWS_MATCH_HISTORY]);
+    let dead = |name, bug, violated| bug_case(name, ModelKind::DeadRange, &[bug], violated);
     let purged = |case: ModelCheckCase| case.with_harmless_bug(SecondRoundFindsNoVersion);
     vec![
         wrong("purge D1 heights begin again", HeightsRestart),
@@ -443,6 +445,10 @@ fn purge_cases() -> Vec<ModelCheckCase> {
         stale("purge D4 a vote ignores what is purged", PurgedHistoryIgnored),
         wrong("purge D5 a new disk purges while it copies", PurgedWhileCopying),
         stale("purge D6 a copy counts as not purged", CopyCountsAsUnpurged),
+        dead("purge D6 a copy lacks a dead range", CopyCountsAsUnpurged, &[OLD_SNAPSHOT_WHOLE]),
+        dead("purge D7 a dead range is removed early", DeadRangePurgedWhenApplied, &[OLD_SNAPSHOT_WHOLE]),
+        dead("purge D8 a dead range is compared", DeadRangeCompared, &[NO_FALSE_REPAIR]),
+        standard_tier_case("purge: a dead range", ModelKind::DeadRange).expect_reachable(&[RANGE_RECLAIMED]),
         standard_tier_case("purge: one key, two writers, a new disk", ModelKind::Purging)
             .expect_reachable(&[PURGED_KEY_REWRITTEN]),
         purged(standard_tier_case(

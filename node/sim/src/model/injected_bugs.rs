@@ -128,6 +128,10 @@ pub(crate) enum InjectedProtocolBug {
     /// A node with a new disk votes as if the rows that it copied from its peers included every tombstone
     /// (counterexample D6).
     CopyCountsAsUnpurged,
+    /// A node removes the rows of a dead range as soon as it has applied the marker (counterexample D7).
+    DeadRangePurgedWhenApplied,
+    /// The scrubber compares dead ranges (counterexample D8).
+    DeadRangeCompared,
     /// In the second voting round, nodes find no committed version of any key, as if all versions were purged
     /// at once. This is harmless, because every COMMIT needs first-round votes, which have already checked
     /// the versions.

@@ -13,11 +13,13 @@
 //! - `barrier`: schema changes.
 //! - `cluster_locks`: taking a lock from an instance that appears to have failed.
 //! - `purge`: removing tombstones and rewriting purged keys.
+//! - `dead_ranges`: removing the rows of dropped tables.
 //! - [`catalogue`]: the cases to check.
 //! - [`run`]: runs a case.
 
 pub mod check_cases;
 mod cluster_locks;
+mod dead_ranges;
 mod injected_bugs;
 mod node;
 mod properties;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
 use super::cluster_locks::{ClusterLockModel, LockRival};
+use super::dead_ranges::DeadRangeModel;
 use super::injected_bugs::ProtocolRules;
 use super::properties::{RECOVERY, TIME_LEFT, find_recovery_failure};
 use super::purge::TombstonePurgeModel;
@@ -29,6 +30,7 @@ pub(crate) enum ModelKind {
     /// The model of a session that acquires a cluster lock while another instance is unreachable.
     ClusterLock(LockRival),
     Purging,
+    DeadRange,
 }
 
 impl From<VotingModelSetup> for ModelKind {
@@ -106,6 +108,7 @@ pub fn run(case: &ModelCheckCase, timeout: Duration) -> ModelCheckReport {
         ModelKind::ClusterLock(rival) => {
             check(case, ClusterLockModel { rival: *rival, rules, deadline }, |_, _| None)
         }
+        ModelKind::DeadRange => check(case, DeadRangeModel { rules, deadline }, |_, _| None),
         ModelKind::Purging => check(case, TombstonePurgeModel { rules, deadline }, |_, _| None),
         ModelKind::Voting(setup) => match (setup.sizes.nodes, setup.txns.len()) {
             (3, 2) => check_voting_model::<3, 2>(case, setup, deadline),

@@ -1,6 +1,6 @@
 //! Tests point-in-time recovery under random faults. A base backup and the later history must give what had
 //! been decided at a random time, and another simulation must be able to continue from there. `MOMENTS=N`
-//! sets the number of runs.
+//! sets the number of runs, and `SEED=x` the first one.
 
 use node_sim::{SimBug, SimConfig, SimReport, Simulation, VolumeCheckpoint};
 
@@ -16,7 +16,8 @@ fn run_and_restore(number: u64, injected_bug: SimBug) -> (SimReport, Option<Volu
 #[test]
 fn point_in_time_restore_has_acknowledged_writes_and_can_bootstrap() {
     let mut reached = 0;
-    for number in 0..run_count() {
+    let first = std::env::var("SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(0);
+    for number in first..first + run_count() {
         println!("world {number}");
         let (_, Some(then)) = run_and_restore(number, SimBug::None) else { continue };
         reached += 1;

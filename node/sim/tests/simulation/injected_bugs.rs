@@ -63,7 +63,7 @@ fn find_failing_seed(bug: SimBug) -> Option<(u64, String)> {
 
 /// The bugs that random runs must detect. Heartbeats behind bulk data and the forgotten lease have their own
 /// scenarios.
-const INJECTED_BUGS: [SimBug; 22] = [
+const INJECTED_BUGS: [SimBug; 23] = [
     SimBug::Core(InjectedBug::RepliesBeforeWrite),
     SimBug::Core(InjectedBug::SegmentDroppedEarly),
     SimBug::Core(InjectedBug::VersionForgotten),
@@ -77,6 +77,7 @@ const INJECTED_BUGS: [SimBug; 22] = [
     SimBug::Core(InjectedBug::HeightsRestart),
     SimBug::Core(InjectedBug::FloorComparedByHeight),
     SimBug::Core(InjectedBug::TombstonePurgedEarly),
+    SimBug::Core(InjectedBug::DeadRangePurgedEarly),
     SimBug::PromiseLostWithDisk,
     SimBug::Core(InjectedBug::BarrierTrustsLease),
     SimBug::Core(InjectedBug::RangeIgnoresCommits),

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use fjall::{AbstractTree, Keyspace};
 use node_core::ids::VersionVector;
 
-use super::{RowStore, RowStoreError, RowWriter, journal, store_error};
+use super::{META_FORMAT, RowStore, RowStoreError, RowWriter, journal, store_error};
 use crate::format_versions;
 
 /// File name prefix of a tree's SSTable lists. The file `current` names the newest list.
@@ -23,6 +23,7 @@ const CURRENT_FILE: &str = "current";
 pub(crate) struct RowStoreFiles {
     /// The version vector of the transactions that the captured rows include.
     pub(crate) at: VersionVector,
+    pub(crate) format: u32,
     /// The immutable SSTables: source path, relative target path and checksum.
     pub(crate) sstables: Vec<(PathBuf, String, u128)>,
     /// The files other than SSTables, which are small enough to copy into memory: relative target path and
@@ -41,6 +42,7 @@ impl RowWriter {
         self.persist()?;
         let mut files = RowStoreFiles {
             at: self.applied().clone(),
+            format: self.store.read_meta(META_FORMAT, "format")?,
             sstables: Vec::new(),
             small_files: Vec::new(),
             pause: Duration::ZERO,

@@ -1,4 +1,4 @@
-//! Compaction filters that drop purged tombstones and transaction records that are no longer retained.
+//! Compaction filters that drop purged tombstones, dead ranges, and transaction records that are no longer retained.
 //!
 //! Invariant: the filters use only horizons that are already durable in the row store.
 
@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use fjall::compaction::filter::{
     CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict,
 };
+use node_core::dead_ranges::DeadRanges;
 use node_core::ids::{TxnId, VersionVector};
 use node_core::purge::{PurgeStage, is_purgeable};
 use node_core::wire::RowVersion;
@@ -30,15 +31,20 @@ pub(super) struct PurgeState {
     pub(super) stage: RwLock<PurgeStage>,
     /// Tombstones covered by this version vector may be removed.
     pub(super) tombstones: RwLock<VersionVector>,
+    /// The ranges whose markers `tombstones` covers. Their rows may be removed.
+    pub(super) dead_ranges: RwLock<Arc<DeadRanges>>,
     /// Records of the transactions covered by this version vector may be removed.
     pub(super) records: RwLock<VersionVector>,
     /// Set while the row store is closing, to abort running compactions.
     pub(super) cancelled: AtomicBool,
 }
 
-/// Returns whether an entry of the `latest` keyspace is a tombstone that may be purged. An undecodable entry
-/// is kept, so that the background integrity check finds it.
-pub(super) fn is_garbage(key: &[u8], value: &[u8], horizon: &VersionVector) -> bool {
+/// Returns whether an entry of the `latest` keyspace is in a dead range, or a tombstone that may be purged.
+/// Any other undecodable entry is kept, so that the background integrity check finds it.
+pub(super) fn is_garbage(key: &[u8], value: &[u8], horizon: &VersionVector, dead: &DeadRanges) -> bool {
+    if dead.contains(key) {
+        return true;
+    }
     // Fast path: a tombstone is short, and its last byte says that no value follows.
     value.len() <= VALUE_HEADER_BYTES_MAX
         && value.last() == Some(&0)
@@ -74,13 +80,15 @@ impl Factory for PurgeFilterFactory {
             PurgeableKeyspace::Rows => purged.tombstones.read().clone(),
             PurgeableKeyspace::Records => purged.records.read().clone(),
         };
-        Box::new(PurgeFilter { content, horizon, purged })
+        let dead = purged.dead_ranges.read().clone();
+        Box::new(PurgeFilter { content, horizon, dead, purged })
     }
 }
 
 struct PurgeFilter {
     content: PurgeableKeyspace,
     horizon: VersionVector,
+    dead: Arc<DeadRanges>,
     purged: Arc<PurgeState>,
 }
 
@@ -93,7 +101,9 @@ impl CompactionFilter for PurgeFilter {
         Ok(match self.content {
             // `Remove` leaves an LSM tombstone until the last level, because lower levels may hold older
             // versions.
-            PurgeableKeyspace::Rows if is_garbage(item.key(), &value, &self.horizon) => Verdict::Remove,
+            PurgeableKeyspace::Rows if is_garbage(item.key(), &value, &self.horizon, &self.dead) => {
+                Verdict::Remove
+            }
             PurgeableKeyspace::Rows => Verdict::Keep,
             PurgeableKeyspace::Records => {
                 match decode::<TxnId>("transaction", &value[..value.len().min(VALUE_HEADER_BYTES_MAX)]) {

@@ -3,7 +3,7 @@
 
 use node_core::ids::{Height, Key, VersionVector};
 use node_core::purge::PurgeStage;
-use node_core::wire::RowVersions;
+use node_core::wire::{BlockRequest, RowBlock, RowVersions};
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::{RowStore, RowStoreError, encode, row_bytes};
@@ -22,6 +22,28 @@ pub(crate) fn digest(rows: &[RowVersions]) -> RangeDigest {
 }
 
 impl RowStore {
+    /// Reads about `bytes_max` of the newest rows from `start` on. Each node removes dead ranges on its own schedule, so
+    /// the block lies between two of them.
+    pub(crate) fn read_block_to_compare(
+        &self,
+        start: &Key,
+        bytes_max: u32,
+    ) -> Result<RowBlock, RowStoreError> {
+        loop {
+            let (start, end) = self.dead_ranges().next_live_range(start);
+            let block = self.read_block(&BlockRequest {
+                start,
+                end,
+                bytes_max,
+                newest: true,
+                ..BlockRequest::default()
+            })?;
+            if !self.dead_ranges().overlaps(&block.start, block.end.as_ref()) {
+                return Ok(block);
+            }
+        }
+    }
+
     /// Returns the rows from `start` to `end` as of the version vector `at`, stopping once they exceed
     /// `bytes_max`. Returns `None` if this node has not reached `at` yet, or has removed the row versions
     /// that `at` needs. If `live` is set, tombstones are omitted; a node that purges tombstones requires it.
@@ -37,6 +59,7 @@ impl RowStore {
         let mut scan = self.scan((start, end), false, usize::MAX)?;
         let (stage, complete) = (self.purge_stage(), at.covers(&scan.complete_from));
         if !scan.at.covers(at)
+            || self.dead_ranges().overlaps(start, end)
             || stage == PurgeStage::Active && !live
             || stage != PurgeStage::Inactive && !complete
         {

@@ -76,7 +76,10 @@ fn rewrite_live_rows<E: Into<Box<dyn Error + Send + Sync>>>(
         rows.at.iter().map(|(writer_slot, to)| ChangeFeedItem::Advance { writer_slot, to }).collect();
     writer.apply(&end, &rows.at);
     writer.finish_copy(&rows.at)?;
-    let manifest =
-        BackupManifest { format: BACKUP_FORMAT, rows_format: ROWS_FORMAT, ..source.manifest().clone() };
+    let manifest = BackupManifest {
+        format: BACKUP_FORMAT,
+        rows_format: format_versions::PURGED_ROWS_FORMAT,
+        ..source.manifest().clone()
+    };
     Ok(base_backup::write_base_backup(writer.capture_files()?, manifest, into)?)
 }

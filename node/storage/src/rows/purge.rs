@@ -21,7 +21,7 @@ use super::{
     META_COMPLETE_FROM, META_DROPPING, META_FORMAT, META_GARBAGE, META_PURGED, RowStore, RowStoreError,
     RowWriter, encode,
 };
-use crate::format_versions::{self, ROWS_FORMAT};
+use crate::format_versions::{self, PURGED_ROWS_FORMAT, ROWS_FORMAT};
 
 /// Approximate size of a stored tombstone, excluding its key.
 pub(super) const TOMBSTONE_BYTES: usize = 24;
@@ -67,16 +67,19 @@ impl RowStore {
         let horizon: Option<VersionVector> = self.get(&self.meta, META_PURGED, "purge horizon")?;
         *self.purged.stage.write() = match horizon {
             Some(_) => PurgeStage::Active,
-            None if format == ROWS_FORMAT => PurgeStage::Prepared,
+            None if format >= PURGED_ROWS_FORMAT => PurgeStage::Prepared,
             None => PurgeStage::Inactive,
         };
         let horizon = horizon.unwrap_or_default();
         self.memtable.advance_complete_from(&horizon);
         self.memtable.set_range_being_dropped(self.get(&self.meta, META_DROPPING, "dropped range")?);
+        if format >= ROWS_FORMAT {
+            *self.purged.dead_ranges.write() = self.read_dead_ranges(&horizon)?.into();
+        }
         *self.purged.tombstones.write() = horizon;
         Ok(())
     }
-    /// Estimates how many stored bytes become garbage through the deletions in a memtable.
+    /// Estimates how many stored bytes become garbage through the deletions and markers in a memtable.
     pub(super) fn estimate_deleted_bytes(&self, table: &MemtableData) -> Result<u64, RowStoreError> {
         let deleted = || table.rows().filter(|(_, chain)| chain[0].value.is_none()).map(|(key, _)| key);
         let count = deleted().count();
@@ -90,7 +93,7 @@ impl RowStore {
                 break;
             }
         }
-        Ok(bytes / samples.max(1) * count as u64)
+        Ok(bytes / samples.max(1) * count as u64 + self.estimate_dead_bytes(table)?)
     }
 }
 
@@ -105,7 +108,7 @@ impl RowWriter {
             return Ok(());
         }
         let mut batch = self.store.db.batch();
-        batch.insert(&self.store.meta, META_FORMAT, &encode(&ROWS_FORMAT)[..]);
+        batch.insert(&self.store.meta, META_FORMAT, &encode(&PURGED_ROWS_FORMAT)[..]);
         if stage == PurgeStage::Active {
             // Deletions were not counted before purging became active, so assume that everything may be
             // garbage.
@@ -116,10 +119,14 @@ impl RowWriter {
         batch.commit().map_err(self.store.store_error("change"))?;
         self.store.sync()?;
         *self.store.purged.stage.write() = stage;
-        if let Err(error) = format_versions::write_rows_format(&self.store.path, ROWS_FORMAT) {
+        self.update_format_file(PURGED_ROWS_FORMAT);
+        Ok(())
+    }
+
+    fn update_format_file(&self, format: u32) {
+        if let Err(error) = format_versions::write_rows_format(&self.store.path, format) {
             tracing::warn!(%error, "failed to update the file that records the data format version; retrying at the next start");
         }
-        Ok(())
     }
 
     /// Raises the purge horizon towards `low`, the oldest snapshot still in use, if that allows any deleted
@@ -148,10 +155,19 @@ impl RowWriter {
         horizon.join(to);
         self.store.memtable.advance_complete_from(&horizon);
         let mut batch = self.store.db.batch();
+        let dead = self.store.read_dead_ranges(&horizon)?;
+        let is_new_format = !dead.is_empty() && self.store.dead_ranges().is_empty();
+        if is_new_format {
+            batch.insert(&self.store.meta, META_FORMAT, &encode(&ROWS_FORMAT)[..]);
+        }
         batch.insert(&self.store.meta, META_PURGED, &encode(&horizon)[..]);
         batch.insert(&self.store.meta, META_COMPLETE_FROM, &encode(&self.store.memtable.complete_from())[..]);
         batch.commit().map_err(self.store.store_error("change"))?;
         self.store.sync()?;
+        if is_new_format {
+            self.update_format_file(ROWS_FORMAT);
+        }
+        *self.store.purged.dead_ranges.write() = dead.into();
         while let Some((_, bytes)) = self.garbage.pending.pop_front_if(|(at, _)| horizon.covers(at)) {
             self.garbage.purgeable += bytes;
         }
@@ -180,10 +196,10 @@ impl RowWriter {
     }
 
     fn live_rows_fit_within(&self, rows: fjall::Iter, bytes_max: u64) -> Result<bool, RowStoreError> {
-        let (horizon, mut bytes) = (self.store.horizon(), 0);
+        let (horizon, dead, mut bytes) = (self.store.horizon(), self.store.dead_ranges(), 0);
         for guard in rows {
             let (key, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
-            if !is_garbage(&key, &value, &horizon) {
+            if !is_garbage(&key, &value, &horizon, &dead) {
                 bytes += (key.len() + value.len()) as u64;
                 if bytes > bytes_max {
                     return Ok(false);
@@ -243,11 +259,12 @@ impl RowWriter {
     /// before any other row is written to the LSM tree.
     pub(super) fn finish_range_drop(&self) -> Result<(), RowStoreError> {
         let Some((first, last)) = self.store.memtable.dropping() else { return Ok(()) };
-        let (horizon, failed) = (self.store.horizon(), self.store.store_error("change"));
+        let (horizon, dead, failed) =
+            (self.store.horizon(), self.store.dead_ranges(), self.store.store_error("change"));
         let mut ingestion = None;
         for guard in self.store.latest.range(&first[..]..=&last[..]) {
             let (key, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
-            if !is_garbage(&key, &value, &horizon) {
+            if !is_garbage(&key, &value, &horizon, &dead) {
                 let ingestion = match &mut ingestion {
                     Some(ingestion) => ingestion,
                     None => ingestion.insert(self.store.latest.start_ingestion().map_err(&failed)?),

@@ -13,7 +13,7 @@ use node_core::storable;
 use node_core::txn::{SharedTxn, Write};
 use node_core::wire::{ChangeFeedItem, RowVersion, RowVersions, Wire, WireWriter};
 
-use crate::format_versions::{ROWS_FORMAT, UNPURGED_ROWS_FORMAT};
+use crate::format_versions::{PURGED_ROWS_FORMAT, UNPURGED_ROWS_FORMAT};
 
 use super::compaction::Compaction;
 use super::memtable::{FrozenMemtable, MemtableData};
@@ -550,6 +550,7 @@ impl RowWriter {
         // Suspend purging until the copy is complete, because a copied row may be older than a local
         // tombstone.
         *self.store.purged.tombstones.write() = VersionVector::new();
+        *self.store.purged.dead_ranges.write() = Default::default();
         *self.store.purged.records.write() = base.clone();
         (self.garbage, self.deferred) = (GarbageEstimate::default(), None);
         for keyspace in [&self.store.latest, &self.store.history, &self.store.txns, &self.store.meta] {
@@ -561,8 +562,11 @@ impl RowWriter {
         // This node has no transaction records from before `base`.
         self.retained_from = base.iter().collect();
         let mut batch = self.store.db.batch();
-        let format =
-            if self.purge_stage() == PurgeStage::Inactive { UNPURGED_ROWS_FORMAT } else { ROWS_FORMAT };
+        let format = if self.purge_stage() == PurgeStage::Inactive {
+            UNPURGED_ROWS_FORMAT
+        } else {
+            PURGED_ROWS_FORMAT
+        };
         batch.insert(&self.store.meta, META_FORMAT, &encode(&format)[..]);
         if self.purge_stage() == PurgeStage::Active {
             batch.insert(&self.store.meta, META_PURGED, &encode(&VersionVector::new())[..]);

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use node_core::ids::{Key, StorageId};
-use node_core::wire::{BlockRequest, Reply, Request, RowBlock, RowVersion, RowVersions};
+use node_core::wire::{Reply, Request, RowBlock, RowVersion, RowVersions};
 use tokio::sync::{mpsc, oneshot};
 
 use super::ScrubThrottle;
@@ -113,13 +113,9 @@ impl PeerRowComparer {
         if !self.shared.is_member() {
             return RangeComparisonOutcome::Aborted;
         }
-        let request = BlockRequest {
-            start: start.clone(),
-            bytes_max: RANGE_BYTES,
-            newest: true,
-            ..BlockRequest::default()
-        };
-        let read = move |rows: &RowStoreHandle| rows.read(|store| store.read_block(&request));
+        let start = start.clone();
+        let read =
+            move |rows: &RowStoreHandle| rows.read(|store| store.read_block_to_compare(&start, RANGE_BYTES));
         let local = match self.shared.reads.execute(read).await {
             Some(Ok(local)) => local,
             // The row store is damaged or temporarily closed.
@@ -129,7 +125,7 @@ impl PeerRowComparer {
             }
             None => return RangeComparisonOutcome::Aborted,
         };
-        let (end, local_digest) = (local.end.clone(), digest(&local.rows));
+        let (start, end, local_digest) = (&local.start.clone(), local.end.clone(), digest(&local.rows));
         let bytes = local.rows.iter().map(row_bytes).sum();
         let replies = self.query_peers(start, &local, None).await;
         let mut votes: BTreeMap<RangeDigest, usize> = BTreeMap::from([(local_digest, 1)]);

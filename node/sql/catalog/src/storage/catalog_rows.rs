@@ -29,6 +29,7 @@ const KIND_FORWARDING_ENDPOINT: u8 = 14;
 const KIND_RDS_CONFIGURATION: u8 = 20;
 const KIND_VOLUME_SETTINGS: u8 = 21;
 const KIND_FAULT_RULES: u8 = 22;
+// Kind 23 is `node_core::dead_ranges::MARKER_PREFIX`.
 
 const SCAN_BATCH_ROWS: usize = 200;
 

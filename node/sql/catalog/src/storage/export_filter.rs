@@ -7,6 +7,7 @@
 use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
+use node_core::dead_ranges::{DeadRanges, MARKER_PREFIX};
 use node_sql_types::error::SqlResult;
 
 use crate::catalog::TableDef;
@@ -24,6 +25,7 @@ pub struct DroppedDataFilter {
     tables: HashMap<u32, TableDef>,
     /// Dropped objects as (table ID, index ID); `None` means the whole table.
     dropped: HashSet<(u32, Option<u32>)>,
+    dead: DeadRanges,
 }
 
 impl DroppedDataFilter {
@@ -34,6 +36,10 @@ impl DroppedDataFilter {
     /// Fails if a row is corrupt or has an unsupported format version.
     pub fn filter(&mut self, key: &[u8], value: Bytes) -> SqlResult<Option<Bytes>> {
         let &[a, b, c, d, e, ref rest @ ..] = key else { return Ok(Some(value)) };
+        self.dead.add(key);
+        if key.starts_with(&MARKER_PREFIX) || self.dead.contains(key) {
+            return Ok(None);
+        }
         let id = u32::from_be_bytes([a, b, c, d]);
         if id == 0 {
             self.read_catalog(key, &value)?;
@@ -88,9 +94,16 @@ mod tests {
         }
         let mut stays = |key: &[u8]| live.filter(key, Bytes::new()).expect("it is not read").is_some();
         assert!(!stays(&forwarding_endpoint_key()));
-        for (table, index, expected) in
-            [(7, 1, false), (7, 2, false), (8, 2, true), (8, 3, false), (u32::MAX - 1, 1, true)]
-        {
+        assert!(!stays(&node_core::dead_ranges::marker_key(&index_prefix(9, 2))));
+        for (table, index, expected) in [
+            (7, 1, false),
+            (7, 2, false),
+            (8, 2, true),
+            (8, 3, false),
+            (9, 1, true),
+            (9, 2, false),
+            (u32::MAX - 1, 1, true),
+        ] {
             assert_eq!(stays(&index_prefix(table, index)), expected, "{table} {index}");
         }
     }

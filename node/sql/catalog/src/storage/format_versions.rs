@@ -6,7 +6,7 @@
 //! | 2 | tables that are still being populated ([`UNFILLED_TABLES`]) |
 //! | 3 | types and collations unknown to earlier releases ([`EXTENDED_TYPES`]) |
 //! | 4 | reserved ranges of AUTO_INCREMENT values ([`ID_RESERVATIONS`]), [`CLUSTER_LOCKS`], [`TOKENIZER_OPTIONS`] and [`ARRAY_INDEX_ENTRIES`] |
-//! | 5 | indexes with [`UNICODE_WEIGHTS`], and [`FAULT_RULES`] |
+//! | 5 | indexes with [`UNICODE_WEIGHTS`], [`FAULT_RULES`] and [`DEAD_RANGES`] |
 //!
 //! A catalog row records the lowest version that can represent it, except that version 1 is implicit
 //! ([`crate::storage::catalog_rows::encode_with_format`]). An instance that reads an unsupported version fails without
@@ -42,6 +42,8 @@ pub const ARRAY_INDEX_ENTRIES: u8 = 4;
 pub const UNICODE_WEIGHTS: u8 = 5;
 /// The format version whose instances apply [`crate::fault_injection::rules`].
 pub const FAULT_RULES: u8 = 5;
+/// The format version that adds the markers of [`node_core::dead_ranges`].
+pub const DEAD_RANGES: u8 = 5;
 /// The highest format version that this build can read.
 pub const MAX_SUPPORTED: u8 = UNICODE_WEIGHTS;
 

@@ -151,6 +151,11 @@ impl TestVolume {
             self.flush();
         }
     }
+    fn mark_dead(&mut self, table: char) {
+        let prefix = name(table, 0).slice(..4);
+        self.commit([node_core::dead_ranges::marker_key(&prefix)], Some(0));
+        self.live.retain(|key, _| !key.starts_with(&prefix));
+    }
     fn delete(&mut self, table: char) {
         self.commit((0..1024).map(|number| name(table, number)), None);
     }
@@ -315,4 +320,57 @@ fn store_without_space_to_compact_drops_garbage_only_files() {
     let left = bytes_on_disk(volume.rows.store.latest.path());
     assert!((16 << 20..18 << 20).contains(&left), "{left} bytes are left");
     volume.crash().assert_live_rows_match();
+}
+
+#[test]
+fn dead_range_is_reclaimed_after_the_last_snapshot_that_reads_it() {
+    // With little free space, the store deletes files instead of compacting them.
+    for free_bytes in [u64::MAX / 4, 2 << 20] {
+        let mut volume = TestVolume::new(PurgeStage::Active);
+        volume.load('t');
+        volume.load('u');
+        volume.oldest_snapshot = Some(volume.seq);
+        let loaded = volume.live.clone();
+        volume.mark_dead('t');
+        volume.idle(free_bytes, &VersionVector::new());
+        volume = volume.crash();
+        assert_eq!(volume.visible_at(volume.seq - 1, false, 1 << 20), loaded);
+        assert_eq!(volume.rows.writer.capture_files().expect("backup").format, 2);
+        volume.oldest_snapshot = None;
+        volume.idle(free_bytes, &VersionVector::new());
+        let left = bytes_on_disk(volume.rows.store.latest.path());
+        assert!((16 << 20..18 << 20).contains(&left), "{left} bytes are left");
+        assert_eq!(volume.rows.writer.capture_files().expect("backup").format, 3);
+        volume.crash().assert_live_rows_match();
+    }
+}
+
+#[test]
+fn dead_range_is_left_out_of_comparisons_and_copies() {
+    let [mut purged, mut whole, mut copy] = [(); 3].map(|()| TestVolume::new(PurgeStage::Active));
+    for volume in [&mut purged, &mut whole] {
+        volume.commit(['s', 't', 'u'].map(|table| name(table, 1)), Some(8));
+        volume.mark_dead('t');
+        volume.flush();
+    }
+    purged.purge();
+    let at = purged.low();
+    copy.rows.writer.begin_copy(&at).expect("begin");
+    let block = purged.rows.read(BlockRequest { newest: true, ..read("", None) });
+    copy.rows.writer.insert_copied_rows(&block.rows).expect("copy");
+    copy.rows.writer.finish_copy(&at).expect("finish");
+    for volume in [purged.crash(), copy] {
+        let store = &volume.rows.store;
+        assert_eq!(volume.stored_keys(), 2);
+        assert_eq!(store.read_range_at(&Key::new(), None, &at, 1 << 20, true).expect("read"), None);
+        let (mut next, mut compared) = (Some(Key::new()), Vec::new());
+        while let Some(start) = next {
+            let block = store.read_block_to_compare(&start, 1 << 20).expect("read");
+            let other = whole.rows.store.read_range_at(&block.start, block.end.as_ref(), &at, 1 << 20, true);
+            assert_eq!(other.expect("read").as_ref(), Some(&block.rows));
+            compared.extend(block.rows.into_iter().map(|row| row.key));
+            next = block.end;
+        }
+        assert!(compared.iter().eq(whole.live.keys()));
+    }
 }
