@@ -122,5 +122,7 @@ def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counte
             player.shrink(statement, table)
             player.differs(str(statement), table)
         protocol = "binary" if pair.is_binary else "text"
-        print(f"{protocol}: {verdict}", statement, *generated.only(*player.bound_answers), sep="\t", file=log, flush=True)
+        print(
+            f"{protocol}: {verdict}", statement, *generated.only(*player.bound_answers), sep="\t", file=log, flush=True
+        )
     return verdicts
