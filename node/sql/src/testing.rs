@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use node_core::dead_ranges::DeadRanges;
 use node_core::locks::{AcquireResult, LockMode, LockOwner, LockTable};
 use node_core::storable::{KEY_BYTES_MAX, is_key_storable};
 use node_locks::{Condvar, Mutex, RwLock};
@@ -82,8 +83,11 @@ impl MemoryStore {
     /// Returns the number of live keys in a range.
     pub(crate) fn count(&self, range: &KeyRange) -> usize {
         let versions = self.0.versions.read();
+        let mut dead = DeadRanges::default();
+        versions.keys().for_each(|key| dead.add(key));
         versions
             .range(bounds(range))
+            .filter(|(key, _)| !dead.contains(key))
             .filter(|(_, chain)| chain.last().is_some_and(|(_, value)| value.is_some()))
             .count()
     }
