@@ -308,14 +308,15 @@ impl RowStore {
     pub(crate) fn read_block(&self, request: &BlockRequest) -> Result<RowBlock, RowStoreError> {
         let (start, end) = (request.start.clone(), request.end.clone());
         let limit = (request.bytes_max as usize).min(BLOCK_BYTES_MAX);
-        let mut scan = self.scan((&start, end.as_ref()), request.reverse, limit)?;
+        let (mut scan, dead) =
+            self.with_stable_dead_ranges(|| self.scan((&start, end.as_ref()), request.reverse, limit))?;
         if !request.newest && !request.from.covers(&scan.complete_from) {
             return Err(RowStoreError::SnapshotTooOld);
         }
         // Check whether purging is active only after starting the scan, so that the result accounts for any
         // tombstone that was purged before the scan could see it.
         let purged = self.purge_stage() == PurgeStage::Active;
-        let dead = self.dead_ranges();
+
         let mut block =
             RowBlock { id: request.id, start, end, rows: Vec::new(), at: scan.at.clone(), purged };
         let oldest = if request.newest { scan.at.clone() } else { request.from.clone() };

@@ -21,6 +21,21 @@ impl RowStore {
         self.purged.dead_ranges.read().clone()
     }
 
+    /// Starts a scan, and returns it with the ranges that were dead at that time. A range that dies later may still be
+    /// alive in the scan's snapshot.
+    pub(super) fn with_stable_dead_ranges<T>(
+        &self,
+        mut start_scan: impl FnMut() -> Result<T, RowStoreError>,
+    ) -> Result<(T, Arc<DeadRanges>), RowStoreError> {
+        loop {
+            let dead = self.dead_ranges();
+            let scan = start_scan()?;
+            if dead == self.dead_ranges() {
+                return Ok((scan, dead));
+            }
+        }
+    }
+
     /// Reads the markers that a horizon covers. They are in the LSM tree, because a horizon is durable.
     pub(super) fn read_dead_ranges(&self, horizon: &VersionVector) -> Result<DeadRanges, RowStoreError> {
         let mut dead = DeadRanges::default();
@@ -41,6 +56,8 @@ impl RowStore {
                 stored += self.estimate_stored_bytes(&start, &end)?;
             } else if dead.contains(key) {
                 unflushed += (key.len() + version_bytes(&chain[0])) as u64;
+            } else if dead.is_empty() && key[..] > MARKER_PREFIX[..] {
+                break;
             }
         }
         Ok(stored.min(self.latest.disk_space()) + unflushed)

@@ -374,3 +374,22 @@ fn dead_range_is_left_out_of_comparisons_and_copies() {
         assert!(compared.iter().eq(whole.live.keys()));
     }
 }
+
+#[test]
+fn scan_restarts_if_a_range_dies_while_it_starts() {
+    let mut volume = TestVolume::new(PurgeStage::Active);
+    volume.commit([name('t', 1)], Some(8));
+    let (store, before_drop) = (volume.rows.store.clone(), volume.low());
+    let started = store.with_stable_dead_ranges(|| {
+        let scan = store.scan((&Key::new(), None), false, 1 << 20);
+        if store.dead_ranges().is_empty() {
+            volume.mark_dead('t');
+            volume.flush();
+            volume.purge();
+        }
+        scan
+    });
+    let (scan, dead) = started.expect("scan");
+    assert!(dead.contains(name('t', 1).as_ref()));
+    assert!(!before_drop.covers(&scan.complete_from));
+}
