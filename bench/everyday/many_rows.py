@@ -160,7 +160,8 @@ def create_posts(server: Server, count: int) -> Connection:
         connection,
         """CREATE TABLE posts (id INT PRIMARY KEY, slug VARCHAR(255), author VARCHAR(40), site INT,
         number INT, sent TINYINT, attrs JSON, title VARCHAR(200), KEY (slug(191)), KEY (author), KEY (site, number),
-        KEY (sent), KEY ((CAST(attrs->>'$.ref' AS UNSIGNED))), FULLTEXT (title))""",
+        KEY (sent), KEY ((CAST(attrs->>'$.ref' AS UNSIGNED))), KEY ((CAST(attrs->'$.ref' AS UNSIGNED ARRAY))),
+        FULLTEXT (title))""",
     )
     generator = random.Random(3)
     rows = [
@@ -193,6 +194,8 @@ def lookups(server: Server) -> Iterator[Step]:
         ("LIKE 'prefix%'", "WHERE author LIKE '{word}{n}%'"),
         ("rare flag value", "WHERE sent = 0"),
         ("functional index", "WHERE CAST(attrs->>'$.ref' AS UNSIGNED) = {n}"),
+        ("multi-valued index", "WHERE {n} MEMBER OF (attrs->'$.ref')"),
+        ("selective EXISTS", "p WHERE EXISTS (SELECT 1 FROM posts WHERE number = p.id AND author = '{word}{n}')"),
         ("full-text", "WHERE MATCH (title) AGAINST ('tag{tenth}')"),
         ("OR of two indexes", "WHERE id = {n} OR author = '{word}{n}'"),
         ("row IN", "WHERE (site, number) IN ((1, {tenth}), (2, {tenth}))"),

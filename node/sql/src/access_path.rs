@@ -75,6 +75,8 @@ pub(crate) struct AccessPath {
     pub(crate) offset: bool,
     /// Whether the path looks up one row by its row key, which SQLite sees as the hidden column `_k`.
     pub(crate) by_key: bool,
+    /// Whether the index is multi-valued. The argument for its array part is a JSON array of the elements to find.
+    pub(crate) searches_array: bool,
     /// Bit mask of the equality columns that are compared with an IN list.
     pub(crate) list_mask: u8,
     /// Bit mask of the equality columns that may match NULL.
@@ -120,6 +122,8 @@ const INDEXED_ROW_COST: f64 = 3.0;
 const SEEK_COST: f64 = 8.0;
 /// The size from which a table's rows are counted in its smallest index.
 const COUNT_IN_INDEX_ROWS: u64 = 1000;
+/// The assumed result size of a search in a multi-valued index, which has no statistics.
+const ROWS_PER_ELEMENT: f64 = 100.0;
 
 impl AccessPath {
     /// Returns whether the scan's argument at this position is an IN list.
@@ -284,6 +288,11 @@ pub(crate) fn choose_access_plan(
             best = candidate;
         }
     }
+    for candidate in planner.array_searches() {
+        if rank(&candidate) < rank(&best) {
+            best = candidate;
+        }
+    }
     planner.build_access_plan(best)
 }
 
@@ -328,6 +337,22 @@ impl ScanPlanner<'_> {
         self.purpose.group_hint.is_none() && self.row_key_constraint(ConstraintOp::Ne).is_some()
     }
 
+    /// Returns the multi-valued indexes with conditions on all parts up to the array. A row with an empty array has no
+    /// entry, so the earlier parts alone are not enough.
+    fn array_searches(self) -> impl Iterator<Item = IndexCandidate> {
+        let table = self.table;
+        let is_usable =
+            |index: &IndexDef| index.indexes_array && !index.invisible && table.has_current_sort_order(index);
+        (0..ROWS_BY_HIDDEN_KEY)
+            .zip(&table.indexes)
+            .filter(move |(_, index)| is_usable(index))
+            .map(move |(position, index)| self.match_constraints(index, position))
+            .filter(move |it| {
+                it.equal.last().is_some_and(|at| self.constraints[*at].op == ConstraintOp::IsNot)
+            })
+            .map(move |it| IndexCandidate { enforced: 0, ..it }.with_cost(INDEXED_ROW_COST, self.order))
+    }
+
     /// If one index selects a locking read's rows and another gives their order, leaves the choice to the execution.
     fn plan_index_dive(self) -> Option<AccessPlan> {
         if !matches!(self.purpose.access, TableAccess::Update | TableAccess::Share)
@@ -363,6 +388,12 @@ impl ScanPlanner<'_> {
             };
             let is_whole = index.prefix_length(k).is_none();
             is_exact &= is_whole;
+            if table.columns[column].array_element.is_some() {
+                let Some((found, _)) = usable().find(|(_, c)| c.op == ConstraintOp::IsNot) else { break };
+                candidate.equal.push(found);
+                candidate.rows = (candidate.rows / 50.0).clamp(1.0, ROWS_PER_ELEMENT);
+                return candidate;
+            }
             if let Some((found, equal)) = usable()
                 .find(|(_, c)| matches!(c.op, ConstraintOp::Eq | ConstraintOp::Is | ConstraintOp::IsNull))
             {
@@ -489,6 +520,7 @@ impl ScanPlanner<'_> {
                 .map(|(k, at)| u8::from(constraints[*at].is_in) << k)
                 .sum(),
             null_mask: candidate.null_mask,
+            searches_array: index.is_some_and(|index| index.indexes_array),
             is_index_only: candidate.is_index_only,
             loose: candidate.loose,
             keyset_argument: self.has_keyset_hint().then_some(arguments.len() as u8),

@@ -251,8 +251,12 @@ impl QueryEngine {
         self.lock_query_tables(query)?;
         self.register_tables(&query.tables)?;
         let tables = query.tables.iter().map(|used| used.table.id);
-        let _running = if query.calls_stored_functions {
-            Some((CurrentQueryEngineGuard::begin(self, query), self.mark_tables_in_use(tables)))
+        let computes_columns = query.tables.iter().any(|used| used.table.computes_columns_on_read());
+        let _running = if query.calls_stored_functions || computes_columns {
+            Some((
+                CurrentQueryEngineGuard::begin(self, query),
+                query.calls_stored_functions.then(|| self.mark_tables_in_use(tables)),
+            ))
         } else {
             None
         };
@@ -501,7 +505,7 @@ impl Drop for CurrentQueryEngineGuard<'_> {
     }
 }
 
-/// Runs `body` with the engine whose query is calling a function. Returns `None` outside such a query.
+/// Runs `body` with the engine whose query is calling a function or computing a column. Returns `None` outside such a query.
 pub(crate) fn with_current_engine<T>(body: impl FnOnce(&QueryEngine) -> T) -> Option<T> {
     let engine = CURRENT_ENGINE.get();
     // SAFETY: set by a `CurrentQueryEngineGuard` further down this thread's stack, which borrows the engine for

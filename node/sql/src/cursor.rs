@@ -10,7 +10,7 @@ mod semi_consistent_reads;
 mod snapshot_reads;
 mod system_tables;
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::performance_schema::RowIoCounts;
 
 use node_sql_catalog::storage::catalog_rows::{definition_key, key_after};
-use node_sql_catalog::storage::encoding::{Cell, ColumnOffsets, cell_at};
+use node_sql_catalog::storage::encoding::{Cell, ColumnOffsets, cell_at, decode_row};
 use node_sql_catalog::storage::key_parts::decode_column;
 use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -32,6 +32,8 @@ use self::system_tables::SystemTableRows;
 use crate::access_path::{
     AccessPath, KeyOrRange, ROWS_BY_HIDDEN_KEY, ScanConstraintValue, keys_and_ranges_to_read,
 };
+use crate::connection::with_current_engine;
+use crate::virtual_columns::VirtualColumns;
 use crate::virtual_table::{VirtualTableModule, utc_column_source};
 
 use self::adaptive_hash_join::AdaptiveHashJoinState;
@@ -82,6 +84,11 @@ pub(crate) struct TableScan {
     adaptive_hash_join: Option<Box<AdaptiveHashJoinState>>,
     /// Whether the scan probes a join's hash table instead of reading the row store.
     uses_hash_table: bool,
+    virtual_columns: Option<VirtualColumns>,
+    /// Buffer for the row in which a virtual column is computed.
+    decoded_row: Vec<Value>,
+    /// The rows that a scan of a multi-valued index has found, which may have several matching entries.
+    found_rows: HashSet<Key>,
 }
 
 impl TableScan {
@@ -111,6 +118,9 @@ impl TableScan {
             read: 0,
             adaptive_hash_join: None,
             uses_hash_table: false,
+            virtual_columns: None,
+            decoded_row: Vec::new(),
+            found_rows: HashSet::new(),
         }
     }
 
@@ -132,6 +142,7 @@ impl TableScan {
         self.path = path;
         self.batch = FIRST_BATCH_ROWS;
         self.examined_rows = 0;
+        self.found_rows.clear();
         let is_full_scan = path.equal + path.low + path.high == 0 && !path.by_key;
         (self.zone, self.mode, self.locking) = {
             let mut slot = self.module.slot.lock();
@@ -221,6 +232,18 @@ impl TableScan {
             *row = fetch_row(&self.module, key)?;
             (self.needs_rows, self.batch) = (true, FIRST_BATCH_ROWS);
         }
+        if table.columns[column].is_computed_on_read {
+            self.decoded_row = decode_row(table, row)?;
+            let computed = with_current_engine(|engine| {
+                let columns = match &mut self.virtual_columns {
+                    Some(columns) => columns,
+                    none => none.insert(VirtualColumns::new(&self.module.table, engine)?),
+                };
+                columns.compute(engine, column, &mut self.decoded_row)
+            });
+            computed.ok_or_else(|| SqlError::internal("a virtual column was read outside a query"))??;
+            return Ok(cell_in_time_zone(Cell::from(&self.decoded_row[column]), ty, zone, &mut self.in_zone));
+        }
         if !self.is_located {
             self.located.reset(table.columns.len());
             self.is_located = true;
@@ -247,6 +270,9 @@ impl TableScan {
             match self.mode {
                 ReadMode::Snapshot => self.read_snapshot(&module.table, span, &mut **txn)?,
                 _ => self.read_with_locks(&module.table, span, &mut **txn)?,
+            }
+            if self.path.searches_array {
+                self.rows.retain(|(key, _)| self.found_rows.insert(key.clone()));
             }
         }
         self.rows.truncate(self.remaining_rows);

@@ -595,6 +595,7 @@ fn assign_column_and_index_ids(table: &mut TableDef) {
     for (position, column) in table.columns.iter_mut().enumerate() {
         column.id = u32::try_from(position).unwrap_or(u32::MAX) + 1;
         column.backfill_value = None;
+        column.is_computed_on_read = false;
     }
     table.next_column_id = u32::try_from(table.columns.len()).unwrap_or(u32::MAX) + 1;
     table.indexes.sort_by_key(|index| !index.primary);

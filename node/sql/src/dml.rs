@@ -388,6 +388,21 @@ impl<'a> DmlExecutor<'a> {
         body(rules.as_deref())
     }
 
+    /// Locks a row that the statement changes, and returns its latest version with all virtual columns.
+    fn read_old_row(&self, table: &Arc<TableDef>, key: &Key) -> SqlResult<Option<Vec<Value>>> {
+        let Some(mut row) = self.row_writer(table).read(key)? else { return Ok(None) };
+        if table.computes_columns_on_read() {
+            let computed = self.with_row_expressions(table, |rules| {
+                Ok(rules.map_or(Ok(()), |rules| rules.virtual_columns.compute_all(self.engine, &mut row)))
+            })?;
+            // A row for which an expression fails can still be corrected or deleted, unless a trigger may read the value.
+            if !table.triggers.is_empty() {
+                computed?;
+            }
+        }
+        Ok(Some(row))
+    }
+
     /// Enforces WITH CHECK OPTION: a row written through a view must be visible in that view.
     fn enforce_view_check_option(&self, through: Option<&ViewOrPartitionChecks>, key: &Key) -> SqlResult<()> {
         let Some(ViewOrPartitionChecks { view, checks, is_partition_list: partitions }) = through else {
@@ -477,7 +492,7 @@ fn generated_column_error(table: &TableDef, column: &ColumnDef) -> SqlError {
 }
 
 /// Returns the value that replaces NULL in a NOT NULL column outside strict mode.
-fn null_replacement(column: &ColumnDef) -> Value {
+pub(crate) fn null_replacement(column: &ColumnDef) -> Value {
     match column.ty {
         // NULL becomes the ENUM's empty error value. The first label is used only as the default for an
         // omitted column.

@@ -31,6 +31,7 @@ mod stored_programs;
 mod testing;
 #[cfg(test)]
 mod tests;
+mod virtual_columns;
 mod virtual_table;
 
 pub use node_sql_catalog::accounts::administrator::Administrator;

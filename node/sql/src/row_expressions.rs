@@ -10,6 +10,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 
 use crate::connection::{BindValues, QueryEngine, with_translate_context};
+use crate::virtual_columns::VirtualColumns;
 
 /// The per-row expressions of one table, translated to SQLite queries.
 pub(crate) struct RowExpressions {
@@ -21,6 +22,7 @@ pub(crate) struct RowExpressions {
     /// For a partitioned table: a query that tests whether a row belongs to any partition, and a query for
     /// the value to show in the error if it does not.
     partition_check: Option<(Query, Query)>,
+    pub(crate) virtual_columns: VirtualColumns,
 }
 
 impl RowExpressions {
@@ -64,7 +66,13 @@ impl RowExpressions {
             Some((fits, value)) => Some((translate(&fits)?, translate(&value)?)),
             None => None,
         };
-        Ok(Some(Self { defaults, generated, checks, partition_check }))
+        Ok(Some(Self {
+            defaults,
+            generated,
+            checks,
+            partition_check,
+            virtual_columns: VirtualColumns::new(table, engine)?,
+        }))
     }
 
     /// Evaluates a column's default expression against the other columns of the row.
@@ -126,7 +134,7 @@ impl RowExpressions {
     }
 }
 
-fn evaluate_on_row(engine: &QueryEngine, query: &Query, row: &[Value]) -> SqlResult<Value> {
+pub(crate) fn evaluate_on_row(engine: &QueryEngine, query: &Query, row: &[Value]) -> SqlResult<Value> {
     let found = engine.query_one_row(query, BindValues { old: row, ..BindValues::default() }, true)?;
     Ok(found.into_iter().next().unwrap_or(Value::Null))
 }

@@ -17,6 +17,7 @@ use node_sql_catalog::catalog::{
 };
 use node_sql_catalog::context::{InstanceState, SessionContext};
 use node_sql_catalog::schema::event_schedule::EventDef;
+use node_sql_catalog::schema::statistics::TableStatistics;
 use node_sql_catalog::schema::stored_program::{CompiledRoutine, StoredProgram};
 use node_sql_catalog::schema::stored_statistics::{MIN_STORED_ROWS, count_small_table};
 use node_sql_catalog::storage::catalog_rows::{
@@ -341,13 +342,15 @@ impl SchemaView {
 }
 
 impl Catalog for SchemaView {
+    fn planner_statistics(&self, table: &TableDef) -> Arc<TableStatistics> {
+        self.cache.instance.statistics.get(table, &**self.store())
+    }
     fn table_stats(&self, table: &TableDef) -> SqlResult<TableStats> {
         if table.id == 0 || table.view.is_some() {
             return Ok(TableStats::default());
         }
         let store = self.store();
-        let (range, statistics) =
-            (index_range(table.id, ROW_INDEX), self.cache.instance.statistics.get(table, &**store));
+        let (range, statistics) = (index_range(table.id, ROW_INDEX), self.planner_statistics(table));
         let mut rows = store.estimate_rows(&range);
         if !statistics.is_from_storage() && rows < Some(MIN_STORED_ROWS) && !store.is_cached(&range) {
             rows = Some(count_small_table(table.id, &mut *self.begin(ReadFreshness::Local)?, &self.killed)?);

@@ -32,7 +32,7 @@ pub enum ColumnDefault {
     Expression(String),
 }
 
-/// `GENERATED ALWAYS AS (expression)`. Values are stored for both VIRTUAL and STORED columns.
+/// `GENERATED ALWAYS AS (expression)`. A write stores the values of both VIRTUAL and STORED columns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GeneratedColumn {
     /// The expression as SQL text.
@@ -79,9 +79,13 @@ pub struct ColumnDef {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "own_collation")]
     pub explicit_collation: bool,
-    /// For the hidden column of a UNIQUE multi-valued index, the type of the indexed array elements.
+    /// For the hidden column of a multi-valued index, the type of the indexed array elements. A non-unique index
+    /// from before release 0.2.0 has none, and indexes a placeholder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub array_element: Option<ColumnType>,
+    /// A virtual column that was added without a table rebuild, so that stored rows may lack it. It is in no index.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_computed_on_read: bool,
 }
 
 /// Name prefix of the hidden column behind a functional index, `KEY ((expression))`. The rest of the name is
@@ -100,6 +104,9 @@ impl ColumnDef {
             .zip(self.generated.as_ref())
             .is_some_and(|(declared, by)| declared != by.expression)
     }
+    pub fn is_virtual(&self) -> bool {
+        self.generated.as_ref().is_some_and(|by| !by.stored)
+    }
     /// Creates a nullable column with DEFAULT NULL.
     pub fn new(name: impl Into<String>, ty: ColumnType) -> Self {
         Self {
@@ -116,6 +123,7 @@ impl ColumnDef {
             invisible: false,
             explicit_collation: false,
             array_element: None,
+            is_computed_on_read: false,
         }
     }
     /// Creates a NOT NULL column without a default.
@@ -538,6 +546,7 @@ impl TableDef {
             None => matches!(ty, ColumnType::Geometry { .. }),
         };
         match self.state {
+            _ if self.computes_columns_on_read() => format_versions::COMPUTED_COLUMNS,
             _ if self.collation_version >= COLLATION_VERSION => format_versions::UNICODE_WEIGHTS,
             _ if self.indexes.iter().any(|index| !index.tokenizer.is_default()) => {
                 format_versions::TOKENIZER_OPTIONS
@@ -550,6 +559,9 @@ impl TableDef {
             TableState::Public | TableState::ReadOnly => format_versions::INITIAL,
             TableState::Unfilled => format_versions::UNFILLED_TABLES,
         }
+    }
+    pub fn computes_columns_on_read(&self) -> bool {
+        self.columns.iter().any(|column| column.is_computed_on_read)
     }
     /// Returns the name under which the table is stored in the catalog.
     pub fn stored_name(&self) -> &str {
@@ -568,7 +580,7 @@ impl TableDef {
         let nullable = |index: &IndexDef| index.columns.iter().any(|column| self.columns[*column].nullable);
         let is_virtual = |index: &IndexDef| {
             let mut columns = index.columns.iter().map(|column| &self.columns[*column]);
-            columns.any(|column| column.generated.as_ref().is_some_and(|by| !by.stored))
+            columns.any(ColumnDef::is_virtual)
         };
         let mut indexes: Vec<&IndexDef> = self.indexes.iter().collect();
         indexes.sort_by_key(|index| {
@@ -665,6 +677,8 @@ pub struct TableStats {
 pub trait Catalog {
     /// Returns a table's row statistics.
     fn table_stats(&self, table: &TableDef) -> SqlResult<TableStats>;
+    /// Returns the statistics with which scans of a stored table are planned.
+    fn planner_statistics(&self, table: &TableDef) -> Arc<TableStatistics>;
     /// Looks up a table. Database and table names are case-sensitive, except in `information_schema`.
     fn table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>>;
     /// Looks up a table, ignoring temporary tables. Views resolve names this way.

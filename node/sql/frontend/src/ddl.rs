@@ -36,7 +36,6 @@ use node_sql_parser::lexer::{Token, TokenKind, tokenize};
 use node_sql_parser::{parse_expression_text, referenced_column_names, subexpression_text};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::literals::quote_identifier;
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{ColumnType, LobKind};
 
@@ -440,7 +439,7 @@ impl Binder<'_> {
                 && existing.array_element.is_none()
             {
                 return Err(SqlError::unsupported(
-                    "a UNIQUE multi-valued index on the expression of a non-unique one",
+                    "a UNIQUE multi-valued index on the expression of a non-unique one from before release 0.2.0",
                 ));
             }
             if table.column(name).is_some() || columns.iter().any(|column| column.name == *name) {
@@ -463,15 +462,10 @@ impl Binder<'_> {
             }
             let mut array_element = None;
             let expression = match &parsed.kind {
-                ExprKind::CastArray(array, ty) if index.unique => {
+                ExprKind::CastArray(array, ty) => {
                     array_element = Some(multi_valued::element_type(ty)?);
                     format!("CAST({} AS JSON)", subexpression_text(expression, array))
                 }
-                // Other multi-valued indexes do not index the array elements, so lookups scan the table. Index a
-                // placeholder expression that depends on the same columns.
-                ExprKind::CastArray(..) => named
-                    .iter()
-                    .fold("0".to_owned(), |all, name| format!("{all} OR {} IS NULL", quote_identifier(name))),
                 _ => expression.to_owned(),
             };
             let query = translate_row_expression(&expression, &Arc::new(table.clone()), self.ctx)?;
@@ -597,8 +591,7 @@ fn reject_volatile_default(column: &ColumnDef) -> SqlResult<()> {
 
 /// Fails with 3106 if a column changes from or to a virtual generated column.
 fn check_virtual_status_unchanged(old: &ColumnDef, new: &ColumnDef) -> SqlResult<()> {
-    let is_virtual = |column: &ColumnDef| column.generated.as_ref().is_some_and(|by| !by.stored);
-    match is_virtual(old) == is_virtual(new) {
+    match old.is_virtual() == new.is_virtual() {
         true => Ok(()),
         false => Err(SqlError::unsupported_action_on_generated_column()),
     }

@@ -547,7 +547,11 @@ impl Binder<'_> {
         let from = self.bind_from(&rows.tables, &[])?;
         self.record_target_tables();
         self.enter_clause("where clause", SelectAliasPriority::No);
-        let filter = rows.filter.as_ref().map(|filter| self.bind_filter(filter)).transpose()?;
+        let filter = rows
+            .filter
+            .as_ref()
+            .map(|filter| self.bind_where_condition(filter, rows.limit.is_some()))
+            .transpose()?;
         let filter = self.add_match_markers(filter);
         self.enter_clause("order clause", SelectAliasPriority::No);
         let order = Sql::clause("ORDER BY", Some(&self.bind_order_terms(&rows.order_by)?));

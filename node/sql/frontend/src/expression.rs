@@ -1,6 +1,7 @@
 //! Binding of expressions: converts syntax tree nodes into expressions with a MySQL type and SQLite SQL.
 
 pub(crate) mod aggregates;
+mod array_index_hints;
 mod casts;
 pub(crate) mod coerce;
 pub(crate) mod collations;

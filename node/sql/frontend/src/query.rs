@@ -7,4 +7,5 @@ pub(crate) mod join_order;
 pub(crate) mod or_factoring;
 pub(crate) mod scan_hints;
 pub(crate) mod select;
+mod semijoin;
 pub(crate) mod transitive_equalities;

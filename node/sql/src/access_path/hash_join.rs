@@ -41,6 +41,12 @@ impl HashJoinKey {
             || path.null_mask | path.list_mask != 0
             || path.reversed_parts != 0
             || path.loose.is_some()
+            || path.searches_array
+            || table
+                .columns
+                .iter()
+                .enumerate()
+                .any(|(at, column)| column.is_computed_on_read && used >> at.min(63) & 1 == 1)
         {
             return;
         }

@@ -2,6 +2,7 @@
 
 use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::column_conversion::{integer_value, rounded_integer};
+use node_sql_catalog::schema::multi_valued::search_keys;
 use node_sql_catalog::storage::encoding::{
     ROW_INDEX, index_prefix, index_range, prefix_range, prefix_successor, push_key,
 };
@@ -11,9 +12,9 @@ use node_sql_types::temporal::parse_datetime;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, StorageClass, Value};
 
-use super::AccessPath;
 use super::keyset::KeysetBounds;
 use super::prefix_keys::possible_keys;
+use super::{AccessPath, ROWS_BY_HIDDEN_KEY};
 
 /// An IN list is left to SQLite if its combinations with the earlier lists would be more than this.
 const COMBINATIONS_MAX: usize = 10_000;
@@ -145,6 +146,19 @@ pub(crate) fn keys_and_ranges_to_read(
     let mut prefixes = vec![index_prefix(table.id, if index.primary { ROW_INDEX } else { index.id })];
     for (position, argument) in (0..path.equal).zip(arguments) {
         let (part, nullable) = (part_at(position.into()), path.null_mask >> position & 1 == 1);
+        if let (Some(ty), ScanConstraintValue::One(candidates)) =
+            (&table.columns[index.columns[usize::from(position)]].array_element, argument)
+        {
+            let Some(keys) = search_keys(candidates, ty)
+                .filter(|keys| prefixes.len() == 1 || prefixes.len() * keys.len() <= COMBINATIONS_MAX)
+            else {
+                *path = AccessPath { index: ROWS_BY_HIDDEN_KEY, equal: 0, searches_array: false, ..*path };
+                return vec![KeyOrRange::Range(index_range(table.id, ROW_INDEX))];
+            };
+            let keys =
+                prefixes.iter().flat_map(|prefix| keys.iter().map(move |key| [&prefix[..], key].concat()));
+            return keys.map(|key| KeyOrRange::Range(prefix_range(key))).collect();
+        }
         let values = match argument {
             ScanConstraintValue::One(value) if part.length.is_none() => {
                 prefixes.retain_mut(|prefix| push_equality_key(value, (part.ty, zone), nullable, prefix));

@@ -2,7 +2,7 @@
 
 use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::plan::{IsolationLevel, TableAccess};
-use node_sql_catalog::storage::encoding::{decode_row, index_entry, prefix_successor};
+use node_sql_catalog::storage::encoding::{decode_row, index_entries, prefix_successor};
 use node_sql_catalog::storage::row_store::{GapLockKind, Key, KeyRange, ReadMode, StoreError, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
 
@@ -262,7 +262,9 @@ impl TableScan {
         }
         while self.may_wait() || try_lock_row(txn, &row_key, self.module.access)? {
             if let Some(row) = txn.get(&row_key, row_mode)?
-                && index_entry(table, index, &decode_row(table, &row)?, &row_key).key == *entry
+                && index_entries(table, index, &decode_row(table, &row)?, &row_key)
+                    .iter()
+                    .any(|own| own.key == *entry)
             {
                 self.rows.push((row_key, row));
                 break;
@@ -299,7 +301,9 @@ impl TableScan {
             if let Some(index) = self.secondary_index(table)
                 && let Ok(values) = decode_row(table, row)
             {
-                txn.release_provisional_lock(&index_entry(table, index, &values, key).key);
+                for entry in index_entries(table, index, &values, key) {
+                    txn.release_provisional_lock(&entry.key);
+                }
             }
         }
     }

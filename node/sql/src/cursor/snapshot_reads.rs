@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 
 use bytes::Bytes;
 use node_sql_catalog::catalog::{IndexDef, TableDef};
-use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_entry, index_range};
+use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_entries, index_range};
 use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode, StoreTxn};
 use node_sql_types::error::SqlResult;
 
@@ -35,10 +35,8 @@ impl IndexOverlay {
         let mut entries = BTreeSet::new();
         for row_key in &rows {
             if let Some(row) = txn.get(row_key, ReadMode::Snapshot)? {
-                entries.insert((
-                    index_entry(table, index, &decode_row(table, &row)?, row_key).key,
-                    row_key.clone(),
-                ));
+                let own = index_entries(table, index, &decode_row(table, &row)?, row_key);
+                entries.extend(own.into_iter().map(|entry| (entry.key, row_key.clone())));
             }
         }
         Ok(Self { index: index.id, rows, entries })

@@ -9,7 +9,7 @@ use node_sql_catalog::schema::indexes::check_key_lengths;
 use node_sql_catalog::schema::stored_statistics::StoredStatistics;
 use node_sql_catalog::storage::catalog_rows::{KeysPendingDeletion, database_key, key_after, table_key};
 use node_sql_catalog::storage::encoding::{IndexEntry, ROW_INDEX, decode_row, index_entries, index_range};
-use node_sql_catalog::storage::format_versions::TOKENIZER_OPTIONS;
+use node_sql_catalog::storage::format_versions::{COMPUTED_COLUMNS, TOKENIZER_OPTIONS};
 use node_sql_catalog::storage::row_store::{Key, ReadMode, StoreTxn};
 use node_sql_frontend::check_table_definition;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -177,6 +177,14 @@ impl DdlExecutor<'_> {
         if is_required && table.primary().is_none() { Err(SqlError::table_without_pk()) } else { Ok(()) }
     }
 
+    /// Returns whether an index, or an instance of an earlier release, needs values that the rows may lack.
+    fn must_store_virtual_columns(&self, table: &TableDef) -> SqlResult<bool> {
+        let mut indexed = table.indexes.iter().flat_map(|index| &index.columns);
+        Ok(indexed.any(|at| table.columns[*at].is_computed_on_read)
+            || table.computes_columns_on_read()
+                && !self.host.all_instances_support_format(COMPUTED_COLUMNS)?)
+    }
+
     /// Starts an ALTER TABLE. If the change is valid whatever rows the table has, stores the new definition
     /// immediately. Otherwise makes the table read-only, even if it looks empty, because a commit under the
     /// old definition may still be in flight.
@@ -190,6 +198,10 @@ impl DdlExecutor<'_> {
         let mut old = self.lock_table(txn, name)?;
         self.wait_if_schema_change_pending(&old)?;
         let mut new = self.target_definition(txn, &old, request)?;
+        let copies = copies || self.must_store_virtual_columns(&new)?;
+        if copies {
+            new.columns.iter_mut().for_each(|column| column.is_computed_on_read = false);
+        }
         // A rebuild must not fail during an upgrade, so it keeps the old options until the upgrade has ended.
         let rebuilds_all =
             copies && !request.is_upgrade && self.host.all_instances_support_format(TOKENIZER_OPTIONS)?;
@@ -498,7 +510,7 @@ fn requires_rebuild(table: &TableDef, action: &AlterAction) -> bool {
     match action {
         AlterAction::AddColumn(column, _) => {
             let computed = matches!(column.default, Some(ColumnDefault::Expression(_)));
-            column.auto_increment || computed || column.generated.is_some()
+            column.auto_increment || computed || column.generated.is_some() && !column.is_virtual()
         }
         AlterAction::AddCheck(check) => check.enforced,
         AlterAction::EnforceCheck { enforced, .. } => *enforced,
@@ -555,6 +567,16 @@ fn is_storage_compatible(old: &ColumnDef, new: &ColumnDef) -> bool {
             ColumnType::Enum { labels, collation },
             ColumnType::Enum { labels: new_labels, collation: new_collation },
         ) => collation == new_collation && new_labels.starts_with(labels),
+        (
+            ColumnType::Set { labels, collation },
+            ColumnType::Set { labels: new_labels, collation: new_collation },
+        ) => {
+            // An empty member changes how values are stored.
+            collation == new_collation
+                && new_labels
+                    .strip_prefix(&labels[..])
+                    .is_some_and(|added| added.iter().all(|label| !label.is_empty()))
+        }
         (old, new) => old == new,
     }
 }

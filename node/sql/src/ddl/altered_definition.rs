@@ -43,6 +43,7 @@ pub(super) fn apply_alter_actions(old: &TableDef, actions: &[&AlterAction]) -> S
                 columns[ordinal] = ColumnDef {
                     id: existing.id,
                     backfill_value: existing.backfill_value.clone(),
+                    is_computed_on_read: existing.is_computed_on_read,
                     nullable: column.nullable && !keyed,
                     ..column.clone()
                 };
@@ -56,6 +57,7 @@ pub(super) fn apply_alter_actions(old: &TableDef, actions: &[&AlterAction]) -> S
                 let column = ColumnDef {
                     id: table.next_column_id,
                     backfill_value: value_for_existing_rows(column),
+                    is_computed_on_read: column.is_virtual(),
                     ..column.clone()
                 };
                 table.next_column_id += 1;

@@ -73,7 +73,10 @@ impl DdlExecutor<'_> {
         let mut rest = Some(index_range(table.id, ROW_INDEX));
         while let Some(rows) = self.next_batch(txn, &mut rest)? {
             for (key, bytes) in rows {
-                let row = decode_row(&table, &bytes)?;
+                let mut row = decode_row(&table, &bytes)?;
+                if let Some(rules) = &rules {
+                    rules.virtual_columns.compute_all(self.engine, &mut row)?;
+                }
                 let mut found = check_columns(&table, &key, &row);
                 found.extend(
                     rules

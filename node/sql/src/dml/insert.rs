@@ -390,7 +390,9 @@ impl DmlExecutor<'_> {
             match insert.kind {
                 InsertKind::Insert | InsertKind::Ignore => return Err(duplicate.error),
                 InsertKind::Replace => {
-                    let Some(old) = writer.read(&duplicate.row_key)? else { return Err(duplicate.error) };
+                    let Some(old) = self.read_old_row(&insert.table, &duplicate.row_key)? else {
+                        return Err(duplicate.error);
+                    };
                     // When AUTO_INCREMENT is exhausted, its last value repeats. Do not replace the row that
                     // has that value.
                     let counter = insert.table.auto_increment_column();
@@ -437,7 +439,9 @@ impl DmlExecutor<'_> {
         row: &[Value],
         state: &mut InsertState,
     ) -> SqlResult<()> {
-        let Some(old) = writer.read(&duplicate.row_key)? else { return Err(duplicate.error.clone()) };
+        let Some(old) = self.read_old_row(&insert.table, &duplicate.row_key)? else {
+            return Err(duplicate.error.clone());
+        };
         let (shown, given) = (
             row_in_time_zone(&insert.table, &old, self.zone),
             row_in_time_zone(&insert.table, row, self.zone),

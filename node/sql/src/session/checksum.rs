@@ -3,6 +3,8 @@
 //! A row's checksum is the CRC-32 of its NULL bitmap and its columns in MySQL's in-memory format. The row
 //! checksums are summed, so row order does not matter.
 
+use std::sync::Arc;
+
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
 use node_sql_catalog::plan::ChecksumTable;
 use node_sql_catalog::storage::catalog_rows::key_after;
@@ -16,6 +18,7 @@ use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, Value};
 
 use super::{ResultSink, Session};
 use crate::rows::with_txn;
+use crate::virtual_columns::VirtualColumns;
 
 const BATCH: usize = 256;
 
@@ -33,7 +36,8 @@ impl Session {
         sink.done(&self.completion())
     }
 
-    fn table_checksum(&mut self, table: &TableDef) -> SqlResult<u32> {
+    fn table_checksum(&mut self, table: &Arc<TableDef>) -> SqlResult<u32> {
+        let virtual_columns = VirtualColumns::new(table, &self.engine)?;
         self.begin_statement()?;
         let mut range = index_range(table.id, ROW_INDEX);
         let mut sum = 0_u32;
@@ -41,7 +45,11 @@ impl Session {
             let rows = with_txn(&self.slot, |txn| txn.scan(&range, false, BATCH, ReadMode::Snapshot));
             let rows = rows.map_err(|error| self.abort_statement(error))?;
             for (_, row) in &rows {
-                sum = sum.wrapping_add(row_checksum(table, &decode_row(table, row)?));
+                let mut row = decode_row(table, row)?;
+                virtual_columns
+                    .compute_all(&self.engine, &mut row)
+                    .map_err(|error| self.abort_statement(error))?;
+                sum = sum.wrapping_add(row_checksum(table, &row));
             }
             match rows.last() {
                 Some((last, _)) if rows.len() == BATCH => range.start = key_after(last),

@@ -91,10 +91,7 @@ fn check_key_parts(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> Sql
         let text = format!("Too many key parts specified; max {KEY_PARTS_MAX} parts allowed");
         return Err(SqlError::new(1070, text));
     }
-    let is_virtual = |column: &usize| {
-        let generated = table.columns[*column].generated.as_ref();
-        generated.is_some_and(|generated| !generated.stored)
-    };
+    let is_virtual = |column: &usize| table.columns[*column].is_virtual();
     if spec.primary && columns.iter().any(is_virtual) {
         let text =
             "'Defining a virtual generated column as primary key' is not supported for generated columns.";

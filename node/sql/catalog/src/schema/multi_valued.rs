@@ -1,7 +1,6 @@
-//! The entries of UNIQUE multi-valued indexes: `UNIQUE KEY ((CAST(… AS type ARRAY)))`.
+//! The entries of multi-valued indexes: `KEY ((CAST(… AS type ARRAY)))`.
 //!
-//! The index's hidden column holds the JSON array. A row has one index entry for each distinct element. The entries
-//! only enforce uniqueness; queries do not read them.
+//! The index's hidden column holds the JSON array. A row has one index entry for each distinct element.
 
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::{Json, JsonNumber};
@@ -55,7 +54,7 @@ pub fn entries(
             keys.iter_mut().for_each(|key| push_key(value, &column.ty, prefix, key));
             continue;
         };
-        let parts = element_keys(value, ty, &index.name)?;
+        let parts = element_keys(elements(value, &index.name)?, ty, &index.name)?;
         keys = keys.iter().flat_map(|key| parts.iter().map(|part| [&key[..], part].concat())).collect();
     }
     keys.sort_unstable();
@@ -66,15 +65,40 @@ pub fn entries(
     Ok(entries)
 }
 
-/// Encodes each element of a JSON array as a key part. A scalar counts as an array of one element.
-fn element_keys(array: &Value, ty: &ColumnType, index: &str) -> SqlResult<Vec<Vec<u8>>> {
+/// Returns the sorted key parts of all elements that equal an element of `candidates`, or `None` if the index cannot
+/// tell which rows match.
+pub fn search_keys(candidates: &Value, ty: &ColumnType) -> Option<Vec<Vec<u8>>> {
+    let elements = elements(candidates, "").ok()?;
+    // Equal numbers, such as 1 and 1.0, can differ as text or after rounding.
+    let has_one_key = |element: &Json| match (element, ty) {
+        (Json::Numeric(number), ColumnType::Int { .. }) => number.as_f64().fract() == 0.0,
+        (Json::Numeric(_), _) => matches!(ty, ColumnType::Decimal { .. }),
+        _ => true,
+    };
+    // Every array contains the empty array.
+    if elements.is_empty() && !candidates.is_null() || !elements.iter().all(has_one_key) {
+        return None;
+    }
+    let mut keys = element_keys(elements, ty, "").ok()?;
+    keys.sort_unstable();
+    keys.dedup();
+    Some(keys)
+}
+
+/// Returns the elements of a JSON array. A scalar counts as an array of one element.
+fn elements(array: &Value, index: &str) -> SqlResult<Vec<Json>> {
     if array.is_null() {
         return Ok(Vec::new());
     }
-    let elements = match Json::parse_internal(&array.text()).map_err(|_| invalid_value_error(index))? {
+    Ok(match Json::parse_internal(&array.text()).map_err(|_| invalid_value_error(index))? {
         Json::Array(elements) => elements,
+        Json::Object(_) => return Err(SqlError::unsupported("CAST-ing JSON OBJECT type to array")),
         scalar => vec![scalar],
-    };
+    })
+}
+
+/// Encodes each element as a key part.
+fn element_keys(elements: Vec<Json>, ty: &ColumnType, index: &str) -> SqlResult<Vec<Vec<u8>>> {
     let column = ColumnDef::new(index, ty.clone());
     let encode = |element| {
         let (value, mut key) = (convert_element(element, &column, index)?, Vec::new());

@@ -16,9 +16,11 @@ fn is_unicode_varchar(ty: &ColumnType) -> bool {
 }
 
 impl Binder<'_> {
-    /// Handles `column = BINARY 'text'`, and `expression = constant` if a generated column indexes the expression.
+    /// Handles searches in arrays, `column = BINARY 'text'`, and `expression = constant` if a generated column indexes the expression.
     pub(super) fn implied_index_condition(&mut self, condition: &Expr) -> SqlResult<Option<Sql>> {
-        let ExprKind::Binary(BinaryOp::Equal, left, right) = &condition.kind else { return Ok(None) };
+        let ExprKind::Binary(BinaryOp::Equal, left, right) = &condition.kind else {
+            return self.array_index_hint(condition);
+        };
         let (column, value) = match (&left.kind, &right.kind) {
             (ExprKind::Column { .. }, ExprKind::Using(text, charset))
                 if charset == "binary" && matches!(&text.kind, ExprKind::Str(text) if text.is_ascii()) =>

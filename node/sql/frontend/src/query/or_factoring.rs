@@ -96,7 +96,7 @@ fn table_of_literal_equality(part: &Expr) -> Option<&[String]> {
     }
 }
 
-fn combine_all(joined_by: BinaryOp, parts: impl Iterator<Item = Expr>) -> Option<Expr> {
+pub(super) fn combine_all(joined_by: BinaryOp, parts: impl Iterator<Item = Expr>) -> Option<Expr> {
     parts.reduce(|left, right| combine(joined_by, left, right))
 }
 

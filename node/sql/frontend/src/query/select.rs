@@ -309,7 +309,11 @@ impl Binder<'_> {
         let from = Sql::clause("FROM", from.as_ref());
         self.enter_clause("where clause", SelectAliasPriority::No);
         let filter = select.filter.as_ref().filter(|_| !options.unfiltered).map(factor_disjunctions);
-        let filter = self.bind_where_clause(select.from.as_ref(), filter.as_deref())?;
+        let filter = self.bind_where_clause(
+            select.from.as_ref(),
+            filter.as_deref(),
+            context.query.is_some_and(|query| query.limit.is_some()),
+        )?;
 
         let filter = self.add_scan_hint(select, context, filter)?;
         let filter = self.add_match_markers(filter);
@@ -368,8 +372,9 @@ impl Binder<'_> {
         &mut self,
         from: Option<&TableRef>,
         filter: Option<&Expr>,
+        has_limit: bool,
     ) -> SqlResult<Option<Sql>> {
-        let written = filter.map(|filter| self.bind_filter(filter)).transpose()?;
+        let written = filter.map(|filter| self.bind_where_condition(filter, has_limit)).transpose()?;
         let Some(from @ TableRef::Join { .. }) = from else { return Ok(written) };
         let inferred = self.infer_equalities(from, filter)?;
         Ok(match (written, inferred.is_empty()) {

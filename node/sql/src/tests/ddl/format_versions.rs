@@ -4,10 +4,11 @@ use std::thread;
 
 use bytes::Bytes;
 use node_sql_catalog::accounts::AccountName;
+use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::storage::catalog_rows::{
-    account_key, event_key, pending_ddl_range, routine_key, table_key,
+    account_key, decode, event_key, pending_ddl_range, routine_key, table_key,
 };
-use node_sql_catalog::storage::format_versions::{INITIAL, MAX_SUPPORTED};
+use node_sql_catalog::storage::format_versions::{COMPUTED_COLUMNS, INITIAL, MAX_SUPPORTED};
 use node_sql_catalog::storage::row_store::{Key, ReadMode, RowStore, TxnOptions};
 
 use crate::tests::{TestClient, TestServer};
@@ -119,4 +120,19 @@ fn new_formats_are_not_written_while_an_older_instance_runs() {
     let row = row_of(&server, &table_key("test", "s"));
     assert_eq!(row[8], b'{');
     assert!(!String::from_utf8_lossy(&row).contains("Unfilled"));
+}
+
+#[test]
+fn virtual_column_is_added_without_a_rebuild_once_all_instances_can_compute_it() {
+    let results = [COMPUTED_COLUMNS - 1, COMPUTED_COLUMNS].map(|format| {
+        let server = TestServer::with_peer_format(format);
+        let mut client = server.client();
+        client.run("CREATE TABLE t (id INT PRIMARY KEY)");
+        client.run("INSERT INTO t WITH RECURSIVE s (n) AS (SELECT 1 UNION SELECT n + 1 FROM s WHERE n < 500) SELECT n FROM s");
+        let table_id = || decode::<TableDef>(&row_of(&server, &table_key("test", "t"))).expect("a table").id; let before = table_id();
+        client.run("ALTER TABLE t ADD twice INT AS (2 * id)");
+        assert_eq!(table_id() == before, format == COMPUTED_COLUMNS);
+        ["CHECK TABLE t", "CHECKSUM TABLE t", "SELECT SUM(a.twice) FROM t a JOIN t b USING (twice)"].map(|sql| client.rows(sql))
+    });
+    assert_eq!(results[0], results[1]);
 }

@@ -11,14 +11,15 @@ fn create_posts(server: &TestServer) -> TestClient {
     client.run(
         "CREATE TABLE posts (id INT PRIMARY KEY, slug VARCHAR(255), site INT, number INT, sent TINYINT, day DATE,
            state VARCHAR(9), facts JSON, code VARCHAR(20) AS (facts->>'$.code'), KEY (slug(191)), KEY (site, number),
-           KEY (sent), KEY (day), KEY (state, day DESC), KEY (code))",
+           KEY (sent), KEY (day), KEY (state, day DESC), KEY (code),
+           KEY ((CAST(facts->'$.tags' AS UNSIGNED ARRAY))), KEY (site, (CAST(facts->'$.code' AS CHAR(9) ARRAY))))",
     );
     client.run("SET cte_max_recursion_depth = 2000");
     client.run(
         "INSERT INTO posts (id, slug, site, number, sent, day, state, facts)
          WITH RECURSIVE s (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s WHERE n < 1999)
          SELECT n, CONCAT('post-', n), n % 5, n DIV 5, n > 1, DATE '2020-01-01' + INTERVAL n DIV 4 DAY,
-           IF(n % 2, 'new', 'done'), JSON_OBJECT('code', CONCAT('c', n)) FROM s",
+           IF(n % 2, 'new', 'done'), JSON_OBJECT('code', CONCAT('c', n), 'tags', JSON_ARRAY(n, n + 1)) FROM s",
     );
     client
 }
@@ -63,6 +64,17 @@ fn everyday_lookups_read_few_rows() {
         ),
         ("COUNT(*) FROM posts WHERE day > NOW() - INTERVAL [1] HOUR", "0"),
         ("MIN(day), MAX(day) FROM posts", "2020-01-01,2021-05-14"),
+        ("id FROM posts WHERE [8] MEMBER OF (facts->'$.tags')", "7 8"),
+        ("id FROM posts p WHERE site = 4 AND ['c9'] MEMBER OF (p.facts->'$.code')", "9"),
+        ("id FROM posts WHERE JSON_CONTAINS(facts->'$.tags', ['8'])", "7 8"),
+        ("id FROM posts WHERE JSON_OVERLAPS(JSON_ARRAY([8], 9), facts->'$.tags') FOR UPDATE", "7 8 9"),
+        ("id FROM posts p WHERE EXISTS (SELECT * FROM posts WHERE number = p.id AND code = ['c77'])", "15"),
+        (
+            "id FROM posts p WHERE EXISTS (SELECT 1 FROM posts WHERE p.id = number AND sent = [0] LIMIT 1)",
+            "0",
+        ),
+        ("id FROM posts p WHERE id = [7] AND EXISTS (SELECT 1 FROM posts WHERE id = p.id AND sent = 1)", "7"),
+        ("id FROM posts p WHERE EXISTS (SELECT 1 FROM posts WHERE id = p.id AND sent = [0]) LIMIT 1", "0"),
         ("MIN(id), MAX(id) FROM posts", "0,1999"),
         ("MIN(id) FROM posts WHERE sent = [1]", "2"),
         ("DISTINCT site FROM posts", "0 1 2 3 4"),
@@ -157,11 +169,21 @@ const COLUMNS: [(&str, &[&str]); 5] = [
     ("id", &["0", "17", "60", "119"]),
 ];
 
+const ARRAYS: &[&str] =
+    &["NULL", "'[]'", "'[1]'", "'[1, 2, 2]'", "'[3, 2.0]'", "'[2.5]'", "'3'", r#"'["1", 4]'"#];
+
 impl Random {
     fn comparison(&mut self) -> String {
         let (column, values) = *self.pick(&COLUMNS);
         let [x, y] = [(); 2].map(|()| *self.pick(values));
-        match self.below(8) {
+        match self.below(11) {
+            8 => {
+                format!("{} MEMBER OF (j)", self.pick(&["1", "2.00", "2.5", "'1'", "-1", "'x'", "NULL", "a"]))
+            }
+            9 => format!("JSON_{}(j, {})", self.pick(&["CONTAINS", "OVERLAPS"]), self.pick(ARRAYS)),
+            10 => {
+                format!("EXISTS (SELECT 1 FROM @ i WHERE i.{column} = @.{column} AND {})", self.comparison())
+            }
             0 | 1 => format!("{column} IN ({x}, {y})"),
             2 => format!("{column} BETWEEN {x} AND {y}"),
             3 => (*self.pick(&["s LIKE 'a%'", "s LIKE 'ab_'", "s = BINARY 'A'", "a IS NULL", "id % 3 = 0"]))
@@ -218,16 +240,26 @@ fn no_result_depends_on_an_index() {
             format!("{name}{length} {}", random.pick(&["", "DESC"]))
         });
         let definition = format!(
-            "id INT NOT NULL, a INT, b BIGINT UNSIGNED, s VARCHAR(9) COLLATE utf8mb4_{}, d {}",
+            "id INT NOT NULL, a INT, b BIGINT UNSIGNED, s VARCHAR(9) COLLATE utf8mb4_{}, d {}, j JSON",
             random.pick(&["0900_ai_ci", "general_ci", "unicode_ci", "bin", "0900_as_cs"]),
             random.pick(&["DATE", "DATETIME", "TIMESTAMP(3) NULL"]),
         );
-        let keys = format!("PRIMARY KEY (id), KEY ({})", parts.join(", "));
-        clients[0].run(&format!(
-            "CREATE TABLE plain ({definition}, UNIQUE (id)); CREATE TABLE indexed ({definition}, {keys})"
-        ));
+        let keys = format!(
+            "PRIMARY KEY (id), KEY ({}), KEY ({}(CAST(j AS {} ARRAY)))",
+            parts.join(", "),
+            random.pick(&["", "", "a, "]),
+            random.pick(&["UNSIGNED", "DECIMAL(4, 1)", "CHAR(5)"])
+        );
+        clients[0]
+            .run(&format!("CREATE TABLE plain ({definition}); CREATE TABLE indexed ({definition}, {keys})"));
         let rows: Vec<String> = (0..120)
-            .map(|id| format!("({id}, {})", [0, 1, 2, 3].map(|at| *random.pick(COLUMNS[at].1)).join(", ")))
+            .map(|id| {
+                format!(
+                    "({id}, {}, {})",
+                    [0, 1, 2, 3].map(|at| *random.pick(COLUMNS[at].1)).join(", "),
+                    random.pick(ARRAYS)
+                )
+            })
             .collect();
         on_both(&mut clients[0], &format!("INSERT INTO @ VALUES {}", rows.join(", ")));
         for round in 0..100 {
@@ -238,8 +270,9 @@ fn no_result_depends_on_an_index() {
                     on_both(
                         client,
                         &format!(
-                            "UPDATE @ SET {column} = {} WHERE id % {} = 1",
+                            "UPDATE @ SET {column} = {}, j = {} WHERE id % {} = 1",
                             random.pick(values),
+                            random.pick(ARRAYS),
                             5 + random.below(5)
                         ),
                     );

@@ -1,0 +1,79 @@
+//! Computes the virtual columns that stored rows may lack ([`ColumnDef::is_computed_on_read`]).
+
+use std::sync::Arc;
+
+use node_sql_catalog::catalog::{ColumnDef, TableDef};
+use node_sql_catalog::column_conversion::ColumnConverter;
+use node_sql_catalog::plan::{BindParameterSource, Query};
+use node_sql_frontend::translate_for_column;
+use node_sql_types::error::SqlResult;
+use node_sql_types::temporal::AllowedZeroDates;
+use node_sql_types::time_zone::SqlTimeZone;
+use node_sql_types::types::Value;
+
+use crate::connection::{QueryEngine, with_translate_context};
+use crate::dml::{null_replacement, row_in_time_zone};
+use crate::row_expressions::evaluate_on_row;
+
+/// The expressions of a table's computed columns, for one statement.
+pub(crate) struct VirtualColumns {
+    table: Arc<TableDef>,
+    /// By column position.
+    queries: Vec<Option<Query>>,
+    zone: SqlTimeZone,
+}
+
+impl VirtualColumns {
+    pub(crate) fn new(table: &Arc<TableDef>, engine: &QueryEngine) -> SqlResult<Self> {
+        let translate = |column: &ColumnDef| {
+            let Some(by) = column.generated.as_ref().filter(|_| column.is_computed_on_read) else {
+                return Ok(None);
+            };
+            with_translate_context(&engine.context, &engine.schema_view(), |ctx| {
+                translate_for_column(&by.expression, table, Some(column), ctx)
+            })
+            .map(Some)
+        };
+        let queries = table.columns.iter().map(translate).collect::<SqlResult<_>>()?;
+        Ok(Self { table: table.clone(), queries, zone: engine.context.session.lock().variables.zone() })
+    }
+
+    pub(crate) fn compute_all(&self, engine: &QueryEngine, row: &mut [Value]) -> SqlResult<()> {
+        (0..row.len()).try_for_each(|position| self.evaluate(engine, position, row))
+    }
+
+    /// Computes one column and those that it depends on.
+    pub(crate) fn compute(&self, engine: &QueryEngine, position: usize, row: &mut [Value]) -> SqlResult<()> {
+        let mut is_needed = vec![false; row.len()];
+        is_needed[position] = true;
+        // A generated column can refer only to earlier generated columns.
+        for (at, query) in self.queries.iter().enumerate().rev() {
+            for bind in query.iter().flat_map(|query| &query.binds) {
+                if let BindParameterSource::Old(source) = bind {
+                    is_needed[*source] |= is_needed[at];
+                }
+            }
+        }
+        (0..=position).filter(|at| is_needed[*at]).try_for_each(|at| self.evaluate(engine, at, row))
+    }
+
+    /// As in MySQL, the existing rows were not validated, and a value that does not fit is adjusted.
+    fn evaluate(&self, engine: &QueryEngine, position: usize, row: &mut [Value]) -> SqlResult<()> {
+        let Some(query) = &self.queries[position] else { return Ok(()) };
+        let column = &self.table.columns[position];
+        let mut converter = ColumnConverter {
+            strict: false,
+            row: 1,
+            zone: self.zone,
+            zero_dates: AllowedZeroDates::ALL,
+            warn: &mut |_, _| {},
+        };
+        row[position] = match evaluate_on_row(engine, query, &row_in_time_zone(&self.table, row, self.zone))?
+        {
+            Value::Null if column.nullable => Value::Null,
+            Value::Null => null_replacement(column),
+            value => converter.convert(value, column)?,
+        };
+        Ok(())
+    }
+}
