@@ -128,6 +128,9 @@ impl TxnApplyOrder {
     pub fn unapplied_count(&self) -> usize {
         self.streams.values().map(|stream| stream.ahead.len()).sum()
     }
+    pub(crate) fn unapplied_body(&self, txn: TxnId) -> Option<&SharedTxn> {
+        self.streams.get(&txn.stream())?.ahead.get(&txn.seq)?.1.as_ref()
+    }
     pub fn settled(&self, stream: TxnStreamId) -> Seq {
         if self.is_epoch_forgotten(stream) {
             return OVER;

@@ -5,6 +5,9 @@
 //! in transit are not fetched. One request is in flight at a time, and a peer that had nothing useful is
 //! skipped for a while.
 //!
+//! A lagging node still votes, so a commit can exist only on nodes that cannot apply it. A node therefore also asks
+//! each member in turn for the transactions that stay missing although no peer is ahead.
+//!
 //! A large transaction's bulk payload is fetched separately, in fragments, before the transaction can be
 //! used.
 //!
@@ -30,6 +33,10 @@ pub(crate) const RESPONSE_TIMEOUT_MS: Millis = 3_000;
 pub(crate) const PEER_BACKOFF_MS: Millis = 5_000;
 /// How long catch-up must have been impossible before a lagging node discards its state.
 pub(crate) const BEHIND_MIN_MS: Millis = 2_000;
+/// How often a node checks for transactions that stay missing.
+const GAP_CHECK_INTERVAL_MS: Millis = 500;
+/// Approximate size limit of a reply with transactions that are not applied yet.
+const UNAPPLIED_BYTES_MAX: usize = 4 << 20;
 /// How much a node with a full disk fetches into its emergency reserve. Transactions are applied in order, so
 /// without the last few that it refused, the node could not apply the deletions that free its space.
 pub(crate) const RESERVE_FETCH_BYTES_MAX: usize = 8 << 20;
@@ -85,6 +92,9 @@ pub(crate) struct CatchUpTracker {
     pull: Option<PayloadFetch>,
     /// When peers first failed to supply the missed transactions.
     behind_since: Option<Millis>,
+    /// The transactions that were missing at the last check for gaps.
+    gaps: Vec<TxnId>,
+    next_gap_check: Millis,
     next_id: u64,
     /// Bytes fetched since the disk became full, except for transactions that free space.
     pub(crate) reserve_used: usize,
@@ -100,6 +110,8 @@ impl CatchUpTracker {
             in_flight: None,
             pull: None,
             behind_since: None,
+            gaps: Vec::new(),
+            next_gap_check: 0,
             next_id: 1,
             reserve_used: 0,
         }
@@ -209,12 +221,29 @@ impl CatchUpTracker {
             let txns = txns_to_fetch(&view.target, ordering, &mut missing);
             (!txns.is_empty()).then_some((peer, txns))
         };
-        let (peer, txns) = self.peer_progress().filter(usable).find_map(request)?;
+        let found = self.peer_progress().filter(usable).find_map(request);
+        let Some((peer, txns)) = found else { return self.next_gap_fetch(ordering, now) };
         let id = self.next_id;
         self.next_id += 1;
         self.in_flight =
             Some(InFlightFetch { peer, id, requested: txns.clone(), until: now + RESPONSE_TIMEOUT_MS });
         Some((peer, Request::Fetch { id, txns }))
+    }
+    /// Asks the next member for transactions that it may hold without having applied them. An empty reply says
+    /// nothing about its history, so the request is not tracked.
+    fn next_gap_fetch(&mut self, ordering: &TxnApplyOrder, now: Millis) -> Option<PeerRequest> {
+        if now < self.next_gap_check {
+            return None;
+        }
+        self.next_gap_check = now + GAP_CHECK_INTERVAL_MS;
+        let mut txns = std::mem::replace(&mut self.gaps, ordering.missing(FETCH_MAX));
+        txns.retain(|txn| !ordering.is_complete(*txn));
+        let (members, id) = (self.members(), self.next_id);
+        if txns.is_empty() || members.is_empty() {
+            return None;
+        }
+        self.next_id += 1;
+        Some((members[id as usize % members.len()], Request::Fetch { id, txns }))
     }
     /// Handles a fetch response with known outcomes and the bodies of commits. Commits without a body are
     /// ignored. Returns the decisions for the acceptor, and whether the peer had none of the requested
@@ -363,6 +392,17 @@ pub(crate) fn known_outcomes(ordering: &TxnApplyOrder, txns: &[TxnId]) -> Vec<(T
         RecordedTxnOutcome::Unknown => None,
     };
     txns.iter().filter_map(outcome).collect()
+}
+
+/// Returns the requested commits that wait here for an earlier transaction, and so are not in the row store.
+pub(crate) fn unapplied_bodies(ordering: &TxnApplyOrder, txns: &[TxnId]) -> Vec<SharedTxn> {
+    let mut bytes = 0;
+    let fits = |body: &&SharedTxn| {
+        let has_room = bytes < UNAPPLIED_BYTES_MAX;
+        bytes += estimated_encoded_size(&body.writes, &body.checks);
+        has_room
+    };
+    txns.iter().filter_map(|txn| ordering.unapplied_body(*txn)).take_while(fits).cloned().collect()
 }
 
 /// Returns whether this node trusts a peer's records of finished epochs (epoch closures). The peer must be a

@@ -500,6 +500,10 @@ impl StorageStateMachine {
             }
             Request::Fetch { id, txns } => {
                 let known = catch_up::known_outcomes(self.acceptor.ordering(), txns);
+                let bodies = catch_up::unapplied_bodies(self.acceptor.ordering(), txns);
+                if !bodies.is_empty() && txns.first().is_some_and(|first| !self.applied.sees(*first)) {
+                    return self.queue_reply(from, Reply::Fetched { id: *id, known, bodies });
+                }
                 return out.push(StorageAction::Fetch(from, *id, known));
             }
             Request::Readers { txn, late } => {

@@ -108,9 +108,9 @@ impl Simulation {
     pub fn set_wire_version(&mut self, process: ProcessId, version: u8) {
         self.context.versions.insert(process, version);
     }
-    /// Makes every storage node keep all transaction records, so that a restarted node can always catch up.
-    pub fn retain_all_history(&mut self) {
-        self.nodes.iter_mut().for_each(|node| node.rows.retained_max = usize::MAX);
+    /// Sets how many transaction records each storage node keeps for nodes that catch up.
+    pub fn retain_history(&mut self, records: usize) {
+        self.nodes.iter_mut().for_each(|node| node.rows.retained_max = records);
     }
     /// Stops scheduling an instance for this many milliseconds.
     pub fn pause_instance(&mut self, index: usize, milliseconds: u64) {

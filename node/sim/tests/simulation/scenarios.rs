@@ -67,8 +67,7 @@ fn rolling_upgrade_to_next_wire_version() {
             let from = WIRE_OLDEST + (seed * u64::from(WIRE_VERSION - WIRE_OLDEST) / SEEDS) as u8;
             let mut world =
                 Simulation::with_wire_version(seed, SimConfig::fault_free(nodes, instances, mode), from);
-            // With a history of a few dozen transactions, consecutive restarts can leave every node with a gap.
-            world.retain_all_history();
+
             assert!(world.wait_for_commits(5_000), "it begins");
             replace_storage_nodes(&mut world, nodes, WIRE_VERSION);
             let goes_back = seed % 4 >= 2;
@@ -84,6 +83,27 @@ fn rolling_upgrade_to_next_wire_version() {
             }
             world.run_for(1_000);
             assert_eq!(world.is_purging(), could_purge || !goes_back);
+            world.finish();
+        }
+    }
+}
+
+/// Two nodes miss more than their peers retain. The third then misses commits that they accept but cannot apply.
+#[test]
+fn commits_are_fetched_from_nodes_that_cannot_apply_them() {
+    for seed in 0..SEEDS {
+        for mode in [ClusterMode::SingleMaster, ClusterMode::MultiMaster] {
+            println!("seed {seed}, {mode:?}");
+            let mut world = Simulation::new(seed, SimConfig::fault_free(3, 2, mode));
+            world.retain_history(5);
+            assert!(world.wait_for_commits(5_000), "it begins");
+            for node in 0..3 {
+                world.crash_node(node, false);
+                world.run_for(600);
+                world.start_node(node);
+                world.run_for(200);
+            }
+            world.retain_history(usize::MAX);
             world.finish();
         }
     }
