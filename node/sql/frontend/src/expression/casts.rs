@@ -121,6 +121,16 @@ impl Binder<'_> {
             return Ok(TypedExpr::new(sql!("json_made_of({})", document), ColumnType::Json));
         }
         let ty = &self.resolve_cast_type(ty);
+        if value.is_parameter() && type_class(&value.ty).is_temporal() && type_class(ty) == TypeClass::Text {
+            // Unlike a string function, CAST shows a bound time's fraction only if it has one.
+            let text = sql!(
+                "iif(substr({},-7)='.000000',substr({},-7,-19),{})",
+                value.sql(),
+                value.sql(),
+                value.sql()
+            );
+            return Ok(TypedExpr::new(text, varchar(26, self.input.collation)).cast(ty));
+        }
         let cast = value.cast(ty);
         // Without an explicit length, the result has the maximum length of the operand.
         let ty = match ty {

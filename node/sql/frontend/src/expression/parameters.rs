@@ -247,6 +247,9 @@ impl Binder<'_> {
         let (untyped, typed): (Vec<&Expr>, Vec<&Expr>) =
             operands.iter().partition(|operand| self.untyped_parameters(operand).is_some());
         let mut sources = Vec::new();
+        // In COALESCE and CASE, a leading NULL makes the parameters strings.
+        let has_leading_null = source_count > 1 && typed.first().is_some_and(|it| it.kind == ExprKind::Null);
+        let source_count = if has_leading_null { 0 } else { source_count };
         let typed = typed.into_iter().filter(|operand| !untyped.is_empty() && operand.kind != ExprKind::Null);
         for source in typed.take(source_count) {
             let operand_count = self.operands.len();
