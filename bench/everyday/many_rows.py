@@ -160,7 +160,7 @@ def create_posts(server: Server, count: int) -> Connection:
         connection,
         """CREATE TABLE posts (id INT PRIMARY KEY, slug VARCHAR(255), author VARCHAR(40), site INT,
         number INT, sent TINYINT, attrs JSON, title VARCHAR(200), KEY (slug(191)), KEY (author), KEY (site, number),
-        KEY (sent), KEY ((CAST(attrs->>'$.ref' AS UNSIGNED))), KEY ((CAST(attrs->'$.ref' AS UNSIGNED ARRAY))),
+        KEY (sent), KEY ((CAST(attrs->>'$.ref' AS UNSIGNED))), KEY ((CAST(attrs->'$.tags' AS UNSIGNED ARRAY))),
         FULLTEXT (title))""",
     )
     generator = random.Random(3)
@@ -172,7 +172,7 @@ def create_posts(server: Server, count: int) -> Connection:
             n % 5,
             n // 5,
             int(n % (count // 10) > 0),
-            f'{{"ref": {n}}}',
+            f'{{"ref": {n}, "tags": [{n}]}}',
             " ".join(generator.choices(WORDS, k=3)) + f" tag{n // 10}",
         )
         for n in range(count)
@@ -194,7 +194,7 @@ def lookups(server: Server) -> Iterator[Step]:
         ("LIKE 'prefix%'", "WHERE author LIKE '{word}{n}%'"),
         ("rare flag value", "WHERE sent = 0"),
         ("functional index", "WHERE CAST(attrs->>'$.ref' AS UNSIGNED) = {n}"),
-        ("multi-valued index", "WHERE {n} MEMBER OF (attrs->'$.ref')"),
+        ("multi-valued index", "WHERE {n} MEMBER OF (attrs->'$.tags')"),
         ("selective EXISTS", "p WHERE EXISTS (SELECT 1 FROM posts WHERE number = p.id AND author = '{word}{n}')"),
         ("full-text", "WHERE MATCH (title) AGAINST ('tag{tenth}')"),
         ("OR of two indexes", "WHERE id = {n} OR author = '{word}{n}'"),
