@@ -57,7 +57,8 @@ impl Engine {
         // A tiny cache would evict the first rows before they are read.
         let mut missing: Vec<&Key> =
             keys.filter(|key| !cache.contains(key)).take(budget / POINT_BYTES as usize).collect();
-        let has_room = cache.stats().bytes + 2 * missing.len() * POINT_BYTES as usize <= budget;
+        // Eviction frees whole fetches, so even a full cache usually has a little room.
+        let has_room = cache.stats().bytes + 2 * missing.len() * POINT_BYTES as usize <= budget - budget / 8;
         drop(cache);
         missing.sort();
         missing.dedup();

@@ -17,7 +17,7 @@ use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::context::{InstanceState, SessionContext};
 use node_sql_catalog::performance_schema::StatementTableIo;
 use node_sql_catalog::plan::{IsolationLevel, TableAccess, utc_column_name};
-use node_sql_catalog::storage::encoding::{Cell, backfilled_value};
+use node_sql_catalog::storage::encoding::{Cell, ROW_INDEX, backfilled_value, index_range};
 use node_sql_catalog::storage::row_store::{ReadMode, RowStore, StoreTxn};
 use node_sql_functions::{MIN_SHARED_BYTES, set_large_result};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -184,6 +184,9 @@ impl VirtualTableModule {
     /// Returns the table's estimated row count.
     pub(crate) fn estimated_rows(&self) -> usize {
         self.instance.statistics.get(&self.table, &*self.store).rows_for_planning() as usize
+    }
+    pub(crate) fn is_cached(&self) -> bool {
+        self.store.is_cached(&index_range(self.table.id, ROW_INDEX))
     }
 }
 

@@ -16,6 +16,8 @@ use crate::access_path::{AccessPath, HashJoinKey};
 const RESTART_COST: usize = 4;
 /// Cost of fetching the row of an index entry, in scanned rows.
 const INDEX_FETCH_COST: usize = 4;
+/// How many times more such a fetch costs if the table is not cached.
+const UNCACHED_FETCH_FACTOR: usize = 10;
 /// Cost of reading a row and copying it into the hash table, in scanned rows.
 const HASH_BUILD_COST: usize = 2;
 /// The accumulated cost of scan restarts at which building a hash table is first considered.
@@ -83,8 +85,11 @@ impl TableScan {
                 if spent < repeated.next_check_cost {
                     return Ok(false);
                 }
-                repeated.next_check_cost =
-                    (self.module.estimated_rows().saturating_mul(HASH_BUILD_COST)).max(spent / 2);
+                let build_cost = self.module.estimated_rows().saturating_mul(HASH_BUILD_COST);
+                let uncached_limit = build_cost / UNCACHED_FETCH_FACTOR;
+                let may_be_uncached =
+                    row == INDEX_FETCH_COST && (spent < uncached_limit || !self.module.is_cached());
+                repeated.next_check_cost = if may_be_uncached { uncached_limit } else { build_cost };
                 if spent >= repeated.next_check_cost {
                     let found = self.build_hash_table(path, &label(), stopped)?;
                     self.uses_hash_table = matches!(found, HashTableState::Built(_));

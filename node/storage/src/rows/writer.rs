@@ -254,7 +254,7 @@ impl RowWriter {
         while bytes < HUGE_TABLE_BYTES && !complete {
             let part = next_batch()?;
             complete = part.is_empty();
-            let mut batch = self.store.db.batch();
+            let (mut batch, mut lookup) = (self.store.db.batch(), SortedLookup::new(&self.store));
             for write in part {
                 if !storable::is_storable(&write) || write.key <= *last {
                     quarantine.add_unstorable_write(txn, &write.key);
@@ -265,7 +265,7 @@ impl RowWriter {
                 let stored = if write.base.is_some() && !is_purge_floor_version(write.base)
                     || self.store.memtable.is_copying()
                 {
-                    self.read_latest(&write.key)?
+                    lookup.find(&write.key)?
                 } else {
                     None
                 };
