@@ -1,6 +1,6 @@
 //! Computes the keys and key ranges that an access path reads for the values of one execution.
 
-use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::catalog::{IndexDef, TableDef};
 use node_sql_catalog::column_conversion::{integer_value, rounded_integer};
 use node_sql_catalog::schema::multi_valued::search_keys;
 use node_sql_catalog::storage::encoding::{
@@ -138,6 +138,24 @@ pub(crate) fn keys_and_ranges_to_read(
     let Some(index) = table.indexes.get(usize::from(path.index)) else {
         return vec![KeyOrRange::Range(index_range(table.id, ROW_INDEX))];
     };
+    let element_keys = array_element_keys(table, index, *path, arguments);
+    if path.searches_array && element_keys.is_none() {
+        *path = AccessPath { index: ROWS_BY_HIDDEN_KEY, equal: 0, searches_array: false, ..*path };
+        return vec![KeyOrRange::Range(index_range(table.id, ROW_INDEX))];
+    }
+
+    /// Returns the key parts that a search in a multi-valued index looks for, unless it has to scan the table.
+    fn array_element_keys(
+        table: &TableDef,
+        index: &IndexDef,
+        path: AccessPath,
+        arguments: &[ScanConstraintValue],
+    ) -> Option<Vec<Vec<u8>>> {
+        let part = path.searches_array.then(|| usize::from(path.equal) - 1)?;
+        let ScanConstraintValue::One(candidates) = &arguments[part] else { return None };
+        search_keys(candidates, table.columns[index.columns[part]].array_element.as_ref()?)
+    }
+
     let part_at = |position: usize| KeyPart {
         ty: &table.columns[index.columns[position]].ty,
         length: index.prefix_length(position),
@@ -146,18 +164,16 @@ pub(crate) fn keys_and_ranges_to_read(
     let mut prefixes = vec![index_prefix(table.id, if index.primary { ROW_INDEX } else { index.id })];
     for (position, argument) in (0..path.equal).zip(arguments) {
         let (part, nullable) = (part_at(position.into()), path.null_mask >> position & 1 == 1);
-        if let (Some(ty), ScanConstraintValue::One(candidates)) =
-            (&table.columns[index.columns[usize::from(position)]].array_element, argument)
-        {
-            let Some(keys) = search_keys(candidates, ty)
-                .filter(|keys| prefixes.len() == 1 || prefixes.len() * keys.len() <= COMBINATIONS_MAX)
-            else {
-                *path = AccessPath { index: ROWS_BY_HIDDEN_KEY, equal: 0, searches_array: false, ..*path };
-                return vec![KeyOrRange::Range(index_range(table.id, ROW_INDEX))];
-            };
-            let keys =
-                prefixes.iter().flat_map(|prefix| keys.iter().map(move |key| [&prefix[..], key].concat()));
-            return keys.map(|key| KeyOrRange::Range(prefix_range(key))).collect();
+        if let Some(keys) = element_keys.as_ref().filter(|_| position + 1 == path.equal) {
+            if prefixes.len() > 1 && prefixes.len() * keys.len() > COMBINATIONS_MAX {
+                path.equal = position;
+                break;
+            }
+            prefixes = prefixes
+                .iter()
+                .flat_map(|prefix| keys.iter().map(move |key| [&prefix[..], key].concat()))
+                .collect();
+            continue;
         }
         let values = match argument {
             ScanConstraintValue::One(value) if part.length.is_none() => {

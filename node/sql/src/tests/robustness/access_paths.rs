@@ -247,7 +247,7 @@ fn no_result_depends_on_an_index() {
         let keys = format!(
             "PRIMARY KEY (id), KEY ({}), KEY ({}(CAST(j AS {} ARRAY)))",
             parts.join(", "),
-            random.pick(&["", "", "a, "]),
+            random.pick(&["", "", "a, ", "s(2), "]),
             random.pick(&["UNSIGNED", "DECIMAL(4, 1)", "CHAR(5)"])
         );
         clients[0]
