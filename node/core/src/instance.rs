@@ -448,6 +448,8 @@ impl<A: ReplyHandleTypes> InstanceStateMachine<A> {
                     self.lose_writer_slot("a storage node reports that another writer has taken over", out)
                 }
                 CoordinatorAction::NodeUnable(node, reason) => {
+                    // The node will get the transaction from its peers later, and a read would wait for that.
+                    self.links.mark_slow(node, self.now);
                     if self.refusals.unable(node, &reason, self.now) {
                         let details = format!("{reason} (reported by node {})", node.0);
                         out.push(InstanceAction::Log(

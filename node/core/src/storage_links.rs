@@ -192,7 +192,7 @@ impl StorageLinks {
         };
         self.live_nodes(usize::from(next.0)).find(prompt).or(Some(next))
     }
-    /// Records that the node did not answer a read in time.
+    /// Makes reads avoid the node for a while.
     pub(crate) fn mark_slow(&mut self, node: StorageId, now: Millis) {
         if let Some(link) = &mut self.links[usize::from(node.0)] {
             link.slow_until = now + SLOW_NODE_PENALTY_MS;
