@@ -262,9 +262,14 @@ impl TableScan {
         self.at = 0;
         let module = self.module.clone();
         let mut slot = module.slot.lock();
+        let verifies_definition =
+            slot.scans_verify_definitions && self.mode == ReadMode::Snapshot && self.read == 0;
         let for_update = self.mode == ReadMode::Update && !self.locking.is_dml_target;
         let txn =
             slot.txn.as_mut().ok_or_else(|| SqlError::internal("a table was read outside a transaction"))?;
+        if verifies_definition {
+            self.verify_definition_in_snapshot(&mut **txn)?;
+        }
         while self.rows.is_empty() && self.remaining_rows > 0 {
             let Some(span) = self.spans.pop_front() else { break };
             match self.mode {

@@ -530,6 +530,7 @@ impl Session {
         {
             let mut slot = self.slot.lock();
             (slot.zone, slot.read_only) = (zone, read_only);
+            slot.scans_verify_definitions = false;
             slot.is_local_only = self.own_store.has_used_local_tables() && !self.store.is_writable();
         }
         let is_caught_up = std::mem::take(&mut self.is_caught_up);

@@ -59,6 +59,8 @@ pub(crate) struct SessionTxnState {
     pub(crate) is_nested_expression: bool,
     /// Whether the running query has a LIMIT.
     pub(crate) has_limit: bool,
+    /// Whether each scan of the snapshot must check that the snapshot has the planned table definition.
+    pub(crate) scans_verify_definitions: bool,
     pub(crate) search: DmlSearch,
     /// The transaction is READ ONLY, which also applies to stored functions.
     pub(crate) read_only: bool,
@@ -87,6 +89,11 @@ pub(crate) enum SourceReads {
 }
 
 impl SessionTxnState {
+    /// Returns whether the isolation level is READ COMMITTED or lower.
+    pub(crate) fn is_read_committed(&self) -> bool {
+        matches!(self.isolation, IsolationLevel::ReadCommitted | IsolationLevel::ReadUncommitted)
+    }
+
     /// Returns the read mode for a kind of table access at the current isolation level.
     pub(crate) fn mode(&self, access: TableAccess) -> ReadMode {
         use IsolationLevel::{RepeatableRead, Serializable};

@@ -1,7 +1,7 @@
 //! Locking reads, which see the latest committed rows and take the locks that InnoDB would take.
 
 use node_sql_catalog::catalog::{IndexDef, TableDef};
-use node_sql_catalog::plan::{IsolationLevel, TableAccess};
+use node_sql_catalog::plan::TableAccess;
 use node_sql_catalog::storage::encoding::{decode_row, index_entries, prefix_successor};
 use node_sql_catalog::storage::row_store::{GapLockKind, Key, KeyRange, ReadMode, StoreError, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -35,8 +35,7 @@ pub(super) struct LockingScan {
 
 impl LockingScan {
     pub(super) fn new(state: &mut SessionTxnState, module: &VirtualTableModule, path: AccessPath) -> Self {
-        let is_read_committed =
-            matches!(state.isolation, IsolationLevel::ReadCommitted | IsolationLevel::ReadUncommitted);
+        let is_read_committed = state.is_read_committed();
         let is_dml_target =
             module.access == TableAccess::Update && state.search.tables.contains(&module.table.id);
         if is_dml_target {

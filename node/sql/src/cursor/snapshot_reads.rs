@@ -4,9 +4,11 @@ use std::collections::{BTreeSet, HashSet};
 
 use bytes::Bytes;
 use node_sql_catalog::catalog::{IndexDef, TableDef};
+use node_sql_catalog::plan::TableAccess;
+use node_sql_catalog::storage::catalog_rows::{definition_key, matches_table_version};
 use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_entries, index_range};
 use node_sql_catalog::storage::row_store::{Key, KeyRange, ReadMode, StoreTxn};
-use node_sql_types::error::SqlResult;
+use node_sql_types::error::{SqlError, SqlResult};
 
 use super::{TableScan, range_after};
 use crate::access_path::KeyOrRange;
@@ -68,6 +70,20 @@ struct EntryBatch {
 }
 
 impl TableScan {
+    pub(super) fn verify_definition_in_snapshot(&self, txn: &mut dyn StoreTxn) -> SqlResult<()> {
+        let table = &self.module.table;
+        if table.temporary.is_some()
+            || txn
+                .get(&definition_key(table), ReadMode::Snapshot)?
+                .is_some_and(|row| matches_table_version(&row, table))
+        {
+            return Ok(());
+        }
+        // A query may already have sent a part of its result.
+        let error = SqlError::stale_definition();
+        Err(if self.module.access == TableAccess::DmlSource { error } else { error.without_retry() })
+    }
+
     pub(super) fn read_snapshot(
         &mut self,
         table: &TableDef,

@@ -319,10 +319,17 @@ impl Session {
         {
             return Ok(());
         }
+        // A statement that waits for a lock first takes its snapshot afterwards, so this check must not take it.
+        let defers_snapshot = {
+            let mut slot = self.slot.lock();
+            slot.scans_verify_definitions = (settled || slot.is_read_committed())
+                && query.tables.iter().any(|used| slot.mode(used.access) != ReadMode::Snapshot);
+            slot.scans_verify_definitions
+        };
         for used in query.tables.iter().filter(|used| used.table.id != 0 && used.table.temporary.is_none()) {
             let key = definition_key(&used.table);
             let mode = match self.slot.lock().mode(used.access) {
-                ReadMode::Snapshot => ReadMode::Snapshot,
+                ReadMode::Snapshot if !defers_snapshot => ReadMode::Snapshot,
                 _ => ReadMode::Latest,
             };
             let row = with_txn(&self.slot, |txn| txn.get(&key, mode))?;
