@@ -612,7 +612,8 @@ impl StorageStateMachine {
             Request::Propose(txn) if !self.acceptor.has_undecided_state(txn.id) => {
                 let exempt =
                     self.write_error.is_some() && self.space.reserve_available && frees_space(&txn.writes);
-                self.proposal_refusal_reason_given(self.write_error.as_ref().filter(|_| !exempt))
+                let fills_gap = self.acceptor.ordering().committed().sees(txn.id);
+                self.proposal_refusal_reason_given(self.write_error.as_ref().filter(|_| !exempt), fills_gap)
             }
             _ => self.vote_refusal_reason(),
         }
@@ -654,10 +655,11 @@ impl StorageStateMachine {
 
     /// Returns why this node currently refuses proposals, if it does.
     pub fn proposal_refusal_reason(&self) -> Option<String> {
-        self.proposal_refusal_reason_given(self.write_error.as_ref())
+        self.proposal_refusal_reason_given(self.write_error.as_ref(), false)
     }
 
-    fn proposal_refusal_reason_given(&self, write_error: Option<&String>) -> Option<String> {
+    /// `fills_gap` says that later commits wait for the proposal, so that this node cannot catch up without it.
+    fn proposal_refusal_reason_given(&self, write_error: Option<&String>, fills_gap: bool) -> Option<String> {
         let (id, limit) = (self.disk.id.0, self.limits.undecided_max);
         let crowded = || {
             (self.acceptor.undecided_count() >= limit).then(|| {
@@ -667,7 +669,7 @@ impl StorageStateMachine {
             })
         };
         let behind = || {
-            self.acceptor.is_behind(self.limits.ahead_large_max).then(|| {
+            (!fills_gap && self.acceptor.is_behind(self.limits.ahead_large_max)).then(|| {
                 format!("storage node {id}: writes are refused until it has caught up on missed transactions")
             })
         };

@@ -258,6 +258,12 @@ fn node_with_a_gap_before_large_transactions_votes_after_catch_up() {
     written(&mut machine, Ok(None));
     let actions = run_batch(&mut machine, 1, 0, vec![propose(4)]);
     assert!(matches!(replies(&actions)[..], [Reply::Unable { .. }]), "{actions:?}");
+    run_batch(&mut machine, 1, 0, vec![propose(1)]);
+    let actions = written(&mut machine, Ok(None));
+    assert!(
+        matches!(replies(&actions)[..], [Reply::Voted { .. }]),
+        "the missing one is refused: {actions:?}"
+    );
     run_batch(&mut machine, 2, 0, vec![large(1)]);
     written(&mut machine, Ok(None));
     run_batch(&mut machine, 3, 0, vec![propose(4)]);
