@@ -144,18 +144,6 @@ pub(crate) fn keys_and_ranges_to_read(
         return vec![KeyOrRange::Range(index_range(table.id, ROW_INDEX))];
     }
 
-    /// Returns the key parts that a search in a multi-valued index looks for, unless it has to scan the table.
-    fn array_element_keys(
-        table: &TableDef,
-        index: &IndexDef,
-        path: AccessPath,
-        arguments: &[ScanConstraintValue],
-    ) -> Option<Vec<Vec<u8>>> {
-        let part = path.searches_array.then(|| usize::from(path.equal) - 1)?;
-        let ScanConstraintValue::One(candidates) = &arguments[part] else { return None };
-        search_keys(candidates, table.columns[index.columns[part]].array_element.as_ref()?)
-    }
-
     let part_at = |position: usize| KeyPart {
         ty: &table.columns[index.columns[position]].ty,
         length: index.prefix_length(position),
@@ -223,6 +211,18 @@ pub(crate) fn keys_and_ranges_to_read(
         Some(if has_groups { KeyOrRange::Groups(range, 0) } else { KeyOrRange::Range(range) })
     };
     prefixes.into_iter().filter_map(span).collect()
+}
+
+/// Returns the key parts that a search in a multi-valued index looks for, unless it has to scan the table.
+fn array_element_keys(
+    table: &TableDef,
+    index: &IndexDef,
+    path: AccessPath,
+    arguments: &[ScanConstraintValue],
+) -> Option<Vec<Vec<u8>>> {
+    let part = path.searches_array.then(|| usize::from(path.equal) - 1)?;
+    let ScanConstraintValue::One(candidates) = &arguments[part] else { return None };
+    search_keys(candidates, table.columns[index.columns[part]].array_element.as_ref()?)
 }
 
 /// A column of an index, and the time zone of the values that it is compared with.

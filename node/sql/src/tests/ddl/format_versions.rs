@@ -129,7 +129,8 @@ fn virtual_column_is_added_without_a_rebuild_once_all_instances_can_compute_it()
         let mut client = server.client();
         client.run("CREATE TABLE t (id INT PRIMARY KEY)");
         client.run("INSERT INTO t WITH RECURSIVE s (n) AS (SELECT 1 UNION SELECT n + 1 FROM s WHERE n < 500) SELECT n FROM s");
-        let table_id = || decode::<TableDef>(&row_of(&server, &table_key("test", "t"))).expect("a table").id; let before = table_id();
+        let table_id = || decode::<TableDef>(&row_of(&server, &table_key("test", "t"))).expect("a table").id;
+        let before = table_id();
         client.run("ALTER TABLE t ADD twice INT AS (2 * id)");
         assert_eq!(table_id() == before, format == COMPUTED_COLUMNS);
         ["CHECK TABLE t", "CHECKSUM TABLE t", "SELECT SUM(a.twice) FROM t a JOIN t b USING (twice)"].map(|sql| client.rows(sql))
