@@ -526,8 +526,11 @@ fn store_error(action: &'static str, path: &Path) -> impl Fn(fjall::Error) -> Ro
 }
 
 fn decode<T: Wire>(what: &'static str, value: &[u8]) -> Result<T, RowStoreError> {
-    T::get(&mut WireReader::new(Bytes::copy_from_slice(value)))
-        .map_err(|source| RowStoreError::Decode { what, source })
+    decode_shared(what, Bytes::copy_from_slice(value))
+}
+
+fn decode_shared<T: Wire>(what: &'static str, value: Bytes) -> Result<T, RowStoreError> {
+    T::get(&mut WireReader::new(value)).map_err(|source| RowStoreError::Decode { what, source })
 }
 
 /// Returns the options for creating a keyspace. An existing keyspace keeps its original options.

@@ -1,12 +1,16 @@
 //! Ordered range scans that merge the memtable and the LSM tree.
 
-use bytes::Bytes;
+use bytes::BytesMut;
 use fjall::{Readable, Snapshot};
 use node_core::ids::{Height, Key, KeyVersion, TxnId, VersionVector};
+use node_core::storable::is_key_storable;
 use node_core::wire::{RowVersion, RowVersions};
 
 use super::memtable::{MemtableRange, VersionChain};
-use super::{RowStore, RowStoreError, decode, keys};
+use super::{RowStore, RowStoreError, decode, decode_shared, keys};
+
+/// The size of the allocations that consecutive scanned rows share.
+const ROW_BUFFER_BYTES: usize = 8 << 10;
 
 /// A cursor over a key range.
 pub(super) struct RangeScan<'a> {
@@ -26,6 +30,7 @@ pub(super) struct RangeScan<'a> {
     memory: std::iter::Peekable<std::vec::IntoIter<(Key, VersionChain)>>,
     stored: Option<fjall::Iter>,
     next_stored: Option<(Key, RowVersion)>,
+    row_buffer: BytesMut,
 }
 
 /// A scanned row with the versions found so far, newest first.
@@ -63,7 +68,18 @@ impl RowStore {
             (None, _) => (start, end.as_ref()),
         };
         let range = keys::clamp_range(from, to.map(|to| &to[..]));
-        let stored = range.map(|range| snapshot.range::<&[u8], _>(&self.latest, range));
+        // A range must seek in every SSTable that overlaps it, whereas a single key can use their Bloom filters.
+        let is_single_key =
+            to.and_then(|to| to.strip_suffix(&[0])) == Some(&from[..]) && is_key_storable(from);
+        let (stored, next_stored) = if is_single_key {
+            let value = snapshot.get(&self.latest, from).map_err(self.store_error("read"))?;
+            (
+                None,
+                value.map(|value| decode("row", &value)).transpose()?.map(|version| (from.clone(), version)),
+            )
+        } else {
+            (range.map(|range| snapshot.range::<&[u8], _>(&self.latest, range)), None)
+        };
         let memory = rows.into_iter().peekable();
         let mut scan = RangeScan {
             store: self,
@@ -76,7 +92,8 @@ impl RowStore {
             reverse,
             memory,
             stored,
-            next_stored: None,
+            next_stored,
+            row_buffer: BytesMut::new(),
         };
         scan.advance()?;
         Ok(scan)
@@ -85,15 +102,20 @@ impl RowStore {
 
 impl RangeScan<'_> {
     fn advance(&mut self) -> Result<(), RowStoreError> {
-        let next = match &mut self.stored {
-            Some(stored) if self.reverse => stored.next_back(),
-            Some(stored) => stored.next(),
-            None => None,
-        };
+        let Some(stored) = &mut self.stored else { return Ok(()) };
+        let next = if self.reverse { stored.next_back() } else { stored.next() };
         self.next_stored = match next {
             Some(guard) => {
                 let (key, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
-                Some((Bytes::copy_from_slice(&key), decode("row", &value)?))
+                let length = key.len() + value.len();
+                if self.row_buffer.capacity() < length {
+                    self.row_buffer = BytesMut::with_capacity(length.max(ROW_BUFFER_BYTES));
+                }
+                let [key, value] = [key, value].map(|part| {
+                    self.row_buffer.extend_from_slice(&part);
+                    self.row_buffer.split().freeze()
+                });
+                Some((key, decode_shared("row", value)?))
             }
             None => None,
         };
@@ -112,7 +134,7 @@ impl RangeScan<'_> {
             let key = first.clone();
             let mut versions = match self.memory.next_if(|(next, _)| *next == key) {
                 Some((_, chain)) => chain.into_vec(),
-                None => Vec::new(),
+                None => Vec::with_capacity(1),
             };
             if let Some((_, stored)) = self.next_stored.take_if(|(next, _)| *next == key) {
                 if self.dropping.as_ref().is_some_and(|(first, last)| (first..=last).contains(&&key)) {
