@@ -311,9 +311,11 @@ impl Session {
     /// just changed a table, or if the snapshot predates a schema change, in which case a new index has no
     /// entries.
     fn verify_table_definitions_current(&self, query: &Query) -> SqlResult<()> {
-        let now = self.store.catalog_version();
-        let settled = now == self.catalog_at_plan && now == self.transaction.catalog_at_begin;
-        if settled
+        let is_settled = || {
+            let now = self.store.catalog_version();
+            now == self.catalog_at_plan && now == self.transaction.catalog_at_begin
+        };
+        if is_settled()
             && self.context.session.lock().variables.required_read_freshness(self.has_forwarded_write)
                 == ReadFreshness::Local
         {
@@ -322,16 +324,26 @@ impl Session {
         // A statement that waits for a lock first takes its snapshot afterwards, so this check must not take it.
         let defers_snapshot = {
             let mut slot = self.slot.lock();
-            slot.scans_verify_definitions = (settled || slot.is_read_committed())
-                && query.tables.iter().any(|used| slot.mode(used.access) != ReadMode::Snapshot);
+            slot.scans_verify_definitions =
+                query.tables.iter().any(|used| slot.mode(used.access) != ReadMode::Snapshot);
             slot.scans_verify_definitions
         };
-        for used in query.tables.iter().filter(|used| used.table.id != 0 && used.table.temporary.is_none()) {
+        let mut stored = query
+            .tables
+            .iter()
+            .filter(|used| used.table.id != 0 && used.table.temporary.is_none())
+            .peekable();
+        if !defers_snapshot && stored.peek().is_some() {
+            // The catalog version counts every change that an existing snapshot shows.
+            with_txn(&self.slot, |txn| txn.take_snapshot())?;
+            if is_settled() {
+                return Ok(());
+            }
+        }
+        let mode = if defers_snapshot { ReadMode::Latest } else { ReadMode::Snapshot };
+        for used in stored {
             let key = definition_key(&used.table);
-            let mode = match self.slot.lock().mode(used.access) {
-                ReadMode::Snapshot if !defers_snapshot => ReadMode::Snapshot,
-                _ => ReadMode::Latest,
-            };
+
             let row = with_txn(&self.slot, |txn| txn.get(&key, mode))?;
             if !row.is_some_and(|row| matches_table_version(&row, &used.table)) {
                 return Err(SqlError::stale_definition());
