@@ -19,7 +19,7 @@ use node_sql_catalog::column_conversion::{
     ColumnConverter, auto_increment_value, implicit_default, invalid_enum_value, parse_default_literal,
 };
 use node_sql_catalog::context::WarningLevel;
-use node_sql_catalog::plan::{InsertKind, Statement, ViewOrPartitionChecks};
+use node_sql_catalog::plan::{BindParameterSource, InsertKind, Query, Statement, ViewOrPartitionChecks};
 use node_sql_catalog::session::table_locks::MetadataLockMode;
 use node_sql_catalog::storage::catalog_rows::{definition_key, matches_table_version};
 use node_sql_catalog::storage::row_store::{Key, LockWait, ReadMode, RowStore};
@@ -386,6 +386,23 @@ impl<'a> DmlExecutor<'a> {
             }
         };
         body(rules.as_deref())
+    }
+
+    /// Computes the virtual columns of `row` that a query reads as old values, and fails if one of them does.
+    fn compute_columns_read_by(
+        &self,
+        query: &Query,
+        table: &Arc<TableDef>,
+        row: &mut [Value],
+    ) -> SqlResult<()> {
+        self.with_row_expressions(table, |rules| {
+            query.binds.iter().try_for_each(|bind| match (bind, rules) {
+                (BindParameterSource::Old(at), Some(rules)) if table.columns[*at].is_computed_on_read => {
+                    rules.virtual_columns.compute(self.engine, *at, row)
+                }
+                _ => Ok(()),
+            })
+        })
     }
 
     /// Locks a row that the statement changes, and returns its latest version with all virtual columns.

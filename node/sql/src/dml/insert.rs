@@ -439,9 +439,10 @@ impl DmlExecutor<'_> {
         row: &[Value],
         state: &mut InsertState,
     ) -> SqlResult<()> {
-        let Some(old) = self.read_old_row(&insert.table, &duplicate.row_key)? else {
+        let Some(mut old) = self.read_old_row(&insert.table, &duplicate.row_key)? else {
             return Err(duplicate.error.clone());
         };
+        self.compute_columns_read_by(&on_duplicate.values, &insert.table, &mut old)?;
         let (shown, given) = (
             row_in_time_zone(&insert.table, &old, self.zone),
             row_in_time_zone(&insert.table, row, self.zone),
