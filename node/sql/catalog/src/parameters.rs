@@ -10,7 +10,8 @@ use node_sql_types::charset::Charset;
 use node_sql_types::collation::is_like_prefix_char;
 use node_sql_types::numeric_order::{decimal_parts, parse_leading_double};
 use node_sql_types::temporal::{
-    AllowedZeroDates, DateTime, format_time, pad_date_number, parse_datetime, parse_time, parse_zero_date,
+    AllowedZeroDates, DateTime, MAX_TIME_MICROS, format_time, pad_date_number, parse_datetime, parse_time,
+    parse_zero_date,
 };
 use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
 use node_sql_types::types::Value;
@@ -31,6 +32,8 @@ pub enum ParameterType {
     #[default]
     Text,
     Bytes,
+    /// Like `Unsigned`, but a string is never read as a decimal. No value has this type.
+    BitOrYear,
 }
 
 /// What a parameter's context says about its type.
@@ -59,8 +62,10 @@ pub enum ParameterBinding {
     AsPrepared,
     /// The value has this type instead.
     Retyped(ParameterType),
-    /// The value is a string that is not a valid number. The plan casts it to this type, with a warning.
+    /// The value is not valid for this type. The plan casts it, with a warning, unless it is used as a string.
     CastTo(ParameterType),
+    /// The value is a TIME where a date is expected. It gets the zero date.
+    TimeWithoutDate,
     /// The value is a pattern that does not start with a wildcard.
     PrefixPattern,
     /// The value is not allowed in its context.
@@ -102,10 +107,11 @@ impl ParameterType {
             || matches!(actual, Self::Text | Self::Bytes)
             || match self {
                 Self::Decimal => matches!(actual, Self::Int | Self::Unsigned),
-                Self::Double | Self::Date => actual.is_number(),
+                Self::Double => actual.is_number(),
+                Self::Date => actual != Self::DateTime,
                 Self::Time => actual != Self::Date,
                 Self::DateTime => true,
-                Self::Int | Self::Unsigned | Self::Text | Self::Bytes => false,
+                Self::Int | Self::Unsigned | Self::BitOrYear | Self::Text | Self::Bytes => false,
             }
     }
 }
@@ -128,6 +134,15 @@ impl ParameterConverter {
         };
         for (at, context) in contexts.iter().enumerate().take(values.len()) {
             let (expected, derived) = match (*context, &values[at]) {
+                (ParameterContext::Derived(ParameterType::BitOrYear), value) => {
+                    if ParameterType::of_value(value, declared.get(at)) == Some(ParameterType::Text)
+                        && value.text().trim().parse::<i128>().is_err()
+                    {
+                        types.push((at, Some(ParameterType::Int), ParameterType::Text));
+                        continue;
+                    }
+                    (ParameterType::Unsigned, Some(ParameterType::Unsigned))
+                }
                 (ParameterContext::Derived(derived), _) => (derived, Some(derived)),
                 (ParameterContext::Pattern, Value::Text(pattern))
                     if pattern.starts_with(is_like_prefix_char)
@@ -174,12 +189,13 @@ impl ParameterConverter {
             let binding = match derived {
                 _ if is_reprepared => ParameterBinding::Retyped(actual),
                 _ if derived.unwrap_or_default() == actual => continue,
-                Some(derived) => match widen(&values[at], actual, derived) {
+                Some(derived) => match self.widen(&values[at], actual, derived) {
                     Some(value) => {
                         values.to_mut()[at] = value;
                         continue;
                     }
-                    None if derived.is_number() => ParameterBinding::CastTo(derived),
+                    None if actual == ParameterType::Time => ParameterBinding::TimeWithoutDate,
+                    None if derived.is_number() || derived.is_temporal() => ParameterBinding::CastTo(derived),
                     None => ParameterBinding::Retyped(actual),
                 },
                 None => ParameterBinding::Retyped(actual),
@@ -197,7 +213,7 @@ impl ParameterConverter {
         actual: ParameterType,
         derived: ParameterType,
     ) -> Option<(Value, ParameterType)> {
-        use ParameterType::{Bytes, Decimal, Int, Text, Time, Unsigned};
+        use ParameterType::{Decimal, Int, Text, Time, Unsigned};
         match value {
             Value::Int(number) if derived == Unsigned => {
                 Some((Value::UInt((*number).try_into().ok()?), Unsigned))
@@ -214,14 +230,34 @@ impl ParameterConverter {
                 self.parse_temporal(text, actual).or_else(|| Some((value.clone(), Text)))
             }
             Value::Text(text) if derived.is_number() => parse_number(text, derived),
+            // The number 0 is the zero date, but the string is not.
+            Value::Text(text) if derived != Time && text.trim() == "0" => None,
             Value::Text(text) if derived.is_temporal() => self.parse_temporal(text, derived),
-            Value::Text(text) if derived == Bytes => {
-                let bytes =
-                    self.charset.map_or(Cow::Borrowed(text.as_bytes()), |charset| charset.encode(text));
-                Some((Value::Bytes(bytes.into_owned()), Bytes))
-            }
+
             _ => None,
         }
+    }
+
+    /// Converts a value of type `actual` to the wider type `derived`.
+    fn widen(self, value: &Value, actual: ParameterType, derived: ParameterType) -> Option<Value> {
+        use ParameterType::{Bytes, Date, DateTime, Decimal, Double, Text, Time};
+        let text = value.text();
+        Some(match (actual, derived) {
+            (_, Decimal) if actual.is_number() => text.into_owned().into(),
+            (_, Double) if actual.is_number() => Value::Double(parse_leading_double(&text)),
+            (Decimal | Double, Time) => self.parse_temporal(&text, Time)?.0,
+            (Decimal | Double, Date | DateTime) => {
+                let parsed = parse_partial_date(&pad_date_number(text.split('.').next()?.parse().ok()?))?;
+                if derived == Date { parsed.format_date() } else { parsed.format(6) }.into()
+            }
+            (Date, DateTime) => parse_partial_date(&text)?.format(6).into(),
+            (Text, Bytes) => Value::Bytes(
+                self.charset
+                    .map_or(Cow::Borrowed(text.as_bytes()), |charset| charset.encode(&text))
+                    .into_owned(),
+            ),
+            _ => return None,
+        })
     }
 
     fn parse_temporal(self, text: &str, expected: ParameterType) -> Option<(Value, ParameterType)> {
@@ -229,34 +265,33 @@ impl ParameterConverter {
         let is_datetime =
             || text.trim().contains([' ', 'T']) && text.contains('-') && parse_datetime(text).is_some();
         if expected == ParameterType::Time && !is_datetime() {
-            return Some((format_time(parse_time(text)?, 6).into(), expected));
+            let micros = parse_time(text).filter(|micros| micros.abs() <= MAX_TIME_MICROS)?;
+            return Some((format_time(micros, 6).into(), expected));
         }
         let parsed = parse_partial_date(&apply_utc_offset(text.into(), || self.zone))?;
-        Some(match parsed.time_micros() == 0 && !text.contains(':') {
+        Some(match parsed.time_micros() == 0 && !text.trim().contains([' ', 'T']) {
             true => (parsed.format_date().into(), ParameterType::Date),
             false => (parsed.format(6).into(), ParameterType::DateTime),
         })
     }
 }
 
-/// Parses a date whose month or day may be zero. As in MySQL, `12:00:00` is therefore the date 2012-00-00.
+/// Parses a date whose parts may be zero. As in MySQL, `12:00:00` is therefore the date 2012-00-00.
 fn parse_partial_date(text: &str) -> Option<DateTime> {
-    let allowed = AllowedZeroDates { zero_date: false, zero_in_date: true, invalid_day: false };
-    parse_datetime(text).or_else(|| parse_zero_date(text, allowed))
+    parse_datetime(text).or_else(|| parse_zero_date(text, AllowedZeroDates::ZEROS))
 }
 
 /// Parses a whole string as the narrowest type that holds it, starting with `expected`.
 fn parse_number(text: &str, expected: ParameterType) -> Option<(Value, ParameterType)> {
     use ParameterType::{Decimal, Double, Int, Unsigned};
     let text = text.trim_ascii();
-    let signed = || Some((Value::Int(text.parse().ok()?), Int));
-    let unsigned = || Some((Value::UInt(text.parse().ok()?), Unsigned));
-    let integer = match expected {
-        Int => signed().or_else(unsigned),
-        Unsigned => unsigned().or_else(signed),
-        _ => None,
+    // MySQL reads a negative integer as a DECIMAL.
+    let integer = || {
+        let number: u64 = text.parse().ok().filter(|_| matches!(expected, Int | Unsigned))?;
+        let signed = i64::try_from(number).ok().filter(|_| expected == Int);
+        Some(signed.map_or((Value::UInt(number), Unsigned), |signed| (Value::Int(signed), Int)))
     };
-    integer.or_else(|| {
+    integer().or_else(|| {
         let double = text.parse::<f64>().ok().filter(|double| double.is_finite())?;
         if expected == Double || double.abs() >= 1e65 {
             return Some((Value::Double(double), Double));
@@ -272,20 +307,5 @@ fn parse_number(text: &str, expected: ParameterType) -> Option<(Value, Parameter
 fn round_to_integer(text: &str) -> Option<Value> {
     let (exact, _) = parse_number(text, ParameterType::Decimal)?;
     let rounded = decimal_text(&decimal_parts(exact.text().as_bytes()).0, 0);
-    Some(parse_number(&rounded, ParameterType::Unsigned)?.0)
-}
-
-/// Converts a value of type `actual` to the wider type `derived`.
-fn widen(value: &Value, actual: ParameterType, derived: ParameterType) -> Option<Value> {
-    Some(match (actual, derived) {
-        (_, ParameterType::Decimal) if actual.is_number() => value.text().into_owned().into(),
-        (_, ParameterType::Double) if actual.is_number() => {
-            Value::Double(parse_leading_double(&value.text()))
-        }
-        (ParameterType::Date, ParameterType::DateTime) => parse_partial_date(&value.text())?.format(6).into(),
-        (ParameterType::DateTime, ParameterType::Time) => {
-            format_time(parse_datetime(&value.text())?.time_micros(), 6).into()
-        }
-        _ => return None,
-    })
+    rounded.parse().map(Value::UInt).or_else(|_| rounded.parse().map(Value::Int)).ok()
 }

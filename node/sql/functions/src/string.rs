@@ -140,6 +140,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
 pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     // `binary_bits(operator, a, b)`: a bitwise operation on binary strings of equal length.
     ("binary_bits", bitwise_op_on_bytes),
+    ("binary_shift", shift_bytes),
     // `bit_bytes(number, length)`: the bytes of a BIT value.
     ("bit_bytes", |args, _| {
         let (number, length) = (args.int(0)?, length_arg(args, 1)?.min(8));
@@ -463,6 +464,20 @@ pub(super) fn unhex(text: &str) -> FunctionResult {
     Ok(Value::Bytes(digits.ok_or(NullOrError::Null)?.chunks(2).map(|p| p[0] << 4 | p[1]).collect()))
 }
 
+/// `binary_shift(bytes, count, is_left_shift)`: shifts the bits of a binary string, which keeps its length.
+fn shift_bytes(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
+    let bytes = args.bytes(0)?;
+    let length = bytes.len() as i64;
+    let count = Some(args.int(1)?).filter(|count| (0..8 * length).contains(count)).unwrap_or(8 * length);
+    let offset = if args.int(2)? == 0 { -count } else { count };
+    let byte = |at: i64| usize::try_from(at).ok().and_then(|at| bytes.get(at).copied()).unwrap_or(0);
+    let shifted = |at: i64| {
+        let source = at + offset.div_euclid(8);
+        (u16::from_be_bytes([byte(source), byte(source + 1)]) << offset.rem_euclid(8)).to_be_bytes()[0]
+    };
+    Ok(Value::Bytes((0..length).map(shifted).collect()))
+}
+
 fn bitwise_op_on_bytes(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let (a, b) = (args.bytes(1)?, args.bytes(2)?);
     if a.len() != b.len() {
@@ -503,9 +518,11 @@ fn find_in_set(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     if set.is_empty() {
         return Ok(Value::Int(0));
     }
+    // Trailing spaces count, even in a PAD SPACE collation.
+    let spaces = |text: &[u8]| text.iter().rev().take_while(|byte| **byte == b' ').count();
+    let matches = |piece| compare(comparison, piece, &needle).is_eq() && spaces(piece) == spaces(&needle);
     let mut parts = set.split(|b| *b == b',');
-    let found =
-        parts.position(|piece| args.kill_signal().is_set() || compare(comparison, piece, &needle).is_eq());
+    let found = parts.position(|piece| args.kill_signal().is_set() || matches(piece));
     args.kill_signal().check()?;
     Ok(Value::Int(found.map_or(0, |n| n as i64 + 1)))
 }

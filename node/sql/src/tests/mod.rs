@@ -16,6 +16,7 @@ use node_core::liveness::InstanceHealth;
 use node_sql_catalog::accounts::Account;
 use node_sql_catalog::context::{InstanceState, ProcessInfo, ReplicaHostStatus, SessionHost};
 use node_sql_catalog::fault_injection::InjectedFault;
+use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::session::forwarding::{WriteForwarder, WriteForwardingEndpoint};
 use node_sql_catalog::storage::format_versions::MAX_SUPPORTED;
 use node_sql_catalog::variables::{GlobalVariables, InstanceInfo};
@@ -212,9 +213,18 @@ impl TestClient {
     }
     /// Prepares and executes a statement.
     pub(crate) fn execute(&mut self, sql: &str, parameters: &[Value]) -> SqlResult<CollectedResults> {
+        self.execute_typed(sql, parameters, &[])
+    }
+    /// Like `execute`, with the types that the text values represent.
+    pub(crate) fn execute_typed(
+        &mut self,
+        sql: &str,
+        parameters: &[Value],
+        types: &[ParameterType],
+    ) -> SqlResult<CollectedResults> {
         let prepared = self.0.prepare(sql)?;
         let mut answer = CollectedResults::default();
-        let result = self.0.execute(prepared.handle, parameters, &[], &mut answer);
+        let result = self.0.execute(prepared.handle, parameters, types, &mut answer);
         self.0.close(prepared.handle);
         result.map(|()| answer)
     }

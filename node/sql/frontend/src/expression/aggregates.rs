@@ -43,6 +43,14 @@ fn window_result_type(ty: ColumnType) -> ColumnType {
     }
 }
 
+/// Returns the type of a window function that returns a value of another row.
+fn window_value_type(ty: &ColumnType) -> ColumnType {
+    match ty {
+        ColumnType::Bit(_) => ColumnType::BIGINT_UNSIGNED,
+        ty => window_result_type(returned_argument_type(ty)),
+    }
+}
+
 /// Wraps an aggregate in a scalar subquery with the given FROM clause.
 fn wrap_in_subquery(value: TypedExpr, from: &'static str) -> TypedExpr {
     let sql = sql!("(SELECT {}{})", value.unrounded().sql(), Sql::text(from));
@@ -449,14 +457,17 @@ impl Binder<'_> {
     }
 
     fn bind_window_function(&self, call: &FunctionCall, args: &[TypedExpr], over: &Sql) -> TypedExpr {
+        if let ("lag" | "lead", [value, count, default]) = (call.name.as_str(), args) {
+            let values = [value.clone(), default.clone()];
+            let (ty, forms) = self.coerce_to_common_type(&values);
+            let sql = sql!("{}({},{},{}){}", call.name.as_str(), &forms[0], count.sql(), &forms[1], over);
+            return TypedExpr::new(sql, window_value_type(&ty)).with_combined_coercibility(&values);
+        }
         let list = Sql::join(args.iter().map(TypedExpr::sql), ",");
         let ty = match call.name.as_str() {
             "row_number" | "rank" | "dense_rank" | "ntile" => ColumnType::BIGINT_UNSIGNED,
             "percent_rank" | "cume_dist" => ColumnType::DOUBLE,
-            _ => match args.first().map(|arg| &arg.ty) {
-                Some(ColumnType::Bit(_)) => ColumnType::BIGINT_UNSIGNED,
-                ty => ty.map_or(ColumnType::Null, |ty| window_result_type(returned_argument_type(ty))),
-            },
+            _ => args.first().map_or(ColumnType::Null, |arg| window_value_type(&arg.ty)),
         };
         let mut result = TypedExpr::new(sql!("{}({}){}", call.name.as_str(), list, over), ty);
         let never_null = ["row_number", "rank", "dense_rank", "ntile", "percent_rank", "cume_dist"];

@@ -24,6 +24,7 @@ impl TypedExpr {
             TypedExprKind::Conditional(choice) => choice.sql().clone(),
             TypedExprKind::TableColumn(sql, _)
             | TypedExprKind::DerivedColumn(sql)
+            | TypedExprKind::CastParameter { cast: sql, .. }
             | TypedExprKind::Subquery { sql, .. }
             | TypedExprKind::SelectedOperand(sql)
             | TypedExprKind::StringWithNumber(sql, _)
@@ -57,13 +58,25 @@ impl TypedExpr {
     }
 
     pub(crate) fn branch_scale_sql(&self) -> Option<Sql> {
-        let typed = type_class(&self.ty) == TypeClass::Decimal && !self.has_extended_scale();
+        let typed = type_class(&self.ty) == TypeClass::Decimal;
         self.as_conditional().filter(|_| typed)?.sql_keeping_branch_scale()
+    }
+
+    /// If the value may be a parameter that is cast, returns its SQL as a string, for which there is no cast.
+    pub(super) fn uncast_string(&self) -> Option<Sql> {
+        match &self.node {
+            TypedExprKind::CastParameter { bound, .. } => Some(bound.clone()),
+            TypedExprKind::Conditional(choice) if type_class(&self.ty).is_number() => choice.uncast_string(),
+            _ => None,
+        }
     }
 
     /// Returns the SQL of the value as a string argument. FLOAT needs formatting, because SQLite holds it as
     /// a double with spurious digits.
     pub(crate) fn as_string(&self) -> Sql {
+        if let Some(text) = self.uncast_string() {
+            return text;
+        }
         let sql = self.sql_with_branch_scale();
         if self.ty.is_zerofill() && !matches!(self.ty, ColumnType::Int { .. }) {
             let plain = match &self.ty {
@@ -247,8 +260,14 @@ impl TypedExpr {
     /// string `10:11:12` is parsed as the date 2010-11-12.
     pub(crate) fn as_datetime(&self) -> Sql {
         match &self.node {
-            TypedExprKind::TemporalString { date, .. } => date.clone(),
+            TypedExprKind::TemporalString { date, .. } | TypedExprKind::CastParameter { bound: date, .. } => {
+                date.clone()
+            }
             TypedExprKind::Conditional(choice) if choice.has_temporal_value() => choice.as_date(self),
+            // A bound time gets the zero date instead.
+            TypedExprKind::Parameter(_) if type_class(&self.ty) == TypeClass::Time => {
+                sql!("('0000-00-00 ' || ltrim({},'-'))", self.sql())
+            }
             _ if type_class(&self.ty) == TypeClass::Time => sql!("of_today({})", self.sql()),
             _ => self.sql(),
         }
@@ -277,10 +296,16 @@ impl TypedExpr {
     /// Returns the SQL of the value as a time argument. The time of a DATE is midnight.
     pub(crate) fn as_time(&self) -> Sql {
         match &self.node {
-            TypedExprKind::TemporalString { time, .. } => time.clone(),
+            TypedExprKind::TemporalString { time, .. } | TypedExprKind::CastParameter { bound: time, .. } => {
+                time.clone()
+            }
             TypedExprKind::Conditional(choice) if choice.has_temporal_value() => choice.as_time(self),
             // When a subquery's result is used as a time, MySQL reads it as a string.
             TypedExprKind::Subquery { reads_tables: true, .. } => self.sql(),
+            // A bound date may have zero parts, whatever the SQL mode.
+            TypedExprKind::Parameter(_) if self.ty == ColumnType::Date => {
+                sql!("({} || ' 00:00:00')", self.sql())
+            }
             _ if type_class(&self.ty) == TypeClass::Date => {
                 self.mark_date_source(self.coerce_to(&ColumnType::DateTime(0)))
             }
@@ -293,6 +318,11 @@ impl TypedExpr {
         let (from, to) = (type_class(&self.ty), type_class(ty));
         if from == TypeClass::Null {
             return self.sql();
+        }
+        if to == TypeClass::Text
+            && let Some(text) = self.uncast_string()
+        {
+            return text;
         }
         match (from, to) {
             (TypeClass::Int, TypeClass::Text | TypeClass::Blob) if matches!(self.ty, ColumnType::Bit(_)) => {

@@ -143,6 +143,10 @@ impl Binder<'_> {
         } else if let Some(document) = bool_as_json(left, &other) {
             one = document;
         }
+        if matches!(self.scope().clause, "where clause" | "on clause") {
+            one = one.into_search_value(&other);
+            other = other.into_search_value(&one);
+        }
         let (one, other) = self.fold_date_operands(one, other);
         let (one, other) = dates::truncate_string_to_date([left, right], one, other);
         self.compare_values(op, &one, &other)

@@ -63,6 +63,7 @@ impl ConditionalExpr {
         let has_temporal_value = match selector {
             BranchSelector::Case { .. } => {
                 type_class(ty) == TypeClass::Text && values.iter().any(TypedExpr::has_temporal_value)
+                    || has_cast_parameter(&values)
             }
             BranchSelector::NullIf(_) => {
                 matches!(type_class(ty), TypeClass::Text | TypeClass::Decimal | TypeClass::Double)
@@ -84,16 +85,25 @@ impl ConditionalExpr {
     /// Returns the SQL of a decimal IF or CASE in which each branch keeps its own scale. String functions use
     /// this form.
     pub(crate) fn sql_keeping_branch_scale(&self) -> Option<Sql> {
+        match self.selector {
+            BranchSelector::Elt(_) => None,
+            _ => Some(self.branches_as_strings()),
+        }
+    }
+    pub(super) fn uncast_string(&self) -> Option<Sql> {
+        has_cast_parameter(&self.values).then(|| self.branches_as_strings())
+    }
+
+    fn branches_as_strings(&self) -> Sql {
         let own = |value: &TypedExpr| match type_class(&value.ty) {
             // Convert an integer branch to text, because as a number it would be displayed with the scale of
             // the other branches.
             TypeClass::Int => sql!("CAST({} AS TEXT)", value.sql()),
+            TypeClass::Double => sql!("my_text({})", value.as_string()),
             _ => value.sql_with_branch_scale(),
         };
-        match self.selector {
-            BranchSelector::Case { .. } => Some(self.selector.build_sql(self.values.iter().map(own))),
-            BranchSelector::NullIf(_) | BranchSelector::Elt(_) => None,
-        }
+        self.selector
+            .build_sql(self.values.iter().map(|value| value.uncast_string().unwrap_or_else(|| own(value))))
     }
     /// Converts the selected branch to a number. `ty` is the type of the whole expression.
     pub(crate) fn as_number(&self, ty: &ColumnType) -> TypedExpr {
@@ -150,6 +160,13 @@ fn as_whole_seconds(choice: &TypedExpr) -> Sql {
         }
         _ => sql!("to_bits({})", choice.sql()),
     }
+}
+
+fn has_cast_parameter(branches: &[TypedExpr]) -> bool {
+    branches.iter().any(|value| match &value.node {
+        TypedExprKind::Conditional(inner) => has_cast_parameter(&inner.values),
+        node => matches!(node, TypedExprKind::CastParameter { .. }),
+    })
 }
 
 fn is_string(ty: &ColumnType) -> bool {

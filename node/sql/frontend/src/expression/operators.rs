@@ -110,7 +110,7 @@ impl Binder<'_> {
             _ => {}
         }
         let positive = self.bind_expr(inner)?;
-        let number = positive.as_number();
+        let number = positive.as_arithmetic_operand();
         let literal = match number.literal_value() {
             Some(Value::Int(value)) => value.checked_neg().map(Value::Int),
             Some(Value::UInt(value)) => {
@@ -272,6 +272,11 @@ fn bit_operation(op: BinaryOp, left: &TypedExpr, right: &TypedExpr) -> TypedExpr
         let length = max_char_length(&left.ty).max(max_char_length(&right.ty));
         let sql = sql!("binary_bits('{}',{},{})", sign, left.sql(), right.sql());
         return TypedExpr::new(sql, ColumnType::VarBinary(length));
+    }
+    if sign.is_none() && is_binary(left) {
+        let is_left_shift = u8::from(op == BinaryOp::ShiftLeft);
+        let sql = sql!("binary_shift({},{},{})", left.sql(), right.as_bitwise_operand(), is_left_shift);
+        return TypedExpr::new(sql, ColumnType::VarBinary(max_char_length(&left.ty)));
     }
     let small = |value: &TypedExpr| value.integer_literal().is_some_and(|value| value >= 0);
     let (l, r) = (left.as_bitwise_operand(), right.as_bitwise_operand());

@@ -1,7 +1,7 @@
 //! Derives the type of each `?` parameter from its context, as MySQL 8.0 does when it prepares a statement.
 //!
 //! An expression is *untyped* if it is a parameter, or takes its type only from untyped operands, as `? + ?` does.
-//! It gets its type from the typed operands beside it, or else the type that its operator expects.
+//! It gets its type from the first typed operand beside it, or else the type that its operator expects.
 
 use node_sql_catalog::parameters::{ParameterBinding, ParameterContext, ParameterType};
 use node_sql_functions::{ArgType, signatures};
@@ -10,6 +10,7 @@ use node_sql_types::error::SqlResult;
 use node_sql_types::types::ColumnType;
 
 use super::aggregates::window_count_argument;
+use super::compare::is_date;
 use super::type_rules::{TypeClass, decimal, fsp, type_class, varchar};
 use super::typed_expr::{DecimalScale, TypedExpr, TypedExprKind};
 use crate::binder::Binder;
@@ -39,6 +40,7 @@ impl ParameterInference {
 /// Returns the type of a parameter that stands beside a value of type `ty`.
 pub(crate) fn parameter_type(ty: &ColumnType) -> ParameterType {
     match type_class(ty) {
+        _ if matches!(ty, ColumnType::Bit(_) | ColumnType::Year) => ParameterType::BitOrYear,
         TypeClass::Int if ty.is_unsigned() => ParameterType::Unsigned,
         TypeClass::Int => ParameterType::Int,
         TypeClass::Decimal => ParameterType::Decimal,
@@ -76,17 +78,29 @@ fn type_sources(expr: &Expr) -> Option<(Vec<&Expr>, ParameterType)> {
     })
 }
 
-/// Returns the operands that an expression compares with each other.
-fn compared_operands(expr: &Expr) -> Vec<&Expr> {
-    match &expr.kind {
+/// Returns the operands that take the type of the first typed one among them, and their type if none has one.
+fn peer_operands(expr: &Expr) -> (Vec<&Expr>, ParameterType) {
+    use BinaryOp::{BitAnd, BitOr, BitXor, IntegerDivide};
+    let compared: Vec<&Expr> = match &expr.kind {
+        ExprKind::Binary(BitAnd | BitOr | BitXor, left, right) => {
+            return (vec![left, right], ParameterType::Bytes);
+        }
+        ExprKind::Binary(IntegerDivide, left, right) => return (vec![left, right], ParameterType::Int),
         ExprKind::Binary(op, left, right) if op.is_comparison() => vec![left, right],
         ExprKind::Between(value, low, high, _) => vec![value, low, high],
-        ExprKind::In(value, items, _) => std::iter::once(&**value).chain(items).collect(),
-        ExprKind::Case { operand: Some(operand), whens, .. } => {
-            std::iter::once(&**operand).chain(whens.iter().map(|(when, _)| when)).collect()
+        ExprKind::Case { operand, whens, .. } => {
+            let is_compared = |when: &&Expr| operand.is_some() || matches!(when.kind, ExprKind::Param(_));
+            whens.iter().map(|(when, _)| when).filter(is_compared).chain(operand.as_deref()).collect()
         }
+        ExprKind::In(value, items, _) => std::iter::once(&**value).chain(items).collect(),
+        ExprKind::Function(call) if call.database.is_none() => match &*call.name {
+            "field" | "timediff" => call.args.iter().collect(),
+            "lag" | "lead" => call.args.iter().step_by(2).collect(),
+            _ => Vec::new(),
+        },
         _ => Vec::new(),
-    }
+    };
+    (compared, ParameterType::Text)
 }
 
 /// Returns the type that a built-in function expects for an argument, if it is not a string.
@@ -95,13 +109,26 @@ fn argument_type(call: &FunctionCall, position: usize) -> Option<ParameterType> 
         ("round" | "truncate" | "format" | "sec_to_time" | "from_unixtime", 0) | ("maketime", 2) => {
             ParameterType::Decimal
         }
-        ("round" | "truncate" | "format", 1)
-        | ("locate", 2)
-        | ("timestampadd", 0)
-        | ("maketime" | "char" | "interval" | "bit_count" | "bit_and" | "bit_or" | "bit_xor", _) => {
-            ParameterType::Int
+        ("std" | "stddev" | "stddev_pop" | "stddev_samp" | "var_pop" | "var_samp" | "variance", _) => {
+            ParameterType::Decimal
         }
-        ("sum" | "avg" | "sign", _) => ParameterType::Double,
+        ("timestampadd" | "benchmark" | "inet_ntoa" | "last_insert_id", 0)
+        | (
+            "round" | "truncate" | "format" | "week" | "yearweek" | "sha2" | "bin_to_uuid" | "uuid_to_bin",
+            1,
+        )
+        | ("locate", 2)
+        | ("export_set", 0 | 4)
+        | ("regexp_instr", 2..=4)
+        | ("regexp_substr", 2 | 3)
+        | ("regexp_replace", 3 | 4)
+        | ("maketime" | "char" | "interval" | "bin" | "oct" | "conv", _) => ParameterType::Int,
+        ("bit_count" | "bit_and" | "bit_or" | "bit_xor", _) => ParameterType::Bytes,
+        ("min" | "max", _) if !matches!(call.args[position].kind, ExprKind::Param(_)) => {
+            ParameterType::Double
+        }
+        ("date", _) => ParameterType::Date,
+        ("sum" | "avg" | "sign" | "point", _) => ParameterType::Double,
         ("timestampdiff" | "unix_timestamp" | "extract" | "time", _) | ("convert_tz" | "timestamp", 0) => {
             ParameterType::DateTime
         }
@@ -166,37 +193,29 @@ impl Binder<'_> {
     }
 
     fn derive_operand_types(&mut self, expr: &Expr) -> SqlResult<()> {
-        use BinaryOp::{BitAnd, BitOr, BitXor, IntegerDivide, ShiftLeft, ShiftRight};
-        self.share_type(&compared_operands(expr), ParameterType::Text, 1)?;
+        let (peers, default) = peer_operands(expr);
+        self.share_type(&peers, default)?;
+
         if let Some((operands, default)) = type_sources(expr) {
-            return self.share_type(&operands, default, operands.len());
+            self.share_type(&operands, default)?;
+            self.keep_type_of_null_if_value(expr);
+            return Ok(());
         }
         match &expr.kind {
-            ExprKind::Binary(
-                BitAnd | BitOr | BitXor | ShiftLeft | ShiftRight | IntegerDivide,
-                left,
-                right,
-            ) => {
-                self.expect_type(left, ParameterType::Int);
+            ExprKind::Binary(BinaryOp::ShiftLeft | BinaryOp::ShiftRight, left, right) => {
+                self.expect_type(left, ParameterType::Bytes);
                 self.expect_type(right, ParameterType::Int);
             }
-            ExprKind::BitNot(inner) => self.expect_type(inner, ParameterType::Int),
-            ExprKind::Cast(inner, _) | ExprKind::InQuery(inner, ..) | ExprKind::Quantified(_, inner, ..) => {
-                match (&inner.kind, &expr.kind) {
-                    (ExprKind::Param(number), kind) => {
-                        let expected = match kind {
-                            ExprKind::Cast(_, ty @ ColumnType::Int { .. }) => parameter_type(ty),
-                            ExprKind::Cast(_, ColumnType::Time(_)) => ParameterType::DateTime,
-                            _ => ParameterType::Text,
-                        };
-                        self.parameters.set_context(*number, ParameterContext::TypedByValue(expected));
-                    }
-                    (_, ExprKind::Cast(_, ColumnType::Time(_))) => {
-                        self.expect_type(inner, ParameterType::DateTime)
-                    }
-                    (_, ExprKind::Cast(_, ty)) => self.expect_type(inner, parameter_type(ty)),
-                    _ => {}
+            ExprKind::BitNot(inner) => self.expect_type(inner, ParameterType::Bytes),
+            ExprKind::Cast(inner, ty) => {
+                let expected =
+                    if let ColumnType::Time(_) = ty { ParameterType::DateTime } else { parameter_type(ty) };
+                if let ExprKind::Param(number) = inner.kind {
+                    let is_parsed = matches!(ty, ColumnType::Int { .. } | ColumnType::Time(_));
+                    let parsed_as = if is_parsed { expected } else { ParameterType::Text };
+                    self.parameters.set_context(number, ParameterContext::TypedByValue(parsed_as));
                 }
+                self.expect_type(inner, expected);
             }
             ExprKind::DateAdd(base, interval, _) => {
                 let unit = interval.unit.as_str();
@@ -228,40 +247,46 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// Gives the untyped operands the common type of the first `source_count` typed ones, or else `default`.
+    /// NULLIF returns a date or time as a string, in the form in which it was bound.
+    fn keep_type_of_null_if_value(&mut self, expr: &Expr) {
+        if let ExprKind::Function(call) = &expr.kind
+            && call.name == "nullif"
+            && let Some(ExprKind::Param(number)) = call.args.first().map(|first| &first.kind)
+            && let Some(context) = self.parameters.contexts.get_mut(*number)
+            && let ParameterContext::Derived(ty @ (ParameterType::DateTime | ParameterType::Time)) = *context
+        {
+            *context = ParameterContext::TypedByValue(ty);
+        }
+    }
+
+    /// Gives the untyped operands the type of the first typed one, or else `default`.
     /// Rows do so column by column.
-    fn share_type(
-        &mut self,
-        operands: &[&Expr],
-        default: ParameterType,
-        source_count: usize,
-    ) -> SqlResult<()> {
+    fn share_type(&mut self, operands: &[&Expr], default: ParameterType) -> SqlResult<()> {
         if let Some(ExprKind::Row(first)) = operands.first().map(|first| &first.kind) {
             return (0..first.len()).try_for_each(|position| {
                 let column = operands.iter().filter_map(|row| {
                     if let ExprKind::Row(row) = &row.kind { row.get(position) } else { None }
                 });
-                self.share_type(&column.collect::<Vec<_>>(), default, source_count)
+                self.share_type(&column.collect::<Vec<_>>(), default)
             });
         }
         let (untyped, typed): (Vec<&Expr>, Vec<&Expr>) =
             operands.iter().partition(|operand| self.untyped_parameters(operand).is_some());
-        let mut sources = Vec::new();
-        // In COALESCE and CASE, a leading NULL makes the parameters strings.
-        let has_leading_null = source_count > 1 && typed.first().is_some_and(|it| it.kind == ExprKind::Null);
-        let source_count = if has_leading_null { 0 } else { source_count };
-        let typed = typed.into_iter().filter(|operand| !untyped.is_empty() && operand.kind != ExprKind::Null);
-        for source in typed.take(source_count) {
-            let operand_count = self.operands.len();
-            sources.push((std::ptr::from_ref(source), self.bind_expr(source)?));
-            self.operands.truncate(operand_count);
-        }
-        let ty = match &sources[..] {
-            [] => default,
-            [(_, only)] => parameter_type(&only.ty),
-            all => parameter_type(&self.unify_types(&all.iter().map(|(_, value)| value).collect::<Vec<_>>())),
+        let ty = match typed.first() {
+            None => default,
+            Some(_) if untyped.is_empty() => return Ok(()),
+            Some(&source) => {
+                let operand_count = self.operands.len();
+                let value = self.bind_expr(source)?;
+                self.operands.truncate(operand_count);
+                let ty = parameter_type(&value.ty);
+                self.parameters.bound_operands.push((std::ptr::from_ref(source), value));
+                ty
+            }
         };
-        self.parameters.bound_operands.extend(sources);
+        let is_arithmetic = default == ParameterType::Double;
+        let ty = if is_arithmetic && ty == ParameterType::BitOrYear { ParameterType::Unsigned } else { ty };
+
         untyped.into_iter().for_each(|operand| self.expect_type(operand, ty));
         Ok(())
     }
@@ -270,7 +295,18 @@ impl Binder<'_> {
         self.parameters.set_context(number, ParameterContext::Derived(ParameterType::Text));
         match (self.parameter_binding(number), self.parameters.contexts.get(number)) {
             (ParameterBinding::CastTo(ty), _) => {
-                self.unconverted_parameter(number).cast(&self.typed_parameter(number, ty).ty)
+                let bound = self.unconverted_parameter(number);
+                let cast = bound.cast(&self.typed_parameter(number, ty).ty);
+                TypedExpr {
+                    node: TypedExprKind::CastParameter { cast: cast.sql(), bound: bound.sql() },
+                    ..cast
+                }
+            }
+            (ParameterBinding::TimeWithoutDate, _) => {
+                let bound = self.typed_parameter(number, ParameterType::Time);
+                let (date, time) = (bound.as_datetime(), bound.sql());
+                let node = TypedExprKind::TemporalString { text: date.clone(), date, time, folded: None };
+                TypedExpr::from_node(node, ColumnType::DateTime(6))
             }
             (ParameterBinding::Retyped(ty), _) | (_, Some(&ParameterContext::Derived(ty))) => {
                 self.typed_parameter(number, ty)
@@ -297,7 +333,7 @@ impl Binder<'_> {
             if ty == ParameterType::Decimal { DecimalScale::Dynamic } else { DecimalScale::Declared };
         let ty = match ty {
             ParameterType::Int => ColumnType::BIGINT,
-            ParameterType::Unsigned => ColumnType::BIGINT_UNSIGNED,
+            ParameterType::Unsigned | ParameterType::BitOrYear => ColumnType::BIGINT_UNSIGNED,
             ParameterType::Decimal => decimal(65, 30),
             ParameterType::Double => ColumnType::DOUBLE,
             ParameterType::Date => ColumnType::Date,
@@ -311,19 +347,39 @@ impl Binder<'_> {
 }
 
 impl TypedExpr {
+    /// If this is a string that is bound where a date is expected, but is not exactly one, returns its SQL.
+    fn inexact_date_parameter(&self) -> Option<&Sql> {
+        match &self.node {
+            TypedExprKind::CastParameter { bound, .. } if is_date(self) => Some(bound),
+            _ => None,
+        }
+    }
+
+    /// Converts an inexact date parameter for a search of `column`, in which MySQL is more tolerant than in a cast.
+    pub(super) fn into_search_value(self, column: &Self) -> Self {
+        match self.inexact_date_parameter() {
+            Some(bound) if is_date(column) && column.is_table_column() => {
+                Self::new(sql!("searched_datetime({})", bound), ColumnType::DateTime(6))
+            }
+            _ => self,
+        }
+    }
+
     /// If this is a parameter of a wider type than `other`, converts it for a comparison that leaves `other`
     /// unchanged, so that an index can be used.
     pub(super) fn parameter_compared_with(&self, other: &Self) -> Option<Sql> {
         use TypeClass::{Date, DateTime, Text, Time};
-        if !self.is_parameter() {
-            return None;
-        }
+        let value = match self.inexact_date_parameter() {
+            Some(bound) => sql!("to_datetime({},6)", bound),
+            None if self.is_parameter() => self.sql(),
+            None => return None,
+        };
         Some(match (type_class(&self.ty), type_class(&other.ty)) {
-            (Date | DateTime | Text, Date) => sql!("date_operand({},0)", self.sql()),
-            (Date | DateTime | Text, DateTime) => sql!("datetime_operand({},{})", self.sql(), fsp(&other.ty)),
-            (Time, Time) if other.is_table_column() => self.sql(),
+            (Date | DateTime | Text, Date) => sql!("date_operand({},0)", value),
+            (Date | DateTime | Text, DateTime) => sql!("datetime_operand({},{})", value, fsp(&other.ty)),
+            (Time, Time) if other.is_table_column() => value,
             (TypeClass::Decimal, TypeClass::Int) if other.is_table_column() => {
-                sql!("unsigned_operand({})", self.sql())
+                sql!("unsigned_operand({})", value)
             }
             _ => return None,
         })

@@ -35,6 +35,8 @@ pub(crate) enum TypedExprKind {
     Literal(Arc<BindParameterSource>),
     /// A `?` parameter, whose value is converted to the expression's type before the statement runs.
     Parameter(usize),
+    /// A `?` parameter whose value is not valid for the expression's type. `bound` is the value as the client sent it.
+    CastParameter { cast: Sql, bound: Sql },
     /// A direct reference to a stored table's column.
     TableColumn(Sql, Box<ColumnMeta>),
     /// A direct reference to a derived table's column.

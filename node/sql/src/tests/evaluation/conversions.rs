@@ -1,5 +1,6 @@
 //! Implicit type conversions.
 
+use node_sql_catalog::parameters::ParameterType;
 use node_sql_types::types::{ColumnType, Value};
 
 use crate::tests::{TestClient, TestServer};
@@ -74,6 +75,22 @@ fn parameter_takes_the_type_of_its_value_without_context() {
     assert_eq!(gives("SELECT ?", &["9".into()]).1, "9");
     assert_eq!(gives("SELECT ?", &given[1..]), (ColumnType::BIGINT, "10".to_owned()));
     assert_eq!(gives("SELECT COALESCE(?, 2)", &[Value::Null]), gives("SELECT COALESCE(NULL, 2)", &[]));
+}
+
+#[test]
+fn bound_time_has_no_date() {
+    let server = TestServer::new();
+    let mut client = server.client();
+    for (sql, expected) in [
+        ("SELECT CAST(? AS CHAR)", "10:20:30"),
+        ("SELECT CONCAT(?)", "10:20:30.000000"),
+        ("SELECT ? UNION SELECT '10:20:30'", "10:20:30"),
+        ("SELECT HOUR(?)", "10"),
+        ("SELECT DATE_ADD(?, INTERVAL 1 MINUTE)", "NULL"),
+    ] {
+        let answer = client.execute_typed(sql, &["10:20:30".into()], &[ParameterType::Time]).expect(sql);
+        assert_eq!(crate::tests::text_of(&answer.rows), expected, "{sql}");
+    }
 }
 
 #[test]

@@ -8,6 +8,7 @@ use super::dates::{invalid_date_as_zero, is_date, truncate_string_to_date};
 use super::join_as_balanced_tree;
 use super::numbers::fits_sqlite_integer;
 use super::rows::row_elements;
+use super::years::treat_year_as_integer;
 use crate::binder::Binder;
 use crate::expression::aggregates::collate_suffix;
 use crate::expression::coerce::numeric_suffix_tolerance;
@@ -88,13 +89,14 @@ impl Binder<'_> {
         if several && is_date(&all[0]) && !all.iter().any(|item| type_class(&item.ty).is_number()) {
             self.require_common_collation(&all, " IN ", true)?;
         }
+        // Keep the left operand as it was before conversion. Numeric list items are compared with that value,
+        // whatever the types of the other items.
+        let mut value = all[0].clone();
+        treat_year_as_integer(&mut value);
         self.unify_operand_collations(&mut all, " IN ")?;
         if all[0].is_null_literal() && !self.has_aggregates() {
             return Ok(TypedExpr::null(ColumnType::BIGINT));
         }
-        // Keep the left operand as it was before conversion. Numeric list items are compared with that value,
-        // whatever the types of the other items.
-        let value = all[0].clone();
         if several {
             self.unify_temporal_operands(&mut all);
             all = all.iter().map(|item| invalid_date_as_zero(item, &all[0], self.zero_dates())).collect();

@@ -1,9 +1,10 @@
 //! Binding of LIKE and BETWEEN.
 
 use node_sql_parser::ast::{BinaryOp, Expr, ExprKind};
+use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal;
-use node_sql_types::types::{ColumnType, Value};
+use node_sql_types::types::{ColumnType, LobKind, Value};
 
 use super::dates::{invalid_date_as_zero, is_date};
 use super::numbers::as_numeric_operand;
@@ -37,12 +38,16 @@ impl Binder<'_> {
             return Ok(if not { same.with_sql(other) } else { same });
         }
         let mut all = [self.bind_expr(value)?, self.bind_expr(low)?, self.bind_expr(high)?];
-        // If numbers are mixed with strings or dates, all operands are compared as numbers.
-        let is_text = |value: &TypedExpr| {
-            matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob) && value.ty != ColumnType::Json
-        };
-        let texts = all.iter().any(|value| is_text(value) || type_class(&value.ty).is_temporal());
         let numbers = all.iter().any(|value| type_class(&value.ty).is_number());
+        // BETWEEN does not use the order of JSON values.
+        for json in all.iter_mut().filter(|value| value.ty == ColumnType::Json) {
+            let collation = json.collation().unwrap_or(self.input.collation);
+            let text = TypedExpr::new(json.sql(), ColumnType::Text { kind: LobKind::Long, collation });
+            *json = if numbers { json.as_number() } else { text.with_coercibility(Coercibility::Implicit) };
+        }
+        // If numbers are mixed with strings or dates, all operands are compared as numbers.
+        let is_text = |value: &TypedExpr| matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob);
+        let texts = all.iter().any(|value| is_text(value) || type_class(&value.ty).is_temporal());
         if texts && numbers && !has_date_literal_bounds(&all) {
             // The bounds of an integer column keep digits that a double would lose.
             let column = Some(all[0].clone())

@@ -143,6 +143,9 @@ impl Binder<'_> {
             // If the operand is a string, a date in WHEN is compared as a string.
             let when = match is_text(operand) && type_class(&when.ty).is_temporal() {
                 true => self.as_connection_string(when),
+                false if is_text(when) && type_class(&operand.ty) == TypeClass::Time => {
+                    TypedExpr::new(sql!("time_or_zero({},6)", when.as_time()), ColumnType::Time(6))
+                }
                 false => invalid_date_as_zero(when, operand, self.zero_dates()),
             };
             tests.push(self.compare_without_collation_check(BinaryOp::Equal, operand, &when)?.sql());
@@ -238,8 +241,13 @@ impl Binder<'_> {
         if let Some(date) = self.greatest_or_least_date(sql_function, &args) {
             return Ok(date);
         }
-        let (ty, forms) = self.coerce_to_common_type(&args);
+        let (ty, mut forms) = self.coerce_to_common_type(&args);
         let ty = bit_to_unsigned(ty);
+        if type_class(&ty) == TypeClass::Decimal {
+            for (form, arg) in forms.iter_mut().zip(&args).filter(|(_, arg)| arg.is_parameter()) {
+                *form = arg.cast(&ty).sql();
+            }
+        }
         let collation = match type_class(&ty) {
             TypeClass::Text => ty.collation().unwrap_or(self.input.collation).sqlite_name(),
             _ => ty.sqlite_collation(),

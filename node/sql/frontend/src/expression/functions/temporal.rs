@@ -271,6 +271,10 @@ impl Binder<'_> {
             _ => args[1].as_time(),
         };
         let time = sql!("add_time({},{},{},{})", time_argument(&args[0]), addend, sign, digits);
+        if let (TypedExprKind::CastParameter { .. }, ColumnType::Time(_)) = (&args[0].node, &ty) {
+            // A bound datetime loses its date only after the addition.
+            return Ok(TypedExpr::new(sql!("to_time({},{})", time, precision), ty));
+        }
         if !is_text {
             return Ok(TypedExpr::new(time, ty));
         }

@@ -24,6 +24,23 @@ struct SetOperand {
     /// The column types that the operand's SQL actually produces. Division results keep their extra decimal
     /// digits, which become visible only if they are converted to strings.
     actual_columns: Vec<ColumnMeta>,
+    /// The positions of the columns that are parameters.
+    parameter_columns: Vec<usize>,
+}
+
+/// How set operators combine their operands. All operands are converted to common types first.
+enum SetExpression {
+    /// An operand, by its position.
+    Operand(usize),
+    Union {
+        is_distinct: bool,
+        parts: Vec<SetExpression>,
+    },
+    IntersectOrExcept {
+        keyword: &'static str,
+        all: bool,
+        sides: Box<[SetExpression; 2]>,
+    },
 }
 
 /// Lists a query's columns, each with its comparison collation and, if `named`, its alias.
@@ -56,60 +73,101 @@ impl Binder<'_> {
                 Ok(BoundQuery { sql, ..selected })
             }
             QueryBody::Values(rows) => self.bind_values(rows),
-            QueryBody::Set { op: SetOp::Union, all: false, .. } => {
-                // SQLite's UNION sorts its result, whereas MySQL keeps the input order.
-                let BoundQuery { sql, columns, .. } = self.bind_union(body, true)?;
-                let alias = self.new_alias("u");
-                let own = collated_column_list(&alias, &columns, true);
-                Ok(BoundQuery::new(sql!("SELECT DISTINCT {} FROM ({}) AS {}", own, sql, alias), columns))
-            }
-            QueryBody::Set { op: SetOp::Union, all: true, .. } => self.bind_union(body, compared),
-            QueryBody::Set { op, all, left, right } => {
-                let parts = vec![
-                    self.bind_set_operand(left, true, false)?,
-                    self.bind_set_operand(right, true, true)?,
-                ];
-                let (sides, columns) = self.unify_operand_types(parts)?;
-                let word = if *op == SetOp::Intersect { " INTERSECT " } else { " EXCEPT " };
-                if !*all {
-                    return Ok(BoundQuery::new(Sql::join(sides, word), columns));
-                }
-                let sides =
-                    sides.iter().map(|side| self.number_duplicate_rows(side, &columns)).collect::<Vec<_>>();
-                let names = Sql::join((0..columns.len()).map(|n| sql!("c{}", n)), ",");
-                let alias = self.new_alias("u");
-                let sql = sql!("SELECT {} FROM ({}) AS {}", names, Sql::join(sides, word), alias);
-                Ok(BoundQuery::new(sql, columns))
+            QueryBody::Set { .. } => {
+                let mut operands = Vec::new();
+                let expression = self.bind_set_operands(body, compared, &mut operands)?;
+                let (operands, columns) = self.unify_operand_types(operands)?;
+                Ok(BoundQuery::new(self.set_expression_sql(&expression, &operands, &columns), columns))
             }
         }
     }
 
-    /// Binds a chain of UNIONs as UNION ALL. If `distinct` is true, the caller removes duplicate rows, so the
-    /// inner UNIONs need not remove them.
-    fn bind_union(&mut self, body: &QueryBody, distinct: bool) -> SqlResult<BoundQuery> {
-        let (mut first, mut others) = (body, Vec::new());
+    /// Binds the operands and appends them to `operands`. If `compared` is true, the caller compares the rows.
+    fn bind_set_operands(
+        &mut self,
+        body: &QueryBody,
+        compared: bool,
+        operands: &mut Vec<SetOperand>,
+    ) -> SqlResult<SetExpression> {
+        let QueryBody::Set { op, all, left, right } = body else {
+            operands.push(self.bind_set_operand(body, compared)?);
+            return Ok(SetExpression::Operand(operands.len() - 1));
+        };
+        if *op != SetOp::Union {
+            let keyword = if *op == SetOp::Intersect { " INTERSECT " } else { " EXCEPT " };
+            let sides = [
+                self.bind_set_operands(left, true, operands)?,
+                self.bind_set_operands(right, true, operands)?,
+            ];
+            return Ok(SetExpression::IntersectOrExcept { keyword, all: *all, sides: Box::new(sides) });
+        }
+        // If the last UNION of a chain removes duplicate rows, the earlier ones need not remove them.
+        let (is_distinct, mut first, mut chain) = (!*all, body, Vec::new());
         while let QueryBody::Set { op: SetOp::Union, all, left, right } = first
-            && (others.is_empty() || distinct || *all)
+            && (is_distinct || *all)
         {
-            others.push(&**right);
+            chain.push(&**right);
             first = left;
         }
-        let mut parts = vec![self.bind_set_operand(first, distinct, false)?];
-        for other in others.into_iter().rev() {
-            parts.push(self.bind_set_operand(other, distinct, true)?);
-        }
-        let (typed, columns) = self.unify_operand_types(parts)?;
-        Ok(BoundQuery::new(self.build_union_all(typed), columns))
+        chain.push(first);
+        let bind = |part| self.bind_set_operands(part, compared || is_distinct, operands);
+        Ok(SetExpression::Union {
+            is_distinct,
+            parts: chain.into_iter().rev().map(bind).collect::<SqlResult<_>>()?,
+        })
     }
 
-    fn bind_set_operand(&mut self, body: &QueryBody, compared: bool, nested: bool) -> SqlResult<SetOperand> {
+    fn set_expression_sql(
+        &mut self,
+        expression: &SetExpression,
+        operands: &[Sql],
+        columns: &[ColumnMeta],
+    ) -> Sql {
+        let mut sql_of = |parts: &[SetExpression]| -> Vec<Sql> {
+            let part_sql = |(position, part)| {
+                let sql = self.set_expression_sql(part, operands, columns);
+                // SQLite applies all set operators from left to right.
+                match position == 0 || matches!(part, SetExpression::Operand(_)) {
+                    true => sql,
+                    false => sql!("SELECT * FROM ({}) AS {}", sql, self.new_alias("u")),
+                }
+            };
+            parts.iter().enumerate().map(part_sql).collect()
+        };
+        match expression {
+            SetExpression::Operand(position) => operands[*position].clone(),
+            SetExpression::Union { is_distinct, parts } => {
+                let parts = sql_of(parts);
+                let rows = self.build_union_all(parts);
+                if !is_distinct {
+                    return rows;
+                }
+                // SQLite's UNION sorts its result, whereas MySQL keeps the input order.
+                let alias = self.new_alias("u");
+                sql!(
+                    "SELECT DISTINCT {} FROM ({}) AS {}",
+                    collated_column_list(&alias, columns, true),
+                    rows,
+                    alias
+                )
+            }
+            SetExpression::IntersectOrExcept { keyword, all: false, sides } => {
+                Sql::join(sql_of(&**sides), keyword)
+            }
+            SetExpression::IntersectOrExcept { keyword, all: true, sides } => {
+                let sides: Vec<Sql> =
+                    sql_of(&**sides).iter().map(|side| self.number_duplicate_rows(side, columns)).collect();
+                let names = Sql::join((0..columns.len()).map(|n| sql!("c{}", n)), ",");
+                sql!("SELECT {} FROM ({}) AS {}", names, Sql::join(sides, keyword), self.new_alias("u"))
+            }
+        }
+    }
+
+    fn bind_set_operand(&mut self, body: &QueryBody, compared: bool) -> SqlResult<SetOperand> {
         let options =
             SelectOptions { unrounded: matches!(body, QueryBody::Select(_)), ..SelectOptions::default() };
         let uses = self.assignments.uses;
-        let mut selected = match nested {
-            true => self.bind_right_operand(body, compared, options)?,
-            false => self.bind_query_body(body, compared, options)?,
-        };
+        let mut selected = self.bind_query_body(body, compared, options)?;
         if self.assignments.uses > uses {
             selected.sql = self.materialize(&selected.sql);
         }
@@ -119,7 +177,19 @@ impl Binder<'_> {
                 *scale = u8::MAX;
             }
         }
-        Ok(SetOperand { sql: selected.sql, columns: selected.columns, actual_columns: own })
+        let is_parameter = |position: &usize| match body {
+            QueryBody::Select(select) if select.items.len() == own.len() => {
+                select.items[*position].expr().is_some_and(|expr| matches!(expr.kind, ExprKind::Param(_)))
+            }
+            _ => false,
+        };
+        let parameter_columns = (0..own.len()).filter(is_parameter).collect();
+        Ok(SetOperand {
+            sql: selected.sql,
+            columns: selected.columns,
+            actual_columns: own,
+            parameter_columns,
+        })
     }
 
     /// Fails with 1271 if corresponding string columns have incompatible collations.
@@ -147,21 +217,6 @@ impl Binder<'_> {
         Sql::join(queries, " UNION ALL ")
     }
 
-    /// Binds the right operand of a set operator, wrapping it in a subquery if it is a set operation itself.
-    fn bind_right_operand(
-        &mut self,
-        body: &QueryBody,
-        compared: bool,
-        options: SelectOptions,
-    ) -> SqlResult<BoundQuery> {
-        let selected = self.bind_query_body(body, compared, options)?;
-        if !matches!(body, QueryBody::Set { .. }) {
-            return Ok(selected);
-        }
-        let sql = sql!("SELECT * FROM ({}) AS {}", selected.sql, self.new_alias("u"));
-        Ok(BoundQuery { sql, ..selected })
-    }
-
     /// Coerces all operands to common column types. Returns their SQL and the resulting columns.
     fn unify_operand_types(&mut self, parts: Vec<SetOperand>) -> SqlResult<(Vec<Sql>, Vec<ColumnMeta>)> {
         let mut columns = parts[0].columns.clone();
@@ -172,11 +227,23 @@ impl Binder<'_> {
             self.check_union_collations(&columns, others)?;
             columns = self.union_columns(&columns, others);
         }
-        let typed = parts
-            .into_iter()
-            .map(|part| self.coerce_query_columns(part.sql, &part.actual_columns, &columns))
-            .collect();
-        Ok((typed, columns))
+        Ok((parts.into_iter().map(|part| self.coerce_set_operand(part, &columns)).collect(), columns))
+    }
+
+    fn coerce_set_operand(&mut self, operand: SetOperand, targets: &[ColumnMeta]) -> Sql {
+        let SetOperand { mut sql, actual_columns, parameter_columns, .. } = operand;
+        let mut columns = actual_columns.clone();
+        // A bound time loses its fractional seconds when it is stored as a string.
+        for position in parameter_columns.into_iter().filter(|at| !type_class(&targets[*at].ty).is_temporal())
+        {
+            if let ColumnType::Time(digits) | ColumnType::DateTime(digits) = &mut columns[position].ty {
+                *digits = 0;
+            }
+        }
+        if columns != actual_columns {
+            sql = self.coerce_query_columns(sql, &actual_columns, &columns);
+        }
+        self.coerce_query_columns(sql, &columns, targets)
     }
 
     /// Numbers each row among its duplicates, which makes all rows distinct, for INTERSECT ALL and EXCEPT
