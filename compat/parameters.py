@@ -11,7 +11,7 @@ import grammar
 from binary_protocol import Parameter
 from pymysql.connections import Connection
 from pymysql.constants import FIELD_TYPE
-from statements import BROKEN, Answer, Server, told
+from statements import BROKEN, Answer, Explained, Server, told
 
 # In a statement's text, this encloses a literal and names the type code with which it is bound.
 MARKER = re.compile(r"«(\d+) (.*?)»")
@@ -25,11 +25,9 @@ TYPES = {
     r"TIME'[^']*'": [FIELD_TYPE.TIME],
     r"'[^']*'": [],
 }
-# Shrinking a difference takes as long as running hundreds of statements, so only the first ones are shrunk.
-STATEMENTS_PER_SHRINK = 500
-IDENTICAL, LITERALS_DIFFER = "identical", "differs with literals too"
+IDENTICAL, MYSQL_SPECIFIC = "identical", "a MySQL-specific result"
 OTHER_RESULT, OTHER_ERROR = "a result differs", "only one server reports an error"
-RESULT_OF_LITERALS = "binding changes only MySQL's result"
+WITH_LITERALS = ", also with literals"
 
 
 def mark_literals(statement: grammar.Part, rng: random.Random) -> None:
@@ -40,6 +38,10 @@ def mark_literals(statement: grammar.Part, rng: random.Random) -> None:
         for form, types in TYPES.items():
             if isinstance(literal, str) and re.fullmatch(form, literal):
                 part.parts = (f"«{rng.choice([*types, FIELD_TYPE.VAR_STRING])} {literal}»",)
+
+
+def with_literals(sql: str) -> str:
+    return MARKER.sub(r"\2", sql)
 
 
 def variable_value(kind: int, text: str) -> str:
@@ -79,21 +81,35 @@ class BindingPair(generated.Pair):
 
 class BindingPlayer(generated.Player):
     def differs(self, sql: str, table: str | None) -> str | None:
-        """Reports only the differences that the statement does not have with literals."""
-        self.bound_difference = super().differs(sql, table)
-        self.bound_answers = self.answers
+        """Reports only different results, so that shrinking does not turn one into an error."""
+        self.difference = super().differs(sql, table)
         if self.answers[0].lost:
             # Some statements crash MySQL 8.0.33.
             self.pair.begin(self.pair.tables)
-            return None
-        if self.bound_difference and super().differs(MARKER.sub(r"\2", sql), table):
-            return None
-        return self.bound_difference
+        return self.difference if self.difference and self.difference.startswith("other") else None
 
-    def answers_as_for_literals(self, sql: str) -> bool:
-        """After a difference, returns whether binding has changed only MySQL's result."""
-        literal, bound = self.answers[1], self.bound_answers[1]
-        return len(literal.results) == len(bound.results) and not generated.difference(sql, literal, bound)
+    def unbind_irrelevant_parameters(self, statement: grammar.Part, table: str | None) -> None:
+        for part in statement.each():
+            if len(before := part.parts) == 1 and isinstance(before[0], str) and MARKER.fullmatch(before[0]):
+                part.parts = (with_literals(before[0]),)
+                if not self.differs(str(statement), table):
+                    part.parts = before
+
+    def verdict(self, statement: grammar.Part, table: str | None) -> str:
+        """Runs a statement. If its result differs, shrinks it and looks for the cause in differences.toml."""
+        if found := self.differs(str(statement), table):
+            self.shrink(statement, table)
+            self.unbind_irrelevant_parameters(statement, table)
+            self.shrink(statement, table)
+            sql = str(statement)
+            # The causes that are known for literals do not explain a difference that needs a parameter.
+            is_bound = bool(MARKER.search(sql))
+            kind, _ = Explained("parameters" if is_bound else "random").why("", sql, found)
+            return MYSQL_SPECIFIC if kind == "about the server" else OTHER_RESULT + WITH_LITERALS * (not is_bound)
+        if not self.difference:
+            return IDENTICAL
+        self.differs(with_literals(str(statement)), table)
+        return OTHER_ERROR + WITH_LITERALS * bool(self.difference)
 
 
 def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counter[str]:
@@ -111,18 +127,10 @@ def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counte
             statement, table = grammar.Writer(str(rng.random()), tables).statement()
             mark_literals(statement, rng)
         pair.is_binary = number % 2 == 0
-        if not (found := player.differs(str(statement), table)):
-            verdicts[LITERALS_DIFFER if player.bound_difference else IDENTICAL] += 1
-            continue
-        verdict = OTHER_RESULT if found.startswith("other") else OTHER_ERROR
-        if verdict == OTHER_RESULT and player.answers_as_for_literals(str(statement)):
-            verdict = RESULT_OF_LITERALS
+        verdict = player.verdict(statement, table)
         verdicts[verdict] += 1
-        if verdict == OTHER_RESULT and verdicts[verdict] <= count // STATEMENTS_PER_SHRINK:
-            player.shrink(statement, table)
+        if verdict != IDENTICAL:
             player.differs(str(statement), table)
-        protocol = "binary" if pair.is_binary else "text"
-        print(
-            f"{protocol}: {verdict}", statement, *generated.only(*player.bound_answers), sep="\t", file=log, flush=True
-        )
+            protocol = "binary" if pair.is_binary else "text"
+            print(f"{protocol}: {verdict}", statement, *generated.only(*player.answers), sep="\t", file=log, flush=True)
     return verdicts
