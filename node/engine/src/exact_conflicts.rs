@@ -12,7 +12,7 @@ use node_core::ids::{Height, Key, VersionVector};
 use node_core::txn::Txn;
 use node_sql_catalog::storage::row_store::StoreError;
 
-use super::reads::{SCAN_BYTES, ScanRequest, next_key};
+use super::reads::{ReadAhead, ScanRequest, next_key};
 use super::txn::EngineTxn;
 
 /// A committed write of a key, or of unknown keys from `first` up to and including `last`.
@@ -80,8 +80,7 @@ impl EngineTxn {
         view: ReadView<'_>,
     ) -> Result<impl Iterator<Item = Key> + use<>, StoreError> {
         let request = ScanRequest { start, end: Some(end), reverse: false, limit: usize::MAX, view };
-        let mut prefetch = SCAN_BYTES;
-        let found = self.engine.read_range(self.read_context(), request, &mut prefetch)?;
+        let found = self.engine.read_range(self.read_context(), request, &mut ReadAhead::default())?;
         Ok(found.rows.into_iter().map(|(key, _)| key))
     }
 

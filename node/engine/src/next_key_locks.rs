@@ -12,7 +12,7 @@ use node_core::locks::{LockMode, RecordGap};
 use node_sql_catalog::storage::encoding::{index_of_key, index_range};
 use node_sql_catalog::storage::row_store::{GapLockKind, StoreError};
 
-use super::reads::{SCAN_BYTES, ScanRequest, next_key};
+use super::reads::{ReadAhead, ScanRequest, next_key};
 use super::txn::EngineTxn;
 
 /// The record next to a key, and the bound of the gap on that side of the key.
@@ -94,8 +94,7 @@ impl EngineTxn {
     /// transaction has deleted still counts.
     fn find_neighbor(&self, (start, end): (&Key, &Key), reverse: bool) -> Result<Neighbor, StoreError> {
         let request = ScanRequest { start, end: Some(end), reverse, limit: 1, view: ReadView::Newest };
-        let mut prefetch = SCAN_BYTES;
-        let mut found = self.engine.read_range(self.read_context(), request, &mut prefetch)?;
+        let mut found = self.engine.read_range(self.read_context(), request, &mut ReadAhead::default())?;
         let committed =
             found.rows.pop().and_then(|(key, version)| Some((Key::copy_from_slice(&key), version.value?)));
         let mut written = self.write_set.range(start, Some(end));

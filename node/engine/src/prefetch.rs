@@ -57,9 +57,8 @@ impl Engine {
         // A tiny cache would evict the first rows before they are read.
         let mut missing: Vec<&Key> =
             keys.filter(|key| !cache.contains(key)).take(budget / POINT_BYTES as usize).collect();
-        // Eviction frees whole fetches, so even a full cache usually has a little room.
-        let has_room = cache.stats().bytes + 2 * missing.len() * POINT_BYTES as usize <= budget - budget / 8;
         drop(cache);
+        let has_room = !missing.is_empty() && self.has_cache_space_for(missing.len() * POINT_BYTES as usize);
         missing.sort();
         missing.dedup();
         let is_near = |a: &&Key, b: &&Key| a.split_last().map(|it| it.1) == b.split_last().map(|it| it.1);

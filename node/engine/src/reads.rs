@@ -17,10 +17,12 @@ use super::cache_miss_fetch::{FetchOutcome, ReadContext};
 /// Approximate fetch size when a point read misses the cache.
 pub(super) const POINT_BYTES: u32 = 8 << 10;
 /// Initial fetch size when a scan misses the cache. It doubles with every miss in the statement.
-pub(super) const SCAN_BYTES: u32 = 16 << 10;
+const SCAN_BYTES: u32 = 16 << 10;
 const SCAN_BYTES_MAX: u32 = 256 << 10;
 /// Once a statement's scans have fetched this fraction of the cache's size, they evict only their own rows.
 const SCAN_SHARE_DIVISOR: usize = 4;
+/// With a full cache, a scan fetches at most this many times the bytes that were used since the previous fetch.
+const READ_AHEAD_FACTOR: usize = 4;
 /// After this many misses in one batch, a scan fetches across cached blocks instead of once for each gap.
 const MISSES_BEFORE_REREADING: usize = 2;
 /// A scan releases the cache lock after this many rows, so that it does not block updates.
@@ -37,6 +39,14 @@ pub(super) struct ScanRequest<'a> {
     pub(super) reverse: bool,
     pub(super) limit: usize,
     pub(super) view: ReadView<'a>,
+}
+
+/// What a statement's scans have read so far, which determines how far they read ahead.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct ReadAhead {
+    requested_bytes: u32,
+    /// The size of the rows that were returned since the last fetch.
+    used_bytes: usize,
 }
 
 /// The rows that a scan found, excluding deleted ones.
@@ -115,13 +125,12 @@ impl Engine {
         }
     }
 
-    /// Returns the non-deleted rows of a key range, up to the request's limit. `prefetch` grows by the bytes requested
-    /// from storage.
+    /// Returns the non-deleted rows of a key range, up to the request's limit.
     pub(super) fn read_range(
         &self,
         io: ReadContext<'_>,
         request: ScanRequest<'_>,
-        prefetch: &mut u32,
+        read_ahead: &mut ReadAhead,
     ) -> Result<ScanResult, StoreError> {
         let (start, end) = (request.start.clone(), request.end.cloned());
         let mut cursor = ScanCursor { request, start, end, rows: Vec::new() };
@@ -140,8 +149,14 @@ impl Engine {
                 }
                 misses += 1;
                 clip_to_table(&mut gap, request.start, request.reverse);
-                let is_large = *prefetch as usize > self.cache_size() / SCAN_SHARE_DIVISOR;
-                let bytes = (*prefetch).min(max_bytes).max(POINT_BYTES);
+                let doubled = read_ahead.requested_bytes.saturating_add(SCAN_BYTES);
+                let is_large = doubled as usize > self.cache_size() / SCAN_SHARE_DIVISOR;
+                let mut bytes = doubled.min(max_bytes);
+                let used = std::mem::take(&mut read_ahead.used_bytes);
+                if misses == 1 && !self.has_cache_space_for(bytes as usize) {
+                    bytes = bytes.min(u32::try_from(used * READ_AHEAD_FACTOR).unwrap_or(u32::MAX));
+                }
+                let bytes = bytes.max(POINT_BYTES);
                 let mut next = None;
                 let fetched = self.fetch(io, gap, request.reverse, bytes, &mut waited, &mut |cache| {
                     next = Some(cursor.scan_cached_rows(cache));
@@ -149,15 +164,26 @@ impl Engine {
                         cache.evict_last_install_first();
                     }
                 })?;
-                *prefetch = prefetch.saturating_add(bytes);
+                read_ahead.requested_bytes = read_ahead.requested_bytes.saturating_add(bytes);
                 waited &= fetched == FetchOutcome::Retry;
                 ended = next.unwrap_or(CacheScanOutcome::Stopped);
             }
             if ended == CacheScanOutcome::Exhausted || cursor.rows.len() >= request.limit {
+                let size = |(key, version): &(Key, RowVersion)| {
+                    key.len() + version.value.as_ref().map_or(0, Bytes::len)
+                };
+                read_ahead.used_bytes += cursor.rows.iter().map(size).sum::<usize>();
                 let exhausted = ended == CacheScanOutcome::Exhausted;
                 return Ok(ScanResult { rows: cursor.rows, exhausted, changes });
             }
         }
+    }
+
+    /// Returns whether the cache can take a fetch of this size without evicting rows.
+    pub(super) fn has_cache_space_for(&self, bytes: usize) -> bool {
+        let budget = self.cache_budget();
+        // Eviction frees whole fetches, so even a full cache usually has a little space.
+        self.cache.read().stats().bytes + 2 * bytes <= budget - budget / 8
     }
 
     /// Waits until the single-master writer has a valid lease, which proves that no other writer has made the

@@ -27,7 +27,7 @@ use super::early_release::ProvisionalLocks;
 use super::grouping::GroupParticipation;
 use super::lock_manager::TxnInbox;
 use super::parent_locks::ParentRowLocks;
-use super::reads::{SCAN_BYTES, ScanRequest, ScanResult, next_key};
+use super::reads::{ReadAhead, ScanRequest, ScanResult, next_key};
 use super::snapshots::OpenSnapshot;
 use super::write_set::{WriteSet, write_bytes};
 use super::{Engine, is_catalog_key};
@@ -73,7 +73,7 @@ pub struct EngineTxn {
     /// How often replication from storage had restarted (`Engine::reset_count`) before the transaction's first
     /// read.
     reset_count: u64,
-    prefetch_bytes: u32,
+    read_ahead: ReadAhead,
     /// Describes the conflict that has doomed the transaction, until the conflict is reported to the session.
     pub(super) doomed: Option<String>,
     /// The error that aborted the transaction, after which it is fully rolled back.
@@ -121,7 +121,7 @@ impl EngineTxn {
             gap_lock_count: 0,
             charged_bytes: 0,
             reset_count,
-            prefetch_bytes: SCAN_BYTES,
+            read_ahead: ReadAhead::default(),
             doomed: None,
             abort_reason: None,
         }
@@ -295,9 +295,9 @@ impl EngineTxn {
         };
         let view = snapshot.as_deref().map_or(ReadView::Newest, ReadView::Snapshot);
         let request = ScanRequest { start, end, reverse, limit, view };
-        let mut prefetch = self.prefetch_bytes;
-        let found = self.engine.read_range(self.read_context(), request, &mut prefetch);
-        self.prefetch_bytes = prefetch;
+        let mut read_ahead = self.read_ahead;
+        let found = self.engine.read_range(self.read_context(), request, &mut read_ahead);
+        self.read_ahead = read_ahead;
         let ScanResult { rows, exhausted, changes } = self.validate_read(found, mode)?;
         let next = match rows.last() {
             Some((last, _)) if !exhausted => Some(if reverse { last.clone() } else { next_key(last) }),
@@ -460,7 +460,7 @@ impl StoreTxn for EngineTxn {
     fn begin_statement(&mut self) -> Result<(), StoreError> {
         self.is_caught_up = false;
         self.provisional_locks.confirm_all();
-        self.prefetch_bytes = SCAN_BYTES;
+        self.read_ahead = ReadAhead::default();
         if self.options.isolation == Isolation::ReadCommitted
             && self.doomed.is_none()
             && let Some(snapshot) = self.snapshot.take()

@@ -214,6 +214,21 @@ fn prefetched_rows_take_one_round_trip() {
 }
 
 #[test]
+fn sparse_range_reads_evict_little_from_a_full_cache() {
+    let shared = FakeVolume::new();
+    fill(&shared.instance(ClusterMode::SingleMaster, 0, 64 << 20), 20_000, 1000);
+    let reader = shared.instance(ClusterMode::SingleMaster, 0, 4 << 20);
+    let range = |first: u32, count: u32| KeyRange { start: key(first), end: Some(key(first + count)) };
+    reader.begin().scan(&range(0, 5000), false, usize::MAX, ReadMode::Snapshot).expect("it reads");
+    let (mut txn, before) = (reader.begin(), reader.engine.stats().cache.evicted);
+    for first in (6000..20_000).step_by(280) {
+        assert_eq!(txn.scan(&range(first, 2), false, 10, ReadMode::Snapshot).expect("it reads").len(), 2);
+    }
+    let evicted = reader.engine.stats().cache.evicted - before;
+    assert!(evicted < 50, "50 reads evicted {evicted} blocks");
+}
+
+#[test]
 fn large_scan_keeps_the_working_set() {
     let shared = FakeVolume::new();
     fill(&shared.instance(ClusterMode::SingleMaster, 0, 64 << 20), 20_000, 1000);
