@@ -57,9 +57,6 @@ pub(crate) use accounts::resolve_roles;
 /// Number of keys read, deleted or written per transaction.
 const BATCH_KEYS: usize = 2_000;
 
-/// Size of the sort buffer for the entries of a new index. They are written in key order, because random
-/// order would thrash the block cache.
-const SORT_BUFFER_BYTES: usize = 8 << 20;
 /// Maximum number of retries of a catalog transaction after a conflict.
 const RETRIES_MAX: u32 = 20;
 const DEADLOCK: u16 = 1213;

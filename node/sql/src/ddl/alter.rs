@@ -1,5 +1,6 @@
 //! ALTER TABLE, CREATE INDEX and DROP INDEX. Each is atomic, even if a node crashes.
 
+use node_locks::memory_budget::MemoryReservation;
 use node_sql_catalog::catalog::{
     CheckConstraint, ColumnDef, ColumnDefault, ForeignKey, IndexDef, TableDef, TableState,
 };
@@ -20,11 +21,16 @@ use super::alter_algorithm::AlterAlgorithm;
 use super::altered_definition::{apply_alter_actions, is_column_replaced};
 use super::foreign_keys::check_cascades;
 use super::partitions::needs_row_validation;
-use super::{BATCH_KEYS, DdlExecutor, SORT_BUFFER_BYTES, mark_keys_for_garbage_collection, write_table};
+use super::{BATCH_KEYS, DdlExecutor, mark_keys_for_garbage_collection, write_table};
 use crate::auto_increment;
 use crate::connection::with_translate_context;
 use crate::dml::current_time;
 use crate::rows::duplicate_entry;
+
+/// The size of the sort buffer for the entries of a new index, which grows while memory is available. They are written
+/// in key order, because random order would thrash the block cache.
+const SORT_BUFFER_BYTES_MIN: usize = 8 << 20;
+const SORT_BUFFER_BYTES_MAX: usize = 128 << 20;
 
 /// The actions of an ALTER TABLE, grouped by how they are executed.
 #[derive(Default)]
@@ -447,8 +453,12 @@ impl DdlExecutor<'_> {
         let mut more = true;
         while more {
             let mut entries = Vec::new();
-            let mut bytes = 0;
-            while more && bytes < SORT_BUFFER_BYTES {
+            let (mut bytes, mut memory) = (0, MemoryReservation::default());
+            // The list is copied when it grows, so reserve twice its size.
+            while more
+                && (bytes < SORT_BUFFER_BYTES_MIN
+                    || bytes < SORT_BUFFER_BYTES_MAX && memory.try_reserve_optional(2 * bytes))
+            {
                 let rows =
                     self.transaction(|_, txn| Ok(txn.scan(&rest, false, BATCH_KEYS, ReadMode::Latest)?))?;
                 more = rows.len() == BATCH_KEYS;
@@ -458,7 +468,8 @@ impl DdlExecutor<'_> {
                 for (key, row) in rows {
                     for entry in index_entries(table, index, &decode_row(table, &row)?, &key) {
                         bytes += entry.key.len() + key.len() + std::mem::size_of::<(IndexEntry, Key)>();
-                        entries.push((entry, key.clone()));
+                        // A clone of the key would keep its whole cache block in memory.
+                        entries.push((entry, Key::copy_from_slice(&key)));
                     }
                 }
             }
