@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from pymysql import Connection
-from server import Server, Step, execute, fresh_database, sql
+from server import Server, Step, bulk_write, execute, fresh_database, sql
 
 ORDERS = """CREATE TABLE orders (id BIGINT AUTO_INCREMENT PRIMARY KEY, customer_id INT NOT NULL,
     status VARCHAR(16) NOT NULL, total DECIMAL(10,2) NOT NULL, created_at DATETIME NOT NULL,
@@ -68,15 +68,15 @@ def dump(server: Server) -> Iterator[Step]:
         with path.open() as source:
             server.client("mysql", name, stdin=source)
 
-    yield Step("load the dump", run, writes=True)
+    yield Step("load the dump", run, writes=True, defers_work=True)
 
 
 def load_data(server: Server) -> Iterator[Step]:
     """LOAD DATA LOCAL of the same rows, and TRUNCATE of the table."""
     connection, path = fresh_database(server, "wl_load"), data_file(server, "tsv")
     execute(connection, ORDERS)
-    yield sql("LOAD DATA", connection, f"LOAD DATA LOCAL INFILE '{path}' INTO TABLE orders", writes=True)
-    yield sql("TRUNCATE", connection, "TRUNCATE orders", writes=True)
+    yield bulk_write("LOAD DATA", connection, f"LOAD DATA LOCAL INFILE '{path}' INTO TABLE orders")
+    yield bulk_write("TRUNCATE", connection, "TRUNCATE orders")
     execute(connection, "DROP DATABASE wl_load")
 
 
@@ -133,7 +133,7 @@ def change(server: Server) -> Iterator[Step]:
     """A large UPDATE and a large DELETE, each of a fifth of the rows. The table keeps these changes."""
     connection = server.connect("wl_rows")
     yield sql("UPDATE a fifth", connection, "UPDATE orders SET total = total + 1 WHERE status = 'paid'", writes=True)
-    yield sql("DELETE a fifth", connection, f"DELETE FROM orders WHERE id > {row_count(server) * 4 // 5}", writes=True)
+    yield bulk_write("DELETE a fifth", connection, f"DELETE FROM orders WHERE id > {row_count(server) * 4 // 5}")
 
 
 def alter(server: Server) -> Iterator[Step]:
@@ -142,7 +142,6 @@ def alter(server: Server) -> Iterator[Step]:
     for label, action, undo in [
         ("ADD COLUMN", "ADD COLUMN extra INT NOT NULL DEFAULT 0", "DROP COLUMN extra"),
         ("RENAME COLUMN", "RENAME COLUMN note TO remark", "RENAME COLUMN remark TO note"),
-        ("ADD INDEX", "ADD INDEX by_email (email)", "DROP INDEX by_email"),
         (
             "ADD COLUMN DEFAULT CURRENT_TIMESTAMP",
             "ADD COLUMN seen DATETIME DEFAULT CURRENT_TIMESTAMP",
@@ -152,6 +151,8 @@ def alter(server: Server) -> Iterator[Step]:
     ]:
         yield sql(label, connection, f"ALTER TABLE orders {action}", writes=True)
         yield sql(f"{label}: undo", connection, f"ALTER TABLE orders {undo}", writes=True)
+    yield bulk_write("ADD INDEX", connection, "ALTER TABLE orders ADD INDEX by_email (email)")
+    yield sql("ADD INDEX: undo", connection, "ALTER TABLE orders DROP INDEX by_email", writes=True)
 
 
 def create_posts(server: Server, count: int) -> Connection:

@@ -3,8 +3,9 @@
 import os
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import IO
 
@@ -12,6 +13,8 @@ from pymysql import Connection
 
 SAMPLE_SECONDS = 0.25
 SETTLE_SECONDS_MAX = 180
+# Storage nodes flush after 30 s, purge 10 s later, and drop old transaction records after 60 s.
+DEFERRED_WORK_SECONDS = 70
 
 
 @dataclass
@@ -19,6 +22,7 @@ class Step:
     label: str
     run: Callable[[], object]
     writes: bool = False  # The background work that follows the step counts too.
+    defers_work: bool = False  # So does the compaction that starts up to a minute later.
 
 
 @dataclass
@@ -64,13 +68,27 @@ class Server:
         while quiet < 2 and time.monotonic() < deadline:
             quiet = quiet + 1 if self.cpu_rate(SAMPLE_SECONDS) < 2 * self.idle_rate + 0.03 else 0
 
-    def measure(self, step: Step) -> float:
-        before = self.cpu_seconds()
+    def cpu_seconds_since(self, before: float, after: float, finished: float) -> float:
+        """Returns the CPU time of a step, and what the server has used beyond its idle rate since the step finished."""
+        return max(after, self.cpu_seconds() - (time.monotonic() - finished) * self.idle_rate) - before
+
+
+def measure_step(servers: Sequence[Server], steps: Sequence[Step]) -> list[float]:
+    """Runs a step on one server after the other, and returns their CPU times."""
+    results, meters = [], []
+    for server, step in zip(servers, steps, strict=True):
+        before = server.cpu_seconds()
         step.run()
-        foreground, finished = self.cpu_seconds() - before, time.monotonic()
+        meters.append(partial(server.cpu_seconds_since, before, server.cpu_seconds(), time.monotonic()))
         if step.writes:
-            self.settle()
-        return max(foreground, self.cpu_seconds() - before - (time.monotonic() - finished) * self.idle_rate)
+            server.settle()
+        results.append(meters[-1]())
+    if not steps[0].defers_work:
+        return results
+    time.sleep(DEFERRED_WORK_SECONDS)
+    for server in servers:
+        server.settle()
+    return [meter() for meter in meters]
 
 
 def execute(connection: Connection, *statements: str) -> None:
@@ -81,6 +99,10 @@ def execute(connection: Connection, *statements: str) -> None:
 
 def sql(label: str, connection: Connection, *statements: str, writes: bool = False) -> Step:
     return Step(label, lambda: execute(connection, *statements), writes)
+
+
+def bulk_write(label: str, connection: Connection, statement: str) -> Step:
+    return Step(label, lambda: execute(connection, statement), writes=True, defers_work=True)
 
 
 def fresh_database(server: Server, name: str) -> Connection:
