@@ -661,7 +661,15 @@ impl Binder<'_> {
         let mut targets = Vec::new();
         for name in names {
             let qualifier: Vec<String> = name.database.iter().chain([&name.name]).cloned().collect();
-            let Some(at) = scope.tables.iter().position(|t| table_matches(t, &qualifier)) else {
+            let only_match = |qualifier: &[String]| {
+                let mut matches =
+                    (0..scope.tables.len()).filter(|at| table_matches(&scope.tables[*at], qualifier));
+                matches.next().filter(|_| matches.next().is_none())
+            };
+            // Of two tables with the same name, an unqualified target means the one in the current database.
+            let in_current_database =
+                || only_match(&[self.resolve_database(name.database.as_deref()).ok()?, name.name.clone()]);
+            let Some(at) = only_match(&qualifier).or_else(in_current_database) else {
                 return Err(SqlError::new(1109, format!("Unknown table '{}' in MULTI DELETE", name.name)));
             };
             if !targets.contains(&at) {

@@ -370,6 +370,7 @@ impl Binder<'_> {
                     TypedExpr::literal(Value::Text(text.clone()), varchar(16_383, self.input.collation));
                 let target = match ty {
                     ColumnType::Int { .. } | ColumnType::Bit(_) => &ColumnType::BIGINT,
+                    ColumnType::Timestamp(digits) => &ColumnType::DateTime(*digits),
                     other => other,
                 };
                 Ok(if type_class(ty) == TypeClass::Text { literal } else { literal.cast(target) })

@@ -169,7 +169,8 @@ impl Binder<'_> {
         let uses = self.assignments.uses;
         let mut selected = self.bind_query_body(body, compared, options)?;
         if self.assignments.uses > uses {
-            selected.sql = self.materialize(&selected.sql);
+            selected.sql =
+                sql!("SELECT * FROM ({}) AS {}", self.materialize(&selected.sql), self.new_alias("u"));
         }
         let mut own = selected.columns.clone();
         for column in own.iter_mut().filter(|_| selected.unrounded) {
