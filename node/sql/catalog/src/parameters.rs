@@ -39,7 +39,7 @@ pub enum ParameterType {
 /// What a parameter's context says about its type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ParameterContext {
-    /// The value is used as it is, as in an assignment to a column or in LIMIT.
+    /// The value is used as it is, as in LIMIT.
     #[default]
     AnyValue,
     /// The parameter has its value's type, as in CAST, after a string has been parsed as this type. This does not
@@ -47,6 +47,8 @@ pub enum ParameterContext {
     TypedByValue(ParameterType),
     /// The value must be an integer of at least this size, as in LAG and NTILE.
     CountFrom(i64),
+    /// The value is assigned as it is to a column of this type. If it does not fit, the other parameters are retyped.
+    Assigned(ParameterType),
     /// The value is assigned to a BIT column, which would store the characters of a DECIMAL.
     Bits,
     /// The value is a string: the pattern of a LIKE that an index may answer.
@@ -153,16 +155,12 @@ impl ParameterConverter {
                 }
                 (ParameterContext::Pattern, _) => (ParameterType::Text, Some(ParameterType::Text)),
                 (ParameterContext::TypedByValue(expected), _) => (expected, None),
-                (ParameterContext::CountFrom(least), Value::Int(count)) if *count >= least => continue,
-                (ParameterContext::CountFrom(least), Value::UInt(count))
-                    if *count >= least.unsigned_abs() =>
-                {
-                    continue;
-                }
                 (ParameterContext::CountFrom(least), value) => {
-                    let is_string =
-                        ParameterType::of_value(value, declared.get(at)) == Some(ParameterType::Text);
-                    match value.text().parse().ok().filter(|count| is_string && *count >= least) {
+                    let is_exact = matches!(
+                        ParameterType::of_value(value, declared.get(at)),
+                        Some(ParameterType::Int | ParameterType::Unsigned | ParameterType::Text)
+                    );
+                    match value.text().parse().ok().filter(|count| is_exact && *count >= least) {
                         Some(count) => values.to_mut()[at] = Value::Int(count),
                         None => bind(at, ParameterBinding::Invalid),
                     }
@@ -174,6 +172,15 @@ impl ParameterConverter {
                     if let Some(number) = round_to_integer(text) {
                         values.to_mut()[at] = number;
                     }
+                    continue;
+                }
+                (
+                    ParameterContext::Assigned(ParameterType::Int | ParameterType::Unsigned),
+                    Value::Int(_) | Value::UInt(_),
+                ) => continue,
+                (ParameterContext::Assigned(column), value) => {
+                    is_reprepared |= ParameterType::of_value(value, declared.get(at))
+                        .is_some_and(|actual| !column.accepts(actual));
                     continue;
                 }
                 (ParameterContext::AnyValue | ParameterContext::Bits, _) => continue,

@@ -163,7 +163,13 @@ impl TypedExpr {
             TypeClass::Int | TypeClass::Decimal | TypeClass::Double | TypeClass::Null => self.unrounded(),
             TypeClass::Text | TypeClass::Blob => self.string_to_number(sql_function),
             TypeClass::Date | TypeClass::Time | TypeClass::DateTime => {
-                let (number, digits) = (sql!("temporal_number({})", self.sql()), u32::from(fsp(&self.ty)));
+                let digits = u32::from(fsp(&self.ty));
+                let number = match &self.node {
+                    // As in `NOW() - ?`, the value may be a number rather than a date.
+                    TypedExprKind::CastParameter { bound, .. } if digits == 0 => sql!("to_bits({})", bound),
+                    TypedExprKind::CastParameter { bound, .. } => bound.clone(),
+                    _ => sql!("temporal_number({})", self.sql()),
+                };
                 let length = u32::from(precision_and_scale(&self.ty).0);
                 if digits == 0 {
                     return Self { length: Some(length), ..Self::new(number, ColumnType::BIGINT) };

@@ -162,9 +162,11 @@ fn as_whole_seconds(choice: &TypedExpr) -> Sql {
     }
 }
 
+/// Returns whether a branch is a parameter whose value does not fit its type, such as a time without a date.
 fn has_cast_parameter(branches: &[TypedExpr]) -> bool {
     branches.iter().any(|value| match &value.node {
         TypedExprKind::Conditional(inner) => has_cast_parameter(&inner.values),
+        TypedExprKind::TemporalString { .. } => type_class(&value.ty) == TypeClass::DateTime,
         node => matches!(node, TypedExprKind::CastParameter { .. }),
     })
 }

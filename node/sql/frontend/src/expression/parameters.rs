@@ -318,9 +318,12 @@ impl Binder<'_> {
 
     /// Records that a parameter is assigned to a column of type `ty`.
     pub(crate) fn note_assigned_parameter(&mut self, number: usize, ty: &ColumnType) {
-        if matches!(ty, ColumnType::Bit(_)) {
-            self.parameters.set_context(number, ParameterContext::Bits);
-        }
+        let context = match ty {
+            ColumnType::Bit(_) => ParameterContext::Bits,
+            ColumnType::Year | ColumnType::Json => return,
+            _ => ParameterContext::Assigned(parameter_type(ty)),
+        };
+        self.parameters.set_context(number, context);
     }
 
     /// Binds a parameter as a string, for a consumer that accepts a value of any type.
