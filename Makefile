@@ -255,6 +255,7 @@ moments: restore-test
 
 compat: suite-tools ## Run other projects' test suites on Borealis and MySQL 8.0: PARTS=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations
 	@.ci/setup lint mariadb_config:libmariadb-dev go:golang php:php-cli javac:default-jdk mvn:maven unzip:unzip
+	@php --ri mysqli >/dev/null || .ci/setup mysqli:php-mysql
 	@python3 compat $(if $(PARTS),--parts $(PARTS))
 
 ##@ End-to-end tests on Kubernetes
