@@ -135,8 +135,6 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
             _ => Value::Null,
         })
     }),
-    // Converts a value to a TIME, for an expression that combines it with a TIME. An invalid string becomes
-    // 00:00:00.
     // Reads a bound string for which a date column is searched. Trailing text and days such as February 31 pass.
     ("searched_datetime", |args, ctx| {
         let text = apply_utc_offset(args.text(0)?, || session_zone(ctx));
@@ -144,6 +142,8 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         let parsed = prefix.or_else(|| parse_invalid_date(&text));
         Ok(parsed.map_or_else(|| read_datetime_per_sql_mode(args, ctx), Ok)?.format(6).into())
     }),
+    // Converts a value to a TIME, for an expression that combines it with a TIME. An invalid string becomes
+    // 00:00:00.
     ("time_or_zero", |args, ctx| {
         args.text(0)?;
         time_value(read_time(args, 0, ctx).unwrap_or_default(), precision_arg(args, 1))
