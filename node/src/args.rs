@@ -156,15 +156,10 @@ pub(crate) struct StorageArgs {
     /// Data directory of this storage node.
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: PathBuf,
-    /// Seconds from startup to the first scrub, which checks the disk for corruption.
-    #[arg(
-        long,
-        value_name = "N",
-        default_value_t = 60,
-        env = "BOREALIS_SCRUB_FIRST_SECONDS",
-        help_heading = "Scrubbing options"
-    )]
-    pub(crate) scrub_first_seconds: u64,
+    /// Seconds from startup to the first scrub, which checks the disk for corruption. The default is 60, or the scrub
+    /// period if the disk is new.
+    #[arg(long, value_name = "N", env = "BOREALIS_SCRUB_FIRST_SECONDS", help_heading = "Scrubbing options")]
+    pub(crate) scrub_first_seconds: Option<u64>,
     /// Seconds between scrubs, which check the disk for corruption.
     #[arg(long, value_name = "N", default_value_t = 6 * 3600, env = "BOREALIS_SCRUB_PERIOD_SECONDS", help_heading = "Scrubbing options")]
     pub(crate) scrub_period_seconds: u64,

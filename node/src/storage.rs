@@ -37,7 +37,7 @@ pub(crate) async fn run(args: StorageArgs) -> Result<(), NodeRoleError> {
         peers: args.peers,
         data_dir: args.data_dir,
         scrub: ScrubConfig {
-            initial_delay: Duration::from_secs(args.scrub_first_seconds),
+            initial_delay: args.scrub_first_seconds.map(Duration::from_secs),
             period: Duration::from_secs(args.scrub_period_seconds),
             bytes_per_second: args.scrub_bytes_per_second,
         },

@@ -112,6 +112,7 @@ pub async fn run_with_listener(
     let (_disk, shared, driver, writer, rows) =
         opened.await.map_err(|_| StorageError::Panicked("opening"))??;
     let poller = Arc::new(ConnectionPoller::new().map_err(StorageError::Poll)?);
+    let is_disk_empty = writer.applied().is_empty();
     let threads = NodeThreads::start(&shared, poller.clone(), driver, writer, rows)?;
     let tasks = TaskTracker::new();
     let until_stopped = |task: futures::future::BoxFuture<'static, ()>| {
@@ -130,7 +131,7 @@ pub async fn run_with_listener(
         }
     }
     until_stopped(Box::pin(topology::run_topology_loop(shared.clone())));
-    until_stopped(Box::pin(scrub::run_scrubber(shared.clone())));
+    until_stopped(Box::pin(scrub::run_scrubber(shared.clone(), is_disk_empty)));
     until_stopped(Box::pin(base_backup::serve_backup_requests(shared.clone(), backup_requests)));
     until_stopped(Box::pin(publish_status_loop(shared.clone(), status)));
     let accept = {

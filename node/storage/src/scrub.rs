@@ -29,6 +29,8 @@ use crate::status::add_to_counter;
 pub(crate) mod compare;
 mod files;
 
+/// A node with data is scrubbed soon after it starts, so that frequent restarts cannot prevent scrubbing.
+const DELAY_AFTER_RESTART: Duration = Duration::from_secs(60);
 /// Size of each file read, and the unit of rate limiting.
 const READ_BYTES: usize = 1 << 20;
 /// A scrub pass pauses while more requests than this are queued for the driver.
@@ -43,8 +45,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// Schedule and rate limit of scrubbing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScrubConfig {
-    /// Delay from startup to the first scrub pass.
-    pub initial_delay: Duration,
+    /// Delay from startup to the first scrub pass, instead of the default.
+    pub initial_delay: Option<Duration>,
     /// Delay from the end of one scrub pass to the start of the next.
     pub period: Duration,
     /// Maximum read rate.
@@ -53,11 +55,14 @@ pub struct ScrubConfig {
 
 impl Default for ScrubConfig {
     fn default() -> ScrubConfig {
-        ScrubConfig {
-            initial_delay: Duration::from_secs(60),
-            period: Duration::from_secs(6 * 3600),
-            bytes_per_second: 8 << 20,
-        }
+        ScrubConfig { initial_delay: None, period: Duration::from_secs(6 * 3600), bytes_per_second: 8 << 20 }
+    }
+}
+
+impl ScrubConfig {
+    /// An empty disk needs no check, so it counts as having just been scrubbed.
+    fn first_delay(&self, is_disk_empty: bool) -> Duration {
+        self.initial_delay.unwrap_or(if is_disk_empty { self.period } else { DELAY_AFTER_RESTART })
     }
 }
 
@@ -103,13 +108,13 @@ impl ScrubState {
 }
 
 /// Runs scrub passes until the task is dropped.
-pub(crate) async fn run_scrubber(shared: Arc<StorageContext>) {
-    tokio::time::sleep(shared.config.scrub.initial_delay).await;
+pub(crate) async fn run_scrubber(shared: Arc<StorageContext>, is_disk_empty: bool) {
+    tokio::time::sleep(shared.config.scrub.first_delay(is_disk_empty)).await;
     loop {
         if !shared.is_member() {
             // Postpone scrubbing while this node is not a member of the volume: its data is about to be
             // replaced, and damage that is already known should not be reported again.
-            tokio::time::sleep(shared.config.scrub.initial_delay.max(PAUSE_POLL_INTERVAL)).await;
+            tokio::time::sleep(shared.config.scrub.first_delay(false).max(PAUSE_POLL_INTERVAL)).await;
             continue;
         }
         let stage = |stage| shared.scrub.status.lock().stage = stage;
@@ -166,5 +171,21 @@ impl ScrubThrottle {
         while busy() && Instant::now() < end {
             tokio::time::sleep(PAUSE_POLL_INTERVAL).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn empty_disk_waits_for_a_period_unless_a_delay_is_set() {
+        let delays =
+            |config: ScrubConfig| [true, false].map(|is_empty| config.first_delay(is_empty).as_secs());
+        assert_eq!(delays(ScrubConfig::default()), [6 * 3600, 60]);
+        assert_eq!(
+            delays(ScrubConfig { initial_delay: Some(Duration::from_secs(5)), ..ScrubConfig::default() }),
+            [5, 5]
+        );
     }
 }

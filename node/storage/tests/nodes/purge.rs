@@ -13,7 +13,7 @@ use node_storage::{ScrubConfig, StorageStatus};
 use crate::harness::{TestClient, TestNode, at, id, stop, txn, volume_with, writers};
 
 const FAST: ScrubConfig = ScrubConfig {
-    initial_delay: Duration::from_millis(100),
+    initial_delay: Some(Duration::from_millis(100)),
     period: Duration::from_millis(100),
     bytes_per_second: 1 << 30,
 };

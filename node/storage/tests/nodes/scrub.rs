@@ -14,7 +14,7 @@ use crate::harness::{
 
 /// A scrub configuration that is fast enough for tests.
 const FAST: ScrubConfig = ScrubConfig {
-    initial_delay: Duration::from_millis(100),
+    initial_delay: Some(Duration::from_millis(100)),
     period: Duration::from_millis(100),
     bytes_per_second: 1 << 30,
 };
