@@ -676,7 +676,7 @@ fn validate_response(
     let rows = rows.filter(|row| end.as_ref().is_none_or(|end| row.key < *end));
     let rows: Vec<CachedRow> = rows
         .map(|row| {
-            let mut versions = row.versions.into();
+            let mut versions = row.versions;
             block::prune_versions(&mut versions, horizon, |_| ());
             CachedRow { key: row.key, versions }
         })

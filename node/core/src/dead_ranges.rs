@@ -59,6 +59,11 @@ impl DeadRanges {
         self.end_of_range_at(key).is_some()
     }
 
+    /// Returns whether all keys from `first` to `last` are dead.
+    pub fn covers(&self, first: &[u8], last: &[u8]) -> bool {
+        self.end_of_range_at(first).is_some_and(|end| *last < **end)
+    }
+
     /// Returns the first range of keys from `start` on that contains no dead key.
     pub fn next_live_range(&self, start: &Key) -> (Key, Option<Key>) {
         let start = self.end_of_range_at(start).unwrap_or(start);

@@ -258,7 +258,7 @@ impl SimRowStore {
             };
             let values = versions.iter().filter_map(|version| version.value.as_ref());
             bytes += key.len() + 16 * versions.len() + values.map(Bytes::len).sum::<usize>();
-            block.rows.push(RowVersions { key: key.clone(), versions });
+            block.rows.push(RowVersions { key: key.clone(), versions: versions.into() });
         }
         if request.reverse {
             block.rows.reverse();

@@ -142,6 +142,7 @@ impl Reclaimer {
             if let Some(delivered) = &delivered {
                 writer.drop_delivered_records(delivered, RECORD_BYTES_MIN)?;
             }
+            writer.drop_dead_files()?;
             self.compact_if_worthwhile(writer, inputs)?;
             writer.delete_unused_files()?;
         }

@@ -71,7 +71,7 @@ impl ReferenceModel {
                 }
             }
             if !versions.is_empty() {
-                found.push(RowVersions { key: key.clone(), versions });
+                found.push(RowVersions { key: key.clone(), versions: versions.into() });
             }
         }
         let (mut start, mut end) = (gap.start.clone(), gap.end.clone());

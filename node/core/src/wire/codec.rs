@@ -435,6 +435,20 @@ impl<T: Wire> Wire for Vec<T> {
     }
 }
 
+/// Encoded like a `Vec`.
+impl<T: Wire> Wire for smallvec::SmallVec<[T; 1]> {
+    fn put(&self, out: &mut WireWriter<'_>) {
+        put_uint(out, self.len() as u64);
+        self.iter().for_each(|item| item.put(out));
+    }
+    fn get(from: &mut WireReader) -> Result<Self, DecodeError> {
+        Ok(match from.read_uint()? {
+            1 => [T::get(from)?].into(),
+            count => get_items(from, count)?.into(),
+        })
+    }
+}
+
 impl<T: Wire + Ord> Wire for BTreeSet<T> {
     fn put(&self, out: &mut WireWriter<'_>) {
         put_uint(out, self.len() as u64);

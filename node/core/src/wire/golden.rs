@@ -26,7 +26,10 @@ fn record() -> BulkPayloadId {
 
 fn rows() -> Vec<RowVersions> {
     let version = |height, value| RowVersion { ver: ver(height, 5), value };
-    vec![RowVersions { key: key("a"), versions: vec![version(300, Some(key("one"))), version(2, None)] }]
+    vec![RowVersions {
+        key: key("a"),
+        versions: vec![version(300, Some(key("one"))), version(2, None)].into(),
+    }]
 }
 
 fn requests() -> Vec<Request> {

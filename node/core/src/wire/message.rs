@@ -199,7 +199,7 @@ wire_struct!(RowVersion { ver, value });
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowVersions {
     pub key: Key,
-    pub versions: Vec<RowVersion>,
+    pub versions: smallvec::SmallVec<[RowVersion; 1]>,
 }
 wire_struct!(RowVersions { key, versions });
 

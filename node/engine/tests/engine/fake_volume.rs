@@ -163,7 +163,7 @@ impl Volume for FakeVolumeClient {
             if request.reverse {
                 start = key.clone();
             }
-            rows.push(RowVersions { key: key.clone(), versions });
+            rows.push(RowVersions { key: key.clone(), versions: versions.into() });
         }
         if request.reverse {
             rows.reverse();

@@ -1,4 +1,4 @@
-//! Finds the row store's dead key ranges ([`node_core::dead_ranges`]) and estimates their size.
+//! Finds the row store's dead key ranges ([`node_core::dead_ranges`]), estimates their size and deletes their files.
 //!
 //! Invariant: a range is published before any of its rows is removed. A reader that fetches the ranges after it has
 //! started a scan therefore knows every range in which that scan may miss rows.
@@ -10,7 +10,7 @@ use node_core::dead_ranges::{DeadRanges, MARKER_PREFIX, marked_range};
 use node_core::ids::{Key, VersionVector};
 
 use super::memtable::MemtableData;
-use super::{RowStore, RowStoreError, decode, version_bytes};
+use super::{RowStore, RowStoreError, RowWriter, decode, version_bytes};
 
 /// A range is measured row by row up to this size. A larger one counts as all files that overlap it.
 const MEASURED_BYTES_MAX: u64 = 2 << 20;
@@ -80,5 +80,22 @@ impl RowStore {
             }
         }
         Ok(bytes)
+    }
+}
+
+impl RowWriter {
+    /// Deletes the SSTables that lie within a dead range. Unlike a compaction, this reads and writes no rows. An older
+    /// version that reappears from another file is dead too.
+    pub(crate) fn drop_dead_files(&mut self) -> Result<(), RowStoreError> {
+        let (dead, tree) = (self.store.dead_ranges(), &self.store.latest.tree);
+        for table in tree.current_version().iter_tables() {
+            let (first, last) = (table.metadata.key_range.min(), table.metadata.key_range.max());
+            if dead.covers(first, last) {
+                tree.drop_range(&first[..]..=&last[..])
+                    .map_err(|error| self.store.store_error("trim")(error.into()))?;
+                self.garbage.purgeable = self.garbage.purgeable.saturating_sub(table.metadata.file_size);
+            }
+        }
+        Ok(())
     }
 }

@@ -79,7 +79,7 @@ impl RowStore {
             if live && row.versions[visible].value.is_none() {
                 continue;
             }
-            row.versions = vec![row.versions.swap_remove(visible)];
+            row.versions = [row.versions.swap_remove(visible)].into();
             bytes += row_bytes(&row);
             rows.push(row);
             if bytes > bytes_max {

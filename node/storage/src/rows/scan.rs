@@ -36,7 +36,7 @@ pub(super) struct RangeScan<'a> {
 /// A scanned row with the versions found so far, newest first.
 pub(super) struct ScannedRow {
     pub(super) key: Key,
-    versions: Vec<RowVersion>,
+    versions: VersionChain,
 }
 
 impl ScannedRow {
@@ -132,10 +132,8 @@ impl RangeScan<'_> {
                 (Some((a, _)), Some((b, _))) => a.min(b),
             };
             let key = first.clone();
-            let mut versions = match self.memory.next_if(|(next, _)| *next == key) {
-                Some((_, chain)) => chain.into_vec(),
-                None => Vec::with_capacity(1),
-            };
+            let mut versions =
+                self.memory.next_if(|(next, _)| *next == key).map(|(_, chain)| chain).unwrap_or_default();
             if let Some((_, stored)) = self.next_stored.take_if(|(next, _)| *next == key) {
                 if self.dropping.as_ref().is_some_and(|(first, last)| (first..=last).contains(&&key)) {
                     // Ignore the stored row: it is garbage, even if its tombstone has already been removed.
@@ -221,7 +219,7 @@ fn inferred_tombstone(by: TxnId, of: &RowVersion) -> RowVersion {
 
 /// Inserts a row version into a list sorted by height (version number), unless one of the same height is
 /// present. The inserted version can be the newest only while rows are being copied from another node.
-fn insert_version(versions: &mut Vec<RowVersion>, version: RowVersion) {
+fn insert_version(versions: &mut VersionChain, version: RowVersion) {
     let position =
         versions.iter().position(|have| have.ver.height <= version.ver.height).unwrap_or(versions.len());
     if versions.get(position).is_none_or(|have| have.ver.height != version.ver.height) {

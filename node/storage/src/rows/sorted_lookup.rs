@@ -9,6 +9,8 @@ use super::{RowStore, RowStoreError, decode};
 /// Maximum number of rows that a sequential scan skips to reach a key. This costs about as much as one point
 /// lookup.
 const SKIPPED_ROWS_MAX: usize = 16;
+/// A scan that has been useful skips more, because restarting it means a seek in every SSTable.
+const USEFUL_SCAN_SKIPPED_ROWS_MAX: usize = 64;
 /// Maximum number of point lookups between attempts at a sequential scan, when the keys are far apart.
 const POINT_LOOKUPS_MAX: u32 = 1024;
 
@@ -64,7 +66,7 @@ impl SequentialScan {
     }
     /// Advances to the first row at or after `key`. Returns false if that is too far ahead.
     fn seek(&mut self, store: &RowStore, key: &Key) -> Result<bool, RowStoreError> {
-        for _ in 0..SKIPPED_ROWS_MAX {
+        for _ in 0..if self.useful { USEFUL_SCAN_SKIPPED_ROWS_MAX } else { SKIPPED_ROWS_MAX } {
             match &self.ahead {
                 Some((ahead, _)) if ahead[..] < key[..] => self.advance(store)?,
                 _ => return Ok(true),

@@ -467,7 +467,7 @@ fn writes_after_a_full_copy_starts_survive_reopening() {
         let newest =
             RowVersion { ver: KeyVersion { height: Height(2), txn: id(0, 2) }, value: Some(key("2")) };
         rows.writer
-            .insert_copied_rows(&[RowVersions { key: key("copied"), versions: vec![newest] }])
+            .insert_copied_rows(&[RowVersions { key: key("copied"), versions: [newest].into() }])
             .expect("copy");
         rows.apply(&[put(0, 4, &[], &[("meanwhile", 1, Some("4"))])], &[]);
     }

@@ -234,7 +234,11 @@ fn purged_row_is_not_resurrected_from_the_journal() {
     let ver = KeyVersion { height: Height(1), txn: id(0, 1) };
     volume.rows.writer.begin_copy(&TestVolume::at(1)).expect("begin");
     let versions = vec![RowVersion { ver, value: Some(key("copied")) }];
-    volume.rows.writer.insert_copied_rows(&[RowVersions { key: name('t', 1), versions }]).expect("copy");
+    volume
+        .rows
+        .writer
+        .insert_copied_rows(&[RowVersions { key: name('t', 1), versions: versions.into() }])
+        .expect("copy");
     volume.rows.writer.finish_copy(&TestVolume::at(1)).expect("end");
     assert_eq!(volume.rows.store.horizon(), TestVolume::at(1), "its source may have purged that far");
     (volume.seq, volume.live) = (1, [(name('t', 1), ver)].into());
@@ -324,7 +328,6 @@ fn store_without_space_to_compact_drops_garbage_only_files() {
 
 #[test]
 fn dead_range_is_reclaimed_after_the_last_snapshot_that_reads_it() {
-    // With little free space, the store deletes files instead of compacting them.
     for free_bytes in [u64::MAX / 4, 2 << 20] {
         let mut volume = TestVolume::new(PurgeStage::Active);
         volume.load('t');
@@ -343,6 +346,21 @@ fn dead_range_is_reclaimed_after_the_last_snapshot_that_reads_it() {
         assert_eq!(volume.rows.writer.capture_files().expect("backup").format, 3);
         volume.crash().assert_live_rows_match();
     }
+}
+
+#[test]
+fn dropping_a_large_table_rewrites_no_other_rows() {
+    let mut volume = TestVolume::new(PurgeStage::Active);
+    volume.load('s');
+    volume.load('u');
+    let live_files = volume.rows.writer.file_ranges();
+    volume.load('t');
+    volume.mark_dead('t');
+    volume.idle(u64::MAX / 4, &VersionVector::new());
+    let files = volume.rows.writer.file_ranges();
+    assert!(live_files.iter().all(|file| files.contains(file)), "{files:?}");
+    assert_eq!(volume.stored_keys(), 2 * 1024);
+    volume.crash().assert_live_rows_match();
 }
 
 #[test]
