@@ -225,6 +225,15 @@ impl DdlExecutor<'_> {
         }
     }
 
+    /// Lets KILL stop a statement between two batches of rows.
+    fn check_not_killed(&self) -> SqlResult<()> {
+        if self.options.killed.load(std::sync::atomic::Ordering::Relaxed) {
+            Err(SqlError::interrupted())
+        } else {
+            Ok(())
+        }
+    }
+
     // ---- databases ----
 
     fn create_database(&mut self, name: &str, if_not_exists: bool, collation: Collation) -> SqlResult<()> {

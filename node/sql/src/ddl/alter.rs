@@ -94,6 +94,8 @@ impl DdlExecutor<'_> {
             AlterAlgorithm::for_actions(&table, &draft, actions, self.foreign_key_checks, self.strict);
         algorithm.check_requested_clauses(actions)?;
         let copied = algorithm.copies_rows();
+        // A copy validates the values of virtual columns.
+        let needs_rebuild = needs_rebuild || copied && draft.computes_columns_on_read();
         let zeros = if copied { self.zero_dates() } else { AllowedZeroDates::ALL };
         let rows = self.change_definition(name, &request, needs_rebuild.then_some(zeros))?;
         if let Some(change) = request.partitions {
@@ -459,6 +461,7 @@ impl DdlExecutor<'_> {
                 && (bytes < SORT_BUFFER_BYTES_MIN
                     || bytes < SORT_BUFFER_BYTES_MAX && memory.try_reserve_optional(2 * bytes))
             {
+                self.check_not_killed()?;
                 let rows =
                     self.transaction(|_, txn| Ok(txn.scan(&rest, false, BATCH_KEYS, ReadMode::Latest)?))?;
                 more = rows.len() == BATCH_KEYS;
@@ -475,6 +478,7 @@ impl DdlExecutor<'_> {
             }
             entries.sort_unstable_by(|(one, _), (other, _)| one.key.cmp(&other.key));
             for batch in entries.chunks(BATCH_KEYS) {
+                self.check_not_killed()?;
                 self.transaction(|definer, txn| definer.write_index_entries(txn, table, index, batch))?;
             }
         }

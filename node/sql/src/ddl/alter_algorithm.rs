@@ -67,6 +67,7 @@ impl AlterAlgorithm {
                 ))
             }
             AlterAction::AddForeignKey(_) if foreign_keys => Self::Copy(Some(FOREIGN_KEY_REASON)),
+            AlterAction::Algorithm("COPY") => Self::Copy(None),
             AlterAction::AddCheck(check) if check.enforced => Self::Copy(None),
             AlterAction::EnforceCheck { enforced: true, .. } => Self::Copy(None),
             AlterAction::AddIndex(_)

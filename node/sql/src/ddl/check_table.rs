@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use node_sql_catalog::catalog::{ColumnDef, IndexDef, TableDef, column_ordinals};
@@ -15,7 +14,7 @@ use node_sql_catalog::storage::catalog_rows::{decode, key_after, table_key};
 use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_entries, index_range, row_key};
 use node_sql_catalog::storage::row_store::{Isolation, Key, KeyRange, ReadMode, StoreTxn, TxnOptions};
 use node_sql_parser::referenced_column_names;
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::{ColumnType, StorageClass, Value};
 
@@ -120,9 +119,7 @@ impl DdlExecutor<'_> {
         txn: &mut dyn StoreTxn,
         rest: &mut Option<KeyRange>,
     ) -> SqlResult<Option<Vec<(Key, Bytes)>>> {
-        if self.options.killed.load(Ordering::Relaxed) {
-            return Err(SqlError::interrupted());
-        }
+        self.check_not_killed()?;
         let Some(range) = rest.take() else { return Ok(None) };
         let rows = txn.scan(&range, false, BATCH, ReadMode::Snapshot)?;
         *rest = rows

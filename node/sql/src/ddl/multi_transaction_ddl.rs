@@ -84,7 +84,11 @@ impl DdlExecutor<'_> {
 
     /// Makes a table writable again after this session's schema change has failed.
     pub(super) fn cancel_schema_change(&mut self, name: &TableName) {
-        if let Err(error) = self.roll_back_change(name, true) {
+        // The KILL that has stopped the change must not stop its rollback too.
+        let killed = std::mem::take(&mut self.options.killed);
+        let result = self.roll_back_change(name, true);
+        self.options.killed = killed;
+        if let Err(error) = result {
             tracing::warn!(%error, ?name, "cannot roll back a failed schema change; the table stays read-only until a later attempt succeeds");
         }
     }

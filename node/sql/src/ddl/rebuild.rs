@@ -120,6 +120,7 @@ impl DdlExecutor<'_> {
         rest: &mut KeyRange,
         batch: &mut usize,
     ) -> SqlResult<Option<Vec<(Key, bytes::Bytes)>>> {
+        self.check_not_killed()?;
         let rows = self.transaction(|_, txn| Ok(txn.scan(rest, false, *batch, ReadMode::Latest)?))?;
         let Some((last, _)) = rows.last() else { return Ok(None) };
         rest.start = key_after(last);

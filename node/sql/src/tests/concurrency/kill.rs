@@ -46,6 +46,31 @@ fn kill_ends_every_loop_of_a_procedure_whatever_its_handlers_do() {
 }
 
 #[test]
+fn killed_schema_change_leaves_the_table_unchanged_and_writable() {
+    let server = TestServer::new();
+    let mut other = server.client();
+    other.run("CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, k INT)");
+    other.run("INSERT INTO t (k) VALUES (1)");
+    for _ in 0..15 {
+        other.run("INSERT INTO t (k) SELECT id FROM t");
+    }
+    let definition = other.rows("SHOW COLUMNS FROM t");
+    for action in ["ADD INDEX (k), ADD INDEX (k, id), ADD INDEX (id, k)", "MODIFY k VARCHAR(9)"] {
+        let mut client = server.client();
+        let interrupt = client.0.interrupt();
+        let statement = std::thread::spawn(move || client.error(&format!("ALTER TABLE t {action}")).0);
+        // A statement clears earlier interruptions when it starts.
+        while !statement.is_finished() {
+            interrupt.interrupt();
+            std::thread::yield_now();
+        }
+        assert_eq!(statement.join().expect("the statement fails"), 1317, "{action}");
+        assert_eq!(other.rows("SHOW COLUMNS FROM t"), definition);
+        other.run("INSERT INTO t (k) VALUES (1)");
+    }
+}
+
+#[test]
 fn the_time_limit_ends_functions_that_take_long_on_one_row() {
     let server = TestServer::new();
     let mut client = server.client();
