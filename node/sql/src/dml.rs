@@ -522,3 +522,11 @@ pub(crate) fn null_replacement(column: &ColumnDef) -> Value {
 fn auto_increment_exhausted_error() -> SqlError {
     SqlError::new(1467, "Failed to read auto-increment value from storage engine")
 }
+
+/// Returns whether two rows are stored identically. Zero and negative zero are not.
+fn is_same_row(old: &[Value], new: &[Value]) -> bool {
+    old.iter().zip(new).all(|pair| match pair {
+        (Value::Double(old), Value::Double(new)) => old.to_bits() == new.to_bits(),
+        (old, new) => old == new,
+    })
+}

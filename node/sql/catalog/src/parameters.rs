@@ -49,8 +49,8 @@ pub enum ParameterContext {
     CountFrom(i64),
     /// The value is assigned as it is to a column of this type. If it does not fit, the other parameters are retyped.
     Assigned(ParameterType),
-    /// The value is assigned to a BIT column, which would store the characters of a DECIMAL.
-    Bits,
+    /// The value is assigned to a BIT or YEAR column, which must not take a DECIMAL for a string.
+    BitOrYear,
     /// The value is a string: the pattern of a LIKE that an index may answer.
     Pattern,
     Derived(ParameterType),
@@ -135,11 +135,10 @@ impl ParameterConverter {
             bindings[at] = binding;
         };
         for (at, context) in contexts.iter().enumerate().take(values.len()) {
+            let actual = ParameterType::of_value(&values[at], declared.get(at));
             let (expected, derived) = match (*context, &values[at]) {
                 (ParameterContext::Derived(ParameterType::BitOrYear), value) => {
-                    if ParameterType::of_value(value, declared.get(at)) == Some(ParameterType::Text)
-                        && value.text().trim().parse::<i128>().is_err()
-                    {
+                    if actual == Some(ParameterType::Text) && value.text().trim().parse::<i128>().is_err() {
                         types.push((at, Some(ParameterType::Int), ParameterType::Text));
                         continue;
                     }
@@ -147,8 +146,7 @@ impl ParameterConverter {
                 }
                 (ParameterContext::Derived(derived), _) => (derived, Some(derived)),
                 (ParameterContext::Pattern, Value::Text(pattern))
-                    if pattern.starts_with(is_like_prefix_char)
-                        && declared.get(at).is_none_or(|ty| *ty == ParameterType::Text) =>
+                    if pattern.starts_with(is_like_prefix_char) && actual == Some(ParameterType::Text) =>
                 {
                     bind(at, ParameterBinding::PrefixPattern);
                     continue;
@@ -157,7 +155,7 @@ impl ParameterConverter {
                 (ParameterContext::TypedByValue(expected), _) => (expected, None),
                 (ParameterContext::CountFrom(least), value) => {
                     let is_exact = matches!(
-                        ParameterType::of_value(value, declared.get(at)),
+                        actual,
                         Some(ParameterType::Int | ParameterType::Unsigned | ParameterType::Text)
                     );
                     match value.text().parse().ok().filter(|count| is_exact && *count >= least) {
@@ -166,8 +164,8 @@ impl ParameterConverter {
                     }
                     continue;
                 }
-                (ParameterContext::Bits, Value::Text(text))
-                    if declared.get(at) == Some(&ParameterType::Decimal) =>
+                (ParameterContext::BitOrYear, Value::Text(text))
+                    if actual == Some(ParameterType::Decimal) =>
                 {
                     if let Some(number) = round_to_integer(text) {
                         values.to_mut()[at] = number;
@@ -178,14 +176,13 @@ impl ParameterConverter {
                     ParameterContext::Assigned(ParameterType::Int | ParameterType::Unsigned),
                     Value::Int(_) | Value::UInt(_),
                 ) => continue,
-                (ParameterContext::Assigned(column), value) => {
-                    is_reprepared |= ParameterType::of_value(value, declared.get(at))
-                        .is_some_and(|actual| !column.accepts(actual));
+                (ParameterContext::Assigned(column), _) => {
+                    is_reprepared |= actual.is_some_and(|actual| !column.accepts(actual));
                     continue;
                 }
-                (ParameterContext::AnyValue | ParameterContext::Bits, _) => continue,
+                (ParameterContext::AnyValue | ParameterContext::BitOrYear, _) => continue,
             };
-            let Some(mut actual) = ParameterType::of_value(&values[at], declared.get(at)) else { continue };
+            let Some(mut actual) = actual else { continue };
             if let Some(converted) = self.interpret(&values[at], actual, expected) {
                 (values.to_mut()[at], actual) = converted;
             }

@@ -516,6 +516,14 @@ impl<'a> Binder<'a> {
             let reason = "of an expression containing a window function in this context.'";
             return Err(SqlError::window_invalid_window_func_alias_use(name, reason));
         }
+        // An aggregate's operand, in which columns come first, is evaluated before the group's values are saved.
+        if at + 1 == self.scopes.len()
+            && scope.alias_lookup == SelectAliasPriority::BeforeColumns
+            && let Some((_, saved)) =
+                scope.saved_aliases.iter().find(|(alias, _)| alias.eq_ignore_ascii_case(name))
+        {
+            return Ok(Some(saved.clone()));
+        }
         // Bind the aliased expression in the scope of its own select list.
         let inner = self.scopes.split_off(at + 1);
         let alias_use = std::mem::replace(&mut self.scopes[at].alias_lookup, SelectAliasPriority::No);

@@ -379,7 +379,8 @@ impl Binder<'_> {
             let (assigned, saved) = self.split_assigned_value(assigned);
             if named {
                 // Later expressions in the same VALUES row may reference the value assigned to this column.
-                self.scope_mut().tables[0].columns[column].sql = saved.as_stored_in_column(ty);
+                self.scope_mut().tables[0].columns[column].sql =
+                    saved.as_stored_in_column(&table.columns[column]);
             }
             if let Some(value) = assigned.literal_value() {
                 cells.push(InsertValue::Bound(BindParameterSource::Constant(value.clone())));
@@ -500,7 +501,7 @@ impl Binder<'_> {
             metas.push(ColumnMeta::expression(name.clone(), assigned.ty.clone()));
             ordinals.push(ordinal);
             let ty = &table.columns[ordinal].ty;
-            let column = TypedExpr::new(saved.as_stored_in_column(ty), ty.clone());
+            let column = TypedExpr::new(saved.as_stored_in_column(&table.columns[ordinal]), ty.clone());
             if let Some(row) = &mut self.mode.duplicate {
                 row.assigned.push((ordinal, column.with_coercibility(Coercibility::Implicit)));
             }

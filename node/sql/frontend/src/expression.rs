@@ -219,6 +219,14 @@ impl Binder<'_> {
         let bare = matches!(&query.body, QueryBody::Select(select) if select.from.is_none());
         let mut value =
             TypedExpr::from_node(TypedExprKind::Subquery { sql, reads_tables: !bare }, column.ty.clone());
+        if !bare && type_rules::is_enum_or_set(&column.ty) {
+            // A subquery returns a member's name, without its number.
+            let ty = varchar(value.max_chars(), value.collation().unwrap_or(self.input.collation));
+            value = TypedExpr::from_node(
+                TypedExprKind::Subquery { sql: value.as_string(), reads_tables: true },
+                ty,
+            );
+        }
         if selected.unrounded {
             value = value.with_extended_scale();
         }

@@ -230,6 +230,8 @@ pub(crate) struct Scope {
     /// NATURAL appears once.
     pub(crate) visible_columns: Vec<ColumnRef>,
     pub(crate) aliases: Vec<(String, Expr)>,
+    /// The volatile aliases whose values HAVING has saved for the current group.
+    pub(crate) saved_aliases: Vec<(String, TypedExpr)>,
     /// The aliases of all select items, including those that have not been bound yet.
     pub(crate) all_aliases: Vec<String>,
     pub(crate) alias_lookup: SelectAliasPriority,

@@ -46,7 +46,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         let number = integer_part.parse().map_err(|_| NullOrError::Null)?;
         let digits = pad_date_number(number);
         if number == 0 && fraction.bytes().any(|digit| digit != b'0') {
-            return Ok(format!("00000000000000.{fraction}").into());
+            return Ok((!text.starts_with('-')).then(|| format!("00000000000000.{fraction}")).into());
         }
         let timed = digits.len() > 8 && !fraction.is_empty();
         Ok(if timed { format!("{digits}.{fraction}").into() } else { Value::Int(number) })
@@ -246,7 +246,7 @@ pub(super) fn read_datetime_allow_zeros(
     at: usize,
     ctx: &SessionContext,
 ) -> FunctionResult<DateTime> {
-    match parse_zero_date(&args.text(at)?, AllowedZeroDates::ZEROS) {
+    match parse_zero_date(&datetime_arg_text(args, at, ctx)?, AllowedZeroDates::ZEROS) {
         Some(zero) => Ok(zero),
         None => read_datetime(args, at, ctx),
     }
@@ -340,7 +340,9 @@ fn seconds_to_micros(arg: Cell<'_>) -> FunctionResult<i64> {
         Cell::Int(value) => value.checked_mul(MICROS_PER_SECOND),
         Cell::Double(value) => Some(rounded(value)),
         other => match other.text().as_deref().and_then(parse_decimal) {
-            Some((value, scale)) => rescale(value, scale, 6).and_then(|value| i64::try_from(value).ok()),
+            Some((value, scale)) => rescale(value, scale, 6)
+                .and_then(|value| i64::try_from(value).ok())
+                .or_else(|| other.double().map(rounded)),
             None => other.double().map(rounded),
         },
     };
@@ -541,7 +543,8 @@ fn greatest_or_least_date(texts: &[Cow<'_, str>], args: &Args<'_>, ctx: &Session
     let kind = if args.get(1) == Cell::Null { "date" } else { "datetime" };
     let dates = texts.iter().map(|text| {
         let integer_part = parse_date_arg(Cell::Null, text, ctx).map(|begin| begin.value);
-        let at = integer_part.or_else(|| parse_zero_date(text, AllowedZeroDates::ZEROS));
+        let at =
+            integer_part.or_else(|| parse_zero_date(text, AllowedZeroDates::ZEROS)).filter(|_| text != "0");
         if at.is_none() {
             ctx.session.lock().warn(WarningLevel::Warning, 1292, format!("Incorrect {kind} value: '{text}'"));
         }

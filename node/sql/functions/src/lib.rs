@@ -6,6 +6,7 @@
 )]
 
 mod aggregate;
+mod assignment;
 mod big_decimal;
 mod calendar;
 mod clock;
@@ -71,6 +72,7 @@ const FUNCTION_GROUPS: &[FunctionGroup] = &[
     (number::FUNCTIONS, number::HELPERS, DETERMINISTIC, true),
     (&[], regexp::HELPERS, DETERMINISTIC, true),
     (string::FUNCTIONS, string::HELPERS, DETERMINISTIC, true),
+    (&[], assignment::HELPERS, DETERMINISTIC, false),
     (&[], clock::HELPERS, DETERMINISTIC, false),
     (geometry::FUNCTIONS, &[], DETERMINISTIC, false),
     (session_info::FUNCTIONS, session_info::HELPERS, DETERMINISTIC, false),

@@ -1,10 +1,11 @@
 //! Numeric SQL functions. Exact decimals are passed as strings, and integer overflow is an error.
 
 use node_sql_catalog::column_conversion::integer_value;
+use node_sql_catalog::column_conversion::rounded_integer;
 use node_sql_catalog::context::{SessionContext, WarningLevel};
 use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::SqlError;
-use node_sql_types::numeric_order::{parse_leading_double, parse_leading_number};
+use node_sql_types::numeric_order::{decimal_parts, parse_leading_double, parse_leading_number};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{Value, format_float};
 use num_bigint::BigInt;
@@ -41,7 +42,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("cot(real) double?", |args, _| apply_float_function(args, |x| 1.0 / x.tan())),
     function("degrees(real) double", |args, _| apply_float_function(args, f64::to_degrees)),
     function("exp(real) double?", |args, _| apply_float_function(args, f64::exp)),
-    function("format(whole, whole[, text]) text 120", format_number)
+    function("format(text, whole[, text]) text 120", format_number)
         .length(|it| Some(it.max_chars(0) / 3 + 32 + it.max_chars(0))),
     function("ln(real) double?", |args, ctx| Ok(logarithm(args, 0, f64::ln, ctx)?.into())),
     function("log(real[, real]) double?", |args, ctx| {
@@ -666,10 +667,7 @@ fn unsigned_math(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
 /// Rounds a decimal to an integer and clamps it to the target range.
 fn cast_integer(args: &Args<'_>, largest: i128) -> FunctionResult<i128> {
     let Cell::Text(bytes) = args.get(0) else { return Ok(args.int(0)?.into()) };
-    let text = String::from_utf8_lossy(bytes);
-    let integer = parse_decimal(&text).and_then(|(value, scale)| rescale(value, scale, 0));
-    let integer = integer.unwrap_or_else(|| leading_integer(&text));
-    Ok(integer.clamp(i128::from(i64::MIN), largest))
+    Ok(rounded_integer(&decimal_parts(bytes).0).clamp(i128::from(i64::MIN), largest))
 }
 
 /// Converts an argument to a 64-bit pattern, using the leading integer of a string. Values from 2^63 to 2^64 -

@@ -16,7 +16,7 @@ use node_sql_types::types::{ColumnType, Value};
 use super::load_data::LoadDataState;
 use super::{
     DmlExecutor, DmlResult, auto_increment_exhausted_error, generated_column_error, has_before_trigger,
-    row_in_time_zone,
+    is_same_row, row_in_time_zone,
 };
 use crate::connection::BindValues;
 use crate::rows::{DuplicateKey, RowWriter, with_txn};
@@ -400,7 +400,7 @@ impl DmlExecutor<'_> {
                         return Err(duplicate.error);
                     }
                     // MySQL replaces the row in place only if nothing can observe a deletion.
-                    if old == row
+                    if is_same_row(&old, &row)
                         && insert.table.triggers.is_empty()
                         && duplicate.is_last_unique_index
                         && self.catalog.referencing_foreign_keys(&insert.table)?.is_empty()
@@ -458,12 +458,12 @@ impl DmlExecutor<'_> {
         for (&column, value) in on_duplicate.columns.iter().zip(assigned) {
             new[column] = self.convert_assignment(&insert.table, column, value, (1, strict))?;
         }
-        if new != old {
+        if !is_same_row(&old, &new) {
             self.apply_on_update_timestamps(&insert.table, &on_duplicate.columns, &mut new);
         }
         self.fire_triggers(&insert.table, (TriggerEvent::Update, true), &old, &mut new, 1)?;
         self.finalize_row(&insert.table, &mut new, (1, strict))?;
-        if new == old {
+        if is_same_row(&old, &new) {
             state.affected += u64::from(self.found_rows);
             return self.fire_triggers(&insert.table, (TriggerEvent::Update, false), &old, &mut new, 1);
         }

@@ -8,7 +8,9 @@ use node_sql_catalog::storage::row_store::Key;
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::Value;
 
-use super::{DmlExecutor, DmlResult, generated_column_error, has_before_trigger, references_itself};
+use super::{
+    DmlExecutor, DmlResult, generated_column_error, has_before_trigger, is_same_row, references_itself,
+};
 use crate::spill::row_buffer::{BufferedRow, RowBuffer};
 use crate::virtual_table::DmlSearch;
 
@@ -140,13 +142,13 @@ impl DmlExecutor<'_> {
         for (&(column, _), value) in target.assignments.iter().zip(values) {
             new[column] = self.convert_assignment(table, column, value, (number, strict))?;
         }
-        if new != old {
+        if !is_same_row(&old, &new) {
             let assigned: Vec<usize> = target.assignments.iter().map(|a| a.0).collect();
             self.apply_on_update_timestamps(table, &assigned, &mut new);
         }
         self.fire_triggers(table, (TriggerEvent::Update, true), &old, &mut new, number)?;
         self.finalize_row(table, &mut new, (number, strict))?;
-        let changes = new != old;
+        let changes = !is_same_row(&old, &new);
         if changes {
             let check_parents = || self.check_parents(table, Some(&old), &new);
             // A row may be its own parent through a non-unique index, whose entry is written last.

@@ -19,12 +19,12 @@ use bytes::Bytes;
 use node_core::storable::KEY_BYTES_MAX;
 use node_sql_types::collation::{CollationRule, push_weights};
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::numeric_order::{parse_leading_double, push_decimal_key, time_micros};
+use node_sql_types::numeric_order::{decimal_parts, parse_leading_double, push_decimal_key, time_micros};
 use node_sql_types::types::{ColumnType, StorageClass, Value, format_double};
 use sha2::{Digest, Sha256};
 
 use crate::catalog::{ColumnDef, IndexDef, TableDef};
-use crate::column_conversion::integer_value;
+use crate::column_conversion::{integer_value, rounded_integer};
 use crate::schema::{fulltext, multi_valued};
 use crate::storage::row_store::{Key, KeyRange};
 
@@ -530,7 +530,10 @@ impl<'a> Cell<'a> {
             Self::Null => return None,
             Self::Int(value) => Cow::Owned(value.to_string()),
             Self::Double(value) => Cow::Owned(format_double(value)),
-            Self::Text(bytes) | Self::Bytes(bytes) => String::from_utf8_lossy(bytes),
+            // Strict validation is several times faster than the lossy one.
+            Self::Text(bytes) | Self::Bytes(bytes) => {
+                str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
+            }
         })
     }
     pub fn double(self) -> Option<f64> {
@@ -550,7 +553,9 @@ impl<'a> Cell<'a> {
             Self::Text(bytes) | Self::Bytes(bytes) => {
                 let text = String::from_utf8_lossy(bytes);
                 let integer = text.trim().parse::<i64>();
-                integer.unwrap_or_else(|_| parse_leading_double(&text).round() as i64)
+                integer.unwrap_or_else(|_| {
+                    rounded_integer(&decimal_parts(bytes).0).clamp(i64::MIN.into(), i64::MAX.into()) as i64
+                })
             }
         })
     }

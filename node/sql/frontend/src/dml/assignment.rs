@@ -199,19 +199,19 @@ impl TypedExpr {
         }
     }
 
-    /// Returns the value as a column of type `ty` would store it, rounded to the column's scale.
-    pub(super) fn as_stored_in_column(&self, ty: &ColumnType) -> Sql {
+    /// Returns the value as a column would store it.
+    pub(super) fn as_stored_in_column(&self, column: &ColumnDef) -> Sql {
+        let ty = &column.ty;
         match type_class(ty) {
             _ if *ty == ColumnType::Json => self.cast(ty).sql(),
-            _ if self.ty == *ty => self.sql(),
-            // A BIT column stores the integer part of a floating-point value.
-            TypeClass::Int if matches!(ty, ColumnType::Bit(_)) => match type_class(&self.ty) {
-                TypeClass::Double => sql!("CAST({} AS INTEGER)", self.sql()),
-                _ => self.sql(),
-            },
-            TypeClass::Int | TypeClass::Decimal | TypeClass::Date | TypeClass::Time => self.cast(ty).sql(),
+            class if self.ty == *ty && (class.is_temporal() || self.is_table_column()) => self.sql(),
+            TypeClass::Date | TypeClass::Time => self.cast(ty).sql(),
             TypeClass::DateTime => self.cast(&ColumnType::DateTime(fsp(ty))).sql(),
-            _ => self.coerce_to(ty),
+            _ => sql!(
+                "as_stored({},{})",
+                self.sql(),
+                quote_text(&serde_json::to_string(column).unwrap_or_default())
+            ),
         }
     }
 }

@@ -89,10 +89,10 @@ impl Binder<'_> {
             let (new_value, saved) = self.split_assigned_value(new_value);
             target.assignments.retain(|(assigned, _)| *assigned != ordinal);
             target.assignments.push((ordinal, list.len()));
-            if in_place_table == Some(destination.table) {
+            if in_place_table == Some(destination.table) && assignments.len() > 1 {
                 // Later assignments in the same UPDATE see the column's new value.
                 let column = &mut self.scope_mut().tables[destination.table].columns[destination.column];
-                column.sql = saved.as_stored_in_column(&defined.ty);
+                column.sql = saved.as_stored_in_column(defined);
                 column.source = ColumnOrigin::Computed;
             }
             list.push(new_value.sql());

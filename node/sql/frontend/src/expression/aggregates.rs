@@ -308,7 +308,7 @@ impl Binder<'_> {
         let mut result =
             TypedExpr::from_node(TypedExprKind::SelectedOperand(sql), returned_argument_type(&value.ty))
                 .with_scale_of(std::slice::from_ref(value));
-        if value.ty == ColumnType::Year {
+        if value.ty == ColumnType::Year && !over.is_empty() {
             result.ty = ColumnType::INT;
         } else if !over.is_empty() {
             result.ty = match result.ty {
@@ -364,8 +364,14 @@ impl Binder<'_> {
         // SQLite allows a DISTINCT aggregate only one argument, so the result's scale is passed to the
         // enclosing `dec_average` call instead.
         let digits = quotient_scale(scale, 0, more);
-        TypedExpr::new(sql!("dec_average(my_average({}){},{})", operand, over, digits), ty)
-            .with_extended_scale()
+        let average = TypedExpr::new(sql!("dec_average(my_average({}){},{})", operand, over, digits), ty)
+            .with_extended_scale();
+        // MySQL reads an average as an integer through a double, and so rounds half to even.
+        if over.is_empty() {
+            average.with_integer(|average| sql!("to_bits({})", average.as_real()))
+        } else {
+            average
+        }
     }
 
     fn bind_group_concat(&mut self, call: &FunctionCall, args: &[TypedExpr]) -> SqlResult<TypedExpr> {

@@ -67,10 +67,14 @@ impl TypedExpr {
             ColumnType::Year => sql!("to_year({})", sql),
             ColumnType::Int { unsigned: false, .. } => match from {
                 TypeClass::Int if !self.ty.is_unsigned() => sql,
+                _ if self.has_own_integer() => self.as_bitwise_operand(),
                 TypeClass::Decimal => sql!("cast_int({})", sql),
                 _ => sql!("to_bits({})", self.check_bigint_range(sql)),
             },
             ColumnType::Int { .. } if from == TypeClass::Decimal => sql!("cast_unsigned({})", sql),
+            ColumnType::Int { .. } if self.has_own_integer() => {
+                sql!("of_bits({})", self.as_bitwise_operand())
+            }
             ColumnType::Int { .. } => sql!("of_bits(to_bits({}))", self.check_bigint_range(sql)),
             ColumnType::Decimal { precision, scale, .. } => {
                 sql!("dec_cast({},{},{})", sql, *precision, *scale)
@@ -132,6 +136,12 @@ impl Binder<'_> {
             return Ok(TypedExpr::new(text, varchar(26, self.input.collation)).cast(ty));
         }
         let cast = value.cast(ty);
+        if type_class(ty) == TypeClass::Double {
+            // Unlike other floating-point numbers, the result is truncated where an integer is needed.
+            return Ok(
+                cast.with_integer(|cast| sql!("CAST({} AS INTEGER)", cast.check_bigint_range(cast.sql())))
+            );
+        }
         // Without an explicit length, the result has the maximum length of the operand.
         let ty = match ty {
             _ if value.ty.is_lob() || value.is_parameter() => return Ok(cast),

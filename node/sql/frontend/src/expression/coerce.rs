@@ -28,6 +28,8 @@ impl TypedExpr {
             | TypedExprKind::Subquery { sql, .. }
             | TypedExprKind::SelectedOperand(sql)
             | TypedExprKind::StringWithNumber(sql, _)
+            | TypedExprKind::TimeWithString { time: sql, .. }
+            | TypedExprKind::NumberWithInteger { number: sql, .. }
             | TypedExprKind::TemporalString { text: sql, .. }
             | TypedExprKind::Computed(sql) => sql.clone(),
         };
@@ -66,6 +68,7 @@ impl TypedExpr {
     pub(super) fn uncast_string(&self) -> Option<Sql> {
         match &self.node {
             TypedExprKind::CastParameter { bound, .. } => Some(bound.clone()),
+            TypedExprKind::TimeWithString { text, .. } => Some(text.clone()),
             TypedExprKind::Conditional(choice) if type_class(&self.ty).is_number() => choice.uncast_string(),
             _ => None,
         }
@@ -231,6 +234,9 @@ impl TypedExpr {
 
     /// Returns the value's 64-bit pattern as a signed SQLite integer, for bit operators.
     pub(crate) fn as_bitwise_operand(&self) -> Sql {
+        if let TypedExprKind::NumberWithInteger { integer, .. } = &self.node {
+            return integer.clone();
+        }
         if self.numeric_value_differs_from_text() {
             return self.as_number().as_bitwise_operand();
         }

@@ -218,6 +218,7 @@ impl Binder<'_> {
         let texts = others.iter().any(|value| has_class(value, TypeClass::Text));
         let binary = |value: &TypedExpr| {
             has_class(value, TypeClass::Blob) && !value.is_literal() && !value.is_derived_from_null()
+                || texts && matches!(value.ty, ColumnType::Bit(_)) && has_class(first, TypeClass::Text)
         };
         if has_class(first, TypeClass::Text) && others.iter().any(binary) || binary(first) && texts {
             let before = all.iter().position(binary).unwrap_or(0);

@@ -47,7 +47,11 @@ impl BranchSelector {
                 sql!("(CASE{}{} END)", whens, last.unwrap_or_default())
             }
             Self::NullIf(test) => sql!("iif({},NULL,{})", test, forms.next().unwrap_or_else(Sql::null)),
-            Self::Elt(position) => sql!("my_elt({},{})", position, Sql::join(forms, ",")),
+            Self::Elt(position) => {
+                let whens =
+                    (1_usize..).zip(forms).map(|(number, form)| sql!(" WHEN {} THEN {}", number, form));
+                sql!("(CASE {}{} END)", position, Sql::join(whens, ""))
+            }
         }
     }
 }
@@ -63,6 +67,8 @@ impl ConditionalExpr {
         let has_temporal_value = match selector {
             BranchSelector::Case { .. } => {
                 type_class(ty) == TypeClass::Text && values.iter().any(TypedExpr::has_temporal_value)
+                    || type_class(ty) == TypeClass::DateTime
+                        && values.iter().any(|value| type_class(&value.ty) == TypeClass::Time)
                     || has_cast_parameter(&values)
             }
             BranchSelector::NullIf(_) => {
@@ -87,23 +93,12 @@ impl ConditionalExpr {
     pub(crate) fn sql_keeping_branch_scale(&self) -> Option<Sql> {
         match self.selector {
             BranchSelector::Elt(_) => None,
-            _ => Some(self.branches_as_strings()),
+            _ => Some(self.selector.build_sql(self.values.iter().map(branch_as_string))),
         }
     }
     pub(super) fn uncast_string(&self) -> Option<Sql> {
-        has_cast_parameter(&self.values).then(|| self.branches_as_strings())
-    }
-
-    fn branches_as_strings(&self) -> Sql {
-        let own = |value: &TypedExpr| match type_class(&value.ty) {
-            // Convert an integer branch to text, because as a number it would be displayed with the scale of
-            // the other branches.
-            TypeClass::Int => sql!("CAST({} AS TEXT)", value.sql()),
-            TypeClass::Double => sql!("my_text({})", value.as_string()),
-            _ => value.sql_with_branch_scale(),
-        };
-        self.selector
-            .build_sql(self.values.iter().map(|value| value.uncast_string().unwrap_or_else(|| own(value))))
+        let uncast = |value: &TypedExpr| value.uncast_string().unwrap_or_else(|| branch_as_string(value));
+        has_cast_parameter(&self.values).then(|| self.selector.build_sql(self.values.iter().map(uncast)))
     }
     /// Converts the selected branch to a number. `ty` is the type of the whole expression.
     pub(crate) fn as_number(&self, ty: &ColumnType) -> TypedExpr {
@@ -150,6 +145,15 @@ impl ConditionalExpr {
     }
 }
 
+fn branch_as_string(value: &TypedExpr) -> Sql {
+    match type_class(&value.ty) {
+        // As a number, an integer would be displayed with the scale of the other branches.
+        TypeClass::Int => sql!("CAST({} AS TEXT)", value.sql()),
+        TypeClass::Double => sql!("my_text({})", value.as_string()),
+        _ => value.sql_with_branch_scale(),
+    }
+}
+
 /// Converts the result of NULLIF to an integer, because temporal functions read it as a number without
 /// fractional seconds.
 fn as_whole_seconds(choice: &TypedExpr) -> Sql {
@@ -163,7 +167,7 @@ fn as_whole_seconds(choice: &TypedExpr) -> Sql {
 }
 
 /// Returns whether a branch is a parameter whose value does not fit its type, such as a time without a date.
-fn has_cast_parameter(branches: &[TypedExpr]) -> bool {
+pub(super) fn has_cast_parameter(branches: &[TypedExpr]) -> bool {
     branches.iter().any(|value| match &value.node {
         TypedExprKind::Conditional(inner) => has_cast_parameter(&inner.values),
         TypedExprKind::TemporalString { .. } => type_class(&value.ty) == TypeClass::DateTime,

@@ -231,6 +231,22 @@ fn nest_excess_arguments(call: &FunctionCall) -> FunctionCall {
     FunctionCall { args: std::iter::once(inner).chain(rest.iter().cloned()).collect(), ..call.clone() }
 }
 
+/// Returns whether a built-in function reads an argument as an integer, where no signature says so.
+pub(super) fn is_integer_argument(function: &str, position: usize) -> bool {
+    matches!(
+        (function, position),
+        ("timestampadd" | "benchmark" | "last_insert_id", 0)
+            | ("round" | "truncate" | "week" | "yearweek" | "sha2" | "bin_to_uuid" | "uuid_to_bin", 1,)
+            | ("locate", 2)
+            | ("export_set", 0 | 4)
+            | ("regexp_instr", 2..=4)
+            | ("regexp_substr", 2 | 3)
+            | ("regexp_replace", 3 | 4)
+            | ("maketime", 0 | 1)
+            | ("char", _)
+    )
+}
+
 /// Converts an argument to the type that the function expects. `written` is the argument's syntax tree.
 fn coerce_argument(arg_type: ArgType, value: &TypedExpr, written: Option<&Expr>) -> Sql {
     let is_text = matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob);
@@ -238,9 +254,10 @@ fn coerce_argument(arg_type: ArgType, value: &TypedExpr, written: Option<&Expr>)
         ArgType::Text => value.as_string(),
         ArgType::Bytes => value.as_bytes(),
         ArgType::Integer if value.numeric_value_differs_from_text() => value.as_number().sql(),
-        ArgType::Integer if is_text && type_class(&value.ty) == TypeClass::Text => {
+        ArgType::Integer if is_text => {
             sql!("to_bits({})", value.sql())
         }
+        ArgType::Integer if value.has_own_integer() => value.as_bitwise_operand(),
         ArgType::Integer => value.as_string(),
         ArgType::Real if is_text || value.numeric_value_differs_from_text() => value.as_number().sql(),
         ArgType::Real => value.unrounded().sql(),
@@ -321,7 +338,27 @@ impl Binder<'_> {
     }
 
     fn bind_args(&mut self, call: &FunctionCall) -> SqlResult<Vec<TypedExpr>> {
-        call.args.iter().map(|arg| self.bind_expr(arg)).collect()
+        let bind = |(position, arg)| {
+            let value = self.bind_expr(arg)?;
+            let is_plain_number = type_class(&value.ty).is_number()
+                && !value.has_own_integer()
+                && !matches!(value.ty, ColumnType::Bit(_));
+            Ok(
+                if call.database.is_none()
+                    && is_integer_argument(&call.name, position)
+                    && !is_plain_number
+                    && !value.is_null_literal()
+                {
+                    TypedExpr {
+                        nullable: value.nullable,
+                        ..TypedExpr::new(value.as_bitwise_operand(), ColumnType::BIGINT)
+                    }
+                } else {
+                    value
+                },
+            )
+        };
+        call.args.iter().enumerate().map(bind).collect()
     }
 
     /// Binds a function whose translation depends only on its signature and arguments.

@@ -11,6 +11,7 @@ use node_sql_types::types::ColumnType;
 
 use super::aggregates::window_count_argument;
 use super::compare::is_date;
+use super::functions::is_integer_argument;
 use super::type_rules::{TypeClass, decimal, fsp, type_class, varchar};
 use super::typed_expr::{DecimalScale, TypedExpr, TypedExprKind};
 use crate::binder::Binder;
@@ -112,17 +113,8 @@ fn argument_type(call: &FunctionCall, position: usize) -> Option<ParameterType> 
         ("std" | "stddev" | "stddev_pop" | "stddev_samp" | "var_pop" | "var_samp" | "variance", _) => {
             ParameterType::Decimal
         }
-        ("timestampadd" | "benchmark" | "inet_ntoa" | "last_insert_id", 0)
-        | (
-            "round" | "truncate" | "format" | "week" | "yearweek" | "sha2" | "bin_to_uuid" | "uuid_to_bin",
-            1,
-        )
-        | ("locate", 2)
-        | ("export_set", 0 | 4)
-        | ("regexp_instr", 2..=4)
-        | ("regexp_substr", 2 | 3)
-        | ("regexp_replace", 3 | 4)
-        | ("maketime" | "char" | "interval" | "bin" | "oct" | "conv", _) => ParameterType::Int,
+        ("interval" | "bin" | "oct" | "conv", _) => ParameterType::Int,
+        (name, _) if is_integer_argument(name, position) => ParameterType::Int,
         ("bit_count" | "bit_and" | "bit_or" | "bit_xor", _) => ParameterType::Bytes,
         ("min" | "max", _) if !matches!(call.args[position].kind, ExprKind::Param(_)) => {
             ParameterType::Double
@@ -319,8 +311,8 @@ impl Binder<'_> {
     /// Records that a parameter is assigned to a column of type `ty`.
     pub(crate) fn note_assigned_parameter(&mut self, number: usize, ty: &ColumnType) {
         let context = match ty {
-            ColumnType::Bit(_) => ParameterContext::Bits,
-            ColumnType::Year | ColumnType::Json => return,
+            ColumnType::Bit(_) | ColumnType::Year => ParameterContext::BitOrYear,
+            ColumnType::Json => return,
             _ => ParameterContext::Assigned(parameter_type(ty)),
         };
         self.parameters.set_context(number, context);

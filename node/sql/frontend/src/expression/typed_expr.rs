@@ -49,6 +49,10 @@ pub(crate) enum TypedExprKind {
     SelectedOperand(Sql),
     /// A string whose numeric value is not obtained by parsing it, such as the result of DAYNAME.
     StringWithNumber(Sql, Box<TypedExpr>),
+    /// A number that does not become an integer by the usual rounding of its type.
+    NumberWithInteger { number: Sql, integer: Sql },
+    /// A time whose string form includes a date.
+    TimeWithString { time: Sql, text: Sql },
     /// The string that a date or time function returns for a string argument. `date` and `time` are the SQL
     /// that other date and time functions use instead of parsing it. `folded` is its value if it was computed
     /// when the statement was planned.
@@ -131,6 +135,20 @@ impl TypedExpr {
     /// Replaces the expression's SQL, keeping its type, length and other properties.
     pub(crate) fn with_sql(self, sql: Sql) -> Self {
         Self { node: TypedExprKind::Computed(sql), digits: DecimalScale::Declared, ..self }
+    }
+
+    /// Sets the function by which the number is read as an integer.
+    pub(super) fn with_integer(self, convert: impl FnOnce(&Self) -> Sql) -> Self {
+        Self {
+            node: TypedExprKind::NumberWithInteger {
+                number: self.unrounded().sql(),
+                integer: convert(&self),
+            },
+            ..self
+        }
+    }
+    pub(super) fn has_own_integer(&self) -> bool {
+        matches!(self.node, TypedExprKind::NumberWithInteger { .. })
     }
 
     pub(crate) fn literal_value(&self) -> Option<&Value> {

@@ -325,8 +325,13 @@ impl Binder<'_> {
             None => Vec::new(),
         };
         self.bind_named_windows(select)?;
-        let items = self.bind_grouped_select_list(select)?;
+        let mut items = self.bind_grouped_select_list(select)?;
+        let saving = self.save_volatile_aliases(select, &mut items)?;
         let mut clauses = self.bind_trailing_clauses(select, context, &items, from, filter)?;
+        if !saving.is_empty() {
+            clauses.having =
+                clauses.having.map(|having| sql!("last_of({},{})", Sql::join(saving, ","), having));
+        }
 
         if let Some(correlated) = self.correlation_condition(select, earlier) {
             clauses.filter = Some(Sql::join(clauses.filter.into_iter().chain([correlated]), " AND "));

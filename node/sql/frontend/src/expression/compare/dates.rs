@@ -11,7 +11,7 @@ use node_sql_types::types::{ColumnType, Value};
 use crate::binder::Binder;
 use crate::dml::references_columns;
 use crate::expression::type_rules::{TypeClass, fsp, type_class};
-use crate::expression::typed_expr::TypedExpr;
+use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::sql::{Sql, sql};
 
 pub(crate) fn is_date(value: &TypedExpr) -> bool {
@@ -63,7 +63,19 @@ pub(super) fn truncate_string_to_date(
     let day = |text: &TypedExpr| {
         TypedExpr::new(sql!("substr(datetime_or_zero({}),1,10)", text.as_datetime()), ColumnType::Date)
     };
+    let is_constant_string = |value: &TypedExpr, written| {
+        is_text(value)
+            && matches!(value.node, TypedExprKind::TemporalString { folded: None, .. })
+            && !references_columns(written)
+    };
     match (&left.ty, &right.ty) {
+        // MySQL converts a constant once, from its string form.
+        _ if is_date(&left) && is_constant_string(&right, written[1]) => {
+            (left, right.clone().with_sql(right.sql()))
+        }
+        _ if is_date(&right) && is_constant_string(&left, written[0]) => {
+            (left.clone().with_sql(left.sql()), right)
+        }
         _ if !written.into_iter().all(references_columns) => (left, right),
         (ColumnType::Date, _) if is_text(&right) => {
             let right = day(&right);

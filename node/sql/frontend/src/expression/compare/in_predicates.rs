@@ -197,7 +197,11 @@ impl Binder<'_> {
             let is_column = !column.org_name.is_empty();
             let mut other = TypedExpr::derived_column(&alias, n, column);
             self.check_collations_compatible(&[value, &other], "=")?;
-            let one = to_number_without_warning(value, &other);
+            // MySQL caches the left operand, which loses the numeric value of a selected branch.
+            let is_cached_as_string =
+                is_character_string(value) && matches!(value.node, TypedExprKind::Conditional(_));
+            let cached = is_cached_as_string.then(|| value.clone().with_sql(value.sql()));
+            let one = to_number_without_warning(cached.as_ref().unwrap_or(value), &other);
             if is_column && is_character_string(&other) && type_class(&value.ty).is_number() {
                 let sql_function = if fits_sqlite_integer(value) { "whole_num" } else { "my_num" };
                 let number = sql!(

@@ -7,9 +7,9 @@ use super::dates::is_date;
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::sql;
 
-/// Converts a constant that is compared with a YEAR to a year, expanding two-digit values.
+/// Converts a constant that is compared with a YEAR column to a year, expanding two-digit values.
 pub(super) fn as_year(constant: &TypedExpr, other: &TypedExpr) -> Option<TypedExpr> {
-    if other.ty != ColumnType::Year {
+    if other.ty != ColumnType::Year || !other.is_column() {
         return None;
     }
     let number = match constant.literal_value() {

@@ -15,7 +15,7 @@ use super::temporal::string_fraction_digits;
 use super::{SpecialCaseFunction, special_case_function};
 use crate::binder::Binder;
 use crate::expression::compare::{bool_as_json, invalid_date_as_zero, is_date};
-use crate::expression::conditional::{BranchSelector, ConditionalExpr};
+use crate::expression::conditional::{BranchSelector, ConditionalExpr, has_cast_parameter};
 use crate::expression::type_rules::{
     TypeClass, fsp, max_char_length, precision_and_scale, returned_argument_type, type_class, varchar,
 };
@@ -164,7 +164,16 @@ impl Binder<'_> {
         if args.iter().all(|arg| matches!(type_class(&arg.ty), TypeClass::Text | TypeClass::Null)) {
             self.require_common_collation(&args, &call.name, true)?;
         }
-        let (one, other) = self.fold_date_operands(args[0].clone(), args[1].clone());
+        // Unlike a comparison, NULLIF reads a conditional string as it is displayed.
+        let displayed = |arg: &TypedExpr| match &arg.node {
+            TypedExprKind::Conditional(_)
+                if type_class(&arg.ty) == TypeClass::Text && args.iter().any(is_date) =>
+            {
+                arg.clone().with_sql(arg.sql())
+            }
+            _ => arg.clone(),
+        };
+        let (one, other) = self.fold_date_operands(displayed(&args[0]), displayed(&args[1]));
         let test = self.compare_without_collation_check(BinaryOp::Equal, &one, &other)?.sql();
         let value = &args[0];
         let is_temporal = type_class(&value.ty).is_temporal();
@@ -209,6 +218,11 @@ impl Binder<'_> {
             self.require_common_collation(&args, &call.name, false)?;
         }
         let node = match forms.len() {
+            count @ 2.. if type_class(&ty).is_temporal() && has_cast_parameter(&args) => {
+                let tests = forms[..count - 1].iter().map(|form| sql!("({} IS NOT NULL)", form)).collect();
+                let selector = BranchSelector::Case { tests, otherwise: true };
+                TypedExprKind::Conditional(Arc::new(ConditionalExpr::new(selector, args.clone(), &ty, forms)))
+            }
             1 => TypedExprKind::Computed(forms.remove(0)),
             _ => TypedExprKind::SelectedOperand(sql!("coalesce({})", Sql::join(forms, ","))),
         };
@@ -225,8 +239,8 @@ impl Binder<'_> {
         if !elements.iter().any(TypedExpr::numeric_value_differs_from_text) {
             return Ok(result);
         }
-        let position = super::coerce_argument(node_sql_functions::ArgType::Integer, &args[0], None);
-        let forms: Vec<Sql> = elements.iter().map(TypedExpr::as_string).collect();
+        let position = args[0].as_bitwise_operand();
+        let forms: Vec<Sql> = elements.iter().map(|element| element.coerce_to(&result.ty)).collect();
         let choice = ConditionalExpr::new(BranchSelector::Elt(position), elements, &result.ty, forms);
         Ok(TypedExpr { node: TypedExprKind::Conditional(Arc::new(choice)), ..result })
     }
@@ -261,7 +275,16 @@ impl Binder<'_> {
             }
             sql!("{}({})", sql_function, Sql::join(forms, ","))
         });
-        Ok(TypedExpr::from_node(TypedExprKind::SelectedOperand(sql), ty).with_combined_coercibility(&args))
+        // With a TIME or YEAR among them, the arguments of a string result are compared again as numbers if one is needed.
+        let node = if matches!(type_class(&ty), TypeClass::Text | TypeClass::Blob)
+            && args.iter().any(|arg| matches!(arg.ty, ColumnType::Time(_) | ColumnType::Year))
+        {
+            let number = sql!("{}({})", sql_function, Sql::join(args.iter().map(TypedExpr::as_real), ","));
+            TypedExprKind::StringWithNumber(sql, Box::new(TypedExpr::new(number, ColumnType::DOUBLE)))
+        } else {
+            TypedExprKind::SelectedOperand(sql)
+        };
+        Ok(TypedExpr::from_node(node, ty).with_combined_coercibility(&args))
     }
 
     /// Binds GREATEST or LEAST of dates mixed with other types, which are read as dates where possible and as

@@ -40,6 +40,7 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     special_case_function("format", (2, 3), |binder, call| {
         let mut args = binder.bind_args(call)?;
         args[0] = format_function_operand(&args[0]);
+
         binder.bind_by_signature(call, args)
     }),
     special_case_function("mod", (2, 2), |binder, call| {
@@ -80,8 +81,7 @@ fn format_function_operand(value: &TypedExpr) -> TypedExpr {
     match &value.ty {
         // Converting a FLOAT through its string form would round it differently.
         ColumnType::Float { .. } => TypedExpr::new(value.as_real(), ColumnType::DOUBLE),
-        ty if type_class(ty) == TypeClass::Text => value.as_number(),
-        _ => value.clone(),
+        _ => value.as_number(),
     }
 }
 
@@ -148,7 +148,6 @@ impl Binder<'_> {
             Some(digits) if is_decimal && digits.integer_literal().is_some() => {
                 Sql::from(digits.integer_literal().unwrap_or(0).min(scale.into()))
             }
-            Some(digits) if digits.numeric_value_differs_from_text() => digits.as_number().sql(),
             Some(digits) => digits.sql(),
         };
         let sql = sql!("{}({},{})", sql_function, number.sql(), digits);

@@ -258,22 +258,23 @@ impl Binder<'_> {
         // A string result shows fractional seconds only if they are not zero.
         let digits = if is_text { Sql::null() } else { Sql::from(precision) };
         // If the second argument of ADDTIME or SUBTIME includes a date, the result is NULL. The exception is
-        // a literal, CAST or TIMESTAMP() call, whose time part is used.
-        let is_literal_or_cast = match &call.args[1].kind {
+        // a literal, CAST, TIMESTAMP(), COALESCE or IFNULL, whose time part is used.
+        let uses_time_part = match &call.args[1].kind {
             ExprKind::Cast(..) => true,
-            ExprKind::Function(call) => call.name == "timestamp",
+            ExprKind::Function(call) => matches!(&*call.name, "timestamp" | "coalesce" | "ifnull"),
             _ => args[1].is_literal(),
         };
         let addend = match type_class(&args[1].ty) {
-            TypeClass::Date | TypeClass::DateTime if is_literal_or_cast => {
+            TypeClass::Date | TypeClass::DateTime if uses_time_part => {
                 sql!("to_time({},6)", args[1].as_time())
             }
             _ => args[1].as_time(),
         };
         let time = sql!("add_time({},{},{},{})", time_argument(&args[0]), addend, sign, digits);
         if let (TypedExprKind::CastParameter { .. }, ColumnType::Time(_)) = (&args[0].node, &ty) {
-            // A bound datetime loses its date only after the addition.
-            return Ok(TypedExpr::new(sql!("to_time({},{})", time, precision), ty));
+            // A bound datetime loses its date only after the addition, and keeps it as a string.
+            let cast = sql!("to_time({},{})", &time, precision);
+            return Ok(TypedExpr::from_node(TypedExprKind::TimeWithString { time: cast, text: time }, ty));
         }
         if !is_text {
             return Ok(TypedExpr::new(time, ty));
@@ -372,7 +373,13 @@ impl Binder<'_> {
             ColumnType::Time(_) => "t",
             _ => "dt",
         };
-        let sql = sql!("my_str_to_date({},{},'{}',{})", args[0].sql(), args[1].sql(), kind, fsp(&ty));
+        let sql = sql!(
+            "my_str_to_date({},{},'{}',{})",
+            args[0].bit_as_bytes().as_string(),
+            args[1].sql(),
+            kind,
+            fsp(&ty)
+        );
         Ok(TypedExpr::new(sql, ty))
     }
 
@@ -390,7 +397,10 @@ impl Binder<'_> {
             matches!(type_class(&amount.ty), TypeClass::Text | TypeClass::Blob) && !amount.is_literal();
         if amount.numeric_value_differs_from_text() && !unit.contains('_') {
             amount = amount.as_number();
-        } else if type_class(&amount.ty) == TypeClass::Text && !unit.contains('_') && unit != "SECOND" {
+        } else if matches!(type_class(&amount.ty), TypeClass::Text | TypeClass::Blob)
+            && !unit.contains('_')
+            && unit != "SECOND"
+        {
             // If the INTERVAL amount is a string, only its integer part is used.
             amount = TypedExpr::new(sql!("to_bits({})", amount.sql()), ColumnType::BIGINT);
         }

@@ -12,6 +12,7 @@ use crate::expression::windows::find_window_function;
 use crate::privileges::ColumnSource;
 use crate::query::grouping::first_value_in_group;
 use crate::scope::ColumnRef;
+use crate::sql::Sql;
 
 /// One result column of a SELECT: an expression, or a column that `*` expanded to.
 pub(crate) struct BoundSelectItem {
@@ -72,6 +73,34 @@ impl Binder<'_> {
             self.output.accesses.set_column_sources(sources);
         }
         Ok(items)
+    }
+
+    /// Makes HAVING and the select list share one value of each volatile alias in a group. Returns the SQL that saves
+    /// the values, which HAVING must evaluate first.
+    pub(super) fn save_volatile_aliases(
+        &mut self,
+        select: &Select,
+        items: &mut [BoundSelectItem],
+    ) -> SqlResult<Vec<Sql>> {
+        let mut saving = Vec::new();
+        let Some(having) = &select.having else { return Ok(saving) };
+        if select.group_by.is_empty() || items.iter().any(BoundSelectItem::has_window_function) {
+            return Ok(saving);
+        }
+        let mut grouped = Vec::new();
+        for term in &select.group_by {
+            grouped.extend(self.find_select_item_position(&term.expr, items, "group statement")?);
+        }
+        for (position, item) in (1..).zip(items) {
+            if let Some(alias) = &item.alias && item.value.is_volatile() && !grouped.contains(&position)
+&& having.contains(|part| matches!(&part.kind, ExprKind::Column { name, .. } if name.eq_ignore_ascii_case(alias))) {
+let (value, saved) = self.split_assigned_value(item.value.clone());
+saving.push(value.sql());
+self.scope_mut().saved_aliases.push((alias.clone(), saved.clone()));
+item.value = saved;
+}
+        }
+        Ok(saving)
     }
 
     fn column_source(&self, column_ref: ColumnRef) -> Option<ColumnSource> {

@@ -1,6 +1,6 @@
 //! Binding of GROUP BY and ORDER BY.
 
-use node_sql_parser::ast::{ExprKind, OrderItem, Select};
+use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, OrderItem, Select};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnType;
 
@@ -69,9 +69,46 @@ impl Binder<'_> {
             return Ok((self.bind_order_by(order_by, items, true)?, false));
         }
         if order.is_empty() && is_plain_scan && context.query.is_some() && self.scopes.len() == 1 {
-            return Ok((self.order_by_relevance(select)?, sort_before_assigning));
+            let reads_all =
+                context.query.is_some_and(|query| query.limit.is_none() && query.locking.is_empty());
+            let order = match self.index_union_order(select).filter(|_| reads_all) {
+                Some(order) => order,
+                None => self.order_by_relevance(select)?,
+            };
+            return Ok((order, sort_before_assigning));
         }
         Ok((order, sort_before_assigning))
+    }
+
+    /// For `WHERE a = 1 OR b = 2` on indexed columns, returns the order of the primary key. MySQL merges the indexes in
+    /// that order, and applications depend on it, whereas SQLite reads one index after the other.
+    fn index_union_order(&self, select: &Select) -> Option<Sql> {
+        let filter = select
+            .filter
+            .as_ref()
+            .filter(|filter| matches!(filter.kind, ExprKind::Binary(BinaryOp::Or, ..)))?;
+        let [source] = self.scope().tables.as_slice() else { return None };
+        let table = source.table.as_ref().filter(|table| table.view.is_none())?;
+        let searched_column = |branch: &Expr| {
+            let column_ref = match &branch.kind {
+                ExprKind::Binary(BinaryOp::Equal, left, right) => {
+                    self.find_column_ref(left).or_else(|| self.find_column_ref(right))
+                }
+                ExprKind::In(value, _, false) => self.find_column_ref(value),
+                _ => None,
+            };
+            let ordinal = table.column(self.scope().column_name(column_ref?))?;
+            table.indexes.iter().any(|index| index.columns.first() == Some(&ordinal)).then_some(ordinal)
+        };
+        let searched: Vec<usize> =
+            filter.split_operands(BinaryOp::Or).into_iter().map(searched_column).collect::<Option<_>>()?;
+        searched.iter().find(|column| **column != searched[0])?;
+        let term = |ordinal: &usize| {
+            let position =
+                source.columns.iter().position(|column| column.name == table.columns[*ordinal].name)?;
+            Some(collated_term(&source.column(position)))
+        };
+        table.primary()?.columns.iter().map(term).collect::<Option<_>>().map(order_clause)
     }
 
     /// Returns whether the select list has stored functions that MySQL calls only for the sorted and limited rows.

@@ -297,8 +297,8 @@ impl Binder<'_> {
         let mut forms = Vec::new();
         for (n, (column, ty)) in columns.iter().zip(targets.iter().map(|w| &w.ty)).enumerate() {
             let mut value = TypedExpr::derived_column(&alias, n, column);
-            if let ColumnType::Bit(_) = column.ty {
-                // In a set operation, a BIT value that is converted to a string becomes its decimal digits
+            if matches!(column.ty, ColumnType::Bit(_)) && !ty.is_lob() {
+                // In a set operation, a BIT value that is converted to a short string becomes its decimal digits
                 // instead of its bytes.
                 value.ty = ColumnType::BIGINT_UNSIGNED;
             }
