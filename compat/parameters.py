@@ -3,6 +3,8 @@
 import random
 import re
 from collections import Counter
+from collections.abc import Iterable
+from dataclasses import replace
 from typing import TextIO
 
 import binary_protocol
@@ -28,6 +30,13 @@ TYPES = {
 IDENTICAL, MYSQL_SPECIFIC = "identical", "a MySQL-specific result"
 OTHER_RESULT, OTHER_ERROR = "a result differs", "only one server reports an error"
 WITH_LITERALS = ", also with literals"
+TRAILING_ZEROS, WARNED = "only trailing zeros differ", "another result with a warning"
+AS_OTHER_PLAN, AS_LITERALS = "MySQL's result with another plan", "MySQL's result with literals"
+# A result that depends on these settings is not defined by the statement.
+OTHER_PLANS = [
+    "derived_merge=off,derived_condition_pushdown=off,semijoin=off,materialization=off,block_nested_loop=off",
+    "semijoin=off,subquery_materialization_cost_based=off",
+]
 
 
 def mark_literals(statement: grammar.Part, rng: random.Random) -> None:
@@ -79,14 +88,66 @@ class BindingPair(generated.Pair):
             return Answer(code=code, message=message, lost=code in (0, 2006, 2013))
 
 
+def without_trailing_zeros(answer: Answer) -> Answer:
+    def trim(cell: bytes | None) -> bytes | None:
+        return cell and re.sub(rb"(?<=\d)(\.0+|(\.\d*[1-9])0+)(?!\d)", rb"\2", cell)
+
+    return replace(answer, results=[(types, [tuple(map(trim, row)) for row in rows]) for types, rows in answer.results])
+
+
+def first_difference(sql: str, mysql: Iterable[Answer], borealis: Iterable[Answer]) -> str | None:
+    """Compares the answers to a statement, and then the rows of the table that it changes."""
+    return next(filter(None, map(generated.difference, (sql, ""), mysql, borealis)), None)
+
+
 class BindingPlayer(generated.Player):
-    def differs(self, sql: str, table: str | None) -> str | None:
-        """Reports only different results, so that shrinking does not turn one into an error."""
+    def __init__(self, pair: BindingPair, seed: int) -> None:
+        super().__init__(pair, seed, print)
+        self.explained_when_bound = Explained("parameters")
+        self.difference: str | None = None
+
+    def run(self, sql: str, table: str | None) -> tuple[list[Answer], list[Answer], bool]:
+        """Returns MySQL's answers, Borealis's answers and whether Borealis warns. A change is rolled back."""
+        self.pair.ask("BEGIN")
+        answers = [self.pair.ask(sql)]
+        warns = any(rows for _, rows in self.pair.ask("SHOW WARNINGS")[1].results)
+        if table:
+            answers.append(self.pair.ask(f"SELECT * FROM {table} ORDER BY id"))
+        self.pair.ask("ROLLBACK")
+        return [mysql for mysql, _ in answers], [borealis for _, borealis in answers], warns
+
+    def classify_result(self, sql: str, table: str | None) -> str:
+        """Looks for evidence that a different result is not silently wrong."""
+        mysql, borealis, warns = self.run(sql, table)
+
+        def agrees(answers: list[Answer]) -> bool:
+            trimmed = (map(without_trailing_zeros, each) for each in (answers, borealis))
+            return not any(answer.lost for answer in answers) and not first_difference(sql, *trimmed)
+
+        if agrees(mysql):
+            return TRAILING_ZEROS
+        for switches in OTHER_PLANS:
+            self.pair.sessions[0].query(f"SET optimizer_switch = '{switches}'")
+            replanned, _, _ = self.run(sql, table)
+            self.pair.sessions[0].query("SET optimizer_switch = DEFAULT")
+            if agrees(replanned):
+                return AS_OTHER_PLAN
+        if agrees(self.run(with_literals(sql), table)[0]):
+            return AS_LITERALS
+        return WARNED if warns else OTHER_RESULT
+
+    def classify(self, sql: str, table: str | None) -> str:
         self.difference = super().differs(sql, table)
         if self.answers[0].lost:
             # Some statements crash MySQL 8.0.33.
             self.pair.begin(self.pair.tables)
-        return self.difference if self.difference and self.difference.startswith("other") else None
+        if not self.difference:
+            return IDENTICAL
+        return self.classify_result(sql, table) if self.difference.startswith("other") else OTHER_ERROR
+
+    def differs(self, sql: str, table: str | None) -> str | None:
+        """Reports only silently different results, so that shrinking does not turn one into a lesser difference."""
+        return self.difference if self.classify(sql, table) == OTHER_RESULT else None
 
     def unbind_irrelevant_parameters(self, statement: grammar.Part, table: str | None) -> None:
         for part in statement.each():
@@ -97,19 +158,19 @@ class BindingPlayer(generated.Player):
 
     def verdict(self, statement: grammar.Part, table: str | None) -> str:
         """Runs a statement. If its result differs, shrinks it and looks for the cause in differences.toml."""
-        if found := self.differs(str(statement), table):
+        verdict = self.classify(str(statement), table)
+        if verdict == OTHER_RESULT and (found := self.difference):
             self.shrink(statement, table)
             self.unbind_irrelevant_parameters(statement, table)
             self.shrink(statement, table)
             sql = str(statement)
             # The causes that are known for literals do not explain a difference that needs a parameter.
             is_bound = bool(MARKER.search(sql))
-            kind, _ = Explained("parameters" if is_bound else "random").why("", sql, found)
+            kind, _ = (self.explained_when_bound if is_bound else self.explained).why("", sql, found)
             return MYSQL_SPECIFIC if kind == "about the server" else OTHER_RESULT + WITH_LITERALS * (not is_bound)
-        if not self.difference:
-            return IDENTICAL
-        self.differs(with_literals(str(statement)), table)
-        return OTHER_ERROR + WITH_LITERALS * bool(self.difference)
+        if verdict == OTHER_ERROR and self.classify(with_literals(str(statement)), table) != IDENTICAL:
+            return OTHER_ERROR + WITH_LITERALS
+        return verdict
 
 
 def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counter[str]:
@@ -117,7 +178,7 @@ def compare(servers: list[Server], seed: int, count: int, log: TextIO) -> Counte
     for server in servers:
         server.connect(None).query("CREATE DATABASE IF NOT EXISTS parameters")
     pair, verdicts, rng = BindingPair(servers, "parameters"), Counter[str](), random.Random(seed)
-    player = BindingPlayer(pair, seed, print)
+    player = BindingPlayer(pair, seed)
     for number in range(count):
         if number % generated.ROUND == 0:
             definitions, tables = grammar.tables(f"{seed} {number}")
