@@ -148,7 +148,7 @@ impl Binder<'_> {
             other = other.into_search_value(&one);
         }
         let (one, other) = self.fold_date_operands(one, other);
-        let (one, other) = dates::truncate_string_to_date([left, right], one, other);
+        let (one, other) = self.truncate_string_to_date([left, right], one, other);
         self.compare_values(op, &one, &other)
     }
 

@@ -54,38 +54,6 @@ pub(crate) fn invalid_date_as_zero(
     }
 }
 
-/// Drops the time of day from a string that is compared with a DATE, if both operands reference columns.
-pub(super) fn truncate_string_to_date(
-    written: [&Expr; 2],
-    left: TypedExpr,
-    right: TypedExpr,
-) -> (TypedExpr, TypedExpr) {
-    let day = |text: &TypedExpr| {
-        TypedExpr::new(sql!("substr(datetime_or_zero({}),1,10)", text.as_datetime()), ColumnType::Date)
-    };
-    let is_constant_string = |value: &TypedExpr, written| {
-        is_text(value)
-            && matches!(value.node, TypedExprKind::TemporalString { folded: None, .. })
-            && !references_columns(written)
-    };
-    match (&left.ty, &right.ty) {
-        // MySQL converts a constant once, from its string form.
-        _ if is_date(&left) && is_constant_string(&right, written[1]) => {
-            (left, right.clone().with_sql(right.sql()))
-        }
-        _ if is_date(&right) && is_constant_string(&left, written[0]) => {
-            (left.clone().with_sql(left.sql()), right)
-        }
-        _ if !written.into_iter().all(references_columns) => (left, right),
-        (ColumnType::Date, _) if is_text(&right) => {
-            let right = day(&right);
-            (left, right)
-        }
-        (_, ColumnType::Date) if is_text(&left) => (day(&left), right),
-        _ => (left, right),
-    }
-}
-
 fn string_literal_sql(text: String) -> Sql {
     TypedExpr::literal(Value::Text(text), ColumnType::varchar(26)).sql()
 }
@@ -124,6 +92,41 @@ fn compare_with_full_datetime(date: &TypedExpr, datetime: Sql) -> (Sql, Sql) {
 }
 
 impl Binder<'_> {
+    /// Drops the time of day from a string that is compared with a DATE, if both operands reference columns.
+    pub(super) fn truncate_string_to_date(
+        &self,
+        written: [&Expr; 2],
+        left: TypedExpr,
+        right: TypedExpr,
+    ) -> (TypedExpr, TypedExpr) {
+        let day = |text: &TypedExpr| {
+            TypedExpr::new(sql!("substr(datetime_or_zero({}),1,10)", text.as_datetime()), ColumnType::Date)
+        };
+        let is_constant_string = |value: &TypedExpr, written| {
+            is_text(value)
+                && matches!(value.node, TypedExprKind::TemporalString { folded: None, .. })
+                && !references_columns(written)
+        };
+        // MySQL's join optimizer adds this conversion, and a single-table UPDATE or DELETE bypasses it.
+        let is_single_table_change = !self.scope().targets.is_empty() && self.scope().tables.len() == 1;
+        match (&left.ty, &right.ty) {
+            // MySQL converts a constant once, from its string form.
+            _ if is_date(&left) && is_constant_string(&right, written[1]) => {
+                (left, right.clone().with_sql(right.sql()))
+            }
+            _ if is_date(&right) && is_constant_string(&left, written[0]) => {
+                (left.clone().with_sql(left.sql()), right)
+            }
+            _ if !written.into_iter().all(references_columns) || is_single_table_change => (left, right),
+            (ColumnType::Date, _) if is_text(&right) => {
+                let right = day(&right);
+                (left, right)
+            }
+            (_, ColumnType::Date) if is_text(&left) => (day(&left), right),
+            _ => (left, right),
+        }
+    }
+
     pub(super) fn compare_temporal(&mut self, left: &TypedExpr, right: &TypedExpr) -> SqlResult<(Sql, Sql)> {
         let (l, r) = (type_class(&left.ty), type_class(&right.ty));
         if !l.is_temporal() {
@@ -148,6 +151,10 @@ impl Binder<'_> {
         }
         match r {
             TypeClass::Text => self.compare_date_with_string(left, right),
+            TypeClass::Int if right.ty == ColumnType::Year && is_date(left) => {
+                let start = sql!("(number_text({},4,0) || '-00-00 00:00:00.000000')", right.sql());
+                Ok(compare_with_full_datetime(left, start))
+            }
             TypeClass::Date | TypeClass::DateTime | TypeClass::Time => Ok(compare_dates(left, right)),
             _ => {
                 let allows_invalid = self.zero_dates().invalid_day;

@@ -4,7 +4,7 @@ use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Query, QueryBody, SelectLis
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnType;
 
-use super::dates::{invalid_date_as_zero, is_date, truncate_string_to_date};
+use super::dates::{invalid_date_as_zero, is_date};
 use super::join_as_balanced_tree;
 use super::numbers::fits_sqlite_integer;
 use super::rows::row_elements;
@@ -83,7 +83,7 @@ impl Binder<'_> {
             all[1] = self.fold_string_constant(&all[1]);
         }
         if let ([one, other], [item]) = (all.as_slice(), items) {
-            let (one, other) = truncate_string_to_date([value, item], one.clone(), other.clone());
+            let (one, other) = self.truncate_string_to_date([value, item], one.clone(), other.clone());
             all = vec![one, other];
         }
         if several && is_date(&all[0]) && !all.iter().any(|item| type_class(&item.ty).is_number()) {

@@ -190,7 +190,7 @@ impl Binder<'_> {
             BranchSelector::NullIf(test),
             vec![value.clone()],
             &ty,
-            [value.unrounded().sql()],
+            [value.uncast_string().filter(|_| is_temporal).unwrap_or_else(|| value.unrounded().sql())],
         );
         let result = TypedExpr::from_node(TypedExprKind::Conditional(Arc::new(choice)), ty);
         if is_temporal {
@@ -255,13 +255,8 @@ impl Binder<'_> {
         if let Some(date) = self.greatest_or_least_date(sql_function, &args) {
             return Ok(date);
         }
-        let (ty, mut forms) = self.coerce_to_common_type(&args);
+        let (ty, forms) = self.coerce_to_common_type_unrounded(&args);
         let ty = bit_to_unsigned(ty);
-        if type_class(&ty) == TypeClass::Decimal {
-            for (form, arg) in forms.iter_mut().zip(&args).filter(|(_, arg)| arg.is_parameter()) {
-                *form = arg.cast(&ty).sql();
-            }
-        }
         let collation = match type_class(&ty) {
             TypeClass::Text => ty.collation().unwrap_or(self.input.collation).sqlite_name(),
             _ => ty.sqlite_collation(),
@@ -284,7 +279,7 @@ impl Binder<'_> {
         } else {
             TypedExprKind::SelectedOperand(sql)
         };
-        Ok(TypedExpr::from_node(node, ty).with_combined_coercibility(&args))
+        Ok(TypedExpr::from_node(node, ty).with_scale_of(&args).with_combined_coercibility(&args))
     }
 
     /// Binds GREATEST or LEAST of dates mixed with other types, which are read as dates where possible and as
