@@ -479,6 +479,9 @@ fn timestamp_diff(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     }))
 }
 
+/// MySQL's Unix time ends before 3001-01-19.
+const UNIX_TIME_END: i64 = 32_536_771_200;
+
 /// UNIX_TIMESTAMP(). The argument is in the session's time zone, or in UTC if a second argument follows.
 fn unix_timestamp(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     if args.is_empty() {
@@ -489,7 +492,9 @@ fn unix_timestamp(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         return Ok(Value::Int(0));
     };
     let utc = if args.len() > 1 { at } else { session_zone(ctx).local_to_utc(at) };
-    let micros = utc.to_micros().max(0);
+    let micros = Some(utc.to_micros())
+        .filter(|micros| (0..UNIX_TIME_END * MICROS_PER_SECOND).contains(micros))
+        .unwrap_or(0);
     match text.rsplit_once('.') {
         Some((integer_part, fraction))
             if (integer_part.contains(':') || integer_part.len() > 8) && !fraction.is_empty() =>
@@ -506,7 +511,7 @@ fn unix_timestamp(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
 fn from_unixtime(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let micros = seconds_to_micros(args.get(0))?;
     // The largest Unix time that MySQL accepts is 3001-01-18 23:59:59.
-    if !(0..=32_536_771_199 * MICROS_PER_SECOND + 999_999).contains(&micros) {
+    if !(0..UNIX_TIME_END * MICROS_PER_SECOND).contains(&micros) {
         return Err(NullOrError::Null);
     }
     let at = session_zone(ctx).utc_to_local(DateTime::from_micros(micros));

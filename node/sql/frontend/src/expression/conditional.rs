@@ -170,8 +170,7 @@ fn as_whole_seconds(choice: &TypedExpr) -> Sql {
 pub(super) fn has_cast_parameter(branches: &[TypedExpr]) -> bool {
     branches.iter().any(|value| match &value.node {
         TypedExprKind::Conditional(inner) => has_cast_parameter(&inner.values),
-        TypedExprKind::TemporalString { .. } => type_class(&value.ty) == TypeClass::DateTime,
-        node => matches!(node, TypedExprKind::CastParameter { .. }),
+        node => matches!(node, TypedExprKind::CastParameter { .. }) || value.is_time_without_date(),
     })
 }
 

@@ -342,6 +342,11 @@ impl Binder<'_> {
 }
 
 impl TypedExpr {
+    /// Returns whether this is a TIME that is bound where a date is expected.
+    pub(super) fn is_time_without_date(&self) -> bool {
+        matches!(self.node, TypedExprKind::TemporalString { .. }) && is_date(self)
+    }
+
     /// If this is a string that is bound where a date is expected, but is not exactly one, returns its SQL.
     fn inexact_date_parameter(&self) -> Option<&Sql> {
         match &self.node {

@@ -17,7 +17,7 @@ use crate::sql::{Sql, quote_text, sql};
 /// Returns whether the value is a date column and both bounds are literals that parse as dates.
 fn has_date_literal_bounds([value, others @ ..]: &[TypedExpr; 3]) -> bool {
     let is_date_literal = |other: &TypedExpr| match other.literal_value() {
-        Some(Value::Int(digits)) => temporal::parse_datetime(&digits.to_string()).is_some(),
+        Some(Value::Int(digits)) => *digits == 0 || temporal::parse_datetime(&digits.to_string()).is_some(),
         Some(Value::Text(text)) => temporal::parse_datetime(text).is_some(),
         _ => false,
     };

@@ -276,6 +276,13 @@ impl Binder<'_> {
         {
             let number = sql!("{}({})", sql_function, Sql::join(args.iter().map(TypedExpr::as_real), ","));
             TypedExprKind::StringWithNumber(sql, Box::new(TypedExpr::new(number, ColumnType::DOUBLE)))
+        } else if args.iter().any(TypedExpr::is_time_without_date) {
+            // Such a time has the zero date, so it competes by its time only with other values of that date.
+            let has_date = |arg: &TypedExpr| sql!("{} >= '0000-00-01'", arg.sql());
+            let has_date = Sql::join(args.iter().map(has_date), " OR ");
+            let times = args.iter().map(|arg| sql!("to_time({},6)", arg.as_time()).collate("time"));
+            let time = sql!("iif({},{},{}({}))", has_date, &sql, sql_function, Sql::join(times, ","));
+            TypedExprKind::TemporalString { text: sql.clone(), date: sql, time, folded: None }
         } else {
             TypedExprKind::SelectedOperand(sql)
         };
