@@ -14,14 +14,14 @@ use crate::expression::type_rules::{TypeClass, type_class};
 use crate::expression::typed_expr::TypedExpr;
 use crate::sql::{Sql, quote_text, sql};
 
-/// Returns whether the value is a date column and both bounds are literals that parse as dates.
-fn has_date_literal_bounds([value, others @ ..]: &[TypedExpr; 3]) -> bool {
-    let is_date_literal = |other: &TypedExpr| match other.literal_value() {
+/// Returns whether the value is a date column and both bounds are computed dates, or literals that parse as dates.
+fn has_date_bounds([value, others @ ..]: &[TypedExpr; 3]) -> bool {
+    let is_date_bound = |other: &TypedExpr| match other.literal_value() {
         Some(Value::Int(digits)) => *digits == 0 || temporal::parse_datetime(&digits.to_string()).is_some(),
         Some(Value::Text(text)) => temporal::parse_datetime(text).is_some(),
-        _ => false,
+        _ => is_date(other) && !other.is_column(),
     };
-    is_date(value) && value.is_table_column() && others.iter().all(is_date_literal)
+    is_date(value) && value.is_table_column() && others.iter().all(is_date_bound)
 }
 
 impl Binder<'_> {
@@ -48,7 +48,7 @@ impl Binder<'_> {
         // If numbers are mixed with strings or dates, all operands are compared as numbers.
         let is_text = |value: &TypedExpr| matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob);
         let texts = all.iter().any(|value| is_text(value) || type_class(&value.ty).is_temporal());
-        if texts && numbers && !has_date_literal_bounds(&all) {
+        if texts && numbers && !has_date_bounds(&all) {
             // The bounds of an integer column keep digits that a double would lose.
             let column = Some(all[0].clone())
                 .filter(|first| first.is_table_column() && matches!(first.ty, ColumnType::Int { .. }));
