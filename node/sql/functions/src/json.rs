@@ -1,7 +1,7 @@
 //! JSON functions and path evaluation. Documents are passed as text in MySQL's format, and a SQLite subtype
 //! distinguishes them from strings between function calls.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::ffi::c_int;
 use std::fmt::{self, Write};
 
@@ -14,6 +14,7 @@ use node_sql_types::json::{Json, JsonNumber, JsonObject, JsonParseError, TOO_DEE
 use node_sql_types::numeric_order::parse_leading_double;
 use node_sql_types::temporal::{parse_datetime_prefix, parse_time_prefix};
 use node_sql_types::types::Value;
+use serde_json::value::RawValue;
 
 use super::hashing::base64;
 use super::result_limits::{DEFAULT_PACKET_BYTES, MIN_PACKET_BYTES, result_too_large_error};
@@ -452,7 +453,24 @@ pub(super) fn single_target_path_arg(args: &Args<'_>, at: usize) -> FunctionResu
     }
 }
 
+/// Parses only the value at a path like `$.a.b`, which is much faster than building the whole document. Returns `None`
+/// for another kind of path, a missing member, or an object with an escape in a key.
+fn parse_member(document: &str, path: &str) -> Option<Json> {
+    let text = try_parse_path(path)?.iter().try_fold(document, |text, leg| {
+        let JsonPathLeg::Member(name) = leg else { return None };
+        let members: BTreeMap<&str, &RawValue> = serde_json::from_str(text).ok()?;
+        Some(members.get(name.as_str())?.get())
+    })?;
+    Json::parse_internal(text).ok()
+}
+
 fn json_extract(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
+    if args.len() == 2
+        && args.is_json(0)
+        && let Some(member) = parse_member(&args.text(0)?, &args.text(1)?)
+    {
+        return json_result(args, &member);
+    }
     let document = document(args, 0)?;
     let (mut all, mut visited) = (Vec::new(), HashSet::new());
     let mut single = args.len() == 2;
