@@ -406,15 +406,23 @@ impl<'a> DmlExecutor<'a> {
     }
 
     /// Locks a row that the statement changes, and returns its latest version with all virtual columns.
-    fn read_old_row(&self, table: &Arc<TableDef>, key: &Key) -> SqlResult<Option<Vec<Value>>> {
+    /// `reader` is a query that will read its values.
+    fn read_old_row(
+        &self,
+        table: &Arc<TableDef>,
+        key: &Key,
+        reader: Option<&Query>,
+    ) -> SqlResult<Option<Vec<Value>>> {
         let Some(mut row) = self.row_writer(table).read(key)? else { return Ok(None) };
         if table.computes_columns_on_read() {
             let computed = self.with_row_expressions(table, |rules| {
                 Ok(rules.map_or(Ok(()), |rules| rules.virtual_columns.compute_all(self.engine, &mut row)))
             })?;
-            // A row for which an expression fails can still be corrected or deleted, unless a trigger may read the value.
+            // A row for which an expression fails can still be corrected or deleted, unless the value is read.
             if !table.triggers.is_empty() {
                 computed?;
+            } else if let (Err(_), Some(reader)) = (computed, reader) {
+                self.compute_columns_read_by(reader, table, &mut row)?;
             }
         }
         Ok(Some(row))

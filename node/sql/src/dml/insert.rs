@@ -390,7 +390,7 @@ impl DmlExecutor<'_> {
             match insert.kind {
                 InsertKind::Insert | InsertKind::Ignore => return Err(duplicate.error),
                 InsertKind::Replace => {
-                    let Some(old) = self.read_old_row(&insert.table, &duplicate.row_key)? else {
+                    let Some(old) = self.read_old_row(&insert.table, &duplicate.row_key, None)? else {
                         return Err(duplicate.error);
                     };
                     // When AUTO_INCREMENT is exhausted, its last value repeats. Do not replace the row that
@@ -439,10 +439,11 @@ impl DmlExecutor<'_> {
         row: &[Value],
         state: &mut InsertState,
     ) -> SqlResult<()> {
-        let Some(mut old) = self.read_old_row(&insert.table, &duplicate.row_key)? else {
+        let Some(old) = self.read_old_row(&insert.table, &duplicate.row_key, Some(&on_duplicate.values))?
+        else {
             return Err(duplicate.error.clone());
         };
-        self.compute_columns_read_by(&on_duplicate.values, &insert.table, &mut old)?;
+
         let (shown, given) = (
             row_in_time_zone(&insert.table, &old, self.zone),
             row_in_time_zone(&insert.table, row, self.zone),

@@ -137,7 +137,7 @@ impl DmlExecutor<'_> {
     ) -> SqlResult<bool> {
         let table = &target.table;
         let writer = self.row_writer(table);
-        let Some(old) = self.read_old_row(table, key)? else { return Ok(false) };
+        let Some(old) = self.read_old_row(table, key, None)? else { return Ok(false) };
         let mut new = old.clone();
         for (&(column, _), value) in target.assignments.iter().zip(values) {
             new[column] = self.convert_assignment(table, column, value, (number, strict))?;
@@ -192,7 +192,7 @@ impl DmlExecutor<'_> {
             &mut |BufferedRow { target, key, .. }| {
                 let table = &delete.targets[target].table;
                 let writer = self.row_writer(table);
-                let Some(old) = self.read_old_row(table, &key)? else { return Ok(()) };
+                let Some(old) = self.read_old_row(table, &key, None)? else { return Ok(()) };
                 let deleted = self.apply_with_ignore(delete.ignore, || {
                     self.fire_triggers(table, (TriggerEvent::Delete, true), &old, &mut [], 1)?;
                     writer.delete(&key, &old)?;
