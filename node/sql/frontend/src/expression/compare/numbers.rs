@@ -1,6 +1,6 @@
 //! Comparison of numbers with each other and with strings.
 
-use node_sql_types::types::{ColumnType, Value};
+use node_sql_types::types::{ColumnType, IntKind, Value};
 
 use super::{apply_collation, years};
 use crate::binder::Binder;
@@ -78,6 +78,24 @@ fn as_decimal(value: &TypedExpr) -> TypedExpr {
     }
 }
 
+/// Returns whether an integer must be converted for a comparison with a double. Otherwise SQLite compares them exactly,
+/// and can use an index on the integer.
+fn is_rounded_to_double(integer: &TypedExpr, double: &TypedExpr) -> bool {
+    if type_class(&double.ty) != TypeClass::Double {
+        return false;
+    }
+    if let Some(value) = integer.integer_literal() {
+        return value.unsigned_abs() > 1 << 53;
+    }
+    if integer.ty.can_exceed_i64() {
+        // Integers above `i64::MAX` are text in SQLite, which sorts after every double.
+        let is_small =
+            matches!(double.literal_value(), Some(Value::Double(number)) if *number < i64::MAX as f64);
+        return !is_small;
+    }
+    matches!(integer.ty, ColumnType::Int { kind: IntKind::Big, .. }) && double.is_column()
+}
+
 impl Binder<'_> {
     pub(super) fn compare_numbers(&self, left: &TypedExpr, right: &TypedExpr) -> (Sql, Sql) {
         let (l, r) = (type_class(&left.ty), type_class(&right.ty));
@@ -96,16 +114,7 @@ impl Binder<'_> {
             return (if named { left.sql() } else { left.sql().collate("dec") }, right.sql());
         }
         let double = l == TypeClass::Double || r == TypeClass::Double;
-        // Exclude comparisons between a literal and an integer that can exceed the signed 64-bit range; they
-        // are handled below.
-        let wide = left.ty.can_exceed_i64() && !right.is_literal()
-            || right.ty.can_exceed_i64() && !left.is_literal();
-        let inexact =
-            |side: &TypedExpr| side.integer_literal().is_some_and(|value| value.unsigned_abs() > 1 << 53);
-        if wide && double
-            || l == TypeClass::Double && inexact(right)
-            || r == TypeClass::Double && inexact(left)
-        {
+        if is_rounded_to_double(left, right) || is_rounded_to_double(right, left) {
             return (left.as_real(), right.as_real());
         }
         if l != TypeClass::Decimal && r != TypeClass::Decimal {
