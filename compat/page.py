@@ -16,6 +16,9 @@ feature works, see [MySQL compatibility](../reference/mysql-compatibility.md). P
 the random statements. A run also writes `target/compat/PART.md`, which counts them or lists the failed tests. The
 totals of MariaDB's suite exclude statements that depend on an earlier difference or are specific to the server.
 
+If a result with bound parameters differs, the run checks whether MySQL gives Borealis's result with another plan or with
+literals, and whether Borealis warns. Every such result still counts as a difference.
+
 The suites run separately, so each row names its own commit of Borealis. A `+` marks uncommitted changes.
 
 | Test suite | Same result as MySQL | Share | Reference server and date | Commit |
