@@ -236,7 +236,7 @@ pub(super) fn is_integer_argument(function: &str, position: usize) -> bool {
     matches!(
         (function, position),
         ("timestampadd" | "benchmark" | "last_insert_id", 0)
-            | ("round" | "truncate" | "week" | "yearweek" | "sha2" | "bin_to_uuid" | "uuid_to_bin", 1,)
+            | ("round" | "truncate" | "week" | "yearweek" | "sha2" | "bin_to_uuid" | "uuid_to_bin", 1)
             | ("locate", 2)
             | ("export_set", 0 | 4)
             | ("regexp_instr", 2..=4)
@@ -343,20 +343,12 @@ impl Binder<'_> {
             let is_plain_number = type_class(&value.ty).is_number()
                 && !value.has_own_integer()
                 && !matches!(value.ty, ColumnType::Bit(_));
-            Ok(
-                if call.database.is_none()
-                    && is_integer_argument(&call.name, position)
-                    && !is_plain_number
-                    && !value.is_null_literal()
-                {
-                    TypedExpr {
-                        nullable: value.nullable,
-                        ..TypedExpr::new(value.as_bitwise_operand(), ColumnType::BIGINT)
-                    }
-                } else {
-                    value
-                },
-            )
+            let needs_integer = call.database.is_none() && is_integer_argument(&call.name, position);
+            if !needs_integer || is_plain_number || value.is_null_literal() {
+                return Ok(value);
+            }
+            let integer = TypedExpr::new(value.as_bitwise_operand(), ColumnType::BIGINT);
+            Ok(TypedExpr { nullable: value.nullable, ..integer })
         };
         call.args.iter().enumerate().map(bind).collect()
     }

@@ -93,7 +93,7 @@ fn is_rounded_to_double(integer: &TypedExpr, double: &TypedExpr) -> bool {
             matches!(double.literal_value(), Some(Value::Double(number)) if *number < i64::MAX as f64);
         return !is_small;
     }
-    matches!(integer.ty, ColumnType::Int { kind: IntKind::Big, .. }) && double.is_column()
+    matches!(integer.ty, ColumnType::Int { kind: IntKind::Big, .. }) && double.is_table_column()
 }
 
 impl Binder<'_> {

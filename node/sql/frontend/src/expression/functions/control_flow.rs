@@ -240,7 +240,11 @@ impl Binder<'_> {
             return Ok(result);
         }
         let position = args[0].as_bitwise_operand();
-        let forms: Vec<Sql> = elements.iter().map(|element| element.coerce_to(&result.ty)).collect();
+        let form = |element: &TypedExpr| match type_class(&result.ty) {
+            TypeClass::Blob => element.coerce_to(&result.ty),
+            _ => sql!("my_text({})", element.bit_as_bytes().as_string()),
+        };
+        let forms: Vec<Sql> = elements.iter().map(form).collect();
         let choice = ConditionalExpr::new(BranchSelector::Elt(position), elements, &result.ty, forms);
         Ok(TypedExpr { node: TypedExprKind::Conditional(Arc::new(choice)), ..result })
     }

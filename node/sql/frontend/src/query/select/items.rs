@@ -91,14 +91,21 @@ impl Binder<'_> {
         for term in &select.group_by {
             grouped.extend(self.find_select_item_position(&term.expr, items, "group statement")?);
         }
+        let is_name = |expr: &Expr, alias: &str| match &expr.kind {
+            ExprKind::Column { name, .. } => name.eq_ignore_ascii_case(alias),
+            _ => false,
+        };
         for (position, item) in (1..).zip(items) {
-            if let Some(alias) = &item.alias && item.value.is_volatile() && !grouped.contains(&position)
-&& having.contains(|part| matches!(&part.kind, ExprKind::Column { name, .. } if name.eq_ignore_ascii_case(alias))) {
-let (value, saved) = self.split_assigned_value(item.value.clone());
-saving.push(value.sql());
-self.scope_mut().saved_aliases.push((alias.clone(), saved.clone()));
-item.value = saved;
-}
+            if let Some(alias) = &item.alias
+                && item.value.is_volatile()
+                && !grouped.contains(&position)
+                && having.contains(|part| is_name(part, alias))
+            {
+                let (value, saved) = self.split_assigned_value(item.value.clone());
+                saving.push(value.sql());
+                self.scope_mut().saved_aliases.push((alias.clone(), saved.clone()));
+                item.value = saved;
+            }
         }
         Ok(saving)
     }

@@ -71,7 +71,9 @@ impl Binder<'_> {
         if order.is_empty() && is_plain_scan && context.query.is_some() && self.scopes.len() == 1 {
             let reads_all =
                 context.query.is_some_and(|query| query.limit.is_none() && query.locking.is_empty());
-            let order = match self.index_union_order(select).filter(|_| reads_all) {
+            let order = match self.index_union_order(select).filter(|_| {
+                reads_all && !has_side_effects && !items.iter().any(BoundSelectItem::has_window_function)
+            }) {
                 Some(order) => order,
                 None => self.order_by_relevance(select)?,
             };
