@@ -413,14 +413,18 @@ fn normalize_zero_parts(zero: DateTime) -> Option<DateTime> {
     (zero.year > 0).then(|| DateTime::from_micros(first.to_micros() - before * MICROS_PER_DAY))
 }
 
+/// Parses a datetime with zero parts, unless the text is short enough to be a time.
+fn parse_zero_datetime(text: &str) -> Option<DateTime> {
+    let whole_seconds = text.split_once('.').map_or(text, |(whole, _)| whole);
+    parse_zero_date(text, AllowedZeroDates::ZEROS).filter(|_| whole_seconds.len() > "34 23:59:59".len())
+}
+
 /// Implements ADDTIME and SUBTIME as `add_time(a, b, sign, digits)`, where `digits` is the fractional seconds
 /// precision of the result.
 fn add_time(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let (text, sign) = (args.text(0)?, args.int(2)?);
     // Parse `a` before `b`, so that an invalid `a` is reported whatever the value of `b`.
-    let at = match parse_zero_date(&text, AllowedZeroDates::ZEROS)
-        .filter(|_| text.len() > 10 && !is_canonical_time(&text))
-    {
+    let at = match parse_zero_datetime(&text) {
         Some(zero) => Some(normalize_zero_parts(zero).ok_or(NullOrError::Null)?),
         None => datetime_with_time_arg(args, 0, ctx)?,
     };
@@ -446,7 +450,14 @@ fn add_time(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
 
 /// `time_diff(a, b, digits)`: the difference between two times or two datetimes.
 fn time_diff(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
-    let difference = match (datetime_with_time_arg(args, 0, ctx)?, datetime_with_time_arg(args, 1, ctx)?) {
+    let datetime = |at| -> FunctionResult<Option<DateTime>> {
+        let text = args.text(at)?;
+        match parse_zero_datetime(&text) {
+            Some(zero) => Ok(normalize_zero_parts(zero).or(Some(DateTime { month: 1, day: 1, ..zero }))),
+            None => datetime_with_time_arg(args, at, ctx),
+        }
+    };
+    let difference = match (datetime(0)?, datetime(1)?) {
         (Some(a), Some(b)) => a.to_micros() - b.to_micros(),
         (None, None) => {
             let (a, b) = (read_time(args, 0, ctx), read_time(args, 1, ctx));
