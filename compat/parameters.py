@@ -127,11 +127,13 @@ class BindingPlayer(generated.Player):
         if agrees(mysql):
             return TRAILING_ZEROS
         for switches in OTHER_PLANS:
-            self.pair.sessions[0].query(f"SET optimizer_switch = '{switches}'")
+            self.pair.ask(f"SET optimizer_switch = '{switches}'")
             replanned, _, _ = self.run(sql, table)
-            self.pair.sessions[0].query("SET optimizer_switch = DEFAULT")
+            self.pair.ask("SET optimizer_switch = DEFAULT")
             if agrees(replanned):
                 return AS_OTHER_PLAN
+        if agrees(self.run(re.sub(r"\bt\d AS a\d+", r"\g<0> USE INDEX ()", sql), table)[0]):
+            return AS_OTHER_PLAN
         if agrees(self.run(with_literals(sql), table)[0]):
             return AS_LITERALS
         return WARNED if warns else OTHER_RESULT

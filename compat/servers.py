@@ -88,7 +88,7 @@ class MySql:
         # As Aurora has it; what is written is not needed again.
         command += [
             "--character-set-server=utf8mb4",
-            "--default-authentication-plugin=mysql_native_password",
+            "--loose-default-authentication-plugin=mysql_native_password",
             "--local-infile=ON",
         ]
         command += ["--innodb-flush-log-at-trx-commit=0", "--skip-log-bin", "--mysqlx=OFF", "--log-error-verbosity=1"]

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::{ColumnDef, TableDef};
-use node_sql_catalog::column_conversion::ColumnConverter;
+use node_sql_catalog::column_conversion::convert_silently;
 use node_sql_catalog::plan::{BindParameterSource, Query};
 use node_sql_frontend::translate_for_column;
 use node_sql_types::error::SqlResult;
-use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
 
@@ -61,18 +60,12 @@ impl VirtualColumns {
     fn evaluate(&self, engine: &QueryEngine, position: usize, row: &mut [Value]) -> SqlResult<()> {
         let Some(query) = &self.queries[position] else { return Ok(()) };
         let column = &self.table.columns[position];
-        let mut converter = ColumnConverter {
-            strict: false,
-            row: 1,
-            zone: self.zone,
-            zero_dates: AllowedZeroDates::ALL,
-            warn: &mut |_, _| {},
-        };
+
         row[position] = match evaluate_on_row(engine, query, &row_in_time_zone(&self.table, row, self.zone))?
         {
             Value::Null if column.nullable => Value::Null,
             Value::Null => null_replacement(column),
-            value => converter.convert(value, column)?,
+            value => convert_silently(value, column, self.zone)?,
         };
         Ok(())
     }

@@ -19,6 +19,12 @@ use node_sql_types::types::{ColumnType, GeometryKind, INVALID_ENUM_MARKER, Value
 use crate::catalog::ColumnDef;
 use crate::context::WarningLevel;
 
+/// Converts a value to a column's type, and adjusts it without a warning if it does not fit.
+pub fn convert_silently(value: Value, column: &ColumnDef, zone: SqlTimeZone) -> SqlResult<Value> {
+    ColumnConverter { strict: false, row: 1, zone, zero_dates: AllowedZeroDates::ALL, warn: &mut |_, _| {} }
+        .convert(value, column)
+}
+
 /// Converts values to column types, and decides how invalid or out-of-range values are reported.
 pub struct ColumnConverter<'a> {
     /// Raise errors instead of warnings (strict mode without IGNORE).

@@ -33,7 +33,9 @@ pub enum ParameterType {
     Text,
     Bytes,
     /// Like `Unsigned`, but a string is never read as a decimal. No value has this type.
-    BitOrYear,
+    Bit,
+    /// Like `Bit`, but a signed integer fits too.
+    Year,
 }
 
 /// What a parameter's context says about its type.
@@ -113,7 +115,7 @@ impl ParameterType {
                 Self::Date => actual != Self::DateTime,
                 Self::Time => actual != Self::Date,
                 Self::DateTime => true,
-                Self::Int | Self::Unsigned | Self::BitOrYear | Self::Text | Self::Bytes => false,
+                Self::Int | Self::Unsigned | Self::Bit | Self::Year | Self::Text | Self::Bytes => false,
             }
     }
 }
@@ -137,9 +139,15 @@ impl ParameterConverter {
         for (at, context) in contexts.iter().enumerate().take(values.len()) {
             let actual = ParameterType::of_value(&values[at], declared.get(at));
             let (expected, derived) = match (*context, &values[at]) {
-                (ParameterContext::Derived(ParameterType::BitOrYear), value) => {
-                    if actual == Some(ParameterType::Text) && value.text().trim().parse::<i128>().is_err() {
-                        types.push((at, Some(ParameterType::Int), ParameterType::Text));
+                (ParameterContext::Derived(ParameterType::Year), Value::Int(0..)) => {
+                    types.push((at, Some(ParameterType::Int), ParameterType::Int));
+                    continue;
+                }
+                (ParameterContext::Derived(ParameterType::Bit | ParameterType::Year), value) => {
+                    if actual == Some(ParameterType::Text) {
+                        let is_unsigned = value.text().trim().parse::<u64>().is_ok();
+                        let derived = if is_unsigned { ParameterType::Unsigned } else { ParameterType::Int };
+                        types.push((at, Some(derived), ParameterType::Text));
                         continue;
                     }
                     (ParameterType::Unsigned, Some(ParameterType::Unsigned))
@@ -217,12 +225,8 @@ impl ParameterConverter {
         actual: ParameterType,
         derived: ParameterType,
     ) -> Option<(Value, ParameterType)> {
-        use ParameterType::{Decimal, Int, Text, Time, Unsigned};
+        use ParameterType::{Decimal, Text, Time};
         match value {
-            Value::Int(number) if derived == Unsigned => {
-                Some((Value::UInt((*number).try_into().ok()?), Unsigned))
-            }
-            Value::UInt(number) if derived == Int => Some((Value::Int((*number).try_into().ok()?), Int)),
             Value::Int(number) if derived == Time => self.parse_temporal(&number.to_string(), derived),
             Value::Int(number) if derived.is_temporal() => {
                 self.parse_temporal(&pad_date_number(*number), derived)
@@ -254,6 +258,7 @@ impl ParameterConverter {
                 let parsed = parse_partial_date(&pad_date_number(text.split('.').next()?.parse().ok()?))?;
                 if derived == Date { parsed.format_date() } else { parsed.format(6) }.into()
             }
+            (Text, ParameterType::Unsigned) => Value::UInt(text.trim().parse().ok()?),
             (Date, DateTime) => parse_partial_date(&text)?.format(6).into(),
             (Text, Bytes) => Value::Bytes(
                 self.charset

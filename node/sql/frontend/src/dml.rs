@@ -31,7 +31,7 @@ use super::sql::{Sql, sql};
 use crate::expression::aggregates::has_aggregate;
 use crate::expression::coerce::integer_literal;
 use crate::expression::type_rules::{TypeClass, type_class};
-use crate::expression::typed_expr::TypedExpr;
+use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::query::select::SelectOptions;
 
 use assignment::convert_hex_literals;
@@ -501,7 +501,10 @@ impl Binder<'_> {
             metas.push(ColumnMeta::expression(name.clone(), assigned.ty.clone()));
             ordinals.push(ordinal);
             let ty = &table.columns[ordinal].ty;
-            let column = TypedExpr::new(saved.as_stored_in_column(&table.columns[ordinal]), ty.clone());
+            let column = TypedExpr::from_node(
+                TypedExprKind::DerivedColumn(saved.as_stored_in_column(&table.columns[ordinal])),
+                ty.clone(),
+            );
             if let Some(row) = &mut self.mode.duplicate {
                 row.assigned.push((ordinal, column.with_coercibility(Coercibility::Implicit)));
             }

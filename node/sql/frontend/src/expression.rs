@@ -38,8 +38,6 @@ use crate::expression::type_rules::{TypeClass, decimal, double_with_scale, fsp, 
 use crate::expression::typed_expr::{DecimalScale, TypedExpr, TypedExprKind, column_coercibility};
 use crate::query::select::SelectOptions;
 
-pub(crate) use operators::quotient_scale;
-
 /// The maximum length of the SQLite SQL generated for one expression.
 const SQL_BYTES_MAX: usize = 16 << 20;
 

@@ -117,16 +117,31 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
         let (time, now) = (parse_time(&text).ok_or(NullOrError::Null)?, local_now(ctx));
         Ok(DateTime::from_micros(now.to_micros() - now.time_micros() + time).format(digits).into())
     }),
-    ("sec_to_time", |args, _| {
+    ("sec_to_time", |args, ctx| {
         let micros = match args.get(0) {
             Cell::Int(value) => value.saturating_mul(MICROS_PER_SECOND),
             other => seconds_to_micros(other)?,
         };
-        time_value(micros, precision_arg(args, 1))
+        time_value(ctx, micros, precision_arg(args, 1))
     }),
     ("temporal_number", temporal_number),
     ("time_diff", time_diff),
+    // Validates a decimal that is read as a time. Its text would be clamped instead.
+    ("time_number", |args, ctx| {
+        check_time_number(&args.text(0)?, ctx)?;
+        Ok(args.get(0).to_value())
+    }),
     ("timestamp_diff", timestamp_diff),
+    // Returns the digits with which a string starts, for a cast to YEAR.
+    ("year_digits", |args, ctx| {
+        let text = args.text(0)?;
+        let rest = text.trim().trim_start_matches('+');
+        let digits = rest.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
+        if digits.is_empty() || digits != rest {
+            super::warn_truncated(ctx, "YEAR", &text);
+        }
+        Ok(digits.parse().ok().map(|year| Value::Int(if year == 0 { 2000 } else { year })).into())
+    }),
     ("to_year", |args, _| {
         Ok(match args.int(0)? {
             year @ 1..=69 => Value::Int(year + 2000),
@@ -146,12 +161,17 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     // 00:00:00.
     ("time_or_zero", |args, ctx| {
         args.text(0)?;
-        time_value(read_time(args, 0, ctx).unwrap_or_default(), precision_arg(args, 1))
+        time_value(ctx, read_time(args, 0, ctx).unwrap_or_default(), precision_arg(args, 1))
     }),
     ("to_datetime", |args, ctx| {
-        Ok(read_datetime_per_sql_mode(args, ctx)?.format(precision_arg(args, 1)).into())
+        let (at, digits) = (read_datetime_per_sql_mode(args, ctx)?, precision_arg(args, 1));
+        // Rounding up to the next second is date arithmetic, which needs a complete date.
+        if (at.month == 0 || at.day == 0) && at.round(digits).second != at.second {
+            return warn_overflow(ctx);
+        }
+        Ok(at.format(digits).into())
     }),
-    ("to_time", |args, ctx| time_value(read_time(args, 0, ctx)?, precision_arg(args, 1))),
+    ("to_time", |args, ctx| time_value(ctx, read_time(args, 0, ctx)?, precision_arg(args, 1))),
     ("unix_timestamp", unix_timestamp),
 ];
 
@@ -276,20 +296,39 @@ fn read_datetime_per_sql_mode(args: &Args<'_>, ctx: &SessionContext) -> Function
 /// Reads a time of day or a duration, in microseconds.
 pub(super) fn read_time(args: &Args<'_>, at: usize, ctx: &SessionContext) -> FunctionResult<i64> {
     let text = match args.get(at) {
-        // The result is NULL, because the number has more digits than any datetime.
-        Cell::Double(number) if number.abs() >= 1e14 => return Err(NullOrError::Null),
         Cell::Double(number) => Cow::Owned(number.to_string()),
         _ => apply_utc_offset(args.text(at)?, || session_zone(ctx)),
     };
+    if matches!(args.get(at), Cell::Int(_) | Cell::Double(_)) {
+        check_time_number(&text, ctx)?;
+    }
     let parsed = parse_time_prefix(&text).or_else(|| {
         let value = parse_allowed_invalid_date(args.get(at), &text, ctx)?.time_micros();
         Some(ParsedPrefix { value, has_trailing: false })
     });
     let micros = value_or_warn(parsed, "time", &text, ctx)?;
-    if micros.abs() > MAX_TIME_MICROS && matches!(args.get(at), Cell::Int(_) | Cell::Double(_)) {
-        return Err(NullOrError::Null);
+    Ok(clamp_time(micros, ctx))
+}
+
+/// Warns and returns NULL if a number exceeds 838:59:59 and is not a datetime.
+fn check_time_number(digits: &str, ctx: &SessionContext) -> FunctionResult<()> {
+    let number = parse_leading_double(digits);
+    let is_datetime =
+        || (1e10..1e14).contains(&number) && parse_datetime(&pad_date_number(number as i64)).is_some();
+    if number.abs() < 8_385_960.0 || is_datetime() {
+        return Ok(());
     }
-    Ok(micros.clamp(-MAX_TIME_MICROS, MAX_TIME_MICROS))
+    super::warn_truncated(ctx, "time", digits);
+    Err(NullOrError::Null)
+}
+
+/// Limits a time to the range of TIME, with a warning.
+fn clamp_time(micros: i64, ctx: &SessionContext) -> i64 {
+    let clamped = micros.clamp(-MAX_TIME_MICROS, MAX_TIME_MICROS);
+    if clamped != micros {
+        super::warn_truncated(ctx, "time", &format_time(micros.clamp(i64::MIN / 2, i64::MAX / 2), 0));
+    }
+    clamped
 }
 
 /// Reads a fractional seconds precision argument, clamped to 0–6.
@@ -298,8 +337,8 @@ pub(super) fn precision_arg(args: &Args<'_>, at: usize) -> u8 {
 }
 
 /// Formats a TIME result, clamped to the valid range.
-fn time_value(micros: i64, fsp: u8) -> FunctionResult {
-    Ok(format_time(micros.clamp(-MAX_TIME_MICROS, MAX_TIME_MICROS), fsp).into())
+fn time_value(ctx: &SessionContext, micros: i64, fsp: u8) -> FunctionResult {
+    Ok(format_time(clamp_time(micros, ctx), fsp).into())
 }
 
 fn date_comparison_operand(
@@ -382,7 +421,11 @@ fn date_add(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let span =
         Interval { months: span.months.saturating_mul(sign), micros: span.micros.saturating_mul(sign) };
     if let Some(fsp) = kind.strip_prefix('t') {
-        return time_value(read_time(args, 0, ctx)?.saturating_add(span.micros), fsp.parse().unwrap_or(0));
+        let moved = read_time(args, 0, ctx)?.saturating_add(span.micros);
+        if moved.saturating_abs() > MAX_TIME_MICROS {
+            return warn_overflow(ctx);
+        }
+        return time_value(ctx, moved, fsp.parse().unwrap_or(0));
     }
     let at = match &*kind {
         // A string that holds only a time is not combined with today's date.
@@ -440,7 +483,7 @@ fn add_time(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         _ => precision_arg(args, 3),
     };
     match at {
-        None => time_value(from + more, fsp(from + more)),
+        None => time_value(ctx, from + more, fsp(from + more)),
         Some(at) => add_interval(at, micros(more)).map_or_else(
             || warn_overflow(ctx),
             |moved| Ok(moved.format(fsp(i64::from(moved.micros))).into()),
@@ -465,7 +508,7 @@ fn time_diff(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         }
         _ => return Err(NullOrError::Null),
     };
-    time_value(difference, precision_arg(args, 2))
+    time_value(ctx, difference, precision_arg(args, 2))
 }
 
 /// Returns the number of complete months from `a` to `b`.
@@ -568,18 +611,18 @@ fn greatest_or_least_date(texts: &[Cow<'_, str>], args: &Args<'_>, ctx: &Session
     });
     let rank = |date: &Option<DateTime>| date.map(|at| (at.year, at.month, at.day, at.time_micros()));
     let found = if args.text(0).ok()? == "max" { dates.max_by_key(rank) } else { dates.min_by_key(rank) };
-    let at = found??;
+    let at = found?.filter(|at| *at != DateTime::default())?;
     Some(if args.get(1) == Cell::Null { at.format_date() } else { at.format(precision_arg(args, 1)) })
 }
 
-fn maketime(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
+fn maketime(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let (hour, minute, second) = (args.int(0)?, args.int(1)?, seconds_to_micros(args.get(2))?);
     if !(0..60).contains(&minute) || !(0..60 * MICROS_PER_SECOND).contains(&second) {
         return Err(NullOrError::Null);
     }
     let rest = minute * 60 * MICROS_PER_SECOND + second;
     let hours = hour.clamp(-1000, 1000) * 3600 * MICROS_PER_SECOND;
-    time_value(if hour < 0 { hours - rest } else { hours + rest }, precision_arg(args, 3))
+    time_value(ctx, if hour < 0 { hours - rest } else { hours + rest }, precision_arg(args, 3))
 }
 
 fn convert_tz(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {

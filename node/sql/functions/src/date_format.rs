@@ -163,6 +163,7 @@ pub(super) fn format_datetime(at: DateTime, format: &str, names: &LocaleNames) -
             'D' => format!("{}{}", at.day, ordinal_suffix(at.day)),
             'd' => format!("{:02}", at.day),
             'e' => at.day.to_string(),
+            'j' if at.year == 0 && at.month == 0 => "000".to_owned(),
             'j' => format!("{:03}", day_of_year(at)),
             'M' => month_name(&names.months, at.month).to_owned(),
             'm' => format!("{:02}", at.month),

@@ -454,14 +454,16 @@ pub(super) fn single_target_path_arg(args: &Args<'_>, at: usize) -> FunctionResu
 }
 
 /// Parses only the value at a path like `$.a.b`, which is much faster than building the whole document. Returns `None`
-/// for another kind of path, a missing member, or an object with an escape in a key.
-fn parse_member(document: &str, path: &str) -> Option<Json> {
-    let text = try_parse_path(path)?.iter().try_fold(document, |text, leg| {
+/// for another kind of path, or an object with an escape in a key.
+fn parse_member(document: &str, path: &str) -> Option<FunctionResult<Json>> {
+    let mut text = document;
+    for leg in try_parse_path(path)?.iter() {
         let JsonPathLeg::Member(name) = leg else { return None };
         let members: BTreeMap<&str, &RawValue> = serde_json::from_str(text).ok()?;
-        Some(members.get(name.as_str())?.get())
-    })?;
-    Json::parse_internal(text).ok()
+        let Some(member) = members.get(name.as_str()) else { return Some(Err(NullOrError::Null)) };
+        text = member.get();
+    }
+    Json::parse_internal(text).ok().map(Ok)
 }
 
 fn json_extract(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
@@ -469,7 +471,7 @@ fn json_extract(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
         && args.is_json(0)
         && let Some(member) = parse_member(&args.text(0)?, &args.text(1)?)
     {
-        return json_result(args, &member);
+        return json_result(args, &member?);
     }
     let document = document(args, 0)?;
     let (mut all, mut visited) = (Vec::new(), HashSet::new());

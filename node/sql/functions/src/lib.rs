@@ -13,6 +13,7 @@ mod clock;
 mod crypto;
 mod date;
 mod date_format;
+mod division;
 mod geometry;
 mod hashing;
 mod json;
@@ -38,6 +39,7 @@ use node_sql_types::error::SqlResult;
 use rusqlite::Connection;
 
 pub use date_format::max_formatted_length;
+pub use division::quotient_scale;
 pub use flate2::Crc;
 pub use hashing::base64;
 pub use json_table::{JsonTableColumn, JsonTableFallback, JsonTableSpec};

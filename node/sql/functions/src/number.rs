@@ -1,7 +1,6 @@
 //! Numeric SQL functions. Exact decimals are passed as strings, and integer overflow is an error.
 
-use node_sql_catalog::column_conversion::integer_value;
-use node_sql_catalog::column_conversion::rounded_integer;
+use node_sql_catalog::column_conversion::{integer_value, rounded_integer};
 use node_sql_catalog::context::{SessionContext, WarningLevel};
 use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::SqlError;
@@ -11,6 +10,7 @@ use node_sql_types::types::{Value, format_float};
 use num_bigint::BigInt;
 
 use super::big_decimal::{BigDecimal, decimal_overflow_error};
+use super::division::scale_of_quotient;
 use super::signature::{BuiltinFunction, function};
 use super::sqlite_binding::{Args, FunctionResult, NullOrError, ScalarFn};
 use super::string::length_arg;
@@ -487,10 +487,10 @@ fn mul(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     product.rounded(product.scale.min(30)).to_value()
 }
 
-/// `num_div(a, b, digits)`: divides and truncates to `digits` decimals.
+/// `num_div(a, b[, div_precision_increment])`. Without the increment, an exact quotient is truncated to an integer.
 fn div(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let (a, b) = dividend_and_divisor(args, ctx)?;
-    let scale = args.get(2).int().and_then(|s| u32::try_from(s).ok()).unwrap_or(4);
+    let scale = if args.len() > 2 { scale_of_quotient(args)? } else { 0 };
     if a.is_real() || b.is_real() {
         return finite_result(a.to_f64() / b.to_f64());
     }

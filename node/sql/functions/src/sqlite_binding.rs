@@ -3,9 +3,11 @@
 #![allow(unsafe_code)]
 // This module wraps the C API so that the function implementations can be safe code.
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::ffi::{CString, c_int, c_uint, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use libsqlite3_sys as ffi;
@@ -37,7 +39,7 @@ pub type FunctionResult<T = Value> = Result<T, NullOrError>;
 
 /// The arguments of a function call. Accessors such as `text` and `int` make the function return NULL if the
 /// argument is NULL.
-pub struct Args<'a>(&'a [*mut ffi::sqlite3_value], &'a FunctionUserData);
+pub struct Args<'a>(&'a [*mut ffi::sqlite3_value], &'a FunctionUserData, *mut ffi::sqlite3_context);
 
 impl<'a> Args<'a> {
     /// Returns the function's MySQL name.
@@ -51,6 +53,23 @@ impl<'a> Args<'a> {
     /// linear in its input must poll it in its loops.
     pub(super) fn kill_signal(&self) -> &'a KillSignal {
         &self.1.kill_signal
+    }
+    /// Parses a constant argument of a scalar function, once for each execution of a statement.
+    pub(super) fn parsed_constant<T: 'static>(
+        &self,
+        at: u8,
+        parse: impl FnOnce(&[u8]) -> SqlResult<T>,
+    ) -> FunctionResult<Rc<T>> {
+        // SAFETY: the context belongs to the current call, and its auxiliary data is only set below.
+        let cached = unsafe { ffi::sqlite3_get_auxdata(self.2, at.into()).cast::<Rc<dyn Any>>().as_ref() };
+        if let Some(parsed) = cached.and_then(|cached| cached.clone().downcast().ok()) {
+            return Ok(parsed);
+        }
+        let parsed = Rc::new(parse(&self.bytes(at.into())?)?);
+        let data = Box::into_raw(Box::<Rc<dyn Any>>::new(parsed.clone())).cast();
+        // SAFETY: SQLite takes ownership of `data`, and calls `destroy` once.
+        unsafe { ffi::sqlite3_set_auxdata(self.2, at.into(), data, Some(destroy::<Rc<dyn Any>>)) };
+        Ok(parsed)
     }
     pub fn len(&self) -> usize {
         self.0.len()
@@ -291,7 +310,7 @@ unsafe extern "C" fn call_scalar(
     };
     let FunctionKind::ScalarFunction(function) = entry.function.kind else { return };
     let unpacked = PackedArgs::unpack(values);
-    let args = Args(unpacked.as_deref().unwrap_or(values), entry);
+    let args = Args(unpacked.as_deref().unwrap_or(values), entry, context);
     entry.set_result(context, catch_panic(|| limit_result_size(&args, function(&args, &entry.ctx)?)));
 }
 
@@ -312,7 +331,7 @@ unsafe extern "C" fn aggregate_step<const BACK: bool>(
     let (entry, args, slot) = unsafe {
         let entry = &*ffi::sqlite3_user_data(context).cast::<FunctionUserData>();
         let slot = ffi::sqlite3_aggregate_context(context, size_of::<*mut AggregateState>() as c_int);
-        (entry, Args(slice_from_raw(values, count), entry), slot.cast::<*mut AggregateState>())
+        (entry, Args(slice_from_raw(values, count), entry, context), slot.cast::<*mut AggregateState>())
     };
     let (FunctionKind::Aggregate(make), false) = (entry.function.kind, slot.is_null()) else { return };
     // SAFETY: `slot` is valid, aligned (SQLite aligns to 8 bytes) and not aliased.

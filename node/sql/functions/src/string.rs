@@ -129,7 +129,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
             _ => c,
         })
     }),
-    function("unhex(text) blob?", |args, _| {
+    function("unhex(bytes) blob?", |args, _| {
         let text = args.text(0)?;
         unhex(&if text.len() % 2 == 1 { format!("0{text}") } else { text.into_owned() })
     })

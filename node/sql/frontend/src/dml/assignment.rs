@@ -167,6 +167,8 @@ impl TypedExpr {
             (TypeClass::Decimal, _) if matches!(ty, ColumnType::Enum { .. } | ColumnType::Set { .. }) => {
                 value.cast(&ColumnType::DOUBLE)
             }
+            // A TIME column is copied by its digits.
+            (TypeClass::Time, _) if value.is_column() && *ty == ColumnType::Year => value.as_number(),
             (from, _) if from.is_temporal() && *ty == ColumnType::Year => {
                 Self::new(sql!("my_year({})", value.as_datetime()), ColumnType::Year)
             }

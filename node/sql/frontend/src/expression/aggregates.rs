@@ -1,13 +1,13 @@
 //! Binding of aggregate functions and window functions.
 
 use node_sql_catalog::parameters::ParameterBinding;
+use node_sql_functions::quotient_scale;
 use node_sql_parser::ast::{Expr, ExprKind, FunctionCall};
 use node_sql_parser::functions::AggregateOrWindowKind;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, IntKind, LobKind, Value};
 
 use super::functions::argument_count_error;
-use super::quotient_scale;
 use super::type_rules::{
     TypeClass, decimal, fixed_scale, max_char_length, operand_precision_and_scale, returned_argument_type,
     type_class,
@@ -65,6 +65,7 @@ fn as_read_from_temp_table(value: TypedExpr, over: bool) -> TypedExpr {
     let sql = if over { value.sql() } else { value.unrounded().sql() };
     let sql = match &value.node {
         _ if value.constant => return value,
+
         TypedExprKind::Conditional(_)
         | TypedExprKind::StringWithNumber(..)
         | TypedExprKind::TemporalString { .. } => {
@@ -205,7 +206,11 @@ impl Binder<'_> {
             let over = over.unwrap_or_default();
             return Ok(TypedExpr::new(sql!("count(*){}", over), ColumnType::BIGINT).not_null());
         }
+        let window_scopes = std::mem::take(&mut self.referenced_scopes);
         let mut args = call.args.iter().map(|a| self.bind_expr(a)).collect::<SqlResult<Vec<_>>>()?;
+        let reads_rows = (self.referenced_scopes.trailing_zeros() as usize) < self.scopes.len()
+            || call.args.iter().any(has_aggregate);
+        self.referenced_scopes |= window_scopes;
         if let Some(anchor_column) = anchor_column {
             let is_value = |arg: &TypedExpr| arg.is_literal() || arg.is_parameter();
             let position = args.iter().position(|arg| !is_value(arg)).unwrap_or(0);
@@ -214,7 +219,7 @@ impl Binder<'_> {
                 *arg = arg.clone().with_sql(sql);
             }
         }
-        if over.is_some() || call.distinct {
+        if (over.is_some() || call.distinct) && reads_rows {
             // MySQL first writes the rows to a temporary table, which rounds decimals to their display scale
             // and turns the results of IF and CASE into plain strings.
             args = args.into_iter().map(|arg| as_read_from_temp_table(arg, over.is_some())).collect();

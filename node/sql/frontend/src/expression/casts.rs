@@ -64,6 +64,9 @@ impl TypedExpr {
             _ => self.unrounded().sql(),
         };
         match ty {
+            ColumnType::Year if matches!(from, TypeClass::Text | TypeClass::Blob) => {
+                sql!("to_year(year_digits({}))", sql)
+            }
             ColumnType::Year => sql!("to_year({})", sql),
             ColumnType::Int { unsigned: false, .. } => match from {
                 TypeClass::Int if !self.ty.is_unsigned() => sql,

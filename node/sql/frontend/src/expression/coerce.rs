@@ -80,6 +80,12 @@ impl TypedExpr {
         if let Some(text) = self.uncast_string() {
             return text;
         }
+        let is_double = type_class(&self.ty) == TypeClass::Double;
+        if let Some(text) =
+            self.as_conditional().filter(|_| is_double).and_then(ConditionalExpr::sql_keeping_branch_scale)
+        {
+            return text;
+        }
         let sql = self.sql_with_branch_scale();
         if self.ty.is_zerofill() && !matches!(self.ty, ColumnType::Int { .. }) {
             let plain = match &self.ty {
@@ -243,7 +249,7 @@ impl TypedExpr {
         match (type_class(&self.ty), self.as_conditional()) {
             // Convert each branch of a conditional expression separately, because the selected branch may
             // exceed the range of a signed integer.
-            (TypeClass::Decimal, Some(choice)) => choice.as_bitwise_operand(),
+            (TypeClass::Decimal | TypeClass::Double, Some(choice)) => choice.as_bitwise_operand(),
             (TypeClass::Int, _) if !self.ty.can_exceed_i64() => self.sql(),
             (TypeClass::Decimal, None) => sql!("cast_int({})", self.sql()),
             _ => sql!("to_bits({})", self.check_bigint_range(self.sql())),
@@ -305,6 +311,16 @@ impl TypedExpr {
         }
     }
 
+    /// Returns the SQL of a number of seconds. The digits that a quotient does not display are dropped.
+    pub(crate) fn as_seconds(&self) -> Sql {
+        match (self.digits, &self.ty) {
+            (DecimalScale::Extended, ColumnType::Decimal { scale: scale @ ..6, .. }) => {
+                sql!("num_truncate(num_round({},6),{})", self.unrounded().sql(), *scale)
+            }
+            _ => self.sql(),
+        }
+    }
+
     /// Returns the SQL of the value as a time argument. The time of a DATE is midnight.
     pub(crate) fn as_time(&self) -> Sql {
         match &self.node {
@@ -314,12 +330,16 @@ impl TypedExpr {
             TypedExprKind::Conditional(choice) if choice.has_temporal_value() => choice.as_time(self),
             // When a subquery's result is used as a time, MySQL reads it as a string.
             TypedExprKind::Subquery { reads_tables: true, .. } => self.sql(),
+            _ if matches!(self.ty, ColumnType::Bit(_)) && self.is_column() => self.bit_as_bytes().as_time(),
             // A bound date may have zero parts, whatever the SQL mode.
             TypedExprKind::Parameter(_) if self.ty == ColumnType::Date => {
                 sql!("({} || ' 00:00:00')", self.sql())
             }
             _ if type_class(&self.ty) == TypeClass::Date => {
                 self.mark_date_source(self.coerce_to(&ColumnType::DateTime(0)))
+            }
+            _ if type_class(&self.ty) == TypeClass::Decimal || self.ty.can_exceed_i64() => {
+                sql!("time_number({})", self.sql())
             }
             _ => self.mark_date_source(self.sql()),
         }

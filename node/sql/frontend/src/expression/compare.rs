@@ -15,7 +15,7 @@ use node_sql_types::types::{ColumnType, Value};
 
 use super::collations::illegal_mix_error;
 use super::type_rules::{TypeClass, is_enum_or_set, max_char_length, type_class, varchar};
-use super::typed_expr::TypedExpr;
+use super::typed_expr::{TypedExpr, TypedExprKind};
 use crate::binder::Binder;
 use crate::sql::{Sql, sql};
 
@@ -201,13 +201,20 @@ impl Binder<'_> {
     /// Returns whether a comparison with `value` can be replaced by the constant NULL. This is not allowed in
     /// a query with aggregates, because removing an aggregate would change the number of result rows.
     fn can_fold_to_null(&self, value: &TypedExpr) -> bool {
-        value.is_null_literal() && !self.has_aggregates()
+        value.is_null_literal() && !self.scopes.iter().any(|scope| scope.has_aggregates)
     }
 
     /// Chooses one collation for comparing the first operand with all the others (IN, BETWEEN, CASE). The
     /// lowest coercibility wins, and one binary operand makes all of them binary. YEAR is treated as a plain
     /// integer, except in BETWEEN.
     pub(crate) fn unify_operand_collations(&self, all: &mut [TypedExpr], operation: &str) -> SqlResult<()> {
+        // A string that a date or time function returns is compared as it is displayed.
+        let has_several = all.len() > 2 || operation == "case";
+        for value in all.iter_mut().filter(|value| has_several && value.has_own_temporal_value()) {
+            if matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob) {
+                value.node = TypedExprKind::StringWithNumber(value.sql(), Box::new(value.as_number()));
+            }
+        }
         if operation != "between" {
             all.iter_mut().for_each(treat_year_as_integer);
         }

@@ -88,7 +88,7 @@ impl ConditionalExpr {
     pub(crate) fn has_temporal_value(&self) -> bool {
         self.has_temporal_value
     }
-    /// Returns the SQL of a decimal IF or CASE in which each branch keeps its own scale. String functions use
+    /// Returns the SQL of a numeric IF or CASE in which each branch keeps its own scale. String functions use
     /// this form.
     pub(crate) fn sql_keeping_branch_scale(&self) -> Option<Sql> {
         match self.selector {
@@ -97,7 +97,9 @@ impl ConditionalExpr {
         }
     }
     pub(super) fn uncast_string(&self) -> Option<Sql> {
-        let uncast = |value: &TypedExpr| value.uncast_string().unwrap_or_else(|| branch_as_string(value));
+        let uncast = |value: &TypedExpr| {
+            value.uncast_string().unwrap_or_else(|| sql!("my_text({})", branch_as_string(value)))
+        };
         has_cast_parameter(&self.values).then(|| self.selector.build_sql(self.values.iter().map(uncast)))
     }
     /// Converts the selected branch to a number. `ty` is the type of the whole expression.
@@ -149,7 +151,7 @@ fn branch_as_string(value: &TypedExpr) -> Sql {
     match type_class(&value.ty) {
         // As a number, an integer would be displayed with the scale of the other branches.
         TypeClass::Int => sql!("CAST({} AS TEXT)", value.sql()),
-        TypeClass::Double => sql!("my_text({})", value.as_string()),
+        TypeClass::Double => value.as_string(),
         _ => value.sql_with_branch_scale(),
     }
 }

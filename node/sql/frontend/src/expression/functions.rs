@@ -283,9 +283,9 @@ fn as_json_argument(value: &TypedExpr, written: Option<&Expr>) -> Sql {
         }
         _ if written.is_some_and(is_boolean_expr) => sql!("json_truth({})", value.sql()),
         TypeClass::Double => sql!("CAST({} AS REAL)", value.sql()),
-        TypeClass::Decimal => {
-            let branch = value.branch_scale_sql().filter(|_| !value.has_extended_scale());
-            sql!("as_json({})", branch.unwrap_or_else(|| value.unrounded().sql()))
+        TypeClass::Decimal => sql!("as_json({})", value.unrounded().sql()),
+        TypeClass::Int if matches!(value.ty, ColumnType::Bit(_)) => {
+            sql!("json_bytes({},{})", value.ty.protocol_type(), value.bit_as_bytes().sql())
         }
         TypeClass::Int if value.ty.can_exceed_i64() => sql!("as_json({})", value.sql()),
         // Times in JSON always have six fractional digits.

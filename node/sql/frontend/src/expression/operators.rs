@@ -10,7 +10,7 @@ use super::super::binder::Binder;
 use super::super::sql::{Sql, sql};
 use super::type_rules::{
     TypeClass, arithmetic_result_type, decimal, double_with_scale, fixed_scale, max_char_length,
-    operand_precision_and_scale, precision_and_scale, type_class,
+    operand_precision_and_scale, type_class,
 };
 use super::typed_expr::TypedExpr;
 
@@ -40,14 +40,6 @@ fn fits_32_bits(value: &TypedExpr) -> bool {
         (None, ColumnType::Year) => true,
         _ => false,
     }
-}
-
-/// Returns the internal scale of a quotient, given the scales of its operands. MySQL computes decimals in
-/// groups of nine digits.
-pub(crate) fn quotient_scale(dividend: u8, divisor: u8, increment: u8) -> u8 {
-    let round_up_to_nine = |digits: u8| digits.div_ceil(9) * 9;
-    let (padded, actual) = (round_up_to_nine(dividend) + round_up_to_nine(divisor), dividend + divisor);
-    round_up_to_nine(padded + increment.saturating_sub(padded - actual)).min(72)
 }
 
 /// Returns whether a bit operator treats the value as a binary string. Hexadecimal literals are excluded,
@@ -216,17 +208,9 @@ impl Binder<'_> {
         let sql = sql.unwrap_or_else(|| {
             let (a, b) = (l.sql(), r.sql());
             match op {
-                BinaryOp::Divide => {
-                    let (dividend, divisor) = (precision_and_scale(&l.ty).1, precision_and_scale(&r.ty).1);
-                    sql!(
-                        "num_div({},{},{})",
-                        a,
-                        b,
-                        quotient_scale(dividend, divisor, self.div_precision_increment())
-                    )
-                }
+                BinaryOp::Divide => sql!("num_div({},{},{})", a, b, self.div_precision_increment()),
                 BinaryOp::IntegerDivide if unsigned && !double => {
-                    sql!("unsigned_math('+',num_div({},{},0),0)", a, b)
+                    sql!("unsigned_math('+',num_div({},{}),0)", a, b)
                 }
                 BinaryOp::IntegerDivide if unsigned => sql!("unsigned_math('+',num_idiv({},{}),0)", a, b),
                 BinaryOp::IntegerDivide => sql!("num_idiv({},{})", a, b),
@@ -255,7 +239,12 @@ impl Binder<'_> {
     pub(super) fn bind_regexp(&mut self, value: &Expr, pattern: &Expr, not: bool) -> SqlResult<TypedExpr> {
         let args = [self.bind_expr(value)?, self.bind_expr(pattern)?];
         let case_flag = self.regexp_case_flag(&args, "regexp_like")?;
-        let sql = sql!("regexp_like({},{},{})", case_flag, args[0].as_string(), args[1].as_string());
+        let sql = sql!(
+            "regexp_like({},{},{})",
+            case_flag,
+            args[0].bit_as_bytes().as_string(),
+            args[1].bit_as_bytes().as_string()
+        );
         Ok(TypedExpr::new(if not { sql!("(NOT {})", sql) } else { sql }, ColumnType::BIGINT))
     }
 }

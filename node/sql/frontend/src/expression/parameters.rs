@@ -41,7 +41,8 @@ impl ParameterInference {
 /// Returns the type of a parameter that stands beside a value of type `ty`.
 pub(crate) fn parameter_type(ty: &ColumnType) -> ParameterType {
     match type_class(ty) {
-        _ if matches!(ty, ColumnType::Bit(_) | ColumnType::Year) => ParameterType::BitOrYear,
+        _ if matches!(ty, ColumnType::Bit(_)) => ParameterType::Bit,
+        _ if *ty == ColumnType::Year => ParameterType::Year,
         TypeClass::Int if ty.is_unsigned() => ParameterType::Unsigned,
         TypeClass::Int => ParameterType::Int,
         TypeClass::Decimal => ParameterType::Decimal,
@@ -69,9 +70,12 @@ fn type_sources(expr: &Expr) -> Option<(Vec<&Expr>, ParameterType)> {
             "abs" | "ceil" | "ceiling" | "floor" | "mod" => {
                 (call.args.iter().collect(), ParameterType::Double)
             }
-            "coalesce" | "ifnull" | "nullif" | "greatest" | "least" => {
-                (call.args.iter().collect(), ParameterType::Text)
+            // Only the first two arguments can supply a type, so `LEAST(?, ?, n)` compares strings.
+            "greatest" | "least" => {
+                let later = call.args.iter().skip(2).filter(|arg| matches!(arg.kind, ExprKind::Param(_)));
+                (call.args.iter().take(2).chain(later).collect(), ParameterType::Text)
             }
+            "coalesce" | "ifnull" | "nullif" => (call.args.iter().collect(), ParameterType::Text),
             "if" => (call.args.iter().skip(1).collect(), ParameterType::Text),
             _ => return None,
         },
@@ -104,7 +108,7 @@ fn peer_operands(expr: &Expr) -> (Vec<&Expr>, ParameterType) {
     (compared, ParameterType::Text)
 }
 
-/// Returns the type that a built-in function expects for an argument, if it is not a string.
+/// Returns the type that a built-in function expects for an argument.
 fn argument_type(call: &FunctionCall, position: usize) -> Option<ParameterType> {
     Some(match (&*call.name, position) {
         ("round" | "truncate" | "format" | "sec_to_time" | "from_unixtime", 0) | ("maketime", 2) => {
@@ -120,6 +124,7 @@ fn argument_type(call: &FunctionCall, position: usize) -> Option<ParameterType> 
             ParameterType::Double
         }
         ("date", _) => ParameterType::Date,
+        ("concat" | "concat_ws", _) => ParameterType::Text,
         ("sum" | "avg" | "sign" | "point", _) => ParameterType::Double,
         ("timestampdiff" | "unix_timestamp" | "extract" | "time", _) | ("convert_tz" | "timestamp", 0) => {
             ParameterType::DateTime
@@ -129,7 +134,8 @@ fn argument_type(call: &FunctionCall, position: usize) -> Option<ParameterType> 
             ArgType::Integer => ParameterType::Int,
             ArgType::Real => ParameterType::Double,
             ArgType::Date | ArgType::Time => ParameterType::DateTime,
-            ArgType::Text | ArgType::Bytes | ArgType::Document | ArgType::JsonValue => return None,
+            ArgType::Text | ArgType::Bytes => ParameterType::Text,
+            ArgType::Document | ArgType::JsonValue => return None,
         },
     })
 }
@@ -277,7 +283,11 @@ impl Binder<'_> {
             }
         };
         let is_arithmetic = default == ParameterType::Double;
-        let ty = if is_arithmetic && ty == ParameterType::BitOrYear { ParameterType::Unsigned } else { ty };
+        let ty = if is_arithmetic && matches!(ty, ParameterType::Bit | ParameterType::Year) {
+            ParameterType::Unsigned
+        } else {
+            ty
+        };
 
         untyped.into_iter().for_each(|operand| self.expect_type(operand, ty));
         Ok(())
@@ -328,7 +338,7 @@ impl Binder<'_> {
             if ty == ParameterType::Decimal { DecimalScale::Dynamic } else { DecimalScale::Declared };
         let ty = match ty {
             ParameterType::Int => ColumnType::BIGINT,
-            ParameterType::Unsigned | ParameterType::BitOrYear => ColumnType::BIGINT_UNSIGNED,
+            ParameterType::Unsigned | ParameterType::Bit | ParameterType::Year => ColumnType::BIGINT_UNSIGNED,
             ParameterType::Decimal => decimal(65, 30),
             ParameterType::Double => ColumnType::DOUBLE,
             ParameterType::Date => ColumnType::Date,

@@ -77,7 +77,7 @@ const INT_DISPLAY_CHARS: u32 = 11;
 /// String results up to this length are reported to clients as VARCHAR instead of TEXT.
 const MAX_VARCHAR_RESULT_CHARS: u32 = 16_383;
 /// String results longer than this become TEXT columns when they are stored.
-const MAX_VARCHAR_COLUMN_CHARS: u32 = 512;
+pub(crate) const MAX_VARCHAR_COLUMN_CHARS: u32 = 512;
 
 /// Derives an expression's nullability, its maximum length and the type that it gets as a table column from
 /// its operands.

@@ -175,6 +175,12 @@ pub(crate) fn collate_clause(ty: &ColumnType) -> Sql {
     }
 }
 
+/// Prepares a value of type `ty` for a select list. SQLite would give the column any COLLATE from inside the
+/// expression, such as that of a condition, and an enclosing query would compare the values by it.
+pub(crate) fn as_query_column(sql: Sql, ty: &ColumnType) -> Sql {
+    if sql.has_collate() { sql.collate(ty.sqlite_collation()) } else { sql }
+}
+
 impl Binder<'_> {
     /// Returns the common type of several values, as used by CASE, IF, COALESCE and UNION.
     pub(crate) fn unify_types(&self, operands: &[impl Borrow<TypedExpr>]) -> ColumnType {
@@ -243,7 +249,13 @@ impl Binder<'_> {
         }
         let length = typed.iter().map(|b| b.max_chars()).max().unwrap_or(0);
         let large = typed.iter().any(|b| b.ty.is_lob());
-        if classes.contains(&TypeClass::Blob) {
+        // The bytes of a BIT value have no character set.
+        if classes.contains(&TypeClass::Blob) || typed.iter().any(|b| matches!(b.ty, ColumnType::Bit(_))) {
+            let length = typed
+                .iter()
+                .filter(|b| b.collation().is_some())
+                .map(|b| b.ty.protocol_length())
+                .fold(length, u32::max);
             let large = large || length > 65_535;
             return if large { ColumnType::Blob(LobKind::Long) } else { ColumnType::VarBinary(length) };
         }
@@ -273,5 +285,5 @@ fn unify_integers(typed: &[&TypedExpr]) -> ColumnType {
 }
 
 fn is_unsigned_bigint(ty: &ColumnType) -> bool {
-    matches!(ty, ColumnType::Int { kind: IntKind::Big, unsigned: true, .. })
+    matches!(ty, ColumnType::Int { kind: IntKind::Big, unsigned: true, .. } | ColumnType::Bit(_))
 }

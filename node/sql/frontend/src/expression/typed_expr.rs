@@ -148,7 +148,11 @@ impl TypedExpr {
         }
     }
     pub(super) fn has_own_integer(&self) -> bool {
-        matches!(self.node, TypedExprKind::NumberWithInteger { .. })
+        match self.node {
+            TypedExprKind::NumberWithInteger { .. } => true,
+            TypedExprKind::Conditional(_) => type_class(&self.ty) == TypeClass::Double,
+            _ => false,
+        }
     }
 
     pub(crate) fn literal_value(&self) -> Option<&Value> {

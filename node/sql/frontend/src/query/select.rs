@@ -15,6 +15,7 @@ use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, Value};
 use super::or_factoring::factor_disjunctions;
 use crate::binder::{Binder, ViewBaseTableMapping};
 use crate::expression::aggregates::{collate_suffix, has_aggregate};
+use crate::expression::type_rules::as_query_column;
 use crate::expression::typed_expr::TypedExpr;
 use crate::scope::{ColumnOrigin, Scope, ScopeColumn, ScopeTable, SelectAliasPriority};
 use crate::sql::{Sql, sql};
@@ -535,8 +536,12 @@ impl Binder<'_> {
             } else {
                 sql
             };
-            let suffix = if compared { collate_suffix(value) } else { Sql::default() };
-            list.push(sql!("{}{} AS c{}", sql, suffix, n));
+            let sql = if compared {
+                sql!("{}{}", sql, collate_suffix(value))
+            } else {
+                as_query_column(sql, &value.ty)
+            };
+            list.push(sql!("{} AS c{}", sql, n));
         }
         (list, exact && items.iter().any(|item| item.value.has_extended_scale()))
     }
@@ -549,7 +554,9 @@ impl Binder<'_> {
             .wrap_in_ordered_subquery(&sql!("{}{}{}", &clauses.from, filter, &clauses.order), &clauses.limit);
         self.enter_clause("field list", SelectAliasPriority::No);
         let items = self.bind_select_list(select)?;
-        let each = |(n, item): (usize, &BoundSelectItem)| sql!("{} AS c{}", item.value.sql(), n);
+        let each = |(n, item): (usize, &BoundSelectItem)| {
+            sql!("{} AS c{}", as_query_column(item.value.sql(), &item.value.ty), n)
+        };
         Ok(sql!("SELECT {}{}", Sql::join(items.iter().enumerate().map(each), ","), from))
     }
 

@@ -22,7 +22,7 @@ fn numbers_with_fixed_digits_keep_them() {
                 "SELECT CONCAT(f + 1), CONCAT(d / 2), CONCAT(d * 2) FROM t WHERE id = 2",
                 "1.10,0.0005000,0.002",
             ),
-            ("SELECT CONCAT(IFNULL(f, 1)), CONCAT(IF(1, f, d)) FROM t WHERE id = 1", "2.25,2.250"),
+            ("SELECT CONCAT(IFNULL(f, 1)), CONCAT(IF(1, f, d)) FROM t WHERE id = 1", "2.25,2.25"),
             (
                 "SELECT CONCAT(PI() * 2), CONCAT(PI() + 0.00000000), CONCAT(ROUND(d, 1)) FROM t WHERE id = 1",
                 "6.283185,3.14159265,1.2",

@@ -162,7 +162,14 @@ impl Binder<'_> {
                     let invalid = || temporal::parse_invalid_date(&digits).filter(|_| allows_invalid);
                     temporal::parse_datetime(&digits).or_else(invalid)
                 };
-                match right.integer_literal().and_then(|digits| parse(digits.to_string())) {
+                let folded = || {
+                    let constant =
+                        right.constant && r == TypeClass::Int && is_date(left) && left.is_table_column();
+                    let text = TypedExpr { constant, ..right.cast(&ColumnType::varchar(20)) };
+                    self.fold_string_constant(&text).string_literal().map(str::to_owned)
+                };
+                match right.integer_literal().map(|digits| digits.to_string()).or_else(folded).and_then(parse)
+                {
                     Some(parsed) => {
                         let text = TypedExpr::literal(Value::Text(parsed.format(0)), ColumnType::varchar(19));
                         self.compare_date_with_string(left, &text)
@@ -229,8 +236,18 @@ impl Binder<'_> {
     pub(super) fn unify_temporal_operands(&self, all: &mut [TypedExpr]) {
         let has_dates = all.iter().any(is_date);
         let Some((value, others)) = all.split_first_mut() else { return };
+        // Beside a number, strings are compared with a TIME as times.
+        if type_class(&value.ty) == TypeClass::Time
+            && others.iter().any(|other| type_class(&other.ty).is_number())
+        {
+            for text in others.iter_mut().filter(|other| is_text(other) && !other.is_column()) {
+                *text = TypedExpr::new(sql!("time_or_zero({},6)", text.sql()), ColumnType::Time(6));
+            }
+        }
         let texts = others.iter().any(|other| is_text(other) && (has_dates || !is_time_literal(other)));
-        if type_class(&value.ty) == TypeClass::Time && texts {
+        let has_cast_time =
+            has_dates && others.iter().any(|other| matches!(other.node, TypedExprKind::CastParameter { .. }));
+        if type_class(&value.ty) == TypeClass::Time && (texts || has_cast_time) {
             let datetime = ColumnType::DateTime(6);
             *value = match has_dates {
                 true => TypedExpr::new(value.coerce_to(&datetime), datetime),
@@ -244,8 +261,7 @@ impl Binder<'_> {
         let is_date_literal =
             value.string_literal().is_some_and(|text| temporal::parse_datetime_prefix(text).is_some());
         if !is_date_literal || others.iter().any(is_text) {
-            *value =
-                TypedExpr::new(sql!("datetime_or_zero({})", value.as_datetime()), ColumnType::DateTime(6));
+            *value = TypedExpr::new(sql!("datetime_or_zero({})", value.sql()), ColumnType::DateTime(6));
         }
     }
 

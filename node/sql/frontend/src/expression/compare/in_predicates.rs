@@ -23,6 +23,16 @@ fn reject_limit(query: &Query) -> SqlResult<()> {
     }
 }
 
+fn has_variable_items(items: &[TypedExpr]) -> bool {
+    items.len() > 1 && items.iter().any(|item| !item.constant && !item.is_parameter())
+}
+
+/// If an IN list is not constant, its integers are compared by bit pattern, regardless of signedness.
+fn is_compared_by_bits(left: &TypedExpr, item: &TypedExpr) -> bool {
+    [left, item].iter().all(|side| type_class(&side.ty) == TypeClass::Int)
+        && (left.ty.can_exceed_i64() || item.ty.can_exceed_i64())
+}
+
 fn is_character_string(value: &TypedExpr) -> bool {
     type_class(&value.ty) == TypeClass::Text && !is_enum_or_set(&value.ty) && value.ty != ColumnType::Json
 }
@@ -94,7 +104,7 @@ impl Binder<'_> {
         let mut value = all[0].clone();
         treat_year_as_integer(&mut value);
         self.unify_operand_collations(&mut all, " IN ")?;
-        if all[0].is_null_literal() && !self.has_aggregates() {
+        if self.can_fold_to_null(&all[0]) {
             return Ok(TypedExpr::null(ColumnType::BIGINT));
         }
         if several {
@@ -125,13 +135,11 @@ impl Binder<'_> {
         left: &TypedExpr,
         items: &[TypedExpr],
     ) -> SqlResult<Vec<(Sql, Sql)>> {
-        // If the list is not constant, integers are compared by bit pattern, regardless of signedness.
-        let varies = items.len() > 1 && items.iter().any(|item| !item.constant && !item.is_parameter());
+        let varies = has_variable_items(items);
         let mut pairs = Vec::with_capacity(items.len());
         for item in items {
             let left = if type_class(&item.ty).is_number() { value } else { left };
-            let integers = type_class(&left.ty) == TypeClass::Int && type_class(&item.ty) == TypeClass::Int;
-            pairs.push(match varies && integers && (left.ty.can_exceed_i64() || item.ty.can_exceed_i64()) {
+            pairs.push(match varies && is_compared_by_bits(left, item) {
                 true => (left.as_bitwise_operand(), item.as_bitwise_operand()),
                 false => self.coerce_for_comparison(left, item)?,
             });
@@ -152,11 +160,15 @@ impl Binder<'_> {
                 column.iter().map(|item| invalid_date_as_zero(item, &column[0], self.zero_dates())).collect();
             columns.push(column);
         }
+        let varies = columns.iter().any(|column| has_variable_items(&column[1..]));
         let mut parts = Vec::new();
         for item in 1..=items.len() {
             let of_left = &mut |binder: &mut Self, op, at: usize| {
                 let left: &TypedExpr = &columns[at][0];
                 let right = binder.coerce_to_left_type(left, columns[at][item].clone());
+                if varies && is_compared_by_bits(left, &right) {
+                    return Ok(sql!("({} = {})", left.as_bitwise_operand(), right.as_bitwise_operand()));
+                }
                 binder.compare_values(op, left, &right).map(|test| test.sql())
             };
             parts.push(self.compare_rows(BinaryOp::Equal, row.len(), of_left)?.sql());

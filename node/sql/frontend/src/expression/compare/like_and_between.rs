@@ -62,10 +62,16 @@ impl Binder<'_> {
         } else if type_class(&all[0].ty).is_temporal() {
             self.require_common_collation(&all, "between", true)?;
         }
-        // If a date or time function returns a string, BETWEEN compares that string instead of the date or
-        // time value.
-        for value in all.iter_mut().filter(|value| is_text(value) && value.has_own_temporal_value()) {
-            *value = value.clone().with_sql(value.sql());
+        // One floating-point operand makes both comparisons floating-point, unless a column is searched.
+        if !all[0].is_table_column() && all.iter().any(|value| type_class(&value.ty) == TypeClass::Double) {
+            for exact in
+                all.iter_mut().filter(|value| type_class(&value.ty).is_number() && !value.is_table_column())
+            {
+                *exact = TypedExpr {
+                    nullable: exact.nullable,
+                    ..TypedExpr::new(exact.as_real(), ColumnType::DOUBLE)
+                };
+            }
         }
         if all[0].ty != ColumnType::Year {
             all.iter_mut().for_each(treat_year_as_integer);

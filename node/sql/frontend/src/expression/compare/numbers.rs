@@ -93,7 +93,11 @@ fn is_rounded_to_double(integer: &TypedExpr, double: &TypedExpr) -> bool {
             matches!(double.literal_value(), Some(Value::Double(number)) if *number < i64::MAX as f64);
         return !is_small;
     }
-    matches!(integer.ty, ColumnType::Int { kind: IntKind::Big, .. }) && double.is_table_column()
+    // A conditional expression may return a BIGINT that it has rounded itself.
+    let is_selected =
+        matches!(double.node, TypedExprKind::Conditional(_) | TypedExprKind::SelectedOperand(_));
+    matches!(integer.ty, ColumnType::Int { kind: IntKind::Big, .. })
+        && (double.is_column() || is_selected && !double.constant)
 }
 
 impl Binder<'_> {

@@ -56,16 +56,33 @@ fn bit_to_unsigned(ty: ColumnType) -> ColumnType {
     if let ColumnType::Bit(_) = ty { ColumnType::BIGINT_UNSIGNED } else { ty }
 }
 
+/// Returns whether a parameter of type TIME is combined with a date. Read as a time, it does not get today's date.
+fn mixes_bound_time(args: &[TypedExpr]) -> bool {
+    args.iter().any(is_date)
+        && args.iter().any(|arg| arg.is_parameter() && type_class(&arg.ty) == TypeClass::Time)
+}
+
+/// Returns whether one of the operands of a decimal result has another scale, which it keeps until it is displayed.
+fn has_varying_scale(operands: &[TypedExpr], ty: &ColumnType) -> bool {
+    let differs = |operand: &TypedExpr| {
+        operand.has_extended_scale()
+            || operand.ty != ColumnType::Null
+                && precision_and_scale(&operand.ty).1 != precision_and_scale(ty).1
+    };
+    type_class(ty) == TypeClass::Decimal && operands.iter().any(differs)
+}
+
+/// Builds the result of an expression that returns one of its operands.
+fn selected_from(operands: &[TypedExpr], node: TypedExprKind, ty: ColumnType) -> TypedExpr {
+    let result = TypedExpr::from_node(node, ty).with_combined_coercibility(operands);
+    if has_varying_scale(operands, &result.ty) { result.with_extended_scale() } else { result }
+}
+
 impl Binder<'_> {
     /// Returns the operands' common type, and their SQL converted to it so that SQLite's built-in functions
     /// compare them correctly.
     pub(crate) fn coerce_to_common_type(&self, operands: &[TypedExpr]) -> (ColumnType, Vec<Sql>) {
-        let mut ty = self.unify_types(operands);
-        if type_class(&ty) == TypeClass::Text && operands.iter().any(|b| matches!(b.ty, ColumnType::Bit(_))) {
-            // If BIT values are mixed with strings, the result is a binary string, because the bytes of a BIT
-            // value have no character set.
-            ty = varchar(max_char_length(&ty), Collation::binary());
-        }
+        let ty = self.unify_types(operands);
         let real = type_class(&ty) == TypeClass::Double;
         let form =
             |value: &TypedExpr| if real { value.unrounded().coerce_to(&ty) } else { value.coerce_to(&ty) };
@@ -76,7 +93,7 @@ impl Binder<'_> {
     /// Coerces the operands to their common type, without rounding decimals to their display scale.
     fn coerce_to_common_type_unrounded(&self, operands: &[TypedExpr]) -> (ColumnType, Vec<Sql>) {
         let (ty, mut forms) = self.coerce_to_common_type(operands);
-        if operands.iter().any(TypedExpr::has_extended_scale) && type_class(&ty) == TypeClass::Decimal {
+        if has_varying_scale(operands, &ty) {
             // A decimal is text in SQLite, which sorts every integer before every text.
             let form = |value: &TypedExpr| match type_class(&value.ty) {
                 TypeClass::Int => sql!("CAST({} AS TEXT)", value.sql()),
@@ -118,9 +135,7 @@ impl Binder<'_> {
         }
         let selector = BranchSelector::Case { tests, otherwise: otherwise.is_some() };
         let choice = ConditionalExpr::new(selector, values.clone(), &ty, forms);
-        let mut result = TypedExpr::from_node(TypedExprKind::Conditional(Arc::new(choice)), ty)
-            .with_scale_of(&values)
-            .with_combined_coercibility(&values);
+        let mut result = selected_from(&values, TypedExprKind::Conditional(Arc::new(choice)), ty);
         result.nullable = nullable;
         if let ColumnType::Bit(_) = result.ty {
             result.stored_type = Some(INT_UNSIGNED);
@@ -217,8 +232,12 @@ impl Binder<'_> {
         if type_class(&ty) == TypeClass::Text {
             self.require_common_collation(&args, &call.name, false)?;
         }
+
         let node = match forms.len() {
-            count @ 2.. if type_class(&ty).is_temporal() && has_cast_parameter(&args) => {
+            count @ 2..
+                if type_class(&ty).is_temporal()
+                    && (has_cast_parameter(&args) || mixes_bound_time(&args)) =>
+            {
                 let tests = forms[..count - 1].iter().map(|form| sql!("({} IS NOT NULL)", form)).collect();
                 let selector = BranchSelector::Case { tests, otherwise: true };
                 TypedExprKind::Conditional(Arc::new(ConditionalExpr::new(selector, args.clone(), &ty, forms)))
@@ -226,8 +245,7 @@ impl Binder<'_> {
             1 => TypedExprKind::Computed(forms.remove(0)),
             _ => TypedExprKind::SelectedOperand(sql!("coalesce({})", Sql::join(forms, ","))),
         };
-        let mut result =
-            TypedExpr::from_node(node, ty).with_scale_of(&args).with_combined_coercibility(&args);
+        let mut result = selected_from(&args, node, ty);
         result.nullable = args.iter().all(|arg| arg.nullable);
         Ok(result)
     }
@@ -280,17 +298,17 @@ impl Binder<'_> {
         {
             let number = sql!("{}({})", sql_function, Sql::join(args.iter().map(TypedExpr::as_real), ","));
             TypedExprKind::StringWithNumber(sql, Box::new(TypedExpr::new(number, ColumnType::DOUBLE)))
-        } else if args.iter().any(TypedExpr::is_time_without_date) {
+        } else if args.iter().any(TypedExpr::is_time_without_date) || mixes_bound_time(&args) {
             // Such a time has the zero date, so it competes by its time only with other values of that date.
             let has_date = |arg: &TypedExpr| sql!("{} >= '0000-00-01'", arg.sql());
-            let has_date = Sql::join(args.iter().map(has_date), " OR ");
+            let has_date = Sql::join(args.iter().filter(|arg| is_date(arg)).map(has_date), " OR ");
             let times = args.iter().map(|arg| sql!("to_time({},6)", arg.as_time()).collate("time"));
             let time = sql!("iif({},{},{}({}))", has_date, &sql, sql_function, Sql::join(times, ","));
             TypedExprKind::TemporalString { text: sql.clone(), date: sql, time, folded: None }
         } else {
             TypedExprKind::SelectedOperand(sql)
         };
-        Ok(TypedExpr::from_node(node, ty).with_scale_of(&args).with_combined_coercibility(&args))
+        Ok(selected_from(&args, node, ty))
     }
 
     /// Binds GREATEST or LEAST of dates mixed with other types, which are read as dates where possible and as

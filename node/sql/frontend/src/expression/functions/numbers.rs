@@ -119,7 +119,7 @@ impl Binder<'_> {
         let digits = u32::from(precision.saturating_sub(scale)) + 1;
         let sql = sql!("{}({})", sql_function, number.sql());
         Ok(match type_class(&number.ty) {
-            TypeClass::Int => number.without_source_column(),
+            TypeClass::Int => number.clone().with_sql(number.sql()),
             TypeClass::Double => TypedExpr::new(sql, ColumnType::DOUBLE),
             // A result that may not fit a BIGINT stays a decimal.
             TypeClass::Decimal if digits > 18 => {

@@ -177,7 +177,12 @@ impl Binder<'_> {
             ty if ty.is_temporal() => self.as_connection_string(arg),
             _ => arg.clone(),
         };
-        let args: Vec<TypedExpr> = args.iter().map(form).collect();
+        let mut args: Vec<TypedExpr> = args.iter().map(form).collect();
+        // Unlike `=`, FIELD compares strings in the collation of its first argument.
+        if type_class(&args[0].ty) == TypeClass::Text {
+            args[0].coercibility = Coercibility::Explicit;
+            self.convert_binary_arguments(&mut args);
+        }
         let mut cases = Vec::new();
         for (n, item) in args.iter().enumerate().skip(1) {
             let test = self.compare_without_collation_check(BinaryOp::Equal, &args[0], item)?.sql();

@@ -11,6 +11,7 @@ use node_sql_types::types::{ColumnType, Value};
 
 use super::{SpecialCaseFunction, argument_count_error, special_case_function};
 use crate::binder::Binder;
+use crate::expression::conditional::has_cast_parameter;
 use crate::expression::type_rules::{TypeClass, decimal, fsp, precision_and_scale, type_class, varchar};
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::sql::{Sql, quote_identifier, quote_text, sql};
@@ -53,7 +54,7 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     special_case_function("maketime", (3, 3), |binder, call| {
         let args = binder.bind_seconds_args(call)?;
         let scale = seconds_fraction_digits(&args[2]);
-        let list = Sql::join(args.iter().map(TypedExpr::sql), ",");
+        let list = sql!("{},{},{}", args[0].sql(), args[1].sql(), args[2].as_seconds());
         Ok(TypedExpr::new(sql!("maketime({},{})", list, scale), ColumnType::Time(scale)))
     }),
     special_case_function("now current_timestamp localtime localtimestamp", (0, 1), |_, call| {
@@ -62,7 +63,7 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     special_case_function("sec_to_time", (1, 1), |binder, call| {
         let args = binder.bind_seconds_args(call)?;
         let scale = seconds_fraction_digits(&args[0]);
-        Ok(TypedExpr::new(sql!("sec_to_time({},{})", args[0].sql(), scale), ColumnType::Time(scale)))
+        Ok(TypedExpr::new(sql!("sec_to_time({},{})", args[0].as_seconds(), scale), ColumnType::Time(scale)))
     }),
     special_case_function("str_to_date", (2, 2), |binder, call| binder.bind_str_to_date(call)),
     special_case_function("subtime", (2, 2), |binder, call| binder.bind_add_time(call, -1)),
@@ -271,7 +272,7 @@ impl Binder<'_> {
             _ => args[1].as_time(),
         };
         let time = sql!("add_time({},{},{},{})", time_argument(&args[0]), addend, sign, digits);
-        if let (TypedExprKind::CastParameter { .. }, ColumnType::Time(_)) = (&args[0].node, &ty) {
+        if has_cast_parameter(&args[..1]) && type_class(&ty) == TypeClass::Time {
             // A bound datetime loses its date only after the addition, and keeps it as a string.
             let cast = sql!("to_time({},{})", &time, precision);
             return Ok(TypedExpr::from_node(TypedExprKind::TimeWithString { time: cast, text: time }, ty));
@@ -344,7 +345,7 @@ impl Binder<'_> {
 
     fn bind_from_unixtime(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
         let args = self.bind_seconds_args(call)?;
-        let sql = sql!("from_unixtime({})", Sql::join(args.iter().map(TypedExpr::sql), ","));
+        let sql = sql!("from_unixtime({})", Sql::join(args.iter().map(TypedExpr::as_seconds), ","));
         if args.len() == 2 {
             return Ok(TypedExpr::new(sql, varchar(255, self.input.collation)));
         }
@@ -397,6 +398,8 @@ impl Binder<'_> {
             matches!(type_class(&amount.ty), TypeClass::Text | TypeClass::Blob) && !amount.is_literal();
         if amount.numeric_value_differs_from_text() && !unit.contains('_') {
             amount = amount.as_number();
+        } else if amount.has_own_integer() && !unit.contains('_') && unit != "SECOND" {
+            amount = TypedExpr::new(amount.as_bitwise_operand(), ColumnType::BIGINT);
         } else if matches!(type_class(&amount.ty), TypeClass::Text | TypeClass::Blob)
             && !unit.contains('_')
             && unit != "SECOND"
@@ -426,7 +429,8 @@ impl Binder<'_> {
             _ => base.as_date(),
         };
         let sign = if minus { -1 } else { 1 };
-        let sql = sql!("my_date_add({},{},'{}',{},'{}')", at, amount.sql(), unit, sign, kind);
+        let amount = if seconds { amount.as_seconds() } else { amount.sql() };
+        let sql = sql!("my_date_add({},{},'{}',{},'{}')", at, amount, unit, sign, kind);
         Ok(match type_class(&ty) {
             TypeClass::Text => {
                 let time = sql!("at_midnight({})", &sql);

@@ -8,7 +8,8 @@ use super::order::{direction, order_by_aggregate_error, order_clause, order_term
 use super::{BoundQuery, SelectContext, SelectOptions};
 use crate::binder::Binder;
 use crate::expression::aggregates::has_aggregate_or_window;
-use crate::expression::type_rules::{TypeClass, collate_clause, type_class};
+use crate::expression::result_types::MAX_VARCHAR_COLUMN_CHARS;
+use crate::expression::type_rules::{TypeClass, as_query_column, collate_clause, type_class};
 use crate::expression::typed_expr::{TypedExpr, column_coercibility};
 use crate::scope::{Scope, ScopeTable};
 use crate::sql::{Sql, sql};
@@ -297,7 +298,10 @@ impl Binder<'_> {
         let mut forms = Vec::new();
         for (n, (column, ty)) in columns.iter().zip(targets.iter().map(|w| &w.ty)).enumerate() {
             let mut value = TypedExpr::derived_column(&alias, n, column);
-            if matches!(column.ty, ColumnType::Bit(_)) && !ty.is_lob() {
+            if matches!(column.ty, ColumnType::Bit(_))
+                && !ty.is_lob()
+                && ty.protocol_length() <= MAX_VARCHAR_COLUMN_CHARS
+            {
                 // In a set operation, a BIT value that is converted to a short string becomes its decimal digits
                 // instead of its bytes.
                 value.ty = ColumnType::BIGINT_UNSIGNED;
@@ -335,7 +339,7 @@ impl Binder<'_> {
         let mut selects = Vec::new();
         for row in &typed_rows {
             let cell = |(n, (cell, column)): (usize, (&TypedExpr, &ColumnMeta))| {
-                sql!("{} AS c{}", cell.coerce_to(&column.ty), n)
+                sql!("{} AS c{}", as_query_column(cell.coerce_to(&column.ty), &column.ty), n)
             };
             selects.push(sql!("SELECT {}", Sql::join(row.iter().zip(&columns).enumerate().map(cell), ",")));
         }
