@@ -256,6 +256,7 @@ impl Binder<'_> {
             _ => varchar(29, self.input.collation),
         };
         let is_text = type_class(&ty) == TypeClass::Text;
+        let args = if is_text { args.iter().map(TypedExpr::unrounded).collect() } else { args };
         // A string result shows fractional seconds only if they are not zero.
         let digits = if is_text { Sql::null() } else { Sql::from(precision) };
         // If the second argument of ADDTIME or SUBTIME includes a date, the result is NULL. The exception is
