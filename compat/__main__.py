@@ -1,11 +1,11 @@
 """`make compat` runs the same tests on Borealis and MySQL 8.0, and writes docs/internals/compatibility-results.md.
 
-usage: python3 compat [--parts statements,random,parameters,side-effects,forwarding,schedules,cluster-schedules,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations] [--only REGEX] [--output FILE]
+usage: python3 compat [--parts statements,random,parameters,side-effects,forwarding,schedules,cluster-schedules,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers,migrations,binary-log] [--only REGEX] [--output FILE]
 
 --only        of MariaDB's scripts, those whose names match; the page stays as it is
 --seconds     limit for each script
 --statements  how many statements the part `random` makes up
---count       how many cases the parts from `parameters` to `cluster-schedules` generate
+--count       how many cases the parts from `parameters` to `cluster-schedules` generate, and how many writers `binary-log` kills
 --seed        the same seed makes the same statements
 --check       writes nothing, and fails if a part is worse than it has to be
 --again       only judge again what the scripts and random statements gave last time: after a change of differences.toml
@@ -69,9 +69,10 @@ TITLES = {
     "privileges": "the privilege matrix: sets of grants against statements and system tables",
     "drivers": drivers.TITLE,
     "migrations": concurrent_migrations.TITLE,
+    "binary-log": "binary log readers under writer kills, in both modes",
 }
 # Percent that have to be alike.
-LEAST = {"statements": 97.0, "cases": 98.0, "privileges": 99.5}
+LEAST = {"statements": 97.0, "cases": 98.0, "privileges": 99.5, "binary-log": 100.0}
 LEAST |= {part: workload.least_percent for part, workload in workloads.WORKLOADS.items()}
 # Kinds of difference that count.
 KINDS = ("not there yet", "unexplained")
@@ -257,6 +258,15 @@ def judge_privileges() -> Verdict:
     return f"| {title} | {alike:,} of {total:,} pairs | {100 * alike / total:.1f} % |", notes if different else []
 
 
+def judge_binary_log(options: argparse.Namespace, tools: Tools) -> Verdict:
+    """Any difference ends the run."""
+    tools.install("mysql-replication==1.0.17")
+    import binary_log
+
+    summary = binary_log.run(KEPT, options.count or (3 if options.check else 20), options.seed, is_quick=options.check)
+    return f"| {TITLES['binary-log']} | {summary} | 100.0 % |", []
+
+
 def judge_workload(part: str, options: argparse.Namespace) -> Verdict:
     workload, log = workloads.WORKLOADS[part], KEPT / f"{part}.log"
     count = options.count or (workload.check_count if options.check else workload.full_count)
@@ -280,8 +290,8 @@ def judge(part: str, options: argparse.Namespace, tools: Tools) -> Verdict:
         return judge_random(options)
     if part in workloads.WORKLOADS:
         return judge_workload(part, options)
-    if part == "privileges":
-        return judge_privileges()
+    if part in ("privileges", "binary-log"):
+        return judge_privileges() if part == "privileges" else judge_binary_log(options, tools)
     if part not in ("applications", "tools", "drivers", "migrations"):
         return judge_suite(part, tools)
     if part == "tools":

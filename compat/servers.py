@@ -8,10 +8,11 @@ import socket
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 ROOT = Path(__file__).parent.parent
 NODE = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "debug/borealis-node"
@@ -39,9 +40,13 @@ def run(*command: str | Path, cwd: Path | None = None, env: Mapping[str, str] | 
 
 
 @contextmanager
-def example_manifest(name: str) -> Iterator[Path]:
+def example_manifest(name: str, parameters: Mapping[str, str] | None = None) -> Iterator[Path]:
     """Yields a copy of an example manifest without the archive, which the comparisons do not use."""
     lines = (ROOT / f"examples/{name}.yaml").read_text().splitlines(keepends=True)
+    if parameters:
+        lines += [] if "  parameters:\n" in lines else ["  parameters:\n"]
+        start = lines.index("  parameters:\n") + 1
+        lines[start:start] = [f'    {name}: "{value}"\n' for name, value in parameters.items()]
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory) / f"{name}.yaml"
         path.write_text("".join(line for line in lines if not line.startswith("  backtrackWindow:")))
@@ -62,8 +67,8 @@ class MySql:
 
     name = "MySQL"
 
-    def __init__(self, home: Path, directory: Path) -> None:
-        self.home, self.directory = home, directory
+    def __init__(self, home: Path, directory: Path, options: Sequence[str] = ("--skip-log-bin",)) -> None:
+        self.home, self.directory, self.options = home, directory, options
         directory.mkdir()
         self.own = ["--no-defaults", f"--datadir={directory}/data", *(["--user=root"] if os.getuid() == 0 else [])]
         run(home / "bin/mysqld", *self.own, "--initialize-insecure")
@@ -91,7 +96,7 @@ class MySql:
             "--loose-default-authentication-plugin=mysql_native_password",
             "--local-infile=ON",
         ]
-        command += ["--innodb-flush-log-at-trx-commit=0", "--skip-log-bin", "--mysqlx=OFF", "--log-error-verbosity=1"]
+        command += ["--innodb-flush-log-at-trx-commit=0", *self.options, "--mysqlx=OFF", "--log-error-verbosity=1"]
         with (self.directory / "log").open("a") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log)
         self.client = ["mariadb", "--no-defaults", "-h127.0.0.1", f"-P{port}", "-uroot", "mysql"]
@@ -128,22 +133,28 @@ def mysql_home(directory: Path) -> Path:
 class Borealis:
     name = "Borealis"
 
-    def __init__(self, directory: Path, mode: str = "single-master") -> None:
+    def __init__(self, directory: Path, mode: str = "single-master", parameters: Mapping[str, str] | None = None) -> None:
         self.directory = directory
-        with example_manifest(mode) as manifest:
+        with example_manifest(mode, parameters) as manifest:
             run(NODE, "playground", "up", "-f", manifest, "--data-dir", directory, "--port", "0", "--detach")
-        status = json.loads(run(NODE, "playground", "status", "--data-dir", directory, "-o", "json"))
+        status = self.status()
         account = status["credentials"]["user"], status["credentials"]["password"]
         writers = [status["cluster"]] if mode == "single-master" else status["instances"]
         self.writers = [Login(writer["port"], *account) for writer in writers]
         self.login = self.writers[0]
         self.reader = Login(status["reader"]["port"], *account) if mode == "single-master" else self.login
 
+    def playground(self, *arguments: str) -> str:
+        return run(NODE, "playground", *arguments, "--data-dir", self.directory)
+
+    def status(self) -> Any:
+        return json.loads(self.playground("status", "-o", "json"))
+
     def revive(self) -> None:
         """The playground does that."""
 
     def stop(self) -> None:
-        run(NODE, "playground", "down", "--data-dir", self.directory)
+        self.playground("down")
 
 
 def free_port() -> int:

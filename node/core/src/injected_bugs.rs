@@ -91,6 +91,12 @@ pub enum InjectedBug {
     UnknownReleaseCountsAsOld,
     /// An instance that cannot commit reports that it can.
     AliveWithoutQuorum,
+    /// The binary log orders transactions without regard to what they have seen.
+    LogIgnoresDependencies,
+    /// The binary log skips an outbox entry whose commit was overtaken by a later one.
+    LogSkipsSlowCommit,
+    /// A step of the binary log commits although another one has committed since its snapshot.
+    LogHeadNotCompared,
 }
 
 thread_local! {

@@ -60,11 +60,12 @@ impl EngineTxn {
         if self.has_for_update_locks {
             self.rewrite_locked_rows()?;
         }
-        if self.commit_in_group()? {
-            return Ok(());
-        }
-        while self.propose()?.is_continue() {}
-        Ok(())
+        self.with_outbox_entries(|txn| {
+            if !txn.commit_in_group()? {
+                while txn.propose()?.is_continue() {}
+            }
+            Ok(())
+        })
     }
 
     /// Proposes the transaction once. Returns `Continue` if it was rejected and should be proposed again.

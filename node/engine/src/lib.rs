@@ -28,6 +28,7 @@ mod lock_server_client;
 mod lock_wait_stats;
 mod locking;
 mod next_key_locks;
+mod outbox;
 mod parent_locks;
 mod prefetch;
 mod read_validation;
@@ -155,6 +156,7 @@ pub struct Engine {
     /// Wakes the sessions that wait for the storage nodes to start purging.
     purging_started: (Mutex<()>, Condvar),
     prepared: PreparedTxns,
+    outbox: Mutex<outbox::OutboxCounter>,
     /// Increases whenever the cache is reset and changes may have been skipped.
     reset_count: AtomicU64,
     catalog_version: AtomicU64,
@@ -199,6 +201,7 @@ impl Engine {
             writer_since: OnceLock::new(),
             purging_started: (Mutex::new(()), Condvar::new()),
             prepared: PreparedTxns::default(),
+            outbox: Mutex::default(),
             reset_count: AtomicU64::new(0),
             catalog_version: AtomicU64::new(1),
             publishing_catalog: AtomicBool::new(false),

@@ -466,6 +466,7 @@ impl EngineTxn {
     /// The size of a write is the key and value bytes of its rows and index entries, as a client would
     /// measure it. The size of a key that is only locked is the memory that the lock uses.
     pub(super) fn enforce_size_limits(&mut self, more: usize) -> Result<(), StoreError> {
+        let more = more + self.journal.bytes();
         let (changed, changed_bytes) = self.write_set.key_count_and_bytes();
         // Changed keys are locked too, so subtract them to count the keys that are only locked.
         let locked = (self.locked.len() - changed + self.gap_lock_count) * LOCK_BYTES + self.locked_key_bytes

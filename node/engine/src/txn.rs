@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use node_binlog::{Change, Journal, Origin};
 use node_core::cache::ReadView;
 use node_core::ids::{Height, Key, KeyMap, KeyVersion, VersionVector};
 use node_core::injected_bugs::{InjectedBug, is_injected};
@@ -42,6 +43,7 @@ pub struct EngineTxn {
     /// Whether this statement has already waited for all previously acknowledged commits to be applied.
     is_caught_up: bool,
     pub(super) write_set: WriteSet,
+    pub(super) journal: Journal,
     /// The locked keys for which the committed version that a write would replace is known.
     pub(super) locked: KeyMap<LockedKey>,
     /// New version numbers reported for keys that are locked but not yet recorded in `locked`.
@@ -104,6 +106,7 @@ impl EngineTxn {
             snapshot: None,
             is_caught_up: false,
             write_set: WriteSet::default(),
+            journal: Journal::default(),
             locked: KeyMap::default(),
             notified_heights: HashMap::new(),
             unread_locks: KeyMap::default(),
@@ -161,6 +164,7 @@ impl EngineTxn {
     /// Discards the writes and releases the locks and snapshots.
     fn release_resources(&mut self) {
         self.write_set.take();
+        self.journal = Journal::default();
         self.locked.clear();
         self.unread_locks.clear();
         (self.locked_key_bytes, self.gap_lock_count) = (0, 0);
@@ -460,6 +464,7 @@ impl StoreTxn for EngineTxn {
     fn begin_statement(&mut self) -> Result<(), StoreError> {
         self.is_caught_up = false;
         self.provisional_locks.confirm_all();
+        self.journal.begin_statement();
         self.read_ahead = ReadAhead::default();
         if self.options.isolation == Isolation::ReadCommitted
             && self.doomed.is_none()
@@ -729,6 +734,10 @@ impl StoreTxn for EngineTxn {
         }
     }
 
+    fn log(&mut self, origin: Origin, change: &Change<'_>) -> Result<(), StoreError> {
+        self.add_to_journal(origin, change)
+    }
+
     fn has_written(&self, key: &Key) -> bool {
         self.write_set.get(key).is_some()
     }
@@ -743,6 +752,7 @@ impl StoreTxn for EngineTxn {
 
     fn rollback_to(&mut self, mark: Savepoint) {
         let undone = self.write_set.undo_to(mark);
+        self.journal.rollback_to(mark.0);
         self.release_undone_inserts(&undone);
     }
 

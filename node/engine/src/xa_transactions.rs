@@ -14,12 +14,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::{BufMut, Bytes, BytesMut};
+use node_binlog::{Journal, TransactionHeader};
 use node_core::ids::Key;
 use node_core::injected_bugs::{InjectedBug, is_injected};
 use node_core::locks::{LockMode, LockOwner};
 use node_core::quorum::ClusterMode;
 use node_core::storable::KEY_BYTES_MAX;
 use node_locks::Mutex;
+use node_sql_catalog::binary_log::outbox::CHUNK_BYTES;
 use node_sql_catalog::storage::row_store::{
     HIDDEN_ROW_COUNTER_FLAG, KeyRange, ReadMode, StoreError, StoreTxn, TxnOptions,
 };
@@ -33,6 +35,10 @@ use super::txn::EngineTxn;
 /// names, and the other holds the changes by name and key.
 const NAMES_PREFIX: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 1];
 const CHANGES_PREFIX: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 2];
+/// The names of transactions with binary log events. Earlier releases, which would commit them unlogged, do not look here.
+const LOGGED_NAMES_PREFIX: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 3];
+/// Their events, by name and chunk number.
+const EVENTS_PREFIX: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 4];
 /// Each change of a prepared transaction is stored as a row whose first byte gives the kind of change.
 /// `WRITTEN` is followed by the new value.
 const DELETED: u8 = 0;
@@ -71,8 +77,12 @@ pub(super) struct PreparedTxns {
     locked: Mutex<HashMap<Bytes, PreparedLocks>>,
 }
 
-fn name_key(name: &[u8]) -> Key {
-    [&NAMES_PREFIX[..], name].concat().into()
+fn name_key(name: &[u8], is_logged: bool) -> Key {
+    [if is_logged { &LOGGED_NAMES_PREFIX } else { &NAMES_PREFIX }, name].concat().into()
+}
+
+fn events_prefix(name: &[u8]) -> Vec<u8> {
+    [&EVENTS_PREFIX[..], &[name.len() as u8], name].concat()
 }
 
 /// Returns the key prefix of a transaction's change rows. The name's length fits in one byte (see
@@ -125,7 +135,8 @@ impl EngineTxn {
     }
 
     fn prepared_names(&mut self) -> Result<Vec<Bytes>, StoreError> {
-        let rows = self.scan_all(NAMES_PREFIX.to_vec())?;
+        let mut rows = self.scan_all(NAMES_PREFIX.to_vec())?;
+        rows.extend(self.scan_all(LOGGED_NAMES_PREFIX.to_vec())?);
         Ok(rows.into_iter().map(|(key, _)| key.slice(NAMES_PREFIX.len()..)).collect())
     }
 
@@ -205,7 +216,17 @@ impl EngineTxn {
         // The prepared state is written even for a read-only transaction.
         let options = TxnOptions { read_only: false, ..self.options.clone() };
         let mut rows = EngineTxn::new(self.engine.clone(), self.volume.clone(), options);
-        rows.put(name_key(name), Bytes::new())?;
+        let mut marker = Vec::new();
+        if let Some((header, events)) = std::mem::take(&mut self.journal).finish().next() {
+            header.encode(&mut marker);
+            for (number, chunk) in (0_u32..).zip(events.chunks(CHUNK_BYTES)) {
+                rows.put(
+                    [&events_prefix(name)[..], &number.to_be_bytes()].concat().into(),
+                    Bytes::copy_from_slice(chunk),
+                )?;
+            }
+        }
+        rows.put(name_key(name, !marker.is_empty()), marker.into())?;
         let mut changes = PreparedWriteEncoder { prefix: changes_prefix(name), long: 0 };
         let mut put_change = |key: &Key, change: Bytes| {
             let (row, change) = changes.row(key, change);
@@ -248,7 +269,8 @@ impl EngineTxn {
     /// Commits or rolls back a prepared transaction: applies its stored changes if `commit` is set, and
     /// deletes the rows that stored them. Returns false if no such transaction is prepared.
     fn end_prepared(&mut self, name: &[u8], commit: bool) -> Result<bool, StoreError> {
-        let marker = name_key(name);
+        let header = self.get(&name_key(name, true), ReadMode::Latest)?;
+        let marker = name_key(name, header.is_some());
         if self.get(&marker, ReadMode::Latest)?.is_none() {
             return Ok(false);
         }
@@ -259,6 +281,16 @@ impl EngineTxn {
                 _ => {}
             }
             self.delete(row)?;
+        }
+        if let Some(mut header) = header {
+            let header = TransactionHeader::decode(&mut header).map_err(|error| StoreError::Unavailable {
+                reason: format!("a prepared transaction is corrupt: {error}"),
+            })?;
+            let (keys, chunks): (Vec<_>, Vec<_>) = self.scan_all(events_prefix(name))?.into_iter().unzip();
+            keys.into_iter().try_for_each(|key| self.delete(key))?;
+            if commit {
+                self.journal = Journal::of_prepared(header, chunks.concat());
+            }
         }
         self.delete(marker)?;
         self.try_commit().map(|()| true)

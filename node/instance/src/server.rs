@@ -24,6 +24,7 @@ use node_sql::error::{SqlError, SqlResult};
 use node_sql::forward::WriteForwardingEndpoint;
 use node_sql::name_case::{VolumeSettings, set_lower_case_table_names};
 use node_sql::row_store::RowStore;
+use node_sql::session::BinaryLogAgent;
 use node_sql::time_zone::set_system_zone;
 use node_sql::types::Value;
 use node_sql::variables::{GlobalVariables, InstanceInfo, needs_restart};
@@ -59,6 +60,8 @@ pub enum ServerError {
     Listen { listen: String, source: io::Error },
     #[error("cannot start the event scheduler thread")]
     Events(#[source] io::Error),
+    #[error("cannot start the thread for the binary log")]
+    BinaryLog(#[source] io::Error),
     #[error("cannot start the thread for cluster locks")]
     ClusterLocks(#[source] io::Error),
     #[error("cannot set up TLS for client connections")]
@@ -86,6 +89,9 @@ pub struct ServerStats {
     pub statements: Arc<StatementStats>,
     pub max_connections: usize,
     pub rejected_connections: u64,
+    pub binlog_bytes: u64,
+    pub binlog_readers: u64,
+    pub binlog_sent_bytes: u64,
 }
 
 pub(crate) struct MysqlServer {
@@ -95,6 +101,7 @@ pub(crate) struct MysqlServer {
     /// The parameter `lower_case_table_names`, if the cluster sets it.
     lower_case_names: Option<bool>,
     events: Mutex<Option<EventScheduler>>,
+    log_agent: Mutex<Option<BinaryLogAgent>>,
     /// Present in multi-master mode.
     lock_agent: Mutex<Option<ClusterLockAgent>>,
     /// Present in multi-master mode.
@@ -188,6 +195,8 @@ pub(crate) fn start(
     // A client that connects before this line only sees an empty process list.
     let _ = host.registry.set(Arc::clone(server.registry()));
     let events = EventScheduler::start(backend.sessions.clone()).map_err(ServerError::Events)?;
+    let log_agent =
+        Mutex::new(Some(BinaryLogAgent::start(backend.sessions.clone()).map_err(ServerError::BinaryLog)?));
     let (database, events) = (config.database.clone(), Mutex::new(Some(events)));
     let (forwarding, storage) = (host.forwarding.clone(), config.storage.clone());
     let lock_server = engine.lock_server.get().cloned();
@@ -197,6 +206,7 @@ pub(crate) fn start(
         database,
         lower_case_names,
         events,
+        log_agent,
         lock_agent,
         lock_server,
         forwarding,
@@ -226,7 +236,11 @@ impl MysqlServer {
         self.server.registry().len()
     }
     pub(crate) fn stats(&self) -> ServerStats {
+        let log = &self.backend.instance.log_metrics;
         ServerStats {
+            binlog_bytes: log.bytes.load(Ordering::Relaxed),
+            binlog_readers: log.readers.load(Ordering::Relaxed),
+            binlog_sent_bytes: log.sent_bytes.load(Ordering::Relaxed),
             statement_counts: self.backend.instance.counters.by_statement_type(),
             statements: self.backend.statement_stats.clone(),
             max_connections: self.backend.max_connections(),
@@ -316,6 +330,10 @@ impl MysqlServer {
     /// reads them, and returns an error if one is missing.
     pub(crate) fn create_or_check_database(&self, create: bool) -> SqlResult<()> {
         self.adopt_volume_settings(create)?;
+        // A prepared XA transaction can block this, and only a client can end it.
+        if let Err(error) = self.backend.sessions.configure_binary_log(Arc::default()) {
+            tracing::warn!(%error, "cannot configure the binary log yet; retrying in the background");
+        }
         if self.database.is_empty() {
             return Ok(());
         }
@@ -350,6 +368,7 @@ impl MysqlServer {
     pub(crate) fn shutdown(&self, grace: Duration) {
         let begin = Instant::now();
         drop(self.events.lock().take());
+        drop(self.log_agent.lock().take());
         let in_time = self.server.shutdown(grace);
         drop(self.lock_agent.lock().take());
         tracing::info!(

@@ -113,6 +113,10 @@ impl Client {
                 let result = self.handler.query(statement.as_bytes(), &mut responder);
                 return Ok(responder.finish(result).0);
             }
+            Command::RegisterReplica => self.write_ok_or_error(self.handler.register_replica(), out),
+            Command::BinlogDump | Command::BinlogDumpGtid => {
+                return Ok(self.dump(command, &body, incoming, out));
+            }
             Command::StmtExecute => return self.execute(&body, incoming, out),
             Command::StmtFetch => self.fetch_cursor_rows(&body, out)?,
             Command::StmtPrepare => self.prepare(&body, out),
@@ -184,6 +188,21 @@ impl Client {
             }
         }
         Ok(PostCommandAction::Command)
+    }
+
+    fn dump(
+        &mut self,
+        command: Command,
+        body: &[u8],
+        incoming: ClientInput<'_>,
+        out: &mut PacketWriter,
+    ) -> PostCommandAction {
+        let mut responder = Responder::new(out, incoming, self.capabilities, RowFormat::Text);
+        match self.handler.dump_binary_log(body, matches!(command, Command::BinlogDumpGtid), &mut responder) {
+            Ok(()) => write_end(out, self.capabilities, &self.current_statement_outcome(), 0),
+            failed => _ = responder.finish(failed),
+        }
+        PostCommandAction::Close
     }
 
     fn current_statement_outcome(&self) -> StatementOutcome {

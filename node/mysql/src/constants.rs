@@ -120,6 +120,9 @@ pub(crate) enum Command {
     SetOption,
     StmtFetch,
     ResetConnection,
+    BinlogDump,
+    BinlogDumpGtid,
+    RegisterReplica,
 }
 
 impl Command {
@@ -136,6 +139,8 @@ impl Command {
             13 => (Self::Debug, "Debug"),
             14 => (Self::Ping, "Ping"),
             17 => (Self::ChangeUser, "Change user"),
+            18 => (Self::BinlogDump, "Binlog Dump"),
+            21 => (Self::RegisterReplica, "Register Replica"),
             22 => (Self::StmtPrepare, "Prepare"),
             23 => (Self::StmtExecute, "Execute"),
             24 => (Self::StmtSendLongData, "Long Data"),
@@ -143,6 +148,7 @@ impl Command {
             26 => (Self::StmtReset, "Reset stmt"),
             27 => (Self::SetOption, "Set option"),
             28 => (Self::StmtFetch, "Fetch"),
+            30 => (Self::BinlogDumpGtid, "Binlog Dump GTID"),
             31 => (Self::ResetConnection, "Reset Connection"),
             _ => return None,
         })

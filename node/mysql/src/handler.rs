@@ -151,6 +151,13 @@ pub trait ResultWriter {
     fn set_timeouts(&mut self, read: Duration, write: Duration);
 }
 
+/// Receives the events of a binary log dump. The methods fail if the client has left or stopped reading.
+pub trait EventWriter {
+    fn event(&mut self, event: &[u8]) -> Result<(), MysqlError>;
+    /// Sends the buffered events.
+    fn send_events(&mut self) -> Result<(), MysqlError>;
+}
+
 /// Metadata of a prepared statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PreparedMetadata<'a> {
@@ -212,6 +219,21 @@ pub trait Handler: Send {
     fn may_kill(&self, _id: u32) -> bool {
         true
     }
+    /// Handles COM_REGISTER_SLAVE.
+    fn register_replica(&self) -> Result<(), MysqlError> {
+        Err(MysqlError::unknown_command())
+    }
+
+    /// Handles COM_BINLOG_DUMP or COM_BINLOG_DUMP_GTID. The connection is closed afterwards.
+    fn dump_binary_log(
+        &mut self,
+        _payload: &[u8],
+        _by_gtid: bool,
+        _out: &mut dyn EventWriter,
+    ) -> Result<(), MysqlError> {
+        Err(MysqlError::unknown_command())
+    }
+
     /// Handles COM_DEBUG: dumps the server's current activity to its log.
     fn debug(&self) -> Result<(), MysqlError> {
         Err(MysqlError::unknown_command())

@@ -43,7 +43,7 @@ pub use auth::Account;
 pub use connection::reject_connection;
 pub use error::MysqlError;
 pub use handler::{
-    Backend, ConnectionInfo, Handler, Interrupt, PreparedMetadata, ResultWriter, SessionChange,
+    Backend, ConnectionInfo, EventWriter, Handler, Interrupt, PreparedMetadata, ResultWriter, SessionChange,
     SessionStatus, StatementOutcome,
 };
 pub use peer_client::{PeerConnection, PeerError, PeerShutdownHandle};

@@ -18,7 +18,7 @@ use crate::encode::{
     ColumnFormat, put_binary_row, put_text_row, write_column, write_end, write_error, write_ok,
 };
 use crate::error::MysqlError;
-use crate::handler::{ResultWriter, StatementOutcome};
+use crate::handler::{EventWriter, ResultWriter, StatementOutcome};
 use crate::packet::{PacketReader, PacketWriter};
 use crate::registry::CloseReason;
 use crate::transport::Transport;
@@ -228,8 +228,12 @@ impl<'a> Responder<'a> {
     }
 
     fn flush(&mut self) -> Result<(), MysqlError> {
+        self.flush_above(FLUSH_BYTES)
+    }
+
+    fn flush_above(&mut self, bytes: usize) -> Result<(), MysqlError> {
         if self.disconnected
-            || (self.out.pending().len() > FLUSH_BYTES && self.out.send(&mut *self.client.transport).is_err())
+            || (self.out.pending().len() > bytes && self.out.send(&mut *self.client.transport).is_err())
         {
             self.disconnected = true;
             return Err(MysqlError::new(1160, "08S01", "Got an error writing communication packets"));
@@ -314,5 +318,19 @@ impl ResultWriter for Responder<'_> {
 
     fn set_timeouts(&mut self, read: Duration, write: Duration) {
         self.client.transport.set_timeouts(read, write);
+    }
+}
+
+impl EventWriter for Responder<'_> {
+    fn event(&mut self, event: &[u8]) -> Result<(), MysqlError> {
+        self.out.packet(|payload| {
+            payload.push(0);
+            payload.extend_from_slice(event);
+        });
+        self.flush()
+    }
+
+    fn send_events(&mut self) -> Result<(), MysqlError> {
+        self.flush_above(0)
     }
 }

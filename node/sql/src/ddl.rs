@@ -31,8 +31,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use node_sql_catalog::accounts::Account;
+use node_sql_catalog::binary_log::is_logging;
 use node_sql_catalog::catalog::{
-    Catalog, DatabaseDef, ForeignKey, ReferencingForeignKey, TableDef, TableState,
+    Catalog, DatabaseDef, FIRST_TABLE_ID, ForeignKey, ReferencingForeignKey, TableDef, TableState,
 };
 use node_sql_catalog::context::SessionHost;
 use node_sql_catalog::plan::{Ddl, TableName};
@@ -40,7 +41,7 @@ use node_sql_catalog::schema::event_schedule::EventDef;
 use node_sql_catalog::storage::catalog_rows::{
     KeysPendingDeletion, PendingDdl, all_tables_range, database_key, decode, definition_key, encode,
     encode_with_format, events_range, next_table_id_key, pending_ddl_key, pending_deletion_key,
-    routines_ranges, scan_all, table_key, table_version_stamp, tables_range, temporary_table_key,
+    routines_ranges, scan_all, table_key, tables_range, temporary_table_key, write_table,
 };
 use node_sql_catalog::storage::format_versions;
 use node_sql_catalog::storage::row_store::{LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions};
@@ -48,6 +49,7 @@ use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::time_zone::SqlTimeZone;
 
+use crate::binary_log::LoggedDdl;
 use crate::connection::QueryEngine;
 use crate::events::last_run_key;
 use crate::session::store::{FIRST_LOCAL_TABLE_ID, SessionStore};
@@ -60,8 +62,6 @@ const BATCH_KEYS: usize = 2_000;
 /// Maximum number of retries of a catalog transaction after a conflict.
 const RETRIES_MAX: u32 = 20;
 const DEADLOCK: u16 = 1213;
-/// Id of the first user table. Smaller ids belong to the catalog.
-const FIRST_TABLE_ID: u32 = 16;
 
 /// Executes DDL statements against the catalog.
 pub(crate) struct DdlExecutor<'a> {
@@ -95,6 +95,7 @@ pub(crate) struct DdlExecutor<'a> {
     pub(crate) has_garbage: bool,
     /// Ids of the tables on which this statement is running a multi-transaction schema change.
     pub(crate) changing_tables: Vec<u32>,
+    pub(crate) logged: Option<LoggedDdl>,
 }
 
 impl DdlExecutor<'_> {
@@ -130,7 +131,7 @@ impl DdlExecutor<'_> {
                 return Ok(1);
             }
             Ddl::AlterDatabase { name, collation } => {
-                self.transaction(|executor, txn| {
+                self.final_transaction(|executor, txn| {
                     let key = database_key(name);
                     let row =
                         txn.lock(&key, executor.wait)?.ok_or_else(|| SqlError::unknown_database(name))?;
@@ -225,6 +226,21 @@ impl DdlExecutor<'_> {
         }
     }
 
+    /// Runs the transaction in which the statement takes effect, and which therefore logs it.
+    fn final_transaction<T>(
+        &mut self,
+        mut body: impl FnMut(&mut Self, &mut dyn StoreTxn) -> SqlResult<T>,
+    ) -> SqlResult<T> {
+        self.transaction(|executor, txn| {
+            let value = body(executor, txn)?;
+            executor.log_statement(txn).map(|()| value)
+        })
+    }
+
+    fn log_statement(&self, txn: &mut dyn StoreTxn) -> SqlResult<()> {
+        self.logged.as_ref().map_or(Ok(()), |statement| statement.log(txn, &self.engine.context))
+    }
+
     /// Lets KILL stop a statement between two batches of rows.
     fn check_not_killed(&self) -> SqlResult<()> {
         if self.options.killed.load(std::sync::atomic::Ordering::Relaxed) {
@@ -237,7 +253,7 @@ impl DdlExecutor<'_> {
     // ---- databases ----
 
     fn create_database(&mut self, name: &str, if_not_exists: bool, collation: Collation) -> SqlResult<()> {
-        let exists = self.transaction(|executor, txn| {
+        let exists = self.final_transaction(|executor, txn| {
             let key = database_key(name);
             if txn.lock(&key, executor.wait)?.is_some() {
                 return Ok(true);
@@ -251,7 +267,7 @@ impl DdlExecutor<'_> {
     }
 
     fn drop_database(&mut self, name: &str, if_exists: bool) -> SqlResult<u64> {
-        let dropped = self.transaction(|executor, txn| {
+        let dropped = self.final_transaction(|executor, txn| {
             let key = database_key(name);
             if txn.lock(&key, executor.wait)?.is_none() {
                 return Ok(None);
@@ -269,6 +285,9 @@ impl DdlExecutor<'_> {
                 let table: TableDef = decode(row)?;
                 mark_keys_for_garbage_collection(txn, table.id, None)?;
                 txn.delete(key.clone())?;
+                if table.is_logged {
+                    txn.seal(key)?;
+                }
             }
             for (key, row) in scan_all(txn, &events_range(name), ReadMode::Update)? {
                 txn.delete(last_run_key(name, &decode::<EventDef>(&row)?.name))?;
@@ -295,7 +314,7 @@ impl DdlExecutor<'_> {
     fn create_table(&mut self, mut table: TableDef, if_not_exists: bool, filled: bool) -> SqlResult<bool> {
         table.temporary.clone_from(&self.temporary);
         self.normalize_partitions(&mut table)?;
-        let exists = self.transaction(|executor, txn| {
+        let exists = self.final_transaction(|executor, txn| {
             let mut table = table.clone();
             let database = database_key(&table.database);
             if txn.get(&database, ReadMode::Share)?.is_none() {
@@ -314,6 +333,7 @@ impl DdlExecutor<'_> {
             assign_column_and_index_ids(&mut table);
             table.id = executor.next_table_id(txn)?;
             table.version = 1;
+            table.is_logged = table.temporary.is_none() && is_logging(txn)?;
             table.state = TableState::Public;
             table.created = u64::try_from(executor.now_micros / 1_000_000).unwrap_or(0);
 
@@ -348,7 +368,7 @@ impl DdlExecutor<'_> {
     /// Creates or replaces a view. A view has no rows, but gets a table id so that a replaced view can be
     /// told from its predecessor.
     fn create_view(&mut self, view: &TableDef, replace: bool) -> SqlResult<()> {
-        self.transaction(|executor, txn| {
+        self.final_transaction(|executor, txn| {
             let key = table_key(&view.database, &view.name);
             if let Some(row) = txn.lock(&key, executor.wait)? {
                 if !replace {
@@ -372,21 +392,22 @@ impl DdlExecutor<'_> {
         }
         let key = next_table_id_key();
         let row = txn.lock(&key, self.wait)?;
-        let next = match row.as_deref().map(<[u8; 4]>::try_from) {
-            None => FIRST_TABLE_ID,
-            Some(Ok(bytes)) => u32::from_be_bytes(bytes),
-            Some(Err(_)) => return Err(SqlError::internal("a catalog row is corrupt")),
+        // The binary log adds a suffix.
+        let (next, suffix) = match row.as_deref().map(<[u8]>::split_first_chunk) {
+            None => (FIRST_TABLE_ID, &[][..]),
+            Some(Some((id, suffix))) => (u32::from_be_bytes(*id), suffix),
+            Some(None) => return Err(SqlError::internal("a catalog row is corrupt")),
         };
         if next >= FIRST_LOCAL_TABLE_ID {
             return Err(SqlError::new(1005, "Can't create table: the cluster has used all of its table IDs"));
         }
-        txn.put(key, Bytes::copy_from_slice(&(next + 1).to_be_bytes()))?;
+        txn.put(key, [&(next + 1).to_be_bytes(), suffix].concat().into())?;
         Ok(next)
     }
 
     /// Drops all the tables, or none if one is missing and IF EXISTS is not given.
     fn drop_tables(&mut self, tables: &[TableName], if_exists: bool, views: bool) -> SqlResult<()> {
-        let missing = self.transaction(|executor, txn| {
+        let missing = self.final_transaction(|executor, txn| {
             let (mut found, mut missing) = (Vec::new(), Vec::new());
             for name in tables {
                 let key = table_key(&name.database, &name.table);
@@ -429,7 +450,7 @@ impl DdlExecutor<'_> {
     /// Truncates a table by giving it a new id, so that the statement need not wait for the old rows to be
     /// deleted.
     fn truncate(&mut self, name: &TableName) -> SqlResult<()> {
-        self.transaction(|executor, txn| {
+        self.final_transaction(|executor, txn| {
             let mut table = executor.lock_table(txn, name)?;
             if let Some((child, key)) = executor.find_referencing_table(&[&table])? {
                 let (database, table, key) = (&child.database, &child.name, &child.foreign_keys[key].name);
@@ -452,7 +473,7 @@ impl DdlExecutor<'_> {
     /// Renames tables atomically. As in `RENAME TABLE a TO b, c TO a`, a later rename may reuse a name that
     /// an earlier one has freed.
     fn rename(&mut self, pairs: &[(TableName, TableName)]) -> SqlResult<()> {
-        self.transaction(|executor, txn| {
+        self.final_transaction(|executor, txn| {
             for (from, to) in pairs {
                 // RENAME TABLE also renames views.
                 let row = txn.lock(&table_key(&from.database, &from.table), executor.wait)?;
@@ -582,13 +603,6 @@ fn wait_if_table_being_populated(table: &TableDef) -> SqlResult<()> {
 /// Decodes a table's catalog row. Fails with 1146 if there is none.
 fn decode_table_definition(row: Option<Bytes>, name: &TableName) -> SqlResult<TableDef> {
     decode(&row.ok_or_else(|| SqlError::no_such_table(&name.database, &name.table))?)
-}
-
-pub(crate) fn write_table(txn: &mut dyn StoreTxn, table: &TableDef) -> SqlResult<()> {
-    Ok(txn.put(
-        definition_key(table),
-        encode_with_format(table.format_version(), table_version_stamp(table), table)?,
-    )?)
 }
 
 /// Marks the keys of a table, or of one of its indexes, for garbage collection.

@@ -195,7 +195,14 @@ impl<'a> DmlExecutor<'a> {
     where
         'a: 'b,
     {
-        RowWriter { store: &**self.store, slot: &self.engine.slot, table, wait: self.wait, is_upsert: false }
+        RowWriter {
+            store: &**self.store,
+            slot: &self.engine.slot,
+            table,
+            wait: self.wait,
+            is_upsert: false,
+            logged_by: table.is_logged.then_some(self.engine),
+        }
     }
 
     /// Locks a table against schema changes, and ensures that the transaction commits only if the table still

@@ -19,6 +19,7 @@ use node_sql_catalog::storage::encoding::index_prefix;
 use node_sql_catalog::storage::row_store::{Key, LockWait, ReadMode, RowStore, TxnOptions};
 use node_sql_types::error::SqlResult;
 
+use crate::binary_log::log_expired_event;
 use crate::session::{Session, SessionInterrupt, SessionManager};
 
 /// Maximum number of events that run concurrently.
@@ -73,6 +74,7 @@ fn claim_event_run(
         } else {
             txn.delete(definition)?;
             txn.delete(key)?;
+            log_expired_event(&mut *txn, event, now)?;
         }
     }
     txn.commit()?;

@@ -19,6 +19,7 @@ use node_sql_types::literals::quote_identifier;
 use node_sql_types::types::Value;
 
 use crate::dml::DmlExecutor;
+use crate::rows::RowWriter;
 use crate::rows::with_txn;
 
 /// Maximum depth of cascading actions, as in MySQL.
@@ -225,7 +226,8 @@ impl DmlExecutor<'_> {
                 return Err(SqlError::new(3008, text));
             }
             self.lock_table_definition(table)?;
-            let writer = self.row_writer(table);
+            // As in MySQL, cascades are not logged, because a replica repeats them.
+            let writer = RowWriter { logged_by: None, ..self.row_writer(table) };
 
             let row = with_txn(&self.engine.slot, |txn| txn.get(&row_key, ReadMode::Update))?;
             let Some(row) = row else { continue };

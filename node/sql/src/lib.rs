@@ -4,6 +4,7 @@
 
 mod access_path;
 mod auto_increment;
+mod binary_log;
 mod connection;
 mod cursor;
 mod ddl;

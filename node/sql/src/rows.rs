@@ -19,6 +19,8 @@ use node_sql_types::types::Value;
 
 use crate::access_path::ROWS_BY_HIDDEN_KEY;
 use crate::auto_increment::{largest_used_value, record_removed_value};
+use crate::binary_log::log_row;
+use crate::connection::QueryEngine;
 use crate::virtual_table::SharedTxnState;
 
 /// A duplicate key violation.
@@ -42,6 +44,8 @@ pub(crate) struct RowWriter<'a> {
     pub(crate) wait: LockWait,
     /// Whether the statement changes the row that it duplicates, and therefore locks it exclusively.
     pub(crate) is_upsert: bool,
+    /// The session whose changes go to the binary log, if they do.
+    pub(crate) logged_by: Option<&'a QueryEngine>,
 }
 
 /// The index entries that a row change deletes and inserts.
@@ -101,6 +105,10 @@ pub(crate) fn delete_row(
 }
 
 impl RowWriter<'_> {
+    fn log(&self, old: Option<&[Value]>, new: Option<&[Value]>) -> SqlResult<()> {
+        self.logged_by.map_or(Ok(()), |engine| log_row(engine, self.table, old, new))
+    }
+
     /// Records a row change in the statement's table I/O statistics. Updates and deletes are attributed to
     /// the primary key, and inserts to no index.
     fn record_row_io(&self, change: RowIoCounts) {
@@ -198,6 +206,7 @@ impl RowWriter<'_> {
             }
         }
         check_parents()?;
+        self.log(old.map(|(_, old)| old), Some(row))?;
         if non_unique.removed.is_empty() && non_unique.added.is_empty() {
             return Ok(Ok(key));
         }
@@ -312,6 +321,7 @@ impl RowWriter<'_> {
     pub(crate) fn delete(&self, key: &Key, old: &[Value]) -> SqlResult<()> {
         self.prevent_auto_increment_reuse(old, None)?;
         with_txn(self.slot, |txn| delete_row(txn, self.table, key, old))?;
+        self.log(Some(old), None)?;
         self.record_row_io(RowIoCounts { deleted: 1, ..RowIoCounts::default() });
         Ok(())
     }

@@ -6,6 +6,8 @@
 
 mod alter_system;
 mod background_tasks;
+mod binary_log;
+mod binary_log_agent;
 mod call;
 mod check_table;
 mod checksum;
@@ -73,6 +75,8 @@ use crate::schema::{SchemaCache, SchemaView};
 use crate::virtual_table::SharedTxnState;
 
 use background_tasks::BackgroundTasks;
+pub use binary_log::EventSink;
+pub use binary_log_agent::BinaryLogAgent;
 pub use forward::ForwardedStatementHandler;
 use locks::ExplicitLocks;
 pub use manager::SessionManager;
@@ -176,6 +180,8 @@ pub struct Session {
     /// Whether planning has already waited for the commits that the current statement must see.
     is_caught_up: bool,
     plans: PlanCache,
+    /// The text of the DDL statement that is about to run.
+    ddl_text: String,
     prepared: HashMap<u64, Arc<PreparedStatementText>>,
     named: HashMap<String, Arc<PreparedStatementText>>,
     /// Tables opened with HANDLER, by alias.

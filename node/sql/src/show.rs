@@ -31,7 +31,7 @@ fn varchar_columns(names: &[&str]) -> Vec<ColumnMeta> {
 
 /// Builds the metadata of a column for a SHOW statement that never returns rows. A trailing `#` in `name`
 /// makes the type INT, and `##` makes it BIGINT.
-fn column_for_empty_result(name: &str) -> ColumnMeta {
+fn column_from_notation(name: &str) -> ColumnMeta {
     let ty = match name.matches('#').count() {
         0 => ColumnType::varchar(256),
         1 => ColumnType::INT_UNSIGNED,
@@ -102,7 +102,8 @@ pub(crate) fn columns(show: &Show) -> Vec<ColumnMeta> {
             ColumnMeta::expression("Duration", ColumnType::DOUBLE),
             ColumnMeta::expression("Query", ColumnType::varchar(300)),
         ],
-        Show::Empty(names, _) => names.split_whitespace().map(column_for_empty_result).collect(),
+        Show::BinaryLog(show) => show.columns().split(' ').map(column_from_notation).collect(),
+        Show::Empty(names, _) => names.split_whitespace().map(column_from_notation).collect(),
         Show::Rows { columns: names, .. } => varchar_columns(names),
     }
 }
@@ -203,6 +204,7 @@ pub(crate) fn run(
             let row = |row: Vec<String>| row.into_iter().map(Value::Text).collect();
             crate::help::search_help(topic).1.into_iter().map(row).collect()
         }
+        Show::BinaryLog(_) => return Err(SqlError::internal("only a session can read the binary log")),
         Show::Empty(..) => Vec::new(),
         Show::Rows { rows, .. } | Show::Maintenance { rows, .. } => {
             if let Show::Maintenance { analyzed, .. } = show {
@@ -216,9 +218,17 @@ pub(crate) fn run(
 
 /// Returns the row of SHOW CREATE TABLE.
 fn create_table_row(table: &TableDef, next_auto_increment: Option<u64>, ctx: &SessionContext) -> Vec<Value> {
+    vec![table.name.as_str().into(), create_table_statement(table, next_auto_increment, ctx).into()]
+}
+
+pub(crate) fn create_table_statement(
+    table: &TableDef,
+    next_auto_increment: Option<u64>,
+    ctx: &SessionContext,
+) -> String {
     let zone = ctx.session.lock().variables.zone();
     let sql = create_table(&table.in_time_zone(zone), next_auto_increment, has_mode(ctx, SqlMode::ANSI));
-    vec![table.name.as_str().into(), IdentifierQuoting::for_session(ctx).apply(sql).into()]
+    IdentifierQuoting::for_session(ctx).apply(sql)
 }
 
 /// Returns the `CREATE DEFINER=...` prefix of a stored program's definition.
@@ -285,7 +295,7 @@ fn account(who: Option<&AccountName>, catalog: &dyn Catalog, ctx: &SessionContex
     })
 }
 
-fn show_create_user(account: &Account, as_hex: bool, sees_hash: bool) -> String {
+pub(crate) fn show_create_user(account: &Account, as_hex: bool, sees_hash: bool) -> String {
     let credential = &account.credential;
     let mut sql = format!("CREATE USER {} IDENTIFIED WITH '{}'", account.name.quoted(), credential.plugin());
     match credential.auth_string() {

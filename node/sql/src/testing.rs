@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use node_binlog::{Change, Origin};
 use node_core::dead_ranges::DeadRanges;
 use node_core::locks::{AcquireResult, LockMode, LockOwner, LockTable};
 use node_core::storable::{KEY_BYTES_MAX, is_key_storable};
@@ -466,6 +467,10 @@ impl StoreTxn for MemoryTxn {
     fn add_read_check(&mut self, key: &Key) -> Result<(), StoreError> {
         self.check_at_commit(key, LockMode::Shared)
     }
+    fn log(&mut self, _: Origin, _: &Change<'_>) -> Result<(), StoreError> {
+        Err(StoreError::Unavailable { reason: "the test store has no binary log".to_owned() })
+    }
+
     fn has_written(&self, key: &Key) -> bool {
         self.own.contains_key(key)
     }

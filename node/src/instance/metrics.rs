@@ -51,6 +51,9 @@ fn server_metrics(stats: &ServerStats) -> Vec<Metric> {
             "Client connections that were rejected because of max_connections",
             stats.rejected_connections,
         ),
+        gauge("binlog_bytes", "Size of the retained binary log files", stats.binlog_bytes as f64),
+        gauge("binlog_readers", "Clients that are reading the binary log", stats.binlog_readers as f64),
+        counter("binlog_sent_bytes", "Binary log events sent to clients", stats.binlog_sent_bytes),
     ]
 }
 

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use node_mysql::{
-    Column, ConnectionInfo, Handler, Interrupt, MysqlError, Parameter, PreparedMetadata, ResultWriter,
-    SessionChange, SessionStatus, StatementOutcome,
+    Column, ConnectionInfo, EventWriter, Handler, Interrupt, MysqlError, Parameter, PreparedMetadata,
+    ResultWriter, SessionChange, SessionStatus, StatementOutcome,
 };
 use node_sql::charset::Charset;
 use node_sql::context::ProcessInfo;
 use node_sql::decode_statement;
 use node_sql::error::{SqlError, SqlResult};
 use node_sql::session::{
-    ChangeTracker, ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion,
+    ChangeTracker, EventSink, ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion,
 };
 use node_sql::types::{ColumnMeta, Value};
 
@@ -279,6 +279,18 @@ impl ResultSink for ClientResultSink<'_> {
     }
 }
 
+struct ClientEventSink<'a>(&'a mut dyn EventWriter);
+
+impl EventSink for ClientEventSink<'_> {
+    fn event(&mut self, event: &[u8]) -> SqlResult<()> {
+        self.0.event(event).map_err(|_| SqlError::disconnect())
+    }
+
+    fn flush(&mut self) -> SqlResult<()> {
+        self.0.send_events().map_err(|_| SqlError::disconnect())
+    }
+}
+
 impl Handler for SqlHandler {
     fn initialize(&mut self) -> Result<(), MysqlError> {
         self.session.run_init_connect(&mut DiscardingResultSink).map_err(|error| {
@@ -366,6 +378,19 @@ impl Handler for SqlHandler {
 
     fn change_user(&mut self, info: ConnectionInfo) -> Result<(), MysqlError> {
         self.replace_session(info)
+    }
+
+    fn register_replica(&self) -> Result<(), MysqlError> {
+        self.session.authorize_replica().map_err(to_mysql_error)
+    }
+
+    fn dump_binary_log(
+        &mut self,
+        payload: &[u8],
+        by_gtid: bool,
+        out: &mut dyn EventWriter,
+    ) -> Result<(), MysqlError> {
+        self.session.dump_binary_log(payload, by_gtid, &mut ClientEventSink(out)).map_err(to_mysql_error)
     }
 
     fn set_multi_statements(&mut self, allowed: bool) {

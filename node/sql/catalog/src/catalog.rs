@@ -19,6 +19,9 @@ use crate::schema::stored_program::{CompiledRoutine, StoredProgram};
 use crate::storage::format_versions;
 use crate::storage::row_store::{Key, OpenTransaction};
 
+/// The ID of the first user table. Smaller IDs belong to the catalog.
+pub const FIRST_TABLE_ID: u32 = 16;
+
 /// A column's DEFAULT clause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ColumnDefault {
@@ -494,6 +497,9 @@ pub struct TableDef {
     #[serde(default)]
     #[serde(rename = "weights")]
     pub collation_version: u8,
+    /// Whether changes of the rows go to the binary log.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_logged: bool,
 }
 
 impl Serialize for TableDef {
@@ -546,6 +552,7 @@ impl TableDef {
             None => matches!(ty, ColumnType::Geometry { .. }),
         };
         match self.state {
+            _ if self.is_logged => format_versions::BINARY_LOG,
             _ if self.computes_columns_on_read() => format_versions::COMPUTED_COLUMNS,
             _ if self.collation_version >= COLLATION_VERSION => format_versions::UNICODE_WEIGHTS,
             _ if self.indexes.iter().any(|index| !index.tokenizer.is_default()) => {

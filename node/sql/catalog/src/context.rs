@@ -18,6 +18,7 @@ use node_sql_types::types::Value;
 use crate::accounts::administrator::Administrator;
 use crate::accounts::sha_crypt::PasswordDigestCache;
 use crate::accounts::{Account, AccountName, AccountUsageTracker};
+use crate::binary_log::{BinaryLog, LogMetrics, LogStatus};
 use crate::fault_injection::{InjectedFault, InstanceFaults};
 use crate::performance_schema::PerformanceSchema;
 use crate::plan::{LockedTable, VariableScope};
@@ -157,6 +158,9 @@ pub struct InstanceState {
     pub performance: PerformanceSchema,
     /// Per-account usage, checked against resource limits.
     pub usage: AccountUsageTracker,
+    /// The volume, for the binary log. It is set when the first session manager is created.
+    pub store: OnceLock<Arc<dyn RowStore>>,
+    pub log_metrics: LogMetrics,
 }
 
 impl InstanceState {
@@ -183,7 +187,33 @@ impl InstanceState {
             statistics: StatisticsCache::default(),
             forwarded_sessions: Mutex::default(),
             active_xids: Mutex::default(),
+            store: OnceLock::new(),
+            log_metrics: LogMetrics::default(),
         }
+    }
+
+    /// Returns the binary log with the current settings and time.
+    pub fn binary_log(&self, killed: Arc<AtomicBool>) -> SqlResult<BinaryLog> {
+        let store = self.store.get().ok_or_else(|| SqlError::internal("the instance has no volume"))?.clone();
+        let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as u32;
+        Ok(BinaryLog { store, settings: self.variables.log_settings(now), killed })
+    }
+
+    /// Updates the variables that describe the binary log.
+    pub fn show_binary_log(&self, log: &BinaryLog) -> SqlResult<Option<LogStatus>> {
+        log.status().inspect(|status| self.variables.show_binary_log(status.as_ref()))
+    }
+
+    /// Returns the extent of the binary log, after adding all commits so far.
+    pub fn flush_binary_log(&self, log: &BinaryLog) -> SqlResult<Option<LogStatus>> {
+        if !self.variables.requests_binary_log() && !self.variables.is_binary_log_open() {
+            return Ok(None);
+        }
+        if log.store.is_writable() {
+            log.catch_up()?;
+            log.flush()?;
+        }
+        self.show_binary_log(log)
     }
 }
 

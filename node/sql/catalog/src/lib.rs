@@ -6,6 +6,7 @@
 )]
 
 pub mod accounts;
+pub mod binary_log;
 pub mod catalog;
 pub mod column_conversion;
 pub mod context;

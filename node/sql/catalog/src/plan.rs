@@ -5,6 +5,7 @@
 //! needs. Parameters are numbered (`?1`, `?2`, …), and `?N` is bound from `binds[N - 1]`.
 
 mod accounts;
+mod binary_log;
 mod ddl;
 mod handler_statements;
 mod maintenance;
@@ -27,6 +28,7 @@ use crate::schema::stored_program::StoredProgram;
 use crate::session::xa::XaStatement;
 
 pub use accounts::{AccountChange, AccountPolicyOption, AccountSpec, RoleSelection};
+pub use binary_log::{BinaryLogChange, ShowBinaryLog};
 pub use ddl::{
     AlterAction, ColumnPosition, CreateTableSelect, Ddl, EventChange, EventSpec, IndexSpec, PartitionChange,
     ScheduleSpec,
@@ -244,6 +246,7 @@ pub enum Statement {
     Flush {
         required_privileges: Vec<Privileges>,
         clears_login_cache: bool,
+        binary_log: Option<BinaryLogChange>,
     },
     /// A statement that a stored program may contain, but that fails with error 1235 when it runs.
     Unsupported(&'static str),

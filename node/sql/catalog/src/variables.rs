@@ -1,6 +1,7 @@
 //! Global and session system variables.
 
 mod authentication;
+mod binary_log;
 mod definitions;
 mod ineffective_settings;
 mod stored_program_scope;
@@ -94,6 +95,7 @@ pub struct GlobalVariables {
     /// Defaults that differ between instances, such as `server_id`.
     instance_defaults: VariableMap,
     ineffective_parameters: RwLock<BTreeMap<String, String>>,
+    log_parameters: RwLock<binary_log::LogParameters>,
 }
 
 /// Which query logs are enabled, and where they are written.
@@ -138,6 +140,7 @@ impl GlobalVariables {
             multi_master: info.multi_master,
             instance_defaults,
             ineffective_parameters: RwLock::default(),
+            log_parameters: RwLock::default(),
         };
         for known in definitions::all()
             .iter()
@@ -573,7 +576,7 @@ impl SessionVariables {
     pub fn is_enabled(&self, name: &'static str) -> bool {
         self.value(name) == Value::Int(1)
     }
-    pub(crate) fn get_string(&self, name: &'static str) -> String {
+    pub fn get_string(&self, name: &'static str) -> String {
         self.value(name).display().unwrap_or_default()
     }
     pub fn get_int(&self, name: &'static str) -> i64 {

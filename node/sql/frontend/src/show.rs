@@ -3,7 +3,7 @@
 use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::plan::{Show, Statement, TableName};
 use node_sql_parser::ast::{QualifiedName, ShowKind, ShowStatement};
-use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::error::SqlResult;
 use node_sql_types::literals::{quote_identifier, quote_string};
 
 use super::binder::Binder;
@@ -15,7 +15,6 @@ impl Binder<'_> {
         let pattern = show.like.as_ref().map_or(String::new(), |like| format!(" ({like})"));
         let (mut sql, like) = match show.kind {
             ShowKind::Computed(show) => return self.finish_parser_built_plan(Statement::Show(show)),
-            ShowKind::BinaryLogs => return Err(SqlError::no_binary_logging()),
             ShowKind::CreateTable(name, view) => {
                 self.check_table_lock(&name, &name.name, false)?;
                 let table = if view { self.resolve_view(&name)?.0 } else { self.resolve_table(&name)? };

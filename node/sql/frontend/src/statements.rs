@@ -4,6 +4,7 @@ use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::catalog::{Routine, Trigger, check_identifier_length};
 use node_sql_catalog::fault_injection::InjectedFault;
 use node_sql_catalog::fault_injection::rules::FaultRule;
+use node_sql_catalog::plan::BinaryLogChange;
 use node_sql_catalog::plan::{
     AccountChange, AlterAction, AssignmentTarget, BindParameterSource, CallStatement, Ddl, ExplainStatement,
     GetDiagnostics, InstrumentationChange, LimitOffset, LockStatement, Query, RoleSelection, SetItem,
@@ -83,6 +84,9 @@ impl Binder<'_> {
             Ast::Show(show) => self.bind_show(show)?,
             Ast::Prepare(name, text) => Statement::Prepare { name, text: self.plan_value_query(&text)? },
             Ast::Kill { connection, id } => Statement::Kill { connection, id: self.plan_value_query(&id)? },
+            Ast::PurgeLogsBefore(time) => {
+                BinaryLogChange::PurgeBefore(self.plan_value_query(&time)?.into()).into_purge()
+            }
             Ast::Do(select_without_from) => Statement::Do(self.plan_expression_query(&select_without_from)?),
             Ast::Event { event, create, schedule: when, definer } => {
                 self.bind_event(*event, create, when, definer)?

@@ -15,6 +15,7 @@ mod date;
 mod date_format;
 mod division;
 mod geometry;
+mod gtid;
 mod hashing;
 mod json;
 mod json_merge_search;
@@ -81,6 +82,8 @@ const FUNCTION_GROUPS: &[FunctionGroup] = &[
     (session_info::VOLATILE, session_info::VOLATILE_HELPERS, 0, false),
     (crypto::FUNCTIONS, &[], DETERMINISTIC, false),
     (crypto::VOLATILE, &[], 0, false),
+    (gtid::FUNCTIONS, &[], DETERMINISTIC, true),
+    (gtid::VOLATILE, &[], 0, false),
     (xml::FUNCTIONS, &[], DETERMINISTIC, false),
     (json_merge_search::FUNCTIONS, json_table::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
     (json_schema::FUNCTIONS, &[], DETERMINISTIC | READS_JSON_SUBTYPE, false),

@@ -353,7 +353,7 @@ pub fn replace_non_bmp(text: String) -> String {
 
 /// Restores the original bytes of a string literal that contained invalid UTF-8. Returns `None` for any other
 /// string.
-pub(crate) fn unescape_invalid_utf8(text: &str) -> Option<Vec<u8>> {
+pub fn unescape_invalid_utf8(text: &str) -> Option<Vec<u8>> {
     let nibble =
         |c: char, base: u32| u8::try_from(u32::from(c).wrapping_sub(base)).ok().filter(|nibble| *nibble < 16);
     memchr::memmem::find(text.as_bytes(), b"\xef\xb7")?;

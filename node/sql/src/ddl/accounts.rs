@@ -30,7 +30,7 @@ fn error_or_account_notes(
 
 impl DdlExecutor<'_> {
     pub(super) fn change_accounts(&mut self, change: &AccountChange) -> SqlResult<()> {
-        let notes = self.transaction(|definer, txn| definer.change_accounts_in_txn(txn, change))?;
+        let notes = self.final_transaction(|definer, txn| definer.change_accounts_in_txn(txn, change))?;
         self.notes.extend(notes);
         Ok(())
     }

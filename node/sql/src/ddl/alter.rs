@@ -97,7 +97,11 @@ impl DdlExecutor<'_> {
         // A copy validates the values of virtual columns.
         let needs_rebuild = needs_rebuild || copied && draft.computes_columns_on_read();
         let zeros = if copied { self.zero_dates() } else { AllowedZeroDates::ALL };
+        let deletes_rows =
+            matches!(request.partitions, Some(PartitionChange::Drop(_) | PartitionChange::Truncate(_)));
+        let logged_later = self.logged.take_if(|_| deletes_rows);
         let rows = self.change_definition(name, &request, needs_rebuild.then_some(zeros))?;
+        self.logged = logged_later;
         if let Some(change) = request.partitions {
             // The other actions of this ALTER TABLE are already committed, so an error here must not cause
             // the statement to be retried.
@@ -125,13 +129,20 @@ impl DdlExecutor<'_> {
         request: &AlterRequest<'_>,
         copying: Option<AllowedZeroDates>,
     ) -> SqlResult<Option<u64>> {
-        let started = self
-            .transaction(|definer, txn| definer.begin_alter_table(txn, name, request, copying.is_some()))?;
+        let started = self.transaction(|definer, txn| {
+            let started = definer.begin_alter_table(txn, name, request, copying.is_some())?;
+            if started.is_none() {
+                definer.log_statement(txn)?;
+            }
+            Ok(started)
+        })?;
         let Some(mut change) = started else { return Ok(None) };
         let result = self
             .backfill_and_validate(&mut change, request, copying.unwrap_or(AllowedZeroDates::ALL))
             .and_then(|rows| {
-                self.transaction(|definer, txn| definer.finish_alter_table(txn, name, &change, request))?;
+                self.final_transaction(|definer, txn| {
+                    definer.finish_alter_table(txn, name, &change, request)
+                })?;
                 Ok(rows)
             });
         if result.is_err() {

@@ -34,7 +34,7 @@ impl DdlExecutor<'_> {
             altered: self.now_micros,
         };
         let dropped = self.expire_past_event(&mut event);
-        let already_exists = self.transaction(|executor, txn| {
+        let already_exists = self.final_transaction(|executor, txn| {
             if txn.get(&database_key(&event.database), ReadMode::Share)?.is_none() {
                 return Err(SqlError::unknown_database(&event.database));
             }
@@ -102,7 +102,7 @@ impl DdlExecutor<'_> {
             let text = "Event execution time is in the past and ON COMPLETION NOT PRESERVE is set. The event was not changed. Specify a time in the future.";
             return Err(SqlError::new(1589, text));
         }
-        self.transaction(|executor, txn| {
+        self.final_transaction(|executor, txn| {
             let row = txn.lock(&key, executor.wait)?.ok_or_else(|| SqlError::unknown_event(&name.table))?;
             if decode::<EventDef>(&row)? != before {
                 return Err(SqlError::lock_timeout());
@@ -118,7 +118,7 @@ impl DdlExecutor<'_> {
     }
 
     pub(super) fn drop_event(&mut self, name: &TableName, if_exists: bool) -> SqlResult<()> {
-        let dropped = self.transaction(|executor, txn| {
+        let dropped = self.final_transaction(|executor, txn| {
             let key = event_key(&name.database, &name.table);
             let exists = txn.lock(&key, executor.wait)?.is_some();
             if exists {

@@ -404,7 +404,7 @@ impl DdlExecutor<'_> {
         new: Option<Partitioning>,
     ) -> SqlResult<()> {
         self.freeze_table(name)?;
-        let deleted = self.transaction(|executor, txn| {
+        let deleted = self.final_transaction(|executor, txn| {
             let mut table = executor.lock_table(txn, name)?;
             executor.end_schema_change(txn, &table)?;
             table.state = TableState::Public;

@@ -233,8 +233,14 @@ impl DdlExecutor<'_> {
             let mut txn = self.store.begin(self.options.clone());
             txn.begin_statement()?;
             slot.lock().txn = Some(txn);
-            let writer =
-                RowWriter { store: &**self.store, slot: &slot, table, wait: self.wait, is_upsert: true };
+            let writer = RowWriter {
+                store: &**self.store,
+                slot: &slot,
+                table,
+                wait: self.wait,
+                is_upsert: true,
+                logged_by: None,
+            };
             let write =
                 |row: &Vec<Value>| writer.insert(row, &|| Ok(()))?.map(drop).map_err(|found| found.error);
             let written = rows.iter().try_for_each(write);

@@ -20,7 +20,7 @@ impl DdlExecutor<'_> {
 
     pub(super) fn create_routine(&mut self, routine: &Routine, if_not_exists: bool) -> SqlResult<()> {
         let function = routine.returns.is_some();
-        let exists = self.transaction(|executor, txn| {
+        let exists = self.final_transaction(|executor, txn| {
             if txn.get(&database_key(&routine.database), ReadMode::Share)?.is_none() {
                 return Err(SqlError::unknown_database(&routine.database));
             }
@@ -48,7 +48,7 @@ impl DdlExecutor<'_> {
         function: bool,
         characteristics: &RoutineCharacteristics,
     ) -> SqlResult<()> {
-        self.transaction(|executor, txn| {
+        self.final_transaction(|executor, txn| {
             let key = routine_key(database, name, function);
             let Some(row) = txn.lock(&key, executor.wait)? else {
                 let kind = if function { "FUNCTION" } else { "PROCEDURE" };
@@ -68,7 +68,7 @@ impl DdlExecutor<'_> {
         function: bool,
         if_exists: bool,
     ) -> SqlResult<()> {
-        let dropped = self.transaction(|executor, txn| {
+        let dropped = self.final_transaction(|executor, txn| {
             let key = routine_key(database, name, function);
             let exists = txn.lock(&key, executor.wait)?.is_some();
             if exists {
@@ -95,7 +95,7 @@ impl DdlExecutor<'_> {
         beside: Option<&(bool, String)>,
         if_not_exists: bool,
     ) -> SqlResult<()> {
-        let exists = self.transaction(|executor, txn| {
+        let exists = self.final_transaction(|executor, txn| {
             let tables = scan_all(txn, &tables_range(&table.database), ReadMode::Latest)?;
             for (_, row) in tables {
                 let other: TableDef = decode(&row)?;
@@ -138,7 +138,7 @@ impl DdlExecutor<'_> {
         name: &TableName,
         histograms: Vec<(String, Option<String>)>,
     ) -> SqlResult<()> {
-        self.transaction(|executor, txn| {
+        self.final_transaction(|executor, txn| {
             let mut table = executor.lock_table(txn, name)?;
             executor.wait_if_schema_change_pending(&table)?;
             for (column, histogram) in &histograms {
@@ -153,7 +153,7 @@ impl DdlExecutor<'_> {
     }
 
     pub(super) fn drop_trigger(&mut self, database: &str, name: &str, if_exists: bool) -> SqlResult<()> {
-        let dropped = self.transaction(|executor, txn| {
+        let dropped = self.final_transaction(|executor, txn| {
             for (key, row) in scan_all(txn, &tables_range(database), ReadMode::Latest)? {
                 let table: TableDef = decode(&row)?;
                 if !table.triggers.iter().any(|trigger| trigger.name == name) {

@@ -2,6 +2,7 @@
 
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::storage::catalog_rows::{encode, rds_configuration_key};
+use node_sql_catalog::variables::GlobalVariables;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,7 @@ use crate::schema::SchemaView;
 const BINLOG_RETENTION: &str = "binlog retention hours";
 /// The limit of Aurora MySQL version 3, which is 90 days.
 const BINLOG_RETENTION_HOURS_MAX: u32 = 2160;
+const DEFAULT_RETENTION_HOURS: u32 = 24;
 
 /// The stored settings.
 #[derive(Debug, Serialize, Deserialize)]
@@ -20,7 +22,7 @@ pub(crate) struct RdsConfiguration {
 }
 
 impl RdsConfiguration {
-    /// Validates the number of hours. NULL and 0 both mean that binary logs are not retained.
+    /// Validates the number of hours. NULL and 0 both select the default.
     pub(crate) fn with_binlog_retention(hours: &Value) -> SqlResult<Self> {
         let text = hours.display().unwrap_or_else(|| "0".to_owned());
         match text.parse() {
@@ -33,6 +35,18 @@ impl RdsConfiguration {
             }
         }
     }
+    /// Until a value is stored, the parameter `borealis_binlog_retention_hours` applies.
+    pub(crate) fn load(view: &SchemaView, variables: &GlobalVariables) -> SqlResult<Self> {
+        match view.load_current(&rds_configuration_key())? {
+            Some(stored) => Ok(stored),
+            None => Self::with_binlog_retention(&variables.get("borealis_binlog_retention_hours")?),
+        }
+    }
+
+    pub(crate) fn retention_hours(&self) -> u32 {
+        self.binlog_retention_hours.unwrap_or(DEFAULT_RETENTION_HOURS)
+    }
+
     pub(crate) fn store(&self, executor: &mut DdlExecutor<'_>) -> SqlResult<()> {
         let row = encode(1, self)?;
         executor.transaction(|executor, txn| {
@@ -42,14 +56,9 @@ impl RdsConfiguration {
     }
 }
 
-/// Returns the table's rows. Until a value is stored, the parameter `borealis_binlog_retention_hours` applies.
+/// Returns the table's rows.
 pub(crate) fn rows(view: &SchemaView, context: &SessionContext) -> SqlResult<Vec<Vec<Value>>> {
-    let configuration = match view.load_current::<RdsConfiguration>(&rds_configuration_key())? {
-        Some(stored) => stored,
-        None => RdsConfiguration::with_binlog_retention(
-            &context.instance.variables.get("borealis_binlog_retention_hours")?,
-        )?,
-    };
+    let configuration = RdsConfiguration::load(view, &context.instance.variables)?;
     let hours = configuration.binlog_retention_hours.map(|hours| hours.to_string());
     let description = "binlog retention hours specifies the duration in hours before binary logs are automatically deleted.";
     Ok(vec![vec![BINLOG_RETENTION.into(), hours.into(), description.into()]])

@@ -1,5 +1,9 @@
 //! The work that sessions leave to background threads.
 
+use std::sync::atomic::AtomicBool;
+
+use node_locks::Mutex;
+
 use super::failed_ddl_cleanup::FailedDdlCleanup;
 use super::garbage_collector::GarbageCollector;
 use super::statistics::StatisticsUpdater;
@@ -11,6 +15,9 @@ pub(super) struct BackgroundTasks {
     pub(super) garbage_collector: GarbageCollector,
     pub(super) failed_ddl_cleanup: FailedDdlCleanup,
     pub(super) statistics: StatisticsUpdater,
+    /// The writer term in which this instance has last turned the binary log on or off, and which.
+    pub(super) applied_log_request: Mutex<Option<(u64, bool)>>,
+    pub(super) is_stopping: AtomicBool,
 }
 
 impl Session {

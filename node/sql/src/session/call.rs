@@ -63,11 +63,13 @@ impl StatementRunner for ProcedureRunner<'_> {
         let version = self.session.store.catalog_version();
         self.session.catalog_at_plan = version;
         let view = self.session.schema_view();
-        piece.get_or_translate(self.session.context.plan_cache_version(version), || {
-            with_translate_context(&self.session.context, &view, |ctx| {
-                translate_program_statement(program, piece, ctx)
+        piece
+            .get_or_translate(self.session.context.plan_cache_version(version), || {
+                with_translate_context(&self.session.context, &view, |ctx| {
+                    translate_program_statement(program, piece, ctx)
+                })
             })
-        })
+            .inspect(|plan| self.session.note_ddl_text(&plan.statement, &piece.text))
     }
     fn read(
         &mut self,

@@ -5,16 +5,15 @@
 
 use std::sync::Arc;
 
+use node_binlog::record_format::{encode_value, encode_zero_value};
 use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
 use node_sql_catalog::plan::ChecksumTable;
 use node_sql_catalog::storage::catalog_rows::key_after;
 use node_sql_catalog::storage::encoding::{ROW_INDEX, decode_row, index_range};
 use node_sql_catalog::storage::row_store::ReadMode;
 use node_sql_functions::Crc;
-use node_sql_types::charset::Charset;
 use node_sql_types::error::SqlResult;
-use node_sql_types::temporal::{parse_datetime, parse_time};
-use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, Value};
+use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::{ResultSink, Session};
 use crate::rows::with_txn;
@@ -87,12 +86,12 @@ fn row_checksum(table: &TableDef, row: &[Value]) -> u32 {
     };
     let mut crc = Crc::new();
     crc.update(&bits.chunks(8).map(byte).collect::<Vec<_>>());
-    table.columns.iter().zip(row).for_each(|(column, value)| crc.update(&encode_value(column, value)));
+    table.columns.iter().zip(row).for_each(|(column, value)| crc.update(&encode_column(column, value)));
     crc.sum()
 }
 
 /// Encodes a value in MySQL's in-memory format. NULL is encoded as the column's default.
-fn encode_value(column: &ColumnDef, value: &Value) -> Vec<u8> {
+fn encode_column(column: &ColumnDef, value: &Value) -> Vec<u8> {
     let default = match &column.default {
         Some(ColumnDefault::Literal(text)) if matches!(column.ty, ColumnType::Timestamp(_)) => {
             Some(text.trim_end_matches("+00:00"))
@@ -100,182 +99,9 @@ fn encode_value(column: &ColumnDef, value: &Value) -> Vec<u8> {
         Some(ColumnDefault::Literal(text)) => Some(text.as_str()),
         _ => None,
     };
-    let written = if value.is_null() { None } else { Some(value.text()) };
-    let Some(text) = written.as_deref().or(default) else { return encode_zero_value(&column.ty) };
-    let encoded = |text: &str| match column.ty.collation().map(|collation| collation.info().charset) {
-        Some(charset) => {
-            Charset::by_name(charset).map_or(text.as_bytes().to_vec(), |it| it.encode(text).into_owned())
-        }
-        None => text.as_bytes().to_vec(),
-    };
-    let raw = || match value {
-        Value::Bytes(bytes) => bytes.clone(),
-        _ => encoded(text),
-    };
-    let padded = |mut bytes: Vec<u8>, length: usize, with: u8| {
-        bytes.resize(length.max(bytes.len()), with);
-        bytes
-    };
-    match &column.ty {
-        ColumnType::Int { kind, .. } => encode_integer(text, width(*kind)),
-        ColumnType::Year => vec![text.parse::<u16>().unwrap_or(0).saturating_sub(1900) as u8],
-        ColumnType::Float { .. } => text.parse::<f32>().unwrap_or(0.0).to_le_bytes().to_vec(),
-        ColumnType::Double { .. } => text.parse::<f64>().unwrap_or(0.0).to_le_bytes().to_vec(),
-        ColumnType::Decimal { precision, scale, .. } => {
-            encode_decimal(text, usize::from(*precision), usize::from(*scale))
-        }
-        ColumnType::Date => {
-            let [year, month, day, ..] = datetime_fields(text);
-            (day + month * 32 + year * 512).to_le_bytes()[..3].to_vec()
-        }
-        ColumnType::DateTime(digits) => {
-            let [year, month, day, hour, minute, second, micros] = datetime_fields(text);
-            let date = (year * 13 + month) << 5 | day;
-            let packed = date << 17 | hour << 12 | minute << 6 | second;
-            append_fractional_seconds(&(packed + (1 << 39)).to_be_bytes()[3..], micros, *digits)
-        }
-        ColumnType::Timestamp(digits) => {
-            let unix_time = parse_datetime(text).map_or(0, |unix_time| unix_time.to_micros());
-            let seconds = u32::try_from(unix_time.div_euclid(1_000_000)).unwrap_or(0);
-            append_fractional_seconds(
-                &seconds.to_be_bytes(),
-                unix_time.rem_euclid(1_000_000).unsigned_abs(),
-                *digits,
-            )
-        }
-        ColumnType::Time(digits) => encode_time(parse_time(text).unwrap_or(0), *digits),
-        ColumnType::Enum { labels, .. } => {
-            let position = labels.iter().position(|label| label == text).map_or(0, |position| position + 1);
-            position.to_le_bytes()[..if labels.len() < 256 { 1 } else { 2 }].to_vec()
-        }
-        ColumnType::Set { labels, .. } => {
-            let chosen = |(position, label): (usize, &String)| {
-                u64::from(text.split(',').any(|one| one == label)) << position
-            };
-            let bits: u64 = labels.iter().enumerate().map(chosen).sum();
-            bits.to_le_bytes()[..byte_width_of_set_type(labels.len())].to_vec()
-        }
-        ColumnType::Char { length, collation } => {
-            padded(encoded(text), *length as usize * collation.max_char_bytes() as usize, b' ')
-        }
-        ColumnType::Binary(length) => padded(raw(), *length as usize, 0),
-        ColumnType::Bit(bits) => {
-            let bytes = text.parse::<u64>().unwrap_or(0).to_be_bytes();
-            bytes[8 - usize::from(*bits).div_ceil(8)..].to_vec()
-        }
-        _ => raw(),
-    }
-}
-
-fn encode_zero_value(ty: &ColumnType) -> Vec<u8> {
-    match ty {
-        ColumnType::Int { kind, .. } => vec![0; width(*kind)],
-        ColumnType::Year => vec![0],
-        ColumnType::Float { .. } => vec![0; 4],
-        ColumnType::Double { .. } => vec![0; 8],
-        ColumnType::Decimal { precision, scale, .. } => {
-            encode_decimal("0", usize::from(*precision), usize::from(*scale))
-        }
-        ColumnType::Date => vec![0; 3],
-        ColumnType::DateTime(digits) => append_fractional_seconds(&[0x80, 0, 0, 0, 0], 0, *digits),
-        ColumnType::Timestamp(digits) => append_fractional_seconds(&[0; 4], 0, *digits),
-        ColumnType::Time(digits) => encode_time(0, *digits),
-        ColumnType::Enum { labels, .. } => vec![0; if labels.len() < 256 { 1 } else { 2 }],
-        ColumnType::Set { labels, .. } => vec![0; byte_width_of_set_type(labels.len())],
-        ColumnType::Char { length, collation } => {
-            vec![b' '; *length as usize * collation.max_char_bytes() as usize]
-        }
-        ColumnType::Binary(length) => vec![0; *length as usize],
-        ColumnType::Bit(bits) => vec![0; usize::from(*bits).div_ceil(8)],
-        _ => Vec::new(),
-    }
-}
-
-fn width(kind: IntKind) -> usize {
-    match kind {
-        IntKind::Tiny => 1,
-        IntKind::Small => 2,
-        IntKind::Medium => 3,
-        IntKind::Int => 4,
-        IntKind::Big => 8,
-    }
-}
-
-fn byte_width_of_set_type(labels: usize) -> usize {
-    let bytes = labels.div_ceil(8);
-    if bytes > 4 { 8 } else { bytes }
-}
-
-fn encode_integer(text: &str, width: usize) -> Vec<u8> {
-    text.parse::<i128>().unwrap_or(0).to_le_bytes()[..width].to_vec()
-}
-
-/// Splits a datetime into year, month, day, hour, minute, second and microseconds. Missing parts are 0.
-fn datetime_fields(text: &str) -> [u64; 7] {
-    let mut all = [0; 7];
-    for (position, digits) in text.split(|letter: char| !letter.is_ascii_digit()).take(7).enumerate() {
-        let digits = if position == 6 { format!("{digits:0<6}") } else { digits.to_owned() };
-        all[position] = digits.parse().unwrap_or(0);
-    }
-    all
-}
-
-/// Appends fractional seconds, using one byte per two digits.
-fn append_fractional_seconds(whole: &[u8], micros: u64, digits: u8) -> Vec<u8> {
-    let bytes = usize::from(digits).div_ceil(2);
-    let part = micros / 10_u64.pow(6 - 2 * bytes as u32);
-    [whole, &part.to_be_bytes()[8 - bytes..]].concat()
-}
-
-/// Encodes a TIME given in microseconds, as a signed offset from the middle of the range.
-fn encode_time(micros: i64, digits: u8) -> Vec<u8> {
-    let bytes = usize::from(digits).div_ceil(2);
-    let (seconds, part) = (micros.unsigned_abs() / 1_000_000, micros.unsigned_abs() % 1_000_000);
-    let packed = ((seconds / 3600) << 12) | ((seconds / 60 % 60) << 6) | (seconds % 60);
-    let whole = ((packed << (8 * bytes)) | (part / 10_u64.pow(6 - 2 * bytes as u32))) as i64;
-    let middle = 1_i64 << (23 + 8 * bytes);
-    (middle + if micros < 0 { -whole } else { whole }).to_be_bytes()[5 - bytes..].to_vec()
-}
-
-/// Encodes a DECIMAL: four bytes per nine digits, fewer for the remainder. The first bit is set for
-/// non-negative numbers.
-fn encode_decimal(text: &str, precision: usize, scale: usize) -> Vec<u8> {
-    const BYTES: [usize; 10] = [0, 1, 1, 2, 2, 3, 3, 4, 4, 4];
-    let (negative, digits) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
-    let (whole, part) = digits.split_once('.').unwrap_or((digits, ""));
-    let (whole, part) = (format!("{whole:0>0$}", precision - scale), format!("{part:0<scale$}"));
-    let whole = &whole[whole.len().saturating_sub(precision - scale)..];
-    let mut bytes = Vec::new();
-    let mut push = |digits: &str| {
-        let number = digits.parse::<u32>().unwrap_or(0).to_be_bytes();
-        bytes.extend_from_slice(&number[4 - BYTES[digits.len()]..]);
-    };
-    let (first, rest) = whole.split_at(whole.len() % 9);
-    push(first);
-    let nines = |digits: &str| {
-        (0..digits.len()).step_by(9).map(|at| at..(at + 9).min(digits.len())).collect::<Vec<_>>()
-    };
-    nines(rest).into_iter().for_each(|range| push(&rest[range]));
-    nines(&part[..scale]).into_iter().for_each(|range| push(&part[range]));
-    if let Some(first) = bytes.first_mut() {
-        *first ^= 0x80;
-    }
-    if negative {
-        bytes.iter_mut().for_each(|byte| *byte = !*byte);
-    }
-    bytes
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn values_are_encoded_like_innodb() {
-        assert_eq!(encode_decimal("-12.50", 12, 2), [0x7f, 0xff, 0xff, 0xff, 0xf3, 0xcd]);
-        assert_eq!(encode_decimal("0", 12, 2), [0x80, 0, 0, 0, 0, 0]);
-        assert_eq!(encode_time(0, 2), [0x80, 0, 0, 0]);
-        assert_eq!(encode_time(-1_000_000, 0), [0x7f, 0xff, 0xff]);
-        assert_eq!(datetime_fields("2024-02-29 12:00:01.5"), [2024, 2, 29, 12, 0, 1, 500_000]);
+    match (value, default) {
+        (Value::Null, None) => encode_zero_value(&column.ty),
+        (Value::Null, Some(default)) => encode_value(&column.ty, &default.into()),
+        _ => encode_value(&column.ty, value),
     }
 }

@@ -54,8 +54,10 @@ impl Session {
         allows_reads: bool,
     ) -> SqlResult<Option<(MetadataLockSet, ClusterTableLock)>> {
         let instance = &self.context.instance;
+        // A logged change conflicts with concurrent writes, so it must stop them to make progress.
+        let waits = instance.variables.has_cluster_row_locks() || instance.variables.is_binary_log_open();
         // Under LOCK TABLES, the session already has its tables locked on all instances.
-        let is_needed = instance.variables.has_cluster_row_locks() && !self.explicit_locks.has_table_locks();
+        let is_needed = waits && !self.explicit_locks.has_table_locks();
         let Some(cluster) = instance.cluster_locks.get().filter(|_| is_needed) else { return Ok(None) };
         let targets = list_targets()?;
         if targets.is_empty() {

@@ -9,12 +9,12 @@ use std::sync::Arc;
 use node_sql_catalog::catalog::{Catalog, TableDef, TableState};
 use node_sql_catalog::context::InstanceState;
 use node_sql_catalog::plan::{CreateTableSelect, Insert, InsertSource, Statement, TableName};
-use node_sql_catalog::storage::catalog_rows::pending_ddl_key;
+use node_sql_catalog::storage::catalog_rows::{pending_ddl_key, write_table};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
+use crate::binary_log::LoggedDdl;
 use crate::connection::BindValues;
-use crate::ddl::write_table;
 use crate::dml::DmlResult;
 
 /// Makes a table that CREATE TABLE ... SELECT is still filling visible to this instance's sessions, until the
@@ -37,17 +37,19 @@ impl Session {
         CreateTableSelectGuard { instance, name }
     }
 
-    /// Inserts the selected rows into the new table. The table is dropped if that fails.
+    /// Inserts the selected rows into the new table. The table is dropped if that fails. `logged` is `None` for a
+    /// temporary table.
     pub(super) fn populate_table(
         &mut self,
         table: &TableDef,
         select: &CreateTableSelect,
-        temporary: bool,
+        logged: Option<LoggedDdl>,
         values: BindValues<'_>,
     ) -> SqlResult<DmlResult> {
         let (database, name) = (table.database.clone(), table.name.clone());
         self.catalog_at_plan = self.store.catalog_version();
-        let view = if temporary { self.schema_view() } else { self.schema_view().without_temporary_tables() };
+        let view =
+            if logged.is_none() { self.schema_view() } else { self.schema_view().without_temporary_tables() };
         let created = view.table(&database, &name)?;
         let created = created.ok_or_else(|| SqlError::no_such_table(&database, &name))?;
         let insert = Statement::Insert(Insert {
@@ -58,17 +60,17 @@ impl Session {
             on_duplicate: None,
             write_filter: None,
         });
-        if temporary {
+        let Some(logged) = logged else {
             let filled = self.execute_dml(&insert, values);
             if filled.is_err() {
                 self.drop_temporary_tables(&[TableName { database, table: name }], true, true)?;
             }
             return filled;
-        }
+        };
         // One transaction inserts the rows and makes the table visible.
         self.start_transaction(Some(false));
         let filled = self.execute_dml(&insert, values).and_then(|changed| {
-            self.publish_filled_table(&created)?;
+            self.publish_filled_table(&created, &logged)?;
             self.commit()?;
             Ok(changed)
         });
@@ -79,17 +81,16 @@ impl Session {
         filled
     }
 
-    fn publish_filled_table(&self, table: &TableDef) -> SqlResult<()> {
+    fn publish_filled_table(&self, table: &TableDef, logged: &LoggedDdl) -> SqlResult<()> {
         let mut slot = self.slot.lock();
         let txn = slot.txn.as_mut().ok_or_else(|| SqlError::internal("no open transaction"))?;
         txn.delete(pending_ddl_key(table.id))?;
-        match table.state {
-            TableState::Unfilled => {
-                let published =
-                    TableDef { state: TableState::Public, version: table.version + 1, ..table.clone() };
-                write_table(&mut **txn, &published)
-            }
-            TableState::Public | TableState::ReadOnly => Ok(()),
+        if table.state == TableState::Unfilled {
+            write_table(
+                &mut **txn,
+                &TableDef { state: TableState::Public, version: table.version + 1, ..table.clone() },
+            )?;
         }
+        logged.log(&mut **txn, &self.context)
     }
 }

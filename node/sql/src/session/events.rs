@@ -117,7 +117,12 @@ impl Session {
     }
 
     /// Evaluates a time expression to seconds since the Unix epoch.
-    fn evaluate_time(&mut self, clause: &str, value: &Query, values: BindValues<'_>) -> SqlResult<i64> {
+    pub(super) fn evaluate_time(
+        &mut self,
+        clause: &str,
+        value: &Query,
+        values: BindValues<'_>,
+    ) -> SqlResult<i64> {
         let text = self.query_scalar(value, values)?.display().unwrap_or_else(|| "NULL".to_owned());
         let Some(local) = parse_datetime(&text) else {
             return Err(SqlError::new(1525, format!("Incorrect {clause} value: '{text}'")));

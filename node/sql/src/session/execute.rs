@@ -142,8 +142,9 @@ impl Session {
                 return self.execute_handler_read(run_query, sink);
             }
             Statement::Handler(handler) => self.open_or_close_handler(handler)?,
-            Statement::Flush { clears_login_cache: logins, .. } => {
+            Statement::Flush { clears_login_cache: logins, binary_log, .. } => {
                 self.commit()?;
+                binary_log.iter().try_for_each(|change| self.change_binary_log(change, values))?;
                 if *logins {
                     self.context.instance.login_cache.clear();
                     self.context.instance.usage.reset();
@@ -202,8 +203,11 @@ impl Session {
         if let Some(configuration) = changed {
             let _writing = self.acquire_global_write_lock()?;
             self.with_ddl_executor(|executor| configuration.store(executor))?;
-            let text = "'binlog retention hours' is stored but has no effect, because there is no binary log";
-            self.context.session.lock().warn(WarningLevel::Warning, NO_EFFECT_WARNING, text);
+            if !self.context.instance.variables.requests_binary_log() {
+                let text =
+                    "'binlog retention hours' is stored but has no effect, because the binary log is off";
+                self.context.session.lock().warn(WarningLevel::Warning, NO_EFFECT_WARNING, text);
+            }
         }
         self.complete_dml(DmlResult { affected, ..DmlResult::default() }, sink)
     }
@@ -434,6 +438,16 @@ impl Session {
     }
 
     fn show(&mut self, show: &Show, sink: &mut dyn ResultSink) -> SqlResult<()> {
+        if let Show::BinaryLog(request) = show {
+            // An error must precede the columns, as some clients expect none after them.
+            let mut columns = Some(crate::show::columns(show));
+            self.show_binary_log(request, &mut |row| {
+                columns.take().iter().try_for_each(|columns| sink.columns(columns))?;
+                sink.row(row)
+            })?;
+            columns.iter().try_for_each(|columns| sink.columns(columns))?;
+            return sink.done(&self.completion());
+        }
         if let Show::Maintenance { analyzed, .. } = show {
             analyzed.iter().try_for_each(|table| self.store_statistics(*table))?;
         }

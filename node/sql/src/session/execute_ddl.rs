@@ -5,11 +5,14 @@ use std::cell::RefCell;
 use node_sql_catalog::accounts::{Grant, GrantLevel, Privileges};
 use node_sql_catalog::catalog::Routine;
 use node_sql_catalog::context::WarningLevel;
+use node_sql_catalog::plan::Statement;
 use node_sql_catalog::plan::{AccountChange, AlterAction, Ddl, TableName};
 use node_sql_catalog::storage::row_store::TxnOptions;
 use node_sql_types::error::{SqlError, SqlResult};
 
+use super::locks::ddl_targets;
 use super::{ResultSink, Session};
+use crate::binary_log::LoggedDdl;
 use crate::connection::BindValues;
 use crate::ddl::DdlExecutor;
 use crate::dml::DmlResult;
@@ -64,6 +67,10 @@ impl Session {
             }
             _ => None,
         };
+        let is_permanent = !temporary && (stored.is_none() || matches!(ddl, Ddl::CreateTableLike { .. }));
+        let text = std::mem::take(&mut self.ddl_text);
+        let mut logged =
+            is_permanent.then(|| LoggedDdl { ddl: ddl.clone(), text, targets: ddl_targets(ddl) });
         let (affected, created) = match ddl {
             Ddl::CreateTable { table, if_not_exists, .. } if temporary => {
                 let name = TableName { database: table.database.clone(), table: table.name.clone() };
@@ -74,6 +81,9 @@ impl Session {
             }
             _ if is_local => (self.run_local_ddl(ddl, None)?, true),
             _ => self.with_ddl_executor(|executor| {
+                // CREATE TABLE ... SELECT takes effect with its rows.
+                executor.logged =
+                    logged.take_if(|_| !matches!(ddl, Ddl::CreateTable { select: Some(_), .. }));
                 let affected = executor.run(ddl)?;
                 Ok((affected, executor.notes.is_empty()))
             })?,
@@ -81,7 +91,7 @@ impl Session {
         if let Ddl::CreateTable { table, select: Some(select), .. } = ddl
             && created
         {
-            let changed = self.populate_table(table, select, temporary, values)?;
+            let changed = self.populate_table(table, select, logged, values)?;
             return self.complete_dml(changed, sink);
         }
         if let Ddl::CreateRoutine { routine, .. } = ddl {
@@ -103,6 +113,12 @@ impl Session {
             _ => String::new(),
         };
         self.complete_dml(DmlResult { affected, info, ..DmlResult::default() }, sink)
+    }
+
+    pub(super) fn note_ddl_text(&mut self, statement: &Statement, text: &str) {
+        if matches!(statement, Statement::Ddl(_) | Statement::Event(_)) {
+            text.clone_into(&mut self.ddl_text);
+        }
     }
 
     /// Grants a routine's creator the privileges to execute, alter and drop it.
@@ -150,6 +166,7 @@ impl Session {
             is_local: false,
             has_garbage: false,
             changing_tables: Vec::new(),
+            logged: None,
         };
         let result = body(&mut executor);
         if !executor.changing_tables.is_empty() {

@@ -522,7 +522,7 @@ pub(super) fn statement_tables(statement: &Statement) -> Vec<(Arc<TableDef>, boo
 }
 
 /// Returns the tables and views whose definitions a DDL statement changes.
-fn ddl_targets(ddl: &Ddl) -> Vec<TableName> {
+pub(super) fn ddl_targets(ddl: &Ddl) -> Vec<TableName> {
     let named = |table: &TableDef| TableName { database: table.database.clone(), table: table.name.clone() };
     match ddl {
         Ddl::CreateTable { table, .. } | Ddl::CreateView { view: table, .. } => vec![named(table)],

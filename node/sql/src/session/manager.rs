@@ -36,6 +36,7 @@ pub struct SessionManager {
 impl SessionManager {
     /// Creates a session manager for a row store.
     pub fn new(store: Arc<dyn RowStore>, instance: Arc<InstanceState>) -> Self {
+        instance.store.get_or_init(|| store.clone());
         let schema = Arc::new(SchemaCache::new(store.clone(), instance.clone()));
         let incarnation = RandomState::new().build_hasher().finish();
         Self { store, instance, schema, incarnation, background: Arc::default() }
@@ -159,6 +160,7 @@ impl SessionManager {
             catalog_at_plan: 0,
             is_caught_up: false,
             plans: PlanCache::default(),
+            ddl_text: String::new(),
             prepared: HashMap::new(),
             named: HashMap::new(),
             open_handlers: HashMap::new(),

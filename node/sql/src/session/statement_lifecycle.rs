@@ -152,6 +152,7 @@ impl Session {
             return self.forward(sql, values, sink);
         }
         self.load_fault_rules(sql, &plan)?;
+        self.note_ddl_text(&plan.translated.statement, sql);
         let converter = {
             let variables = &self.context.session.lock().variables;
             ParameterConverter { zone: variables.zone(), charset: variables.charsets().0 }

@@ -49,6 +49,13 @@ modes! {
 }
 
 impl SqlMode {
+    /// Returns MySQL's bit mask, which has gaps where modes were removed.
+    pub fn mysql_bits(self) -> u64 {
+        const POSITIONS: [u8; 21] =
+            [0, 1, 2, 3, 5, 6, 7, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 29, 30, 31, 32];
+        (0..).zip(POSITIONS).map(|(own, position)| u64::from(self.0 >> own & 1) << position).sum()
+    }
+
     /// The modes that `ANSI` turns on.
     const IMPLIED_BY_ANSI: Self = Self::REAL_AS_FLOAT
         .union(Self::PIPES_AS_CONCAT)

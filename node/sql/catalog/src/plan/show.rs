@@ -66,6 +66,7 @@ pub enum Show {
     /// HELP, with its search string.
     Help(String),
     Profiles,
+    BinaryLog(super::ShowBinaryLog),
     /// A SHOW statement that always returns no rows. Holds the result's column names, separated by spaces,
     /// and the privileges that allow the statement (any one is enough).
     Empty(&'static str, Privileges),

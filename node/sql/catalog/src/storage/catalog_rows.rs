@@ -30,6 +30,7 @@ const KIND_RDS_CONFIGURATION: u8 = 20;
 const KIND_VOLUME_SETTINGS: u8 = 21;
 const KIND_FAULT_RULES: u8 = 22;
 // Kind 23 is `node_core::dead_ranges::MARKER_PREFIX`.
+const KIND_BINARY_LOG: u8 = 24;
 
 const SCAN_BATCH_ROWS: usize = 200;
 
@@ -124,6 +125,11 @@ pub fn accounts_range() -> KeyRange {
 /// Returns the key of the row that requests a simulated replica failure.
 pub fn replica_fault_key() -> Key {
     catalog_key(KIND_FAULT, &[])
+}
+
+/// Returns the key of the [`crate::binary_log::LogSwitch`].
+pub fn binary_log_key() -> Key {
+    catalog_key(KIND_BINARY_LOG, &[])
 }
 
 pub fn fault_rules_key() -> Key {
@@ -253,6 +259,13 @@ pub fn decode<T: for<'a> Deserialize<'a>>(bytes: &[u8]) -> SqlResult<T> {
 /// Returns the version stamp of a table definition, which changes whenever the definition does.
 pub fn table_version_stamp(table: &TableDef) -> u64 {
     (u64::from(table.id) << 32) | (table.version & 0xffff_ffff)
+}
+
+pub fn write_table(txn: &mut dyn StoreTxn, table: &TableDef) -> SqlResult<()> {
+    Ok(txn.put(
+        definition_key(table),
+        encode_with_format(table.format_version(), table_version_stamp(table), table)?,
+    )?)
 }
 
 /// Returns whether a catalog value holds this version of the table definition.

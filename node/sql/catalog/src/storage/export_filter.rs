@@ -10,6 +10,7 @@ use bytes::Bytes;
 use node_core::dead_ranges::{DeadRanges, MARKER_PREFIX};
 use node_sql_types::error::SqlResult;
 
+use crate::binary_log::LOG_TABLE;
 use crate::catalog::TableDef;
 use crate::storage::catalog_rows::{
     KeysPendingDeletion, all_tables_range, decode, forwarding_endpoint_key, pending_deletions_range,
@@ -38,6 +39,10 @@ impl DroppedDataFilter {
         let &[a, b, c, d, e, ref rest @ ..] = key else { return Ok(Some(value)) };
         self.dead.add(key);
         if key.starts_with(&MARKER_PREFIX) || self.dead.contains(key) {
+            return Ok(None);
+        }
+        // The binary log has deleted rows too, and a restored cluster starts a new one.
+        if key.starts_with(&LOG_TABLE.to_be_bytes()) {
             return Ok(None);
         }
         let id = u32::from_be_bytes([a, b, c, d]);

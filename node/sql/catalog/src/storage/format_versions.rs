@@ -6,7 +6,7 @@
 //! | 2 | tables that are still being populated ([`UNFILLED_TABLES`]) |
 //! | 3 | types and collations unknown to earlier releases ([`EXTENDED_TYPES`]) |
 //! | 4 | reserved ranges of AUTO_INCREMENT values ([`ID_RESERVATIONS`]), [`CLUSTER_LOCKS`], [`TOKENIZER_OPTIONS`] and [`ARRAY_INDEX_ENTRIES`] |
-//! | 5 | indexes with [`UNICODE_WEIGHTS`], [`FAULT_RULES`], [`COMPUTED_COLUMNS`] and [`DEAD_RANGES`] |
+//! | 5 | indexes with [`UNICODE_WEIGHTS`], [`FAULT_RULES`], [`COMPUTED_COLUMNS`], [`DEAD_RANGES`] and the [`BINARY_LOG`] |
 //!
 //! A catalog row records the lowest version that can represent it, except that version 1 is implicit
 //! ([`crate::storage::catalog_rows::encode_with_format`]). An instance that reads an unsupported version fails without
@@ -46,6 +46,8 @@ pub const FAULT_RULES: u8 = 5;
 pub const DEAD_RANGES: u8 = 5;
 /// The format version that adds [`crate::catalog::ColumnDef::is_computed_on_read`].
 pub const COMPUTED_COLUMNS: u8 = 5;
+/// The format version that adds [`crate::binary_log`].
+pub const BINARY_LOG: u8 = 5;
 /// The highest format version that this build can read.
 pub const MAX_SUPPORTED: u8 = UNICODE_WEIGHTS;
 

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use node_binlog::{Change, Origin};
 use node_sql_types::error::{ErrorTransactionEffect, SqlError};
 
 use crate::plan::IsolationLevel;
@@ -540,6 +541,9 @@ pub trait StoreTxn: Send {
     /// writes anything, it also rewrites this row unchanged, so that only one of two concurrent transactions
     /// that locked the row can commit.
     fn intend_write(&mut self, _key: &Key) {}
+    /// Records a change for the binary log. It commits and rolls back with the preceding write.
+    fn log(&mut self, origin: Origin, change: &Change<'_>) -> Result<(), StoreError>;
+
     /// Returns whether the transaction has written or deleted a key.
     fn has_written(&self, key: &Key) -> bool;
     fn has_written_table(&self, table: u32) -> bool;

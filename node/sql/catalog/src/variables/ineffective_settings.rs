@@ -95,6 +95,11 @@ impl GlobalVariables {
                 Some(reverted("the value 2 needs a case-insensitive file system"))
             }
             VariableAssignmentEffect::AtStartup | VariableAssignmentEffect::PermissionOnly => None,
+            VariableAssignmentEffect::StoredOnly
+                if name.starts_with("binlog_") && self.is_binary_log_open() =>
+            {
+                Some(reverted(NOT_IMPLEMENTED))
+            }
             VariableAssignmentEffect::StoredOnly => {
                 Some(IneffectiveSetting::stored(variable, NO_SUCH_COMPONENT, value))
             }
@@ -165,18 +170,23 @@ impl GlobalVariables {
     /// InnoDB or configures the binary log accepts any value.
     pub fn set_parameter(&self, name: &str, value: Option<&str>) -> SqlResult<()> {
         let variable = parameter_definition(name)?;
+        if self.set_log_parameter(name, variable.name, value) {
+            return Ok(());
+        }
         let default = self.default_value(variable)?;
         let parsed = value.map_or_else(|| Ok(default.clone()), |text| parse_parameter(name, variable, text));
-        // Server options have more forms than variables, such as `log_bin=NAME` and `binlog_format=OFF`.
+        // Server options have more forms than variables.
         let is_cache_size = variable.name == "innodb_buffer_pool_size";
-        let is_unparsed = parsed.is_err() && (is_cache_size || configures_missing_component(variable));
+        let is_unparsed = parsed.is_err() && (is_cache_size || tolerates_invalid_value(variable));
         let value = if is_unparsed { default.clone() } else { parsed? };
         let no_effect = match variable.scopes {
             // RDS parameter groups give this size as a formula.
             _ if is_unparsed && is_cache_size => {
                 Some(IneffectiveSetting::reverted(variable, "its value is not a size in bytes", default))
             }
-            _ if is_unparsed => Some(IneffectiveSetting::reverted(variable, NO_SUCH_COMPONENT, default)),
+            _ if is_unparsed => {
+                Some(IneffectiveSetting::reverted(variable, "its value is not valid", default))
+            }
             VariableScopes::Session if value != default => {
                 Some(IneffectiveSetting::reverted(variable, "only a session can set it", default))
             }
@@ -238,11 +248,12 @@ fn parse_parameter(name: &str, variable: &VariableDef, text: &str) -> SqlResult<
     Ok(if is_negated { Value::from(value == Value::Int(0)) } else { value })
 }
 
-/// Returns whether a variable has no effect because it belongs to InnoDB's internals or to the binary log.
-fn configures_missing_component(variable: &VariableDef) -> bool {
+/// Returns whether an invalid value of a parameter is only reported: for InnoDB's internals and the binary log.
+fn tolerates_invalid_value(variable: &VariableDef) -> bool {
     let name = variable.name;
-    !matches!(variable.effect, VariableAssignmentEffect::Applied | VariableAssignmentEffect::AtStartup)
-        && (name.starts_with("innodb_") || BINARY_LOG_NAME_PARTS.iter().any(|part| name.contains(part)))
+    let has_effect =
+        matches!(variable.effect, VariableAssignmentEffect::Applied | VariableAssignmentEffect::AtStartup);
+    !has_effect && name.starts_with("innodb_") || BINARY_LOG_NAME_PARTS.iter().any(|part| name.contains(part))
 }
 
 /// Reports unsupported modes in a `sql_mode` value. The remaining modes still take effect.

@@ -154,8 +154,8 @@ const MISC_FUNCTIONS: &[SpecialCaseFunction] = &[
 
 /// MySQL functions that are not implemented. Unimplemented spatial functions are not listed, because they are
 /// recognized by the prefixes `st_` and `mbr`.
-const UNSUPPORTED_FUNCTIONS: &str = "distance gtid_subset gtid_subtract \
-    json_storage_free master_pos_wait source_pos_wait validate_password_strength wait_for_executed_gtid_set";
+const UNSUPPORTED_FUNCTIONS: &str =
+    "distance json_storage_free master_pos_wait source_pos_wait validate_password_strength";
 
 /// Aurora's functions that call other AWS services. They also fail with error 1235.
 const AWS_SERVICE_FUNCTIONS: &[&str] = &[

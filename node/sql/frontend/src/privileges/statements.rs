@@ -7,6 +7,7 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use node_sql_catalog::accounts::{AccountName, Privileges};
+use node_sql_catalog::plan::ShowBinaryLog;
 use node_sql_catalog::plan::{
     AlterAction, Ddl, EventSpec, HandlerStatement, LockStatement, PartitionChange, SetItem, Show, Statement,
     TableName, Transaction,
@@ -60,6 +61,8 @@ impl Binder<'_> {
             // For KILL, the session checks who owns the target connection, once the connection ID has been
             // evaluated.
             Ast::Kill { .. } => Ok(()),
+            // Checked like FLUSH, once the time has been evaluated.
+            Ast::PurgeLogsBefore(_) => Ok(()),
             // Only the binder can tell system variables from local variables; see `authorize_resolved`.
             Ast::Set(_) => Ok(()),
             // A plan that the parser built directly is checked by `authorize_parser_built_plan`.
@@ -333,9 +336,6 @@ impl Binder<'_> {
                     Some(_) | None => Ok(()),
                 }
             }),
-            ShowKind::BinaryLogs => {
-                principal.require_global(Privileges::SUPER.union(Privileges::REPLICATION_CLIENT))
-            }
             // The privileges for these SHOW statements are checked by `authorize_show`.
             ShowKind::Computed(_) => Ok(()),
             ShowKind::Query(..) => Ok(()),
@@ -387,6 +387,12 @@ impl Binder<'_> {
             }
             Show::Grants { .. } | Show::CreateUser { .. } => Ok(()),
             Show::InnodbStatus => principal.require_global(Privileges::PROCESS),
+            Show::BinaryLog(ShowBinaryLog::Events { .. }) => {
+                principal.require_global(Privileges::REPLICATION_SLAVE)
+            }
+            Show::BinaryLog(_) => {
+                principal.require_global(Privileges::SUPER.union(Privileges::REPLICATION_CLIENT))
+            }
             Show::Empty(_, any) => principal.require_global(*any),
             // These SHOW statements need no privilege, because they show only the session's own state or
             // public information about the server.

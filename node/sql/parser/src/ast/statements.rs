@@ -170,7 +170,6 @@ pub enum ShowKind {
     Index(QualifiedName),
     /// SHOW CREATE TABLE, or SHOW CREATE VIEW if the flag is true.
     CreateTable(QualifiedName, bool),
-    BinaryLogs,
     /// A SHOW statement that is rewritten as a query about one database. The fields are the database, the SQL
     /// text with `?` in place of the database name, the column that LIKE filters, and the privileges required
     /// on the database.
@@ -292,6 +291,7 @@ pub enum Statement {
         connection: bool,
         id: Expr,
     },
+    PurgeLogsBefore(Expr),
     AlterTable(QualifiedName, Vec<AlterItem>),
     /// CREATE INDEX and DROP INDEX.
     ChangeIndex(QualifiedName, AlterItem),

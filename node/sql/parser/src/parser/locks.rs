@@ -1,6 +1,7 @@
 //! Parsing of LOCK, UNLOCK, FLUSH, RESET and PURGE.
 
 use node_sql_catalog::accounts::Privileges;
+use node_sql_catalog::plan::BinaryLogChange;
 use node_sql_catalog::plan::{self, LockStatement, LockedTable, TableName};
 use node_sql_types::error::{SqlError, SqlResult};
 
@@ -46,8 +47,11 @@ impl Parser<'_> {
         if self.skip_any_keyword(&["TABLE", "TABLES"]).is_some() {
             return self.parse_flush_tables();
         }
-        let (mut required, mut logins) = (Vec::new(), false);
+        let (mut required, mut logins, mut binary_log) = (Vec::new(), false, None);
         self.parse_list(|p| {
+            if p.is_any_keyword(&["BINARY", "LOGS"]) {
+                binary_log = Some(BinaryLogChange::Rotate);
+            }
             let is_log_type =
                 p.skip_any_keyword(&["BINARY", "ENGINE", "ERROR", "GENERAL", "RELAY", "SLOW"]).is_some();
             let all = ["PRIVILEGES", "LOGS", "HOSTS", "STATUS", "USER_RESOURCES", "OPTIMIZER_COSTS"];
@@ -63,7 +67,8 @@ impl Parser<'_> {
             });
             Ok(())
         })?;
-        Ok(plan::Statement::Flush { required_privileges: required, clears_login_cache: logins }.into())
+        Ok(plan::Statement::Flush { required_privileges: required, clears_login_cache: logins, binary_log }
+            .into())
     }
 
     fn parse_flush_tables(&mut self) -> SqlResult<Statement> {
@@ -74,9 +79,12 @@ impl Parser<'_> {
             return Err(SqlError::unsupported("FLUSH TABLES … FOR EXPORT"));
         }
         if !self.skip_word("WITH READ LOCK") {
-            return Ok(
-                plan::Statement::Flush { required_privileges: required, clears_login_cache: false }.into()
-            );
+            return Ok(plan::Statement::Flush {
+                required_privileges: required,
+                clears_login_cache: false,
+                binary_log: None,
+            }
+            .into());
         }
         let locked = |table: TableName| LockedTable { alias: table.table.clone(), table, write: false };
         let lock = match tables.is_empty() {
@@ -86,26 +94,36 @@ impl Parser<'_> {
         Ok(Statement::Restricted { required, statement: Box::new(plan::Statement::Locking(lock).into()) })
     }
 
-    /// Parses the rest of RESET or PURGE. Both have no effect, because there is no binary log, replication or
-    /// persisted variable.
+    /// Parses the rest of RESET or PURGE. There is no inbound replication or persisted variable to reset.
     pub(super) fn parse_reset_or_purge(&mut self, word: &str) -> SqlResult<Statement> {
-        let required = if word == "PURGE" {
+        if word == "PURGE" {
             self.expect_any_keyword(&["BINARY", "MASTER"])?;
-            match self.parse_after_keyword("LOGS", |p| p.expect_any_keyword(&["TO", "BEFORE"]))? {
-                "TO" => _ = self.parse_string()?,
-                _ => _ = self.parse_expr()?,
-            }
-            vec![Privileges::SUPER.union(Privileges::BINLOG_ADMIN)]
-        } else if self.skip_word("PERSIST") {
+            return Ok(
+                match self.parse_after_keyword("LOGS", |p| p.expect_any_keyword(&["TO", "BEFORE"]))? {
+                    "TO" => BinaryLogChange::PurgeTo(self.parse_string()?).into_purge().into(),
+                    _ => Statement::PurgeLogsBefore(self.parse_expr()?),
+                },
+            );
+        }
+        let binary_log = self.is_any_keyword(&["MASTER", "BINARY"]).then_some(BinaryLogChange::Reset);
+        let required = if self.skip_word("PERSIST") {
             let if_exists = self.skip_word("IF EXISTS");
             if let Some(name) = self.try_identifier().filter(|_| !if_exists) {
                 return Err(SqlError::var_does_not_exist(&name));
             }
             Vec::new()
         } else {
-            self.expect_any_keyword(&["MASTER", "REPLICA ALL", "REPLICA", "SLAVE ALL", "SLAVE"])?;
+            self.expect_any_keyword(&[
+                "BINARY LOGS AND GTIDS",
+                "MASTER",
+                "REPLICA ALL",
+                "REPLICA",
+                "SLAVE ALL",
+                "SLAVE",
+            ])?;
             vec![Privileges::RELOAD]
         };
-        Ok(plan::Statement::Flush { required_privileges: required, clears_login_cache: false }.into())
+        Ok(plan::Statement::Flush { required_privileges: required, clears_login_cache: false, binary_log }
+            .into())
     }
 }

@@ -2,6 +2,7 @@
 
 use node_sql_catalog::accounts::{AccountName, Privileges};
 use node_sql_catalog::plan::Show;
+use node_sql_catalog::plan::ShowBinaryLog;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::literals::quote_string;
 
@@ -18,8 +19,7 @@ const PLUGINS: &str = "SELECT PLUGIN_NAME AS Name, PLUGIN_STATUS AS Status, PLUG
 const PROCESSES: &str = "SELECT ID AS Id, USER AS `User`, HOST AS Host, DB AS db, COMMAND AS Command, TIME AS `Time`, STATE AS State, ? AS Info FROM information_schema.processlist ORDER BY ID";
 /// The query for SHOW PROCEDURE STATUS and SHOW FUNCTION STATUS. `?` is replaced by the routine type.
 const ROUTINES: &str = "SELECT ROUTINE_SCHEMA AS `Db`, ROUTINE_NAME AS `Name`, ROUTINE_TYPE AS `Type`, DEFINER AS `Definer`, LAST_ALTERED AS `Modified`, CREATED AS `Created`, SECURITY_TYPE AS `Security_type`, ROUTINE_COMMENT AS `Comment`, CHARACTER_SET_CLIENT AS character_set_client, COLLATION_CONNECTION AS collation_connection, DATABASE_COLLATION AS `Database Collation` FROM information_schema.routines WHERE ROUTINE_TYPE = ? ORDER BY 1, 2";
-/// The columns of SHOW BINARY LOG STATUS. The suffix `#` marks an INT, and `##` a BIGINT.
-const BINARY_LOG_STATUS: &str = "File Position## Binlog_Do_DB Binlog_Ignore_DB Executed_Gtid_Set";
+/// The columns of SHOW REPLICA STATUS. The suffix `#` marks an INT, and `##` a BIGINT.
 const REPLICA_STATUS: &str = "Replica_IO_State Source_Host Source_User Source_Port# Connect_Retry# Source_Log_File Read_Source_Log_Pos## Relay_Log_File Relay_Log_Pos## Relay_Source_Log_File Replica_IO_Running Replica_SQL_Running Replicate_Do_DB Replicate_Ignore_DB Replicate_Do_Table Replicate_Ignore_Table Replicate_Wild_Do_Table Replicate_Wild_Ignore_Table Last_Errno# Last_Error Skip_Counter# Exec_Source_Log_Pos## Relay_Log_Space## Until_Condition Until_Log_File Until_Log_Pos## Source_SSL_Allowed Source_SSL_CA_File Source_SSL_CA_Path Source_SSL_Cert Source_SSL_Cipher Source_SSL_Key Seconds_Behind_Source## Source_SSL_Verify_Server_Cert Last_IO_Errno# Last_IO_Error Last_SQL_Errno# Last_SQL_Error Replicate_Ignore_Server_Ids Source_Server_Id# Source_UUID Source_Info_File SQL_Delay# SQL_Remaining_Delay# Replica_SQL_Running_State Source_Retry_Count## Source_Bind Last_IO_Error_Timestamp Last_SQL_Error_Timestamp Source_SSL_Crl Source_SSL_Crlpath Retrieved_Gtid_Set Executed_Gtid_Set Auto_Position# Replicate_Rewrite_DB Channel_Name Source_TLS_Version Source_public_key_path Get_Source_public_key# Network_Namespace";
 /// The columns of SHOW REPLICA STATUS under their deprecated names.
 const SLAVE_STATUS: &str = "Slave_IO_State Master_Host Master_User Master_Port# Connect_Retry# Master_Log_File Read_Master_Log_Pos## Relay_Log_File Relay_Log_Pos## Relay_Master_Log_File Slave_IO_Running Slave_SQL_Running Replicate_Do_DB Replicate_Ignore_DB Replicate_Do_Table Replicate_Ignore_Table Replicate_Wild_Do_Table Replicate_Wild_Ignore_Table Last_Errno# Last_Error Skip_Counter# Exec_Master_Log_Pos## Relay_Log_Space## Until_Condition Until_Log_File Until_Log_Pos## Master_SSL_Allowed Master_SSL_CA_File Master_SSL_CA_Path Master_SSL_Cert Master_SSL_Cipher Master_SSL_Key Seconds_Behind_Master## Master_SSL_Verify_Server_Cert Last_IO_Errno# Last_IO_Error Last_SQL_Errno# Last_SQL_Error Replicate_Ignore_Server_Ids Master_Server_Id# Master_UUID Master_Info_File SQL_Delay# SQL_Remaining_Delay# Slave_SQL_Running_State Master_Retry_Count## Master_Bind Last_IO_Error_Timestamp Last_SQL_Error_Timestamp Master_SSL_Crl Master_SSL_Crlpath Retrieved_Gtid_Set Executed_Gtid_Set Auto_Position# Replicate_Rewrite_DB Channel_Name Master_TLS_Version Master_public_key_path Get_master_public_key# Network_Namespace";
@@ -67,17 +67,33 @@ impl Parser<'_> {
         Ok(QualifiedName { database: self.parse_from_database()?.or(table.database), name: table.name })
     }
 
-    fn parse_show_warnings(&mut self, errors_only: bool) -> SqlResult<ShowKind> {
-        let limit = self.parse_if_keyword("LIMIT", |p| {
+    /// Parses an optional LIMIT into an offset and a count.
+    fn parse_show_limit(&mut self) -> SqlResult<Option<(u64, u64)>> {
+        self.parse_if_keyword("LIMIT", |p| {
             let first = p.parse_unsigned()?;
-            Ok(if p.skip_op(",") { (first, p.parse_unsigned()?) } else { (0, first) })
-        })?;
-        Ok(ShowKind::Computed(Show::Warnings { errors_only, limit }))
+            Ok(if p.skip_op(",") {
+                (first, p.parse_unsigned()?)
+            } else {
+                (p.parse_if_keyword("OFFSET", Self::parse_unsigned)?.unwrap_or(0), first)
+            })
+        })
+    }
+
+    fn parse_show_warnings(&mut self, errors_only: bool) -> SqlResult<ShowKind> {
+        Ok(ShowKind::Computed(Show::Warnings { errors_only, limit: self.parse_show_limit()? }))
+    }
+
+    fn parse_binlog_events(&mut self) -> SqlResult<ShowBinaryLog> {
+        let file = self.parse_if_keyword("IN", Self::parse_string)?.unwrap_or_default();
+        let position = self.parse_if_keyword("FROM", Self::parse_unsigned)?.unwrap_or(0);
+        let (offset, count) = self.parse_show_limit()?.unwrap_or((0, u64::MAX));
+        Ok(ShowBinaryLog::Events { file, position, rows: offset..offset.saturating_add(count) })
     }
 
     fn parse_show_kind(&mut self) -> SqlResult<ShowKind> {
         let query = |sql: &str, like| ShowKind::Query(sql.to_owned(), like);
         let empty = |columns, required| ShowKind::Computed(Show::Empty(columns, required));
+        let log = |show| ShowKind::Computed(Show::BinaryLog(show));
         let (client, replica) =
             (Privileges::SUPER.union(Privileges::REPLICATION_CLIENT), Privileges::REPLICATION_SLAVE);
         self.skip_word("EXTENDED");
@@ -108,9 +124,9 @@ impl Parser<'_> {
                 let using = self.parse_list_if_keyword("USING", Self::parse_account_name)?;
                 ShowKind::Computed(Show::Grants { account, using })
             }
-            "MASTER" | "BINARY" if self.skip_word("LOGS") => ShowKind::BinaryLogs,
-            "MASTER" if self.skip_word("STATUS") => empty(BINARY_LOG_STATUS, client),
-            "BINARY" if self.skip_word("LOG STATUS") => empty(BINARY_LOG_STATUS, client),
+            "MASTER" | "BINARY" if self.skip_word("LOGS") => log(ShowBinaryLog::Files),
+            "MASTER" if self.skip_word("STATUS") => log(ShowBinaryLog::Status),
+            "BINARY" if self.skip_word("LOG STATUS") => log(ShowBinaryLog::Status),
             kind @ ("SLAVE" | "REPLICA") if self.skip_word("STATUS") => {
                 empty(if kind == "SLAVE" { SLAVE_STATUS } else { REPLICA_STATUS }, client)
             }
@@ -129,9 +145,10 @@ impl Parser<'_> {
                     empty("Type Name Status", Privileges::PROCESS)
                 }
             }
-            "BINLOG" | "RELAYLOG" if self.skip_word("EVENTS") => {
+            "BINLOG" if self.skip_word("EVENTS") => log(self.parse_binlog_events()?),
+            "RELAYLOG" if self.skip_word("EVENTS") => {
                 self.skip_to_statement_end();
-                empty("Log_name Pos## Event_type Server_id# End_log_pos## Info", replica)
+                empty(ShowBinaryLog::EVENT_COLUMNS, replica)
             }
             "OPEN" if self.skip_word("TABLES") => {
                 let database_filter = self.parse_from_database()?.map(|database_filter| {

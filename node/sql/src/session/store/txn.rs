@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use node_binlog::{Change, Origin};
 use node_locks::Mutex;
 use node_sql_catalog::storage::row_store::{
     GapLockKind, Key, KeyRange, LockWait, ReadMode, RowLockIntent, Savepoint, StoreError, StoreTxn,
@@ -189,6 +190,10 @@ impl StoreTxn for SessionTxn {
             self.volume.intend_write(key);
         }
     }
+    fn log(&mut self, origin: Origin, change: &Change<'_>) -> Result<(), StoreError> {
+        self.volume.log(origin, change)
+    }
+
     fn has_written(&self, key: &Key) -> bool {
         self.volume.has_written(key)
     }

@@ -1,0 +1,93 @@
+"""Tests the binary log against MySQL's own, and with real clients while writers are killed."""
+
+import tempfile
+from contextlib import ExitStack
+from dataclasses import replace
+from pathlib import Path
+
+from servers import Borealis, MySql, mysql_home
+
+from . import events
+from .proxy import Proxy
+from .readers import (
+    GTID_OPTIONS,
+    LAST_ID,
+    Debezium,
+    MysqlBinlog,
+    PythonReader,
+    Reader,
+    Replica,
+    executed_gtids,
+    query,
+    require_equal,
+    wait_until,
+)
+from .workload import SCHEMA, Workload, connect
+
+PARAMETERS = {"binlog_format": "ROW", "gtid_mode": "ON", "binlog_row_metadata": "FULL", "max_binlog_size": "1000000"}
+
+
+def compare_events(cache: Path) -> int:
+    with tempfile.TemporaryDirectory() as name, ExitStack() as cleanup:
+        directory, home = Path(name), mysql_home(cache)
+        cleanup.callback((mysql := MySql(home, directory / "mysql", GTID_OPTIONS)).stop)
+        cleanup.callback((borealis := Borealis(directory / "borealis", parameters=PARAMETERS)).stop)
+        query(mysql.login, "RESET MASTER")
+        expected, found = (events.logged(home, server.login, directory) for server in (mysql, borealis))
+        for ours, theirs in zip(found, expected, strict=True):
+            require_equal(dict(enumerate(ours)), dict(enumerate(theirs)), "the events")
+        return len(found[0])
+
+
+def follow(cache: Path, mode: str, kinds: list[type[Reader]], kills: int, seed: int) -> int:
+    """Returns the number of logged transactions."""
+    with tempfile.TemporaryDirectory() as name, ExitStack() as cleanup:
+        cleanup.callback((cluster := Borealis(Path(name) / "borealis", mode, PARAMETERS)).stop)
+        proxy = Proxy(cluster.login.port)
+        source = cluster.login if mode == "single-master" else replace(cluster.login, port=proxy.server_address[1])
+        with connect(source) as session:
+            for sql in SCHEMA:
+                session.query(sql)
+        cleanup.callback((workload := Workload(cluster.writers, seed)).stop)
+        readers = [kind(source, Path(name) / kind.__name__, cache) for kind in kinds]
+        for reader in readers:
+            reader.directory.mkdir()
+            cleanup.callback(reader.stop)
+            reader.start()
+
+        def are_all_connected() -> bool:
+            for reader in readers:
+                reader.require_running()
+            dumps = "SELECT 1 FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'"
+            return len(query(source, dumps)) >= len(readers)
+
+        def wait_for_readers_and_writes() -> None:
+            wait_until(lambda: all(one["state"] == "ready" for one in cluster.status()["instances"]), "the instances")
+            goal = workload.completed + 150
+            wait_until(lambda: workload.completed >= goal, "the workload")
+            wait_until(are_all_connected, "all readers to connect", 90)
+
+        for number in range(kills):
+            wait_for_readers_and_writes()
+            writers = [one["name"] for one in cluster.status()["instances"] if one["role"] == "writer"]
+            proxy.target = cluster.writers[(number + 1) % len(writers)].port
+            for command in ("kill", "start"):
+                cluster.playground(command, writers[number % len(writers)])
+        wait_for_readers_and_writes()
+        workload.stop()
+        require_equal(workload.unexpected, {}, "errors of the workload")
+        query(source, f"INSERT INTO app.counter VALUES ({LAST_ID}, 0)")
+        for reader in readers:
+            reader.verify()
+        return int(executed_gtids(source).rsplit("-", 1)[1])
+
+
+def run(cache: Path, kills: int, seed: int, *, is_quick: bool) -> str:
+    """A quick run leaves out Debezium and mysqlbinlog."""
+    kinds: list[type[Reader]] = [Replica, PythonReader, *([] if is_quick else [MysqlBinlog, Debezium])]
+    compared = compare_events(cache)
+    transactions = sum(follow(cache, mode, kinds, kills, seed) for mode in ("single-master", "multi-master"))
+    return (
+        f"{len(kinds)} clients end with equal rows after {transactions:,} transactions and {kills} kills in each mode; "
+        f"{compared} rows events equal MySQL's"
+    )

@@ -1,0 +1,60 @@
+"""Compares the events that MySQL and Borealis write for the same statements."""
+
+import random
+import struct
+from collections.abc import Iterator
+from pathlib import Path
+
+from servers import Login, run
+
+from .readers import mysqlbinlog
+from .workload import SCHEMA, TYPES, connect, typed_row
+
+ROWS = (30, 31, 32)
+# Values that some clients cannot decode, or that are too large for the workload.
+RARE_VALUES = {
+    "TIME(6)": "'-00:00:01.000001'",
+    "TIME(1)": "'-838:59:58.9'",
+    "DATE": "'0000-00-00'",
+    "DATETIME(1)": "'2024-00-00'",
+    "TIMESTAMP": "0",
+    "YEAR": "0",
+    "BIT(64)": "~0",
+    "FLOAT": "0.1",
+    "BINARY(5)": "'a '",
+    "CHAR(0)": "''",
+    "CHAR(9) CHARACTER SET utf16": "'é😀'",
+    "TEXT CHARACTER SET cp1251": "'я'",
+    "SET('', 'a')": "''",
+    "ENUM('a')": "'none'",
+    "JSON": """CONCAT('{"k": [-1, -70000, 18446744073709551615, "', REPEAT('x', 70000), '"], "z": false}')""",
+}
+
+
+def statements() -> Iterator[str]:
+    rng = random.Random(len(TYPES))
+    yield from ["CREATE DATABASE compared", "USE compared", "SET sql_mode = ''", SCHEMA[0]]
+    for number in range(20):
+        yield f"INSERT INTO every_type VALUES ({number}, {', '.join(typed_row(rng))})"
+    yield from ["UPDATE every_type SET c0 = 5 WHERE id = 1"] * 2
+    yield "DELETE FROM every_type WHERE id < 2"
+    for number, (column_type, value) in enumerate(RARE_VALUES.items()):
+        yield f"CREATE TABLE t{number} (c {column_type}, hidden INT INVISIBLE DEFAULT 1)"
+        yield f"INSERT INTO t{number} VALUES ({value})"
+
+
+def logged(home: Path, login: Login, directory: Path) -> tuple[list[tuple[int, bytes]], list[str]]:
+    """Returns the rows events without their table IDs, and the table maps as mysqlbinlog shows them."""
+    with connect(login, None) as session, session.cursor() as cursor:
+        cursor.execute("SET GLOBAL binlog_row_metadata = FULL")
+        for sql in [*statements(), "SHOW MASTER STATUS"]:
+            cursor.execute(sql)
+        name = cursor.fetchall()[0][0]
+    run(*mysqlbinlog(home, login), name, cwd=directory)
+    data, events = (directory / name).read_bytes()[4:], []
+    while data:
+        kind, size = struct.unpack_from("<4xB4xI", data)
+        events += [(kind, data[25 : size - 4])] if kind in ROWS else []
+        data = data[size:]
+    text = run(home / "bin/mysqlbinlog", "--verify-binlog-checksum", "--print-table-metadata", directory / name)
+    return events, [line for line in text.splitlines() if line.startswith(("# Columns", "#   ", "# Primary"))]

@@ -1,0 +1,73 @@
+//! Adds a transaction's binary log events to its commit (`docs/rfcs/0024-binary-log.md`).
+
+use std::collections::BTreeSet;
+
+use node_binlog::{Change, Origin};
+use node_core::injected_bugs::{InjectedBug, is_injected};
+use node_core::locked_keys::record_lock;
+use node_core::locks::LockMode;
+use node_locks::runtime;
+use node_sql_catalog::binary_log::outbox::{self, JOURNAL_BYTES_MAX, Stamp};
+use node_sql_catalog::storage::row_store::StoreError;
+
+use super::txn::EngineTxn;
+
+/// Numbers the outbox entries of this process.
+#[derive(Debug, Default)]
+pub(super) struct OutboxCounter {
+    process: Option<u64>,
+    next: u64,
+    /// The first counter of each commit that has not returned.
+    in_flight: BTreeSet<u64>,
+}
+
+impl EngineTxn {
+    pub(super) fn add_to_journal(&mut self, origin: Origin, change: &Change<'_>) -> Result<(), StoreError> {
+        self.journal.push(origin, change, self.write_set.savepoint().0);
+        if self.journal.bytes() > JOURNAL_BYTES_MAX {
+            return Err(StoreError::TooLarge { limit: JOURNAL_BYTES_MAX });
+        }
+        self.enforce_size_limits(0)
+    }
+
+    /// Runs `commit` with the journal added to the write set.
+    pub(super) fn with_outbox_entries(
+        &mut self,
+        commit: fn(&mut Self) -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        if self.journal.is_empty() {
+            return commit(self);
+        }
+        let transactions: Vec<_> = std::mem::take(&mut self.journal).finish().collect();
+        // This waits until the instance has applied everything that the transaction has read.
+        self.compute_dependencies()?;
+        let (first, floor) = self.reserve_stamps(transactions.len() as u64);
+        for (counter, (header, events)) in (first.counter..).zip(transactions) {
+            for (key, value) in outbox::rows(Stamp { counter, ..first }, floor, header, events) {
+                // No other transaction knows this key, so it needs neither a lock nor a read.
+                record_lock(&mut self.locked, &key, LockMode::Exclusive, false, None);
+                self.locked_key_bytes += key.len();
+                self.write_set.set(key, Some(value));
+            }
+        }
+        let result = commit(self);
+        self.engine.outbox.lock().in_flight.remove(&first.counter);
+        result
+    }
+
+    /// Returns the first stamp, and the lowest counter that is in flight.
+    fn reserve_stamps(&self, count: u64) -> (Stamp, u64) {
+        let mut state = self.engine.outbox.lock();
+        let process = *state.process.get_or_insert_with(|| runtime::random_u64() >> 1);
+        let counter = state.next;
+        state.next += count;
+        state.in_flight.insert(counter);
+        // The rank is read under the mutex, so that it never falls as the counter rises.
+        let rank = match is_injected(InjectedBug::LogIgnoresDependencies) {
+            true => (0, 0),
+            false => outbox::rank(&self.engine.snapshots.latest_vector()),
+        };
+        let floor = state.in_flight.first().filter(|_| !is_injected(InjectedBug::LogSkipsSlowCommit));
+        (Stamp { rank, process, counter }, floor.copied().unwrap_or(counter))
+    }
+}

@@ -1,0 +1,94 @@
+//! The parameters that turn the binary log on, and the variables that show its state.
+
+use node_binlog::SourceId;
+use node_sql_types::types::Value;
+
+use super::GlobalVariables;
+use crate::binary_log::{LogSettings, LogStatus};
+
+/// The cap is enforced by purging whole files, so it must hold several.
+const FILES_PER_CAP: u64 = 4;
+
+/// What `log_bin` and `binlog_format` ask for, if they are among the parameters.
+#[derive(Default)]
+pub(super) struct LogParameters([Option<bool>; 2]);
+
+impl GlobalVariables {
+    /// Applies a parameter and returns true, if it is one that turns the log on or off.
+    pub(super) fn set_log_parameter(&self, name: &str, variable: &str, value: Option<&str>) -> bool {
+        let Some(position) = ["log_bin", "binlog_format"].iter().position(|known| *known == variable) else {
+            return false;
+        };
+        let value = value.map(str::to_ascii_uppercase);
+        let (request, reason) = match (variable, value.as_deref()) {
+            (_, None) => (None, None),
+            (_, Some("OFF")) | ("log_bin", Some("0" | "FALSE")) => (Some(false), None),
+            ("log_bin", _) | (_, Some("ROW")) => (Some(true), None),
+            (_, Some("MIXED" | "STATEMENT")) => {
+                (Some(true), Some("turns the binary log on, but its format is always ROW"))
+            }
+            _ => (None, Some("has no effect: the value must be ROW or OFF")),
+        };
+        match reason {
+            Some(reason) => self
+                .ineffective_parameters
+                .write()
+                .insert(name.to_owned(), format!("Setting '{variable}' {reason}")),
+            None => self.ineffective_parameters.write().remove(name),
+        };
+        self.log_parameters.write().0[position] = request;
+        true
+    }
+
+    pub fn requests_binary_log(&self) -> bool {
+        let requests = self.log_parameters.read().0;
+        requests.contains(&Some(true)) && !requests.contains(&Some(false))
+    }
+
+    pub fn requests_gtids(&self) -> bool {
+        self.value("gtid_mode").text().starts_with("ON")
+    }
+
+    pub fn is_binary_log_open(&self) -> bool {
+        self.value("log_bin") == Value::Int(1)
+    }
+
+    fn number(&self, name: &str) -> u64 {
+        self.value(name).text().parse().unwrap_or(0)
+    }
+
+    pub fn binary_log_bytes_max(&self) -> u64 {
+        self.number("borealis_binlog_max_bytes")
+    }
+
+    pub fn log_settings(&self, now: u32) -> LogSettings {
+        LogSettings {
+            source: SourceId::parse(&self.value("server_uuid").text()).unwrap_or_default(),
+            server_id: self.number("server_id") as u32,
+            server_version: self
+                .value("version")
+                .text()
+                .split('.')
+                .fold(0, |id, part| id * 100 + part.parse().unwrap_or(0)),
+            file_bytes_max: self.number("max_binlog_size").min(self.binary_log_bytes_max() / FILES_PER_CAP),
+            now,
+        }
+    }
+
+    /// Shows the state of the log, which is `None` unless it is open.
+    pub fn show_binary_log(&self, status: Option<&LogStatus>) {
+        if status.is_some() && !self.is_binary_log_open() {
+            // Clients decode events by these values.
+            for (name, value) in
+                [("binlog_checksum", "CRC32"), ("binlog_format", "ROW"), ("binlog_row_image", "FULL")]
+            {
+                self.put(name, value.into());
+            }
+        }
+        let with_gtids = status.filter(|status| status.current.has_gtids);
+        self.put("gtid_executed", with_gtids.map(|it| it.executed.to_string()).unwrap_or_default().into());
+        self.put("gtid_purged", with_gtids.map(|it| it.purged.to_string()).unwrap_or_default().into());
+        self.put("log_replica_updates", status.is_some().into());
+        self.put("log_bin", status.is_some().into());
+    }
+}

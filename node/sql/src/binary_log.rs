@@ -1,0 +1,17 @@
+//! Turns row changes and DDL into binary log events. [`node_sql_catalog::binary_log`] stores them.
+
+mod ddl_text;
+mod rows;
+mod statements;
+
+use node_binlog::Origin;
+use node_sql_catalog::context::SessionState;
+
+pub(crate) use rows::log_row;
+pub(crate) use statements::{LoggedDdl, log_expired_event};
+
+/// Returns `None` if the session has turned off `sql_log_bin`.
+fn origin(session: &SessionState) -> Option<Origin> {
+    let (micros, connection) = (session.statement.start_micros.unsigned_abs(), session.connection_id as u32);
+    session.variables.is_enabled("sql_log_bin").then_some(Origin { micros, connection })
+}

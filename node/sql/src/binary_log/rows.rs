@@ -1,0 +1,63 @@
+//! The events of a changed row.
+
+use node_binlog::{Change, Column, EventType, RowChange, TableMap, put_row_image};
+use node_sql_catalog::catalog::{ColumnDef, TableDef};
+use node_sql_types::error::SqlResult;
+use node_sql_types::types::Value;
+
+use crate::connection::QueryEngine;
+use crate::rows::with_txn;
+
+/// The hidden columns of functional indexes are not logged.
+fn is_logged(column: &ColumnDef) -> bool {
+    column.functional_index_expression().is_none()
+}
+
+fn table_map(table: &TableDef) -> TableMap<'_> {
+    let columns = table.columns.iter().filter(|column| is_logged(column));
+    let primary_key = table.primary().into_iter().flat_map(|index| {
+        index.columns.iter().enumerate().map(|(part, column)| {
+            let prefix = index.prefixes.get(part).copied().flatten().unwrap_or(0);
+            [table.columns[..*column].iter().filter(|column| is_logged(column)).count(), prefix as usize]
+        })
+    });
+    TableMap {
+        // Clients cache table maps by this ID, so it changes with the definition.
+        id: (u64::from(table.id) << 16) + table.version % (1 << 16),
+        database: &table.database,
+        name: &table.name,
+        columns: columns
+            .map(|it| Column { name: &it.name, ty: &it.ty, nullable: it.nullable, visible: !it.invisible })
+            .collect(),
+        primary_key: primary_key.collect(),
+    }
+}
+
+/// Call this right after the row has been written.
+pub(crate) fn log_row(
+    engine: &QueryEngine,
+    table: &TableDef,
+    old: Option<&[Value]>,
+    new: Option<&[Value]>,
+) -> SqlResult<()> {
+    let session = engine.context.session.lock();
+    let Some(origin) = super::origin(&session).filter(|_| old != new) else { return Ok(()) };
+    let checks_foreign_keys = session.variables.is_enabled("foreign_key_checks");
+    let has_full_metadata = session.variables.get_string("binlog_row_metadata") == "FULL";
+    drop(session);
+    let mut images = Vec::new();
+    for row in old.into_iter().chain(new) {
+        let cells = table.columns.iter().zip(row).filter(|(column, _)| is_logged(column));
+        put_row_image(&mut images, cells.map(|(column, value)| (&column.ty, value)))?;
+    }
+    let kind = match (old, new) {
+        (None, _) => EventType::WRITE_ROWS,
+        (_, None) => EventType::DELETE_ROWS,
+        _ => EventType::UPDATE_ROWS,
+    };
+    let map = table_map(table);
+    let (table_map, column_count) = (&map.encode(has_full_metadata), map.columns.len());
+    let change =
+        Change::Row(RowChange { table_map, column_count, kind, checks_foreign_keys, images: &images });
+    with_txn(&engine.slot, |txn| txn.log(origin, &change))
+}

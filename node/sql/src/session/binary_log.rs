@@ -1,0 +1,219 @@
+//! The commands and statements that read and manage the binary log.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use node_binlog::{DumpRequest, DumpStart, EventDescription, FIRST_POSITION, file_name, parse_file_name};
+use node_sql_catalog::accounts::Privileges;
+use node_sql_catalog::binary_log::{BinaryLog, LogReader, PurgeLimit};
+use node_sql_catalog::plan::{BinaryLogChange, ShowBinaryLog};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
+
+use super::Session;
+use crate::connection::BindValues;
+
+/// How often a reader at the end of the log looks for new commits.
+const POLL_INTERVAL: Duration = Duration::from_millis(40);
+const FATAL_READ_ERROR: u16 = 1236;
+
+/// Receives the events of a dump.
+pub trait EventSink {
+    /// Queues an event for the client.
+    fn event(&mut self, event: &[u8]) -> SqlResult<()>;
+    /// Sends the queued events.
+    fn flush(&mut self) -> SqlResult<()>;
+}
+
+impl Session {
+    fn binary_log(&self) -> SqlResult<BinaryLog> {
+        self.context.instance.binary_log(self.interrupt.kill.flag())
+    }
+
+    /// Fails unless the account may read the binary log.
+    pub fn authorize_replica(&self) -> SqlResult<()> {
+        match self.privileges()?.global().contains(Privileges::REPLICATION_SLAVE) {
+            true => Ok(()),
+            false => Err(SqlError::specific_access_denied_error("REPLICATION SLAVE")),
+        }
+    }
+
+    /// Returns the user variable with which a client has configured its dump.
+    fn dump_option(&self, name: &str) -> Option<String> {
+        let variables = &self.context.session.lock().user_variables;
+        ["source", "master"].iter().find_map(|prefix| variables.get(&format!("{prefix}_{name}"))?.display())
+    }
+
+    /// Serves COM_BINLOG_DUMP or COM_BINLOG_DUMP_GTID.
+    pub fn dump_binary_log(
+        &mut self,
+        payload: &[u8],
+        by_gtid: bool,
+        sink: &mut dyn EventSink,
+    ) -> SqlResult<()> {
+        self.binary_log()?.catch_up().map_err(|_| SqlError::disconnect())?;
+        self.authorize_replica()?;
+        let request = DumpRequest::decode(payload, by_gtid)
+            .ok_or_else(|| SqlError::new(1835, "Malformed communication packet."))?;
+        let checksum = self.dump_option("binlog_checksum").ok_or_else(|| {
+            SqlError::new(
+                FATAL_READ_ERROR,
+                "Events have checksums. Set @source_binlog_checksum if the client can handle them",
+            )
+        })?;
+        // A dump may last for days, so it must not keep a snapshot or locks.
+        self.reset_transaction();
+        let readers = &self.context.instance.log_metrics.readers;
+        readers.fetch_add(1, Relaxed);
+        let result = self.send_events(request, checksum.eq_ignore_ascii_case("CRC32"), sink);
+        readers.fetch_sub(1, Relaxed);
+        // Clients give up after an error, but reconnect after a lost connection.
+        result.map_err(|error| {
+            if matches!(error.code, FATAL_READ_ERROR | 1105) { error } else { SqlError::disconnect() }
+        })
+    }
+
+    fn send_events(
+        &self,
+        request: DumpRequest,
+        expects_checksum: bool,
+        sink: &mut dyn EventSink,
+    ) -> SqlResult<()> {
+        let (instance, kill) = (&self.context.instance, &self.interrupt.kill);
+        let connection = self.context.session.lock().connection_id;
+        let nanoseconds = self.dump_option("heartbeat_period").and_then(|text| text.parse::<f64>().ok());
+        let heartbeat =
+            nanoseconds.filter(|period| *period > 0.0).map(|period| Duration::from_nanos(period as u64));
+        let mut reader = LogReader::open(&self.binary_log()?, request.start, expects_checksum)?;
+        let mut last_sent = Instant::now();
+        loop {
+            let log = self.binary_log()?;
+            let revision = log.head()?.map(|head| head.revision);
+            let mut send = |event: &[u8]| {
+                kill.check()?;
+                instance.log_metrics.sent_bytes.fetch_add(event.len() as u64, Relaxed);
+                sink.event(event)
+            };
+            while reader.read(&log, &mut send)? {
+                last_sent = Instant::now();
+            }
+            if heartbeat.is_some_and(|period| last_sent.elapsed() >= period) {
+                send(&reader.heartbeat())?;
+                last_sent = Instant::now();
+            }
+            sink.flush()?;
+            if !request.follows {
+                return Ok(());
+            }
+            if kill.wait(POLL_INTERVAL)
+                || instance.host.has_client_left(connection)
+                || self.background.is_stopping.load(Relaxed)
+            {
+                return Err(SqlError::disconnect());
+            }
+            // One of the waiting readers sequences the log for all of them.
+            if log.head()?.map(|head| head.revision) == revision {
+                self.binary_log()?.flush()?;
+            }
+        }
+    }
+
+    pub(super) fn show_binary_log(
+        &self,
+        show: &ShowBinaryLog,
+        row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
+    ) -> SqlResult<()> {
+        let log = self.binary_log()?;
+        let Some(status) = self.context.instance.flush_binary_log(&log)? else {
+            return if *show == ShowBinaryLog::Files { Err(SqlError::no_binary_logging()) } else { Ok(()) };
+        };
+        match show {
+            // A replica cannot tell which position its rows correspond to.
+            ShowBinaryLog::Status if !self.store.is_writable() => Ok(()),
+            ShowBinaryLog::Status => {
+                let file = status.current;
+                let gtids = if file.has_gtids { status.executed.to_string() } else { String::new() };
+                row(&[file_name(file.number).into(), file.size().into(), "".into(), "".into(), gtids.into()])
+            }
+            ShowBinaryLog::Files => log
+                .files()?
+                .iter()
+                .try_for_each(|file| row(&[file_name(file.number).into(), file.size().into(), "No".into()])),
+            ShowBinaryLog::Events { file, position, rows } => {
+                let start = DumpStart::Position(file.clone(), FIRST_POSITION.max(*position));
+                self.show_events(&log, start, rows.clone(), row).map_err(|error| match error.code {
+                    FATAL_READ_ERROR => SqlError::new(
+                        1220,
+                        format!("Error when executing command SHOW BINLOG EVENTS: {}", error.message),
+                    ),
+                    _ => error,
+                })
+            }
+        }
+    }
+
+    fn show_events(
+        &self,
+        log: &BinaryLog,
+        start: DumpStart,
+        wanted: std::ops::Range<u64>,
+        row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
+    ) -> SqlResult<()> {
+        let mut reader = LogReader::open(log, start, true)?;
+        let (file, mut count, mut has_more) = (reader.file_number(), 0, true);
+        while has_more && reader.file_number() == file && count < wanted.end {
+            self.interrupt.kill.check()?;
+            has_more = reader.read(log, &mut |event| {
+                let Some(EventDescription { kind, server_id, end, info }) = EventDescription::new(event)
+                else {
+                    return Ok(());
+                };
+                if wanted.contains(&count) {
+                    let (start, server_id) = (end - event.len() as u64, u64::from(server_id));
+                    row(&[
+                        file_name(file).into(),
+                        start.into(),
+                        kind.into(),
+                        server_id.into(),
+                        end.into(),
+                        info.into(),
+                    ])?;
+                }
+                count += 1;
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn change_binary_log(
+        &mut self,
+        change: &BinaryLogChange,
+        values: BindValues<'_>,
+    ) -> SqlResult<()> {
+        let log = self.binary_log()?;
+        if self.context.instance.flush_binary_log(&log)?.is_none() {
+            return Ok(());
+        }
+        match change {
+            BinaryLogChange::Rotate => {
+                while self.store.is_writable() && !self.binary_log()?.rotate_if(|_| true, None)? {
+                    self.interrupt.kill.wait(POLL_INTERVAL);
+                    self.interrupt.kill.check()?;
+                }
+                Ok(())
+            }
+            BinaryLogChange::PurgeTo(name) => {
+                let file = log.files()?.into_iter().find(|file| parse_file_name(name) == Some(file.number));
+                let file = file.ok_or_else(|| SqlError::new(1373, "Target log not found in binlog index"))?;
+                log.purge(PurgeLimit::BeforeFile(file.number))
+            }
+            BinaryLogChange::PurgeBefore(time) => {
+                log.purge(PurgeLimit::ClosedBefore(self.evaluate_time("BEFORE", time, values)?))
+            }
+            BinaryLogChange::Reset => {
+                Err(SqlError::unsupported("resetting the binary log, which would reuse its positions"))
+            }
+        }
+    }
+}

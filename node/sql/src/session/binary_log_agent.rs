@@ -1,0 +1,112 @@
+//! The thread that turns the binary log on and off, sequences it while nobody reads it, and purges it.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread;
+use std::time::Duration;
+
+use node_sql_catalog::binary_log::{BinaryLog, PurgeLimit};
+use node_sql_catalog::context::KillSignal;
+use node_sql_catalog::storage::format_versions::BINARY_LOG;
+use node_sql_types::error::SqlResult;
+
+use super::SessionManager;
+use crate::schema::rds_configuration::RdsConfiguration;
+
+const INTERVAL: Duration = Duration::from_millis(200);
+const INTERVAL_WHILE_OFF: Duration = Duration::from_secs(1);
+/// An attempt to turn the log on can block a table's writers for a second, so failed ones are spaced out.
+const INTERVAL_AFTER_ERROR: Duration = Duration::from_secs(3);
+const FILE_SECONDS_MAX: u32 = 3600;
+
+/// Stops the thread and all dumps when it is dropped.
+pub struct BinaryLogAgent {
+    sessions: Arc<SessionManager>,
+    stop: Arc<KillSignal>,
+}
+
+impl BinaryLogAgent {
+    /// Starts the thread.
+    pub fn start(sessions: Arc<SessionManager>) -> io::Result<Self> {
+        let agent = Self { sessions: sessions.clone(), stop: Arc::default() };
+        let stop = agent.stop.clone();
+        thread::Builder::new().name("binlog".to_owned()).spawn(move || {
+            let (mut pause, mut revision) = (INTERVAL, 0);
+            while !stop.wait(pause) {
+                pause = sessions.maintain_binary_log(&stop.flag(), &mut revision).unwrap_or_else(|error| {
+                    if sessions.instance.variables.requests_binary_log() {
+                        tracing::warn!(%error, "cannot update the binary log; retrying");
+                    }
+                    INTERVAL_AFTER_ERROR
+                });
+            }
+        })?;
+        Ok(agent)
+    }
+}
+
+impl Drop for BinaryLogAgent {
+    fn drop(&mut self) {
+        self.sessions.background.is_stopping.store(true, Relaxed);
+        self.stop.set();
+    }
+}
+
+impl SessionManager {
+    /// On a writer, turns the log on or off as the parameters say. A writer does so once for each term and for each
+    /// change, so that writers with different parameters do not keep undoing each other's work.
+    pub fn configure_binary_log(&self, killed: Arc<AtomicBool>) -> SqlResult<()> {
+        let (variables, host) = (&self.instance.variables, &self.instance.host);
+        let log = self.instance.binary_log(killed)?;
+        if self.writable() {
+            let mut applied = self.background.applied_log_request.lock();
+            let (is_on, has_gtids) = (variables.requests_binary_log(), variables.requests_gtids());
+            let request = Some((host.writer_term(), is_on));
+            let is_new = *applied != request && (!is_on || host.all_instances_support_format(BINARY_LOG)?);
+            if is_new {
+                log.switch(is_on, has_gtids)?;
+            }
+            log.complete_switch(has_gtids)?;
+            if is_new && log.rotate_if(|file| file.has_gtids != has_gtids, Some(has_gtids))? {
+                *applied = request;
+            }
+        }
+        self.instance.show_binary_log(&log).map(drop)
+    }
+
+    /// Returns how long to wait. `revision` is that of the head after the previous call.
+    fn maintain_binary_log(&self, killed: &Arc<AtomicBool>, revision: &mut u64) -> SqlResult<Duration> {
+        self.configure_binary_log(killed.clone())?;
+        let log = self.instance.binary_log(killed.clone())?;
+        let head = log.head()?;
+        self.instance.log_metrics.bytes.store(head.as_ref().map_or(0, |head| head.bytes()), Relaxed);
+        if !self.writable() {
+            return Ok(INTERVAL_WHILE_OFF);
+        }
+        let mut is_done = true;
+        if let Some(head) = &head {
+            // If a reader or another instance is sequencing, a second attempt would only conflict.
+            if head.revision == *revision {
+                is_done = log.sequence()?;
+            }
+            self.apply_retention(&log)?;
+        }
+        is_done &= log.delete_purged_rows()?;
+        *revision = log.head()?.map_or(0, |head| head.revision);
+        Ok(match (is_done, head) {
+            (false, _) => Duration::ZERO,
+            (true, Some(_)) => INTERVAL,
+            (true, None) => INTERVAL_WHILE_OFF,
+        })
+    }
+
+    fn apply_retention(&self, log: &BinaryLog) -> SqlResult<()> {
+        let (variables, now) = (&self.instance.variables, log.settings.now);
+        let hours =
+            RdsConfiguration::load(&self.schema.catalog_view_for_login(), variables)?.retention_hours();
+        log.rotate_if(|file| file.transactions > 0 && now >= file.created + FILE_SECONDS_MAX, None)?;
+        log.purge(PurgeLimit::ClosedBefore(i64::from(now) - i64::from(hours) * 3600))?;
+        log.purge(PurgeLimit::Bytes(variables.binary_log_bytes_max()))
+    }
+}
