@@ -187,7 +187,8 @@ compat-check: suite-tools ## Compare a sample of results with MySQL 8.0; needs M
 	@if [ -n "$$MYSQL_HOME" ] || command -v micromamba >/dev/null; then \
 	  $(stage) $@ 900 python3 compat --parts statements --only '^main/(func_|union|subselect\.|view\.|trigger\.)' --check \
 	  && $(stage) $@-cases 600 python3 compat --parts cases --check \
-	  && $(stage) $@-workloads 900 python3 compat --parts parameters,side-effects,forwarding,schedules,cluster-schedules --check; \
+	  && $(stage) $@-workloads 900 python3 compat --parts parameters,side-effects,forwarding,schedules,cluster-schedules --check \
+	  && $(stage) $@-binary-log 600 python3 compat --parts binary-log --check; \
 	  else echo "skipped: MySQL 8.0 is not available"; [ -z "$$CI" ]; fi
 
 aws-test: suite-tools ## Test the RDS API with boto3 and the AWS CLI, in a network namespace; needs micromamba
@@ -297,7 +298,7 @@ bench-zones: ## Compare with Galera when the three zones have a network delay be
 	@bench/run.sh --network zones --subjects single,multi,galera,sync \
 	  --tests oltp_update_index,oltp_read_write,one_client,hot_row --output bench/zones.md
 
-bench-options: ## Measure the cost of TLS between nodes and of a backtrack window
+bench-options: ## Measure the cost of TLS between nodes, a backtrack window and the binary log
 	@bench/options.sh
 
 bench-analytics: ## Compare the 22 queries of CH-benCHmark with MySQL 8.0

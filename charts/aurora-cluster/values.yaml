@@ -11,6 +11,8 @@ image: ""
 # Weekly window, in UTC, in which the operator upgrades the cluster automatically.
 # Example: {window: "sun:03:00-sun:04:00", autoUpgrade: true}
 maintenance: {}
+# The major version of Aurora MySQL to behave like: "8.0" (version 3) or "8.4". Empty means 8.0.
+engineVersion: ""
 # Stop all pods of the cluster and keep its volumes. Set this value to false to start the cluster again.
 hibernated: false
 # Pause the cluster when it is idle, such as {after: 5m}. Cannot be combined with networkPolicy.enabled.

@@ -33,7 +33,7 @@ def compare_events(cache: Path) -> int:
         cleanup.callback((mysql := MySql(home, directory / "mysql", GTID_OPTIONS)).stop)
         cleanup.callback((borealis := Borealis(directory / "borealis", parameters=PARAMETERS)).stop)
         query(mysql.login, "RESET MASTER")
-        expected, found = (events.logged(home, server.login, directory) for server in (mysql, borealis))
+        expected, found = (events.logged(cache, server.login, directory) for server in (mysql, borealis))
         for ours, theirs in zip(found, expected, strict=True):
             require_equal(dict(enumerate(ours)), dict(enumerate(theirs)), "the events")
         return len(found[0])
@@ -54,6 +54,8 @@ def follow(cache: Path, mode: str, kinds: list[type[Reader]], kills: int, seed: 
             reader.directory.mkdir()
             cleanup.callback(reader.stop)
             reader.start()
+        # As on MySQL, rebuilding a table would have failed Debezium's snapshot with error 1412.
+        workload.ddl_share = 0.02
 
         def are_all_connected() -> bool:
             for reader in readers:

@@ -2,10 +2,11 @@
 
 import random
 import struct
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from servers import Login, run
+from servers import Login, mysql_home, run
 
 from .readers import mysqlbinlog
 from .workload import SCHEMA, TYPES, connect, typed_row
@@ -37,14 +38,24 @@ def statements() -> Iterator[str]:
     for number in range(20):
         yield f"INSERT INTO every_type VALUES ({number}, {', '.join(typed_row(rng))})"
     yield from ["UPDATE every_type SET c0 = 5 WHERE id = 1"] * 2
+    yield from (f"UPDATE every_type SET c10 = {zero} WHERE id = 1" for zero in ("0e0", "-0e0"))
     yield "DELETE FROM every_type WHERE id < 2"
     for number, (column_type, value) in enumerate(RARE_VALUES.items()):
         yield f"CREATE TABLE t{number} (c {column_type}, hidden INT INVISIBLE DEFAULT 1)"
         yield f"INSERT INTO t{number} VALUES ({value})"
 
 
-def logged(home: Path, login: Login, directory: Path) -> tuple[list[tuple[int, bytes]], list[str]]:
-    """Returns the rows events without their table IDs, and the table maps as mysqlbinlog shows them."""
+def parse_rows(cache: Path, file: bytes) -> list[str]:
+    """Returns the rows as the crate mysql_common decodes them. Its arithmetic relies on wrapping."""
+    package, target = Path(__file__).with_name("parser"), cache / "binlog-parser"
+    options = [f"--target-dir={target}", "--config=profile.dev.overflow-checks=false"]
+    run("cargo", "clippy", *options, "--", "-Dwarnings", cwd=package)
+    return subprocess.check_output(["cargo", "run", "--quiet", *options], cwd=package, input=file).decode().splitlines()
+
+
+def logged(cache: Path, login: Login, directory: Path) -> tuple[list[tuple[int, bytes]], list[str]]:
+    """Returns the rows events without their table IDs, and what two parsers make of table maps and rows."""
+    home = mysql_home(cache)
     with connect(login, None) as session, session.cursor() as cursor:
         cursor.execute("SET GLOBAL binlog_row_metadata = FULL")
         for sql in [*statements(), "SHOW MASTER STATUS"]:
@@ -57,4 +68,5 @@ def logged(home: Path, login: Login, directory: Path) -> tuple[list[tuple[int, b
         events += [(kind, data[25 : size - 4])] if kind in ROWS else []
         data = data[size:]
     text = run(home / "bin/mysqlbinlog", "--verify-binlog-checksum", "--print-table-metadata", directory / name)
-    return events, [line for line in text.splitlines() if line.startswith(("# Columns", "#   ", "# Primary"))]
+    maps = [line for line in text.splitlines() if line.startswith(("# Columns", "#   ", "# Primary"))]
+    return events, maps + parse_rows(cache, (directory / name).read_bytes())

@@ -30,7 +30,7 @@ TYPES = {
     "TIME(3)": ["'10:20:30.125'"],
     "DATETIME": ["'2024-02-29 23:59:59'"],
     "DATETIME(6)": ["'1999-12-31 00:00:00.000001'"],
-    "TIMESTAMP(2) NULL": ["'2038-01-19 03:14:07.99'", "'1970-01-01 00:00:01'"],
+    "TIMESTAMP(2) NULL": ["'2038-01-19 03:14:07.99'", "'1970-01-01 00:00:01.01'"],
     "CHAR(3)": ["''", "'é '"],
     "CHAR(255)": ["REPEAT('😀', 255)", "'a'"],
     "VARCHAR(20) CHARACTER SET latin1": ["'café '", "''"],
@@ -97,8 +97,6 @@ def schema_change(rng: random.Random) -> list[str]:
 
 
 def statements(rng: random.Random) -> list[str]:
-    if rng.random() < 0.02:
-        return schema_change(rng)
     if rng.random() < 0.002:
         return ["INSERT INTO audit (what) VALUES (REPEAT(UUID(), 9000))"]
     a, b = rng.sample(range(1, 12), 2)
@@ -125,6 +123,7 @@ class Workload:
 
     def __init__(self, writers: list[Login], seed: int) -> None:
         self.writers, self.stopped = writers, threading.Event()
+        self.ddl_share = 0.0
         self.completed, self.unexpected = 0, Counter[str]()
         self.threads = [threading.Thread(target=self.run, args=[random.Random(f"{seed} {n}")]) for n in range(4)]
         for thread in self.threads:
@@ -135,7 +134,7 @@ class Workload:
             try:
                 with connect(rng.choice(self.writers)) as session:
                     while not self.stopped.wait(0.005):
-                        for sql in statements(rng):
+                        for sql in schema_change(rng) if rng.random() < self.ddl_share else statements(rng):
                             session.query(sql)
                         self.completed += 1
             except pymysql.MySQLError as error:

@@ -80,6 +80,10 @@ pub struct AuroraClusterSpec {
     /// others are read replicas that are promoted if it fails. With MultiMaster, every instance accepts reads
     /// and writes, and applications connect to instance endpoints. Cannot be changed after creation.
     pub mode: ClusterMode,
+    /// Major version of Aurora MySQL to behave like: "8.0" (version 3, the default) or "8.4". A change causes a
+    /// rolling restart and keeps the data. Version 8.4 requires TLS from clients by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub engine_version: Option<String>,
     /// Container image for the cluster's pods. If unset, the operator fills it in: with its own image for a
     /// new cluster, or with the running image for an existing one. Changing the image starts a rolling
     /// upgrade in which the writer is replaced last.
@@ -169,6 +173,7 @@ impl Default for AuroraClusterSpec {
     fn default() -> AuroraClusterSpec {
         AuroraClusterSpec {
             mode: ClusterMode::default(),
+            engine_version: None,
             image: None,
             maintenance: MaintenanceSpec::default(),
             hibernated: false,
@@ -195,7 +200,16 @@ impl Default for AuroraClusterSpec {
     }
 }
 
+/// The server variable through which `spec.engineVersion` reaches the instances.
+pub const ENGINE_VERSION_PARAMETER: &str = "borealis_engine_version";
+
 impl AuroraClusterSpec {
+    /// Returns the major engine version, unless it is the default one.
+    pub fn selected_engine_version(&self) -> Option<String> {
+        let explicit = self.parameters.get(ENGINE_VERSION_PARAMETER).map(IntOrString::to_string);
+        explicit.or_else(|| self.engine_version.clone()).filter(|version| version != "8.0")
+    }
+
     /// Returns whether the cluster archives its change log, which backtrack and backups require.
     pub fn has_archive(&self) -> bool {
         self.backup.is_some() || self.backtrack_window.as_ref().is_some_and(|window| window != "0")

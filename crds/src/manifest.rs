@@ -85,6 +85,7 @@ const TOLERATION_SHAPE: FieldShape = FieldShape::Object(&[
 /// The fields that a manifest may set in `spec`.
 pub const SPEC: FieldShape = FieldShape::Object(&[
     ("mode", FieldShape::Any),
+    ("engineVersion", FieldShape::Any),
     ("image", FieldShape::Any),
     ("maintenance", FieldShape::Object(&[("window", FieldShape::Any), ("autoUpgrade", FieldShape::Any)])),
     ("hibernated", FieldShape::Any),

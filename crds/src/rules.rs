@@ -111,6 +111,7 @@ pub(crate) const ENDPOINT_INSTANCES: &str = "an endpoint's instances and except 
 pub(crate) const ENDPOINT_MODE: &str =
     "onlyReaders requires mode SingleMaster: in MultiMaster mode every instance is a writer";
 pub(crate) const SECRET_NAME: &str = "credentials.secretName must consist of 1 to 253 lowercase letters, digits, '-' or '.', and start and end with a letter or digit";
+pub(crate) const ENGINE_VERSION: &str = "engineVersion must be 8.0 or 8.4";
 pub(crate) const PARAMETER_NAMES: &str = "parameters keys must be server variable names: 1 to 64 lowercase letters, digits or '_', starting with a letter";
 pub(crate) const STALE_ENDPOINT: &str = "realism.staleEndpointSeconds must be between 0 and 600";
 pub(crate) const REPLICA_LAG: &str = "realism.replicaLagMilliseconds must be between 0 and 10000";
@@ -296,6 +297,7 @@ pub const RULES: &[Rule] = &[
         expression: "self.mode == 'SingleMaster' || !has(self.parameters) || !self.parameters.exists(name, name in ['borealis_stale_endpoint_seconds', 'borealis_replica_lag_milliseconds', 'borealis_min_failover_seconds', 'borealis_max_failover_seconds'])",
         message: REALISM_MODE,
     },
+    Rule { at: &["spec", "engineVersion"], expression: "self in ['8.0', '8.4']", message: ENGINE_VERSION },
     Rule {
         at: &["spec", "image"],
         expression: "self.matches('^[A-Za-z0-9][-A-Za-z0-9._:/@]*$')",

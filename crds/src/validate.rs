@@ -10,8 +10,8 @@ use std::time::Duration;
 use crate::backup::{ObjectStoreBackup, VolumeSnapshotsSpec};
 use crate::bootstrap::{BootstrapSpec, RecoverySource, SourceCluster};
 use crate::cluster::{
-    API_VERSION, AuroraClusterSpec, ClusterMode, CredentialsSpec, IntOrString, KIND, MaintenanceSpec,
-    PodTemplate, ServiceSpec, StorageSpec,
+    API_VERSION, AuroraClusterSpec, ClusterMode, CredentialsSpec, ENGINE_VERSION_PARAMETER, KIND,
+    MaintenanceSpec, PodTemplate, ServiceSpec, StorageSpec,
 };
 use crate::endpoints::{self, CustomEndpoint};
 use crate::maintenance::MaintenanceWindow;
@@ -172,6 +172,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
     // Destructured exhaustively, so that a new field must be handled here.
     let AuroraClusterSpec {
         mode,
+        engine_version,
         image,
         maintenance: MaintenanceSpec { window, auto_upgrade },
         hibernated,
@@ -213,6 +214,11 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
     let is_secret_name = secret_name.as_deref().is_none_or(is_subdomain);
     require(is_secret_name, "spec.credentials.secretName", rules::SECRET_NAME);
     require(parameters.keys().all(|key| is_variable_name(key)), "spec.parameters", rules::PARAMETER_NAMES);
+    require(
+        matches!(engine_version.as_deref(), None | Some("8.0" | "8.4")),
+        "spec.engineVersion",
+        rules::ENGINE_VERSION,
+    );
     require(image.as_deref().is_none_or(is_image_reference), "spec.image", rules::IMAGE);
     let parsed_window = backtrack_window.as_deref().map(parse_backtrack_window);
     require(parsed_window != Some(None), "spec.backtrackWindow", rules::BACKTRACK_WINDOW);
@@ -263,7 +269,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         database: database.clone(),
         setup,
         secret_name,
-        parameters: effective_parameters(realism.as_ref(), bootstrap.as_ref(), parameters),
+        parameters: effective_parameters(spec),
         between_nodes: *between_nodes,
         service: service.clone(),
         endpoints,
@@ -340,15 +346,12 @@ pub fn validate_change(old: &AuroraClusterSpec, new: &AuroraClusterSpec) -> Resu
 
 /// Merges the server variables. Explicit `parameters` override those derived from `realism`. A bootstrapped
 /// cluster disables the event scheduler by default, so that it does not repeat its source's scheduled jobs.
-fn effective_parameters(
-    realism: Option<&RealismSpec>,
-    bootstrap: Option<&BootstrapSpec>,
-    explicit: &BTreeMap<String, IntOrString>,
-) -> BTreeMap<String, String> {
-    let mut all = realism.map(RealismSpec::parameters).unwrap_or_default();
-    let is_copy = bootstrap.is_some_and(BootstrapSpec::has_source);
+fn effective_parameters(spec: &AuroraClusterSpec) -> BTreeMap<String, String> {
+    let mut all = spec.realism.as_ref().map(RealismSpec::parameters).unwrap_or_default();
+    all.extend(spec.selected_engine_version().map(|version| (ENGINE_VERSION_PARAMETER.to_owned(), version)));
+    let is_copy = spec.bootstrap.as_ref().is_some_and(BootstrapSpec::has_source);
     all.extend(is_copy.then(|| ("event_scheduler".to_owned(), "OFF".to_owned())));
-    all.extend(explicit.iter().map(|(key, value)| (key.clone(), value.to_string())));
+    all.extend(spec.parameters.iter().map(|(key, value)| (key.clone(), value.to_string())));
     all
 }
 

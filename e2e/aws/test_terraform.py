@@ -136,7 +136,7 @@ resource "aws_vpc_security_group_egress_rule" "orders" {
 }
 resource "aws_rds_cluster_parameter_group" "orders" {
   name_prefix = "orders-"
-  family      = "aurora-mysql8.0"
+  family      = "aurora-mysql8.4"
   tags        = local.tags
   dynamic "parameter" {
     for_each = local.cluster_parameters
@@ -149,7 +149,7 @@ resource "aws_rds_cluster_parameter_group" "orders" {
 }
 resource "aws_db_parameter_group" "orders" {
   name_prefix = "orders-"
-  family      = "aurora-mysql8.0"
+  family      = "aurora-mysql8.4"
   tags        = local.tags
   dynamic "parameter" {
     for_each = local.instance_parameters
@@ -162,7 +162,7 @@ resource "aws_db_parameter_group" "orders" {
 resource "aws_rds_cluster" "orders" {
   cluster_identifier              = "orders"
   engine                          = "aurora-mysql"
-  engine_version                  = "8.0"
+  engine_version                  = "8.4.mysql_aurora.8.4.7"
   master_username                 = "root"
   manage_master_user_password     = true
   database_name                   = "orders"
@@ -184,7 +184,7 @@ resource "aws_rds_cluster_instance" "orders" {
   identifier              = "orders-${count.index}"
   cluster_identifier      = aws_rds_cluster.orders.id
   engine                  = "aurora-mysql"
-  engine_version          = "8.0"
+  engine_version          = "8.4"
   instance_class          = count.index == 0 ? "db.r8g.large" : "db.r8g.xlarge"
   publicly_accessible     = count.index == 0
   promotion_tier          = count.index
@@ -280,8 +280,8 @@ def test_the_calls_of_the_aurora_module(tmp_path: Path) -> None:
     secret = boto3.client("secretsmanager", **HERE).get_secret_value(SecretId=orders["MasterUserSecret"]["SecretArn"])
     login = {"user": "root", "password": json.loads(secret["SecretString"])["password"], "ssl": {"verify_mode": False}}
     with pymysql.connect(host=orders["Endpoint"], port=3306, **login) as connection, connection.cursor() as cursor:
-        cursor.execute("SELECT @@innodb_lock_wait_timeout, @@connect_timeout, @@max_connections")
-        assert cursor.fetchone() == (70, 40, 1365)
+        cursor.execute("SELECT @@innodb_lock_wait_timeout, @@connect_timeout, @@max_connections, @@log_bin, @@version")
+        assert cursor.fetchone() == (70, 40, 1365, 1, "8.4.7")
     terraform.run("destroy", "-auto-approve")
     assert RDS.describe_db_clusters()["DBClusters"] == []
     assert boto3.client("ec2", **HERE).describe_security_groups()["SecurityGroups"] == []

@@ -85,7 +85,7 @@ options_apply() {
   same "$(socket_says 'SELECT @@max_connections, @@GLOBAL.wait_timeout, @@group_concat_max_len, @@time_zone,
     TIMESTAMPDIFF(HOUR, UTC_TIMESTAMP(), NOW())')" '60 200 102400 +02:00 2' \
     && engine exec "$name" sh -c 'test -d /srv/db/storage && test -e /srv/db/.gitkeep && test ! -e /var/lib/mysql/storage' \
-    && contains "$(engine logs "$name" 2>&1 | grep 'no effect')" log_bin \
+    && contains "$(socket_says 'SHOW BINARY LOGS')" mysql-bin-changelog \
     && contains "$(engine logs "$name" 2>&1 | grep 'no effect')" innodb_doublewrite
 }
 server_settings_apply() {

@@ -9,6 +9,9 @@ spec:
   {{- with .Values.image }}
   image: {{ . }}
   {{- end }}
+  {{- with .Values.engineVersion }}
+  engineVersion: {{ printf "%.1f" (float64 .) | quote }}
+  {{- end }}
   {{- with .Values.maintenance }}
   maintenance: {{- toYaml . | nindent 4 }}
   {{- end }}

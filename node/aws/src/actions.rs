@@ -48,9 +48,9 @@ macro_rules! actions {
 
 /// Actions of the `rds` service, in documentation order.
 pub(crate) const RDS: &[ApiAction] = actions! {
-    CreateDBCluster("DBClusterIdentifier Engine MasterUsername MasterUserPassword ManageMasterUserPassword DatabaseName Tags EnableHttpEndpoint EnableLocalWriteForwarding DBClusterParameterGroupName DeletionProtection ServerlessV2ScalingConfiguration BacktrackWindow Port EngineMode") clusters::create_cluster, "creates a cluster with six storage nodes and no instances; `EngineMode=multimaster` creates a multi-master cluster";
+    CreateDBCluster("DBClusterIdentifier Engine EngineVersion MasterUsername MasterUserPassword ManageMasterUserPassword DatabaseName Tags EnableHttpEndpoint EnableLocalWriteForwarding DBClusterParameterGroupName DeletionProtection ServerlessV2ScalingConfiguration BacktrackWindow Port EngineMode") clusters::create_cluster, "creates a cluster with six storage nodes and no instances; `EngineMode=multimaster` creates a multi-master cluster";
     DescribeDBClusters("DBClusterIdentifier Filters MaxRecords Marker") clusters::describe_clusters, "";
-    ModifyDBCluster("DBClusterIdentifier NewDBClusterIdentifier MasterUserPassword ManageMasterUserPassword RotateMasterUserPassword DBInstanceParameterGroupName EnableHttpEndpoint EnableLocalWriteForwarding DBClusterParameterGroupName DeletionProtection ServerlessV2ScalingConfiguration BacktrackWindow Port EngineMode") clusters::modify_cluster, "always applies immediately; the name, the port and the engine mode cannot change";
+    ModifyDBCluster("DBClusterIdentifier EngineVersion AllowMajorVersionUpgrade NewDBClusterIdentifier MasterUserPassword ManageMasterUserPassword RotateMasterUserPassword DBInstanceParameterGroupName EnableHttpEndpoint EnableLocalWriteForwarding DBClusterParameterGroupName DeletionProtection ServerlessV2ScalingConfiguration BacktrackWindow Port EngineMode") clusters::modify_cluster, "always applies immediately; the name, the port and the engine mode cannot change";
     DeleteDBCluster("DBClusterIdentifier SkipFinalSnapshot FinalDBSnapshotIdentifier") clusters::delete_cluster, "requires a cluster without instances";
     FailoverDBCluster("DBClusterIdentifier TargetDBInstanceIdentifier") clusters::fail_over, "performs a planned switchover";
     RebootDBCluster("DBClusterIdentifier") clusters::reboot_cluster, "restarts the writer after a switchover";
@@ -92,7 +92,7 @@ pub(crate) const RDS: &[ApiAction] = actions! {
     DescribeDBClusterSnapshots("DBClusterSnapshotIdentifier DBClusterIdentifier DbClusterResourceId SnapshotType Filters MaxRecords Marker") snapshots::describe, "";
     DescribeDBClusterSnapshotAttributes("DBClusterSnapshotIdentifier") snapshots::describe_attributes, "";
     DeleteDBClusterSnapshot("DBClusterSnapshotIdentifier") snapshots::delete, "";
-    RestoreDBClusterFromSnapshot("DBClusterIdentifier SnapshotIdentifier Engine Tags DBClusterParameterGroupName DeletionProtection ServerlessV2ScalingConfiguration BacktrackWindow Port EngineMode") snapshots::restore, "";
+    RestoreDBClusterFromSnapshot("DBClusterIdentifier SnapshotIdentifier Engine EngineVersion Tags DBClusterParameterGroupName DeletionProtection ServerlessV2ScalingConfiguration BacktrackWindow Port EngineMode") snapshots::restore, "";
     RestoreDBClusterToPointInTime("DBClusterIdentifier SourceDBClusterIdentifier SourceDbClusterResourceId RestoreType UseLatestRestorableTime RestoreToTime Tags DBClusterParameterGroupName DeletionProtection ServerlessV2ScalingConfiguration BacktrackWindow Port EngineMode") snapshots::restore_to_point_in_time, "clones the current state or, with a `BacktrackWindow`, any point in time within it";
     BacktrackDBCluster("DBClusterIdentifier BacktrackTo UseEarliestTimeOnPointInTimeUnavailable") backtrack::start_backtrack, "requires a `BacktrackWindow`; you can backtrack again to a later time";
     DescribeDBClusterBacktracks("DBClusterIdentifier BacktrackIdentifier Filters MaxRecords Marker") backtrack::describe_backtracks, "";
@@ -100,7 +100,7 @@ pub(crate) const RDS: &[ApiAction] = actions! {
     AddTagsToResource("ResourceName Tags") tags::add, "";
     RemoveTagsFromResource("ResourceName TagKeys") tags::remove, "";
     DescribeEvents("SourceIdentifier SourceType StartTime EndTime Duration EventCategories MaxRecords Marker") informational_actions::describe_events, "reports real events, including those caused by `kill` in the playground";
-    DescribeDBEngineVersions("Engine EngineVersion DBParameterGroupFamily DefaultOnly Filters MaxRecords Marker") informational_actions::describe_engine_versions, "all versions run the same server";
+    DescribeDBEngineVersions("Engine EngineVersion DBParameterGroupFamily DefaultOnly Filters MaxRecords Marker") informational_actions::describe_engine_versions, "minor versions run the same server";
     DescribeOrderableDBInstanceOptions("Engine EngineVersion DBInstanceClass LicenseModel Vpc MaxRecords Marker") informational_actions::describe_orderable_options, "";
 };
 

@@ -2,9 +2,10 @@
 
 use jiff::Timestamp;
 
+use crate::engine::MajorVersion;
 use crate::error::ApiError;
 use crate::events::EventTracker;
-use crate::metadata::ApiMetadata;
+use crate::metadata::{ApiMetadata, ResourceMetadata};
 use crate::platform::{DbCluster, DbInstance, Platform};
 use crate::query_fields::{RequestFields, bare_name};
 use crate::xml::Xml;
@@ -30,6 +31,17 @@ pub(crate) struct ApiCall<'a> {
 }
 
 impl ApiCall<'_> {
+    /// Returns a cluster's metadata, with the engine version that may have been selected outside this API.
+    pub(crate) fn cluster_metadata(&mut self, cluster: &DbCluster) -> &mut ResourceMetadata {
+        let stored = self.metadata.clusters.entry(cluster.name.clone()).or_default();
+        if let Some(version) = &cluster.engine_version
+            && version != MajorVersion::of_cluster(&stored.attributes).name
+        {
+            stored.attributes.set("EngineVersion", version);
+        }
+        stored
+    }
+
     /// Builds a resource's ARN. `kind` is `cluster`, `db`, `cluster-pg`, `subgrp` and so on.
     pub(crate) fn arn(&self, kind: &str, name: &str) -> String {
         format!("arn:aws:rds:{}:{ACCOUNT_ID}:{kind}:{name}", self.region)

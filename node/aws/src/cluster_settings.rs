@@ -16,8 +16,8 @@ pub(crate) const HTTP_ENDPOINT_FIELD: &str = "EnableHttpEndpoint";
 pub(crate) const WRITE_FORWARDING_FIELD: &str = "EnableLocalWriteForwarding";
 pub(crate) const SECURITY_GROUPS: &str = "VpcSecurityGroupIds.VpcSecurityGroupId";
 /// Fields that take effect and are stored unchanged.
-const EFFECTIVE_FIELDS: [&str; 3] =
-    ["DBClusterParameterGroupName", HTTP_ENDPOINT_FIELD, WRITE_FORWARDING_FIELD];
+const EFFECTIVE_FIELDS: [&str; 4] =
+    ["DBClusterParameterGroupName", "EngineVersion", HTTP_ENDPOINT_FIELD, WRITE_FORWARDING_FIELD];
 
 const MIN_CAPACITY: &str = "ServerlessV2ScalingConfiguration.MinCapacity";
 const MAX_CAPACITY: &str = "ServerlessV2ScalingConfiguration.MaxCapacity";

@@ -74,7 +74,7 @@ fn cluster_response(call: &mut ApiCall<'_>, name: &str) -> Result<Xml, ApiError>
 
 pub(crate) fn render_cluster(call: &mut ApiCall<'_>, cluster: &DbCluster) -> Xml {
     let name = &cluster.name;
-    let stored = call.metadata.clusters.entry(name.clone()).or_default().clone();
+    let stored = call.cluster_metadata(cluster).clone();
     let failing =
         cluster.state == ResourceState::Available && call.event_tracker.is_failing_over(call.now, name);
     let xml = Xml::default()
@@ -83,6 +83,7 @@ pub(crate) fn render_cluster(call: &mut ApiCall<'_>, cluster: &DbCluster) -> Xml
         .text_element("DbClusterResourceId", stored.resource_id("cluster", name))
         .text_element("Status", if failing { "failing-over" } else { cluster.state.as_str() })
         .text_element("Engine", ENGINE)
+        .text_element("EngineVersion", engine::cluster_version(&stored.attributes))
         .text_element("EngineMode", engine_mode(cluster))
         .text_element("MasterUsername", &cluster.user)
         .text_element("Port", cluster.port)
@@ -93,12 +94,11 @@ pub(crate) fn render_cluster(call: &mut ApiCall<'_>, cluster: &DbCluster) -> Xml
         .optional_element(CLONE_GROUP, stored.attributes.get(CLONE_GROUP))
         .text_element("HttpEndpointEnabled", is_data_api_enabled(&stored))
         .text_element(deletion_protection::FIELD, deletion_protection::is_enabled(call.metadata, cluster))
-        .text_element("DBClusterParameterGroup", GroupKind::Cluster.group_of(&stored))
+        .text_element("DBClusterParameterGroup", GroupKind::Cluster.group_of(&stored, &stored))
         .string_list("CustomEndpoints", "member", cluster.custom_endpoints.values().cloned());
     let zones = stored.attributes.string_list("AvailabilityZones.AvailabilityZone");
     let zones = if zones.is_empty() { (0..3).map(|zone| zone_name(call, zone)).collect() } else { zones };
     let mut echoed = stored.attributes.clone();
-    echoed.set("EngineVersion", engine::cluster_version(&stored.attributes));
     // The key is part of `MasterUserSecret`.
     echoed.remove(SECRET_KEY_FIELD);
     xml.string_list("AvailabilityZones", "AvailabilityZone", zones)
@@ -222,6 +222,7 @@ pub(crate) fn create_cluster_from_source(
         attributes.set(CLONE_GROUP, group);
     }
     let (requested, stored) = prepare_cluster(call, &attributes, user)?;
+    engine::is_major_upgrade(&attributes, &stored.attributes)?;
     let name = create_cluster_and_metadata(call, NewCluster { from: Some(from), ..requested }, stored)?;
     cluster_response(call, &name)
 }
@@ -355,6 +356,11 @@ pub(crate) fn modify_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     GroupKind::Instance.check_reference(call, INSTANCE_GROUP_FIELD)?;
     let before = attributes_mut(call, &cluster).clone();
     let attributes = cluster_settings::merge_request(&before, call.fields)?;
+    if engine::is_major_upgrade(&before, &attributes)?
+        && call.fields.flag("AllowMajorVersionUpgrade")? != Some(true)
+    {
+        return Err(ApiError::invalid_combination("A new major version requires AllowMajorVersionUpgrade."));
+    }
     let window = backtrack::changed_window(call, &cluster)?;
 
     // Each step stores its own setting, so that the metadata stays true if a later step fails.
@@ -376,7 +382,7 @@ pub(crate) fn modify_cluster(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
 }
 
 fn attributes_mut<'a>(call: &'a mut ApiCall<'_>, cluster: &DbCluster) -> &'a mut RequestFields {
-    &mut call.metadata.clusters.entry(cluster.name.clone()).or_default().attributes
+    &mut call.cluster_metadata(cluster).attributes
 }
 
 /// Stores the settings of a `ModifyDBCluster` request, unless the cluster rejects the resulting server variables.

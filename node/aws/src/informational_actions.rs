@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::call_context::{ACCOUNT_ID, ApiCall, chronological_key};
 use crate::clusters::zone_name;
-use crate::engine::{self, DEFAULT_VERSION, ENGINE, FAMILY, MAJOR_VERSION, SERVERLESS_CLASS};
+use crate::engine::{self, ENGINE, MajorVersion, SERVERLESS_CLASS};
 use crate::error::ApiError;
 use crate::events::RdsEvent;
 use crate::xml::Xml;
@@ -24,17 +24,21 @@ fn selects(call: &ApiCall<'_>, offered: &[(&str, &str)]) -> bool {
 
 pub(crate) fn describe_engine_versions(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let requested = call.fields.get("EngineVersion");
-    let only_default =
-        call.fields.flag("DefaultOnly")? == Some(true) && requested.is_none_or(|one| one == MAJOR_VERSION);
-    let mut versions = engine::versions(if only_default { Some(DEFAULT_VERSION) } else { requested });
-    versions.retain(|_| selects(call, &[("Engine", ENGINE), ("DBParameterGroupFamily", FAMILY)]));
+    let only_default = call.fields.flag("DefaultOnly")? == Some(true)
+        && requested.is_none_or(|one| one == MajorVersion::of(one).name);
+    let mut versions = engine::versions(requested);
+    versions.retain(|version| {
+        let major = MajorVersion::of(version);
+        selects(call, &[("Engine", ENGINE), ("DBParameterGroupFamily", major.family)])
+            && (!only_default || version == major.default_version)
+    });
     // A filter compares one value, so each version is offered once for each mode.
     let offers =
         versions.iter().flat_map(|version| ENGINE_MODES.map(|mode| (version.clone(), mode))).collect();
     let mut offers: Vec<(String, &str)> = call.apply_filters(
         offers,
         &[
-            ("db-parameter-group-family", |_| FAMILY.to_owned()),
+            ("db-parameter-group-family", |(version, _)| MajorVersion::of(version).family.to_owned()),
             ("engine", |_| ENGINE.to_owned()),
             ("engine-mode", |(_, mode)| (*mode).to_owned()),
             ("engine-version", |(version, _)| version.clone()),
@@ -42,17 +46,21 @@ pub(crate) fn describe_engine_versions(call: &mut ApiCall<'_>) -> Result<Xml, Ap
         ],
     )?;
     offers.dedup_by(|one, other| one.0 == other.0);
+    if only_default {
+        offers.truncate(1);
+    }
     let render = |(version, _): (String, &str)| {
+        let major = MajorVersion::of(&version);
         let release = version.split_once("aurora.").unwrap_or_default().1;
         let xml = Xml::default()
             .text_element("Engine", ENGINE)
             .text_element("EngineVersion", &version)
-            .text_element("MajorEngineVersion", MAJOR_VERSION)
-            .text_element("DBParameterGroupFamily", FAMILY)
+            .text_element("MajorEngineVersion", major.name)
+            .text_element("DBParameterGroupFamily", major.family)
             .text_element("DBEngineDescription", "Aurora MySQL")
             .text_element(
                 "DBEngineVersionDescription",
-                format!("Aurora MySQL {release} (compatible with MySQL 8.0), on Borealis"),
+                format!("Aurora MySQL {release} (compatible with MySQL {}), on Borealis", major.name),
             )
             .text_element("Status", "available")
             .text_element("SupportsLocalWriteForwarding", true)

@@ -76,7 +76,7 @@ fn instance_response(call: &mut ApiCall<'_>, name: &str) -> Result<Xml, ApiError
 fn render_instance(call: &mut ApiCall<'_>, cluster: &DbCluster, instance: &DbInstance) -> Xml {
     let name = &instance.name;
     let stored = call.metadata.instances.entry(name.clone()).or_default().clone();
-    let cluster_metadata = call.metadata.clusters.get(&cluster.name).cloned().unwrap_or_default();
+    let cluster_metadata = call.cluster_metadata(cluster).clone();
     let endpoint = Xml::default()
         .text_element("Address", call.host(&instance.host))
         .text_element("Port", instance.port)
@@ -106,7 +106,7 @@ fn render_instance(call: &mut ApiCall<'_>, cluster: &DbCluster, instance: &DbIns
     let zone = zone_name(call, instance.zone);
     let defaults = [&DEFAULTS[..], &[("AvailabilityZone", zone.as_str())]].concat();
     let group = Xml::default()
-        .text_element("DBParameterGroupName", GroupKind::Instance.group_of(&stored))
+        .text_element("DBParameterGroupName", GroupKind::Instance.group_of(&stored, &cluster_metadata))
         .text_element("ParameterApplyStatus", server_parameters::apply_status(call.metadata, cluster, name));
     xml.list("DBParameterGroups", "DBParameterGroup", [group])
         .append(&Resource::Instance.render(&stored.attributes, &defaults))

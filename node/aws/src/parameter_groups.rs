@@ -4,15 +4,13 @@
 use std::collections::BTreeMap;
 
 use crate::call_context::ApiCall;
-use crate::engine::{DEFAULT_SIZE, FAMILY};
+use crate::engine::{DEFAULT_SIZE, MAJOR_VERSIONS, MajorVersion};
 use crate::error::ApiError;
 use crate::metadata::{ApiMetadata, GroupParameter, ParameterGroup, ResourceMetadata};
 use crate::platform::DbCluster;
 use crate::server_parameters;
 use crate::xml::Xml;
 
-/// The group, of either kind, of resources that do not name one.
-pub(crate) const DEFAULT_GROUP: &str = "default.aurora-mysql8.0";
 const MAX_PARAMETERS_PER_REQUEST: usize = 20;
 const MAX_NAME_LENGTH: usize = 255;
 
@@ -20,6 +18,10 @@ const MAX_NAME_LENGTH: usize = 255;
 pub(crate) enum GroupKind {
     Cluster,
     Instance,
+}
+
+fn version_of_default_group(name: &str) -> Option<&'static MajorVersion> {
+    MAJOR_VERSIONS.into_iter().find(|major| major.default_group() == name)
 }
 
 impl GroupKind {
@@ -61,8 +63,35 @@ impl GroupKind {
     }
 
     /// Returns the name of the group that a cluster or instance uses.
-    pub(crate) fn group_of(self, stored: &ResourceMetadata) -> String {
-        stored.attributes.get(self.name_field()).unwrap_or(DEFAULT_GROUP).to_ascii_lowercase()
+    pub(crate) fn group_of(self, stored: &ResourceMetadata, cluster: &ResourceMetadata) -> String {
+        self.custom_group_of(stored)
+            .unwrap_or_else(|| MajorVersion::of_cluster(&cluster.attributes).default_group())
+    }
+
+    fn custom_group_of(self, stored: &ResourceMetadata) -> Option<String> {
+        stored
+            .attributes
+            .get(self.name_field())
+            .map(str::to_ascii_lowercase)
+            .filter(|name| version_of_default_group(name).is_none())
+    }
+
+    /// Fails if a cluster or instance uses a group for another major version.
+    pub(crate) fn check_family(
+        self,
+        metadata: &ApiMetadata,
+        stored: &ResourceMetadata,
+        major: &MajorVersion,
+    ) -> Result<(), ApiError> {
+        match self.custom_group_of(stored).and_then(|name| self.groups(metadata).get_key_value(&name)) {
+            Some((name, group)) if group.family != major.family => {
+                Err(ApiError::invalid_combination(format!(
+                    "The parameter group {name} has the family {}, but this engine version needs {}.",
+                    group.family, major.family
+                )))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns the parameters of the group that a cluster or instance uses. A default group has none.
@@ -71,8 +100,8 @@ impl GroupKind {
         metadata: &ApiMetadata,
         stored: &ResourceMetadata,
     ) -> BTreeMap<String, GroupParameter> {
-        self.groups(metadata)
-            .get(&self.group_of(stored))
+        self.custom_group_of(stored)
+            .and_then(|name| self.groups(metadata).get(&name))
             .map(|group| group.parameters.clone())
             .unwrap_or_default()
     }
@@ -80,13 +109,13 @@ impl GroupKind {
     /// Looks up a group by name, including the default group.
     pub(crate) fn find(self, metadata: &ApiMetadata, name: &str) -> Result<ParameterGroup, ApiError> {
         let scope = if self == GroupKind::Cluster { "cluster " } else { "" };
-        let default = || ParameterGroup {
-            family: FAMILY.to_owned(),
-            description: format!("Default {scope}parameter group for {FAMILY}"),
+        let default = |major: &MajorVersion| ParameterGroup {
+            family: major.family.to_owned(),
+            description: format!("Default {scope}parameter group for {}", major.family),
             parameters: BTreeMap::new(),
         };
         let found =
-            self.groups(metadata).get(name).cloned().or_else(|| (name == DEFAULT_GROUP).then(default));
+            self.groups(metadata).get(name).cloned().or_else(|| version_of_default_group(name).map(default));
         found.ok_or_else(|| {
             ApiError::new("DBParameterGroupNotFound", format!("{} not found: {name}", self.element()))
         })
@@ -103,8 +132,9 @@ impl GroupKind {
 
     /// Returns the clusters that use a group, or whose instances do.
     fn users(self, call: &ApiCall<'_>, name: &str) -> Vec<DbCluster> {
-        let uses =
-            |stored: Option<&ResourceMetadata>| stored.is_some_and(|stored| self.group_of(stored) == name);
+        let uses = |stored: Option<&ResourceMetadata>| {
+            stored.is_some_and(|stored| self.custom_group_of(stored).as_deref() == Some(name))
+        };
         let mut clusters = call.platform.clusters();
         clusters.retain(|cluster| match self {
             GroupKind::Cluster => uses(call.metadata.clusters.get(&cluster.name)),
@@ -127,9 +157,11 @@ impl GroupKind {
         let name = call.fields.new_name(self.name_field(), MAX_NAME_LENGTH)?;
         let family = call.fields.required("DBParameterGroupFamily")?.to_owned();
         let description = call.fields.required("Description")?.to_owned();
-        if family != FAMILY {
+        let families = MAJOR_VERSIONS.map(|major| major.family);
+        if !families.contains(&family.as_str()) {
             return Err(ApiError::invalid_value(format!(
-                "ParameterGroupFamily {family} is not a valid parameter group family. Only {FAMILY} is supported."
+                "ParameterGroupFamily {family} is not a valid parameter group family. Use {}.",
+                families.join(" or ")
             )));
         }
         if self.groups(call.metadata).contains_key(&name) {
@@ -146,7 +178,12 @@ impl GroupKind {
     pub(crate) fn describe(self, call: &ApiCall<'_>) -> Result<Xml, ApiError> {
         let names: Vec<String> = match call.fields.get(self.name_field()) {
             Some(_) => vec![call.fields.identifier(self.name_field())?],
-            None => self.groups(call.metadata).keys().cloned().chain([DEFAULT_GROUP.to_owned()]).collect(),
+            None => self
+                .groups(call.metadata)
+                .keys()
+                .cloned()
+                .chain(MAJOR_VERSIONS.map(MajorVersion::default_group))
+                .collect(),
         };
         let render_named = |name: String| {
             let xml = self.render(call, &name, &self.find(call.metadata, &name)?);
@@ -180,7 +217,7 @@ impl GroupKind {
     fn requested_modifiable_group(self, call: &ApiCall<'_>) -> Result<(String, ParameterGroup), ApiError> {
         let name = call.fields.identifier(self.name_field())?;
         let group = self.find(call.metadata, &name)?;
-        if name == DEFAULT_GROUP {
+        if version_of_default_group(&name).is_some() {
             let text = format!("Default {} cannot be modified or deleted: {name}", self.element());
             return Err(ApiError::new("InvalidDBParameterGroupState", text));
         }

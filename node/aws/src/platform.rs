@@ -207,6 +207,8 @@ pub struct DbCluster {
     pub name: String,
     pub state: ResourceState,
     pub multi_master: bool,
+    /// The major version, unless it is the default one.
+    pub engine_version: Option<String>,
     pub user: String,
     /// The port shared by all endpoints.
     pub port: u16,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::call_context::ApiCall;
 use crate::cluster_settings::{self, WRITE_FORWARDING_FIELD};
-use crate::engine::{self, ClassSize, DEFAULT_SIZE, SERVERLESS_CLASS};
+use crate::engine::{self, ClassSize, DEFAULT_SIZE, MajorVersion, SERVERLESS_CLASS, V8_0, VERSION_VARIABLE};
 use crate::error::ApiError;
 use crate::formulas;
 use crate::metadata::{ApiMetadata, GroupParameter, ResourceMetadata};
@@ -89,6 +89,11 @@ pub(crate) fn derive(
     cluster: &ResourceMetadata,
     instances: &[String],
 ) -> Result<ClusterParameters, ApiError> {
+    let major = MajorVersion::of_cluster(&cluster.attributes);
+    GroupKind::Cluster.check_family(metadata, cluster, major)?;
+    for instance in instances.iter().filter_map(|name| metadata.instances.get(name)) {
+        GroupKind::Instance.check_family(metadata, instance, major)?;
+    }
     let mut parameters = GroupKind::Cluster.parameters_of(metadata, cluster);
     parameters.extend(shared_parameters(metadata, instances));
     let (mut variables, size) = (ClusterParameters::default(), smallest_size(metadata, cluster, instances));
@@ -98,6 +103,9 @@ pub(crate) fn derive(
             variables.pending_reboot.insert(name.clone());
         }
         variables.values.insert(name, value);
+    }
+    if major != V8_0 {
+        variables.values.insert(VERSION_VARIABLE.to_owned(), major.name.to_owned());
     }
     if let Some(enabled) = cluster.attributes.flag(WRITE_FORWARDING_FIELD)? {
         let value = if enabled { "ON" } else { "OFF" };
@@ -113,10 +121,11 @@ pub(crate) fn apply_if_changed(
     cluster: &DbCluster,
     instances: &[String],
 ) -> Result<(), ApiError> {
-    let stored = call.metadata.clusters.get(&cluster.name).cloned().unwrap_or_default();
+    let stored = call.cluster_metadata(cluster).clone();
     let applied = stored.applied_variables.clone().unwrap_or_else(|| {
         let group = GroupKind::Cluster.parameters_of(call.metadata, &stored);
-        group.into_iter().map(|(name, parameter)| (name, parameter.value)).collect()
+        let version = cluster.engine_version.clone().map(|version| (VERSION_VARIABLE.to_owned(), version));
+        group.into_iter().map(|(name, parameter)| (name, parameter.value)).chain(version).collect()
     });
     if derive(call.metadata, &stored, instances)?.values == applied {
         return Ok(());
@@ -131,7 +140,7 @@ pub(crate) fn apply(
     cluster: &DbCluster,
     instances: &[String],
 ) -> Result<(), ApiError> {
-    let stored = call.metadata.clusters.get(&cluster.name).cloned().unwrap_or_default();
+    let stored = call.cluster_metadata(cluster).clone();
     let (mut variables, running) = (derive(call.metadata, &stored, instances)?, members(cluster));
     if running.is_empty() {
         variables.pending_reboot.clear();
@@ -142,8 +151,12 @@ pub(crate) fn apply(
         .map_err(ApiError::not_applied)?;
     call.metadata.clusters.entry(cluster.name.clone()).or_default().applied_variables =
         Some(variables.values);
+    // An upgrade does not wait for a reboot.
+    let is_upgrade = waiting.iter().any(|name| name == VERSION_VARIABLE);
     for instance in running {
-        call.metadata.instances.entry(instance).or_default().pending_reboot = !waiting.is_empty();
+        let has_restarted = is_upgrade && call.platform.restart_instance(&cluster.name, &instance).is_ok();
+        call.metadata.instances.entry(instance).or_default().pending_reboot =
+            !waiting.is_empty() && !has_restarted;
     }
     Ok(())
 }

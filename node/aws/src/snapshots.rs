@@ -124,7 +124,7 @@ pub(crate) fn start_snapshot(
     }
     require_available(cluster)?;
     take(call.platform).map_err(ApiError::invalid_cluster_state)?;
-    let cluster_metadata = call.metadata.clusters.get(&cluster.name).cloned().unwrap_or_default();
+    let cluster_metadata = call.cluster_metadata(cluster).clone();
     let (cluster, user) = (cluster.name.clone(), cluster.user.clone());
     call.metadata
         .snapshots
@@ -272,7 +272,7 @@ pub(crate) fn restore_to_point_in_time(call: &mut ApiCall<'_>) -> Result<Xml, Ap
         }
     };
     require_available(&source)?;
-    let source_metadata = call.metadata.clusters.get(&source.name).cloned().unwrap_or_default();
+    let source_metadata = call.cluster_metadata(&source).clone();
     // A clone joins the group of its source. Concurrent first clones derive the same group ID.
     let clone_group = (call.fields.get("RestoreType") == Some("copy-on-write")).then(|| {
         let existing = source_metadata.attributes.get(CLONE_GROUP);

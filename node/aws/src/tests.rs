@@ -35,6 +35,7 @@ pub(crate) fn cluster(name: &str, instances: &[&str]) -> DbCluster {
         incarnation: 1,
     };
     DbCluster {
+        engine_version: None,
         name: name.to_owned(),
         state: ResourceState::Available,
         multi_master: false,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use node_core::cache::{Cache, CacheGap, CacheLookup, CacheScanOutcome, ReadView};
-use node_core::ids::Key;
+use node_core::ids::{Key, VersionVector};
 use node_core::quorum::ClusterMode;
 use node_core::wire::RowVersion;
 use node_locks::runtime;
@@ -56,6 +56,8 @@ pub(super) struct ScanResult {
     pub(super) exhausted: bool,
     /// The cache's change counter ([`Cache::change_count`]) when the scan started.
     pub(super) changes: u64,
+    /// The commits that deleted the skipped rows, unless the scan read a snapshot.
+    pub(super) deletions: VersionVector,
 }
 
 /// A scan's remaining range and the rows collected so far.
@@ -64,11 +66,12 @@ struct ScanCursor<'a> {
     start: Key,
     end: Option<Key>,
     rows: Vec<(Key, RowVersion)>,
+    deletions: VersionVector,
 }
 
 impl ScanCursor<'_> {
     fn scan_cached_rows(&mut self, cache: &Cache) -> CacheScanOutcome {
-        let ScanCursor { request, start, end, rows } = self;
+        let ScanCursor { request, start, end, rows, deletions } = self;
         let full = request.limit.min(rows.len() + BATCH_ROWS);
         let mut visits = 0;
         let mut last = None;
@@ -76,6 +79,8 @@ impl ScanCursor<'_> {
             visits += 1;
             if version.value.is_some() {
                 rows.push((key.clone(), version.clone()));
+            } else if matches!(request.view, ReadView::Newest) {
+                deletions.advance(version.ver.txn.writer_slot, version.ver.txn.position());
             }
             if rows.len() < full && visits < BATCH_VISITS {
                 return true;
@@ -133,7 +138,8 @@ impl Engine {
         read_ahead: &mut ReadAhead,
     ) -> Result<ScanResult, StoreError> {
         let (start, end) = (request.start.clone(), request.end.cloned());
-        let mut cursor = ScanCursor { request, start, end, rows: Vec::new() };
+        let mut cursor =
+            ScanCursor { request, start, end, rows: Vec::new(), deletions: VersionVector::new() };
         let changes = self.cache_change_count.load(Ordering::Acquire);
         let max_bytes = u32::try_from(self.cache_size() / 16).unwrap_or(u32::MAX).min(SCAN_BYTES_MAX);
         let (mut waited, mut misses) = (false, 0);
@@ -174,7 +180,7 @@ impl Engine {
                 };
                 read_ahead.used_bytes += cursor.rows.iter().map(size).sum::<usize>();
                 let exhausted = ended == CacheScanOutcome::Exhausted;
-                return Ok(ScanResult { rows: cursor.rows, exhausted, changes });
+                return Ok(ScanResult { rows: cursor.rows, exhausted, changes, deletions: cursor.deletions });
             }
         }
     }

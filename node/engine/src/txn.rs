@@ -302,7 +302,9 @@ impl EngineTxn {
         let mut read_ahead = self.read_ahead;
         let found = self.engine.read_range(self.read_context(), request, &mut read_ahead);
         self.read_ahead = read_ahead;
-        let ScanResult { rows, exhausted, changes } = self.validate_read(found, mode)?;
+        let ScanResult { rows, exhausted, changes, deletions } = self.validate_read(found, mode)?;
+        // Deleting a parent row depends on the deletion of its children, which may not be applied yet.
+        self.read_positions.join(&deletions);
         let next = match rows.last() {
             Some((last, _)) if !exhausted => Some(if reverse { last.clone() } else { next_key(last) }),
             _ => None,

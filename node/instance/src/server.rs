@@ -164,6 +164,7 @@ pub(crate) fn start(
     variables.set_read_only(!store.is_writable());
     variables.set_server_uuid(&volume.server_uuid());
     let protocol = ServerOptions {
+        server_version: variables.get("version")?.text().into_owned(),
         net_read_timeout: Duration::from_secs(integer_variable(&variables, "net_read_timeout", 30)),
         net_write_timeout: Duration::from_secs(integer_variable(&variables, "net_write_timeout", 60)),
         tls: Some(tls::server_config(config)?),

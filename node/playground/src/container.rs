@@ -374,6 +374,9 @@ fn build_manifest(
         spec.instances =
             allowed.ok_or_else(|| invalid_setting("BOREALIS_INSTANCES", EXPECTED_INSTANCES, number))?;
     }
+    if let Some(version) = get("BOREALIS_ENGINE_VERSION")? {
+        spec.engine_version = Some(version);
+    }
     if let Some(after) = get("BOREALIS_AUTO_PAUSE")? {
         spec.auto_pause = (!after.eq_ignore_ascii_case("off")).then_some(crds::AutoPause { after });
     }

@@ -4,6 +4,7 @@
 //! Each instance has its own clock, which drifts and can jump forwards. The instance works in ticks, and gets
 //! none while it is paused.
 
+mod binary_log;
 mod counters;
 mod direct_links;
 mod lock_links;
@@ -46,6 +47,7 @@ use session::SimSession;
 use threads::SimThreads;
 use volume::{SimReplyHandles, SimVolume};
 
+pub(crate) use binary_log::ReceivedEvents;
 pub(crate) use counters::{Protection, check_counters};
 pub(crate) use schema::check_indexes;
 pub(crate) use workload::{Workload, decode_all_lists, parent_key};
@@ -133,8 +135,8 @@ pub(crate) struct SimInstance {
     threads: SimThreads,
     lock_links: SimLockLinks,
     lock_agent: Option<ClusterLockAgent>,
-    /// The number of counter clients that have not stopped.
-    counter_clients: usize,
+    /// The number of counter clients and log readers that have not stopped.
+    background_clients: usize,
     /// Whether gap locks hold against all writers.
     validates_ranges: bool,
     reads_until: Millis,
@@ -195,7 +197,7 @@ impl SimInstance {
             threads,
             lock_links: SimLockLinks::default(),
             lock_agent: None,
-            counter_clients: 0,
+            background_clients: 0,
             validates_ranges: quorum.mode() == ClusterMode::SingleMaster,
             reads_until: Millis::MAX,
             linearizable_until: 0,
@@ -225,10 +227,13 @@ impl SimInstance {
         instance
     }
     fn start_threads(&mut self, context: &mut SimContext) {
-        let Workload { counters, cluster_row_locks, .. } = context.oracle.workload;
+        let Workload { counters, binary_log, cluster_row_locks, .. } = context.oracle.workload;
         self.start_sessions();
         if cluster_row_locks {
             self.start_lock_client();
+        }
+        if binary_log {
+            (0..2).for_each(|_| self.start_log_reader());
         }
         if counters {
             let state = self.start_sql_layer();
@@ -267,7 +272,7 @@ impl SimInstance {
     /// Returns whether no request or transaction is in progress.
     pub(crate) fn is_idle(&self) -> bool {
         !self.machine.is_busy()
-            && self.counter_clients == 0
+            && self.background_clients == 0
             && self.queued_requests.is_empty()
             && self.sessions.iter().all(SimSession::is_idle)
     }

@@ -32,7 +32,7 @@ use node_core::txn::{SharedTxn, Write};
 use node_core::wire::{ChangeFeedItem, InstanceMessage, Reply, Request, RowBlock, RowVersion, Vote};
 
 use crate::checkpoints::VolumeCheckpoint;
-use crate::instance::{Protection, Workload, check_indexes, parent_key};
+use crate::instance::{Protection, ReceivedEvents, Workload, check_indexes, parent_key};
 
 /// Statistics of one simulation run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -103,6 +103,7 @@ pub(crate) struct Oracle {
     /// Transactions that were first proposed after a write into their read ranges had been decided.
     proposed_after_phantom: BTreeSet<TxnId>,
     pub(crate) elements: u32,
+    pub(crate) log_events: ReceivedEvents,
     /// When each instance last incremented each counter.
     pub(crate) last_increments: BTreeMap<(usize, Protection), u64>,
     /// The latest acknowledged commit of each writer slot.
@@ -134,6 +135,7 @@ impl Oracle {
             stale: BTreeSet::new(),
             proposed_after_phantom: BTreeSet::new(),
             elements: 0,
+            log_events: ReceivedEvents::default(),
             last_increments: BTreeMap::new(),
             acknowledged: VersionVector::new(),
             last_checkpoint: None,

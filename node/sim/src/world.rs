@@ -65,6 +65,8 @@ pub struct SimConfig {
     pub hot_rows: bool,
     /// Clients also increment counters under row locks, XA, named locks and table locks.
     pub counters: bool,
+    /// Writes are logged, and every instance reads the binary log.
+    pub binary_log: bool,
     /// In multi-master mode, `borealis_row_locks = CLUSTER`.
     pub cluster_row_locks: bool,
     /// Some processes run the previous release. A restart may upgrade or downgrade a process.
@@ -97,6 +99,7 @@ impl SimConfig {
             round_sharing: RoundSharing::UnderLoad,
             hot_rows: false,
             counters: false,
+            binary_log: false,
             cluster_row_locks: false,
             mixed_versions: false,
             duration_ms: 0,
@@ -151,6 +154,7 @@ impl SimConfig {
             mixed_versions,
             schema_changes,
             dead_ranges: seed % 5 == 4,
+            binary_log: !mixed_versions && seed % 7 == 6,
             round_sharing,
             range_reads,
             hot_rows,
@@ -246,6 +250,7 @@ impl Simulation {
         workload.schema_changes = setup.schema_changes;
         workload.dead_ranges = setup.dead_ranges;
         workload.range_reads = setup.range_reads;
+        workload.binary_log = setup.binary_log && !setup.checkpoints && !setup.archive;
         // A restored cluster would reuse the incarnation numbers in the lock rows.
         workload.counters = setup.counters && !setup.checkpoints && !setup.archive;
         workload.cluster_row_locks = setup.cluster_row_locks && setup.mode == ClusterMode::MultiMaster;

@@ -327,6 +327,7 @@ impl DdlExecutor<'_> {
             for key in table.foreign_keys.clone() {
                 executor.register_with_parent_table(txn, &table, &key)?;
             }
+            executor.check_earlier_references(&table)?;
             executor.apply_session_settings(&mut table)?;
             table.select_collation_version(executor.supports_unicode_weights()?);
             executor.require_format_support(table.format_version())?;

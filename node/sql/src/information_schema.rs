@@ -19,6 +19,7 @@ mod visibility;
 
 use std::sync::Arc;
 
+use node_sql_catalog::accounts::Account;
 use node_sql_catalog::catalog::{Catalog, CheckConstraint, ColumnDef, TableDef, TableStats};
 use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::schema::fulltext::STOP_WORDS;
@@ -228,10 +229,14 @@ fn account_rows(
     ctx: &SessionContext,
     _: &SchemaObjectFilter<'_>,
 ) -> SqlResult<Option<Vec<Vec<Value>>>> {
+    let shown = |account: &Account| account.clone().in_version(ctx.instance.variables.version);
     Ok(Some(match table.name.as_str() {
         "USER_PRIVILEGES" | "SCHEMA_PRIVILEGES" | "TABLE_PRIVILEGES" | "COLUMN_PRIVILEGES" => {
             let accounts = visible_accounts(catalog, ctx)?;
-            accounts.iter().flat_map(|account| privileges(account, table.name.chars().next())).collect()
+            accounts
+                .iter()
+                .flat_map(|account| privileges(&shown(account), table.name.chars().next()))
+                .collect()
         }
         "USER_ATTRIBUTES" | "global_grants" | "tables_priv" | "columns_priv" | "procs_priv" | "user"
         | "db" => {
@@ -239,7 +244,7 @@ fn account_rows(
                 "USER_ATTRIBUTES" => accounts_with_visible_attributes(catalog, ctx)?,
                 _ => catalog.accounts()?.iter().cloned().collect(),
             };
-            accounts.iter().flat_map(|account| grant_table_rows(table, account)).collect()
+            accounts.iter().flat_map(|account| grant_table_rows(table, &shown(account))).collect()
         }
         "ENABLED_ROLES" => {
             let roles = ctx.session.lock().roles.clone();

@@ -464,7 +464,7 @@ impl Catalog for SchemaView {
             return Ok(Some(found.clone()));
         }
         let Some(routine) = self.load::<Routine>(&key)? else { return Ok(None) };
-        let mut compiled = compile_routine(routine)?;
+        let mut compiled = compile_routine(routine, self.cache.instance.variables.version)?;
         self.resolve_definer(&mut compiled.program, |rights, definer| {
             let allowed = rights.on_routine(database, name, function).contains(Privileges::EXECUTE);
             (!allowed).then(|| SqlError::procaccess_denied_error("execute", definer, database, name))
@@ -526,7 +526,7 @@ impl Catalog for SchemaView {
             return Ok(found.clone());
         }
         let programs = table.triggers.iter().map(|trigger| {
-            let mut program = compile_trigger(table, trigger)?;
+            let mut program = compile_trigger(table, trigger, self.cache.instance.variables.version)?;
             self.resolve_definer(&mut program, |rights, definer| {
                 let allowed = rights.on_table(&table.database, &table.name).contains(Privileges::TRIGGER);
                 (!allowed).then(|| SqlError::command_denied("TRIGGER", definer, &table.name))

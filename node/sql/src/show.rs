@@ -179,7 +179,13 @@ pub(crate) fn run(
                 );
                 found.grants.iter().for_each(|grant| account.grant(&grant.on, grant.privileges));
             }
-            let rows = account.show_grants().into_iter().map(|line| vec![line.into()]).collect();
+            let rows = account
+                .clone()
+                .in_version(ctx.instance.variables.version)
+                .show_grants()
+                .into_iter()
+                .map(|line| vec![line.into()])
+                .collect();
             let heading = format!("Grants for {}", account.name);
             return Ok((varchar_columns(&[&heading]), rows));
         }

@@ -148,6 +148,28 @@ fn failed_init_script_exits_and_next_start_initializes_again() {
 }
 
 #[test]
+fn engine_version_and_binary_log_apply_to_init_scripts() {
+    let _turn = ClusterPermit::acquire(1);
+    let dir = create_container_dir();
+    write(
+        &dir,
+        "scripts/1.sql",
+        b"CREATE DATABASE d; CREATE TABLE d.t SELECT @@log_bin /*!80400 + 1 */ AS a",
+    );
+    let variables = [
+        ("MYSQL_ALLOW_EMPTY_PASSWORD", "1"),
+        ("BOREALIS_ENGINE_VERSION", "8.4"),
+        ("BOREALIS_INSTANCES", "1"),
+    ];
+    let container = Container::start(dir.path(), &variables, &["--log-bin"]);
+    assert!(container.connect("root", "").is_err(), "TCP needs TLS");
+    let socket = dir.path().join("data/mysql.sock").display().to_string();
+    let login = mysql::OptsBuilder::new().socket(Some(socket)).user(Some("root"));
+    assert_eq!(query_value(&mut Conn::new(login).expect("a socket is secure"), "SELECT a FROM d.t"), 2);
+    container.stop();
+}
+
+#[test]
 fn datadir_takes_effect_and_ignored_options_are_logged() {
     let _turn = ClusterPermit::acquire(1);
     let dir = create_container_dir();

@@ -4,6 +4,7 @@
 mod accounts;
 mod archive;
 mod auto_pause;
+mod binary_log;
 mod certificates;
 mod cluster_locks;
 mod consistency;
@@ -12,6 +13,7 @@ mod container;
 mod deep_statements;
 mod direct_links;
 mod endpoints;
+mod engine_version;
 mod fault_rules;
 mod fault_test;
 mod first_run;

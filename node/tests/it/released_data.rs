@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 
 use mysql::prelude::Queryable;
 
+use crate::binary_log;
 use crate::harness::{
     BACKTRACK_WINDOW, DEFAULT_TIMEOUT, PlaygroundFixture, members, poll, port_of, query_value, run,
 };
@@ -215,4 +216,26 @@ fn writer_crash_during_volume_upgrade_leaves_data_correct() {
         query_value(&mut client, "SELECT COUNT(*) FROM kept.many FORCE INDEX (a_2) WHERE a LIKE 'text%'"),
         3600
     );
+}
+
+#[test]
+fn binary_log_can_be_turned_on_for_every_release() {
+    if !are_installed(&["mysql", "xz"]) {
+        return;
+    }
+    for release in RELEASES {
+        let cluster = PlaygroundFixture::from_data_archive(
+            &(text_of("stored.yaml") + binary_log::LOG_ON),
+            &file(&format!("{release}.tar.xz")),
+        );
+        let (mut client, writer) = (cluster.connect("cluster"), cluster.writer());
+        let start = binary_log::position(&mut client);
+        let is_upgraded =
+            || cluster.http(&writer, "/v1/status").contains("\"outdated_tables\":0").then_some(());
+        poll(DEFAULT_TIMEOUT, is_upgraded).expect("all tables are rewritten");
+        assert_expected_results(&cluster, release, &writer);
+        run(&mut client, "DELETE FROM kept.many LIMIT 1");
+        let tables = binary_log::shown(&mut client, &start, "Table_map");
+        assert!(matches!(&tables[..], [table] if table.ends_with("(kept.many)")), "{release}: {tables:?}");
+    }
 }

@@ -94,6 +94,7 @@ const TWO_VALUE_CASES: &[(&str, [&str; 2], &str)] = &[
 const NEW_DATABASE: &str = "DROP DATABASE IF EXISTS other; CREATE DATABASE other; \
     SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = 'other'";
 
+const LOG_TESTS: &str = include_str!("binary_log.rs");
 const PARAMETER_TESTS: &str = include_str!("../../sql/src/tests/compatibility/parameters.rs");
 
 type Scenario = fn(&PlaygroundFixture);
@@ -170,6 +171,19 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
         &["max_allowed_packet"],
         include_str!("../../sql/src/tests/robustness/limits.rs"),
         "function_result_limit_follows_max_allowed_packet",
+    ),
+    (&["sql_log_bin"], LOG_TESTS, "only_commits_are_logged_and_positions_survive_a_failover"),
+    (&["binlog_row_metadata", "gtid_mode", "max_binlog_size"], LOG_TESTS, "settings_change_files_and_events"),
+    (&["borealis_binlog_max_bytes"], LOG_TESTS, "stalled_reader_holds_back_neither_writes_nor_retention"),
+    (
+        &["borealis_binlog_retention_hours"],
+        include_str!("../../sql/src/session/binary_log_agent.rs"),
+        "files_are_purged_after_the_retention_period",
+    ),
+    (
+        &["borealis_engine_version", "restrict_fk_on_non_standard_key"],
+        include_str!("../../sql/src/tests/compatibility/engine_version.rs"),
+        "foreign_keys_need_a_unique_key",
     ),
     (&["authentication_policy"], PARAMETER_TESTS, "authentication_policy_rejects_other_plugins"),
     (
@@ -509,7 +523,7 @@ fn writes_are_forwarded(cluster: &PlaygroundFixture) {
 
 #[test]
 fn parameters_without_effect_are_reported() {
-    let more = "  parameters:\n    lower_case_table_names: 2\n    log_bin: changes\n    auto_increment_increment: 5\n    \
+    let more = "  parameters:\n    lower_case_table_names: 2\n    sync_binlog: 7\n    auto_increment_increment: 5\n    \
                 performance_schema: 0\n    max_connections: 50\n";
     let cluster = PlaygroundFixture::up(
         &TestManifest { mode: "MultiMaster", extra_spec: more, ..TestManifest::small() },
@@ -518,7 +532,7 @@ fn parameters_without_effect_are_reported() {
     let names = |map: &serde_json::Value| {
         map.as_object().map(|map| map.keys().cloned().collect::<Vec<_>>().join(" "))
     };
-    let expected = Some("auto_increment_increment log_bin lower_case_table_names".to_owned());
+    let expected = Some("auto_increment_increment lower_case_table_names sync_binlog".to_owned());
     cluster.wait_for("the warnings", |status| names(&status["ineffective_parameters"]) == expected);
     let warning =
         "Setting 'lower_case_table_names' has no effect: the value 2 needs a case-insensitive file system";

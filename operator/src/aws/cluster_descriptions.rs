@@ -146,6 +146,7 @@ fn describe_cluster(
     };
     DbCluster {
         state,
+        engine_version: resource.spec.selected_engine_version(),
         multi_master: !single,
         user: resource
             .uid()

@@ -135,3 +135,24 @@ fn cluster_of_an_earlier_release_keeps_its_variables() {
     assert_eq!(texts(&client.expect_success(&instance("c")), "EngineVersion"), ["8.0.mysql_aurora.3.08.0"]);
     assert_eq!(variable(&client, "outside").as_deref(), Some("1"));
 }
+
+#[test]
+fn major_upgrade_needs_consent_and_groups_of_the_new_family() {
+    let client = TestClient::new();
+    create_group(&client, "DBCluster", "g", "10");
+    client.expect_success(&format!("{CREATE}&DBClusterParameterGroupName=g"));
+    client.expect_success(&instance("a"));
+    let modify = "ModifyDBCluster&DBClusterIdentifier=shop&EngineVersion=";
+    let (consent, group) =
+        ("&AllowMajorVersionUpgrade=true", "&DBClusterParameterGroupName=default.aurora-mysql8.4");
+    for incomplete in [consent, group] {
+        assert_eq!(client.expect_error(&format!("{modify}8.4{incomplete}")).1, "InvalidParameterCombination");
+        assert_eq!(variable(&client, "borealis_engine_version"), None);
+    }
+    client.expect_success(&format!("{modify}8.4{consent}{group}"));
+    assert_eq!(variable(&client, "borealis_engine_version").as_deref(), Some("8.4"));
+    let described = client.expect_success("DescribeDBInstances");
+    assert_eq!(texts(&described, "EngineVersion"), ["8.4.mysql_aurora.8.4.7"]);
+    assert_eq!(texts(&described, "DBParameterGroupName"), ["default.aurora-mysql8.4"]);
+    assert_eq!(client.expect_error(&format!("{modify}8.0{consent}")).1, "InvalidParameterCombination");
+}

@@ -133,7 +133,12 @@ fn versions_and_classes_are_listed() {
     };
     assert_eq!(versions("Engine=aurora-mysql&EngineVersion=8.0&DefaultOnly=true"), default);
     assert_eq!(versions(&filter("engine-version", default[0])), default);
-    assert_eq!(versions(&filter("engine-mode", "provisioned")), versions("EngineVersion=8.0"));
+    assert_eq!(versions(&filter("engine-mode", "provisioned")), versions(""));
+    assert_eq!(versions("DefaultOnly=true"), default);
+    assert_eq!(
+        versions("DBParameterGroupFamily=aurora-mysql8.4&DefaultOnly=true"),
+        ["8.4.mysql_aurora.8.4.7"]
+    );
     assert!(versions("").contains(&"8.0.mysql_aurora.3.10.1".to_owned()));
     for none in [
         "Engine=aurora",

@@ -447,11 +447,13 @@ fn to_db_cluster(runner: &ClusterRunner, in_container: bool) -> DbCluster {
         (None, None) => false,
     };
     let user = report.map(|report| report.credentials.user.clone());
+    let engine_version = record.as_ref().and_then(|record| record.spec.selected_engine_version());
     let user = user.or_else(|| record.and_then(|record| record.user));
     DbCluster {
         name: runner.name.clone(),
         state: observed.state,
         multi_master,
+        engine_version,
         deletion_protection: None,
         pause: observed.pause_state(),
         user: user.unwrap_or_else(|| crate::commands::DEFAULT_USER.to_owned()),

@@ -13,6 +13,7 @@ use node_core::quorum::ClusterMode;
 use node_core::txn::SharedTxn;
 use node_engine::EngineStore;
 use node_locks::runtime;
+use node_sql_catalog::binary_log::LOG_TABLE;
 use node_sql_catalog::context::{InstanceState, SessionContext};
 use node_sql_catalog::session::cluster_locks::{TableLockScope, TableLockTarget};
 use node_sql_catalog::session::table_locks::{MetadataLockKey, MetadataLockMode, MetadataLockSet};
@@ -84,7 +85,7 @@ impl SimInstance {
                 options,
                 context: sql_host::open_session(state, connection),
             };
-            self.counter_clients += 1;
+            self.background_clients += 1;
             runtime::spawn("counter", move || client.run()).expect("it is a coroutine");
         }
     }
@@ -112,7 +113,7 @@ impl CounterClient {
                 }
             });
         }
-        with_host(|instance, _| instance.counter_clients -= 1);
+        with_host(|instance, _| instance.background_clients -= 1);
     }
 
     fn begin(&self) -> Box<dyn StoreTxn> {
@@ -224,7 +225,9 @@ pub(crate) fn check_counters<'t>(committed: impl Iterator<Item = &'t SharedTxn> 
     // Only prepared transactions are stored under such keys, and each of them locks the same counter.
     let mut prepared = None;
     for txn in committed {
-        if let Some(write) = txn.writes.last().filter(|write| write.key.starts_with(&[u8::MAX])) {
+        if let Some(write) =
+            txn.writes.last().filter(|write| write.key[..] >= (LOG_TABLE + 1).to_be_bytes()[..])
+        {
             assert!(
                 write.value.is_none() || prepared.is_none(),
                 "{} ignores the locks of {prepared:?}",

@@ -173,7 +173,10 @@ impl SimInstance {
         if let Err(error @ (StoreError::Unavailable { .. } | StoreError::OutcomeUnknown { .. })) = result {
             context.oracle.assert_failure_allowed(txn.record, &error.to_string());
         }
-        if !context.oracle.workload.counters && self.sessions.iter().all(SimSession::is_idle) {
+        if !context.oracle.workload.counters
+            && !context.oracle.workload.binary_log
+            && self.sessions.iter().all(SimSession::is_idle)
+        {
             assert!(self.has_released_everything(), "locks or snapshots remain without a transaction");
         }
     }

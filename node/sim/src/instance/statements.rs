@@ -14,6 +14,7 @@ use node_sql_catalog::storage::row_store::{
     TxnOptions,
 };
 
+use super::binary_log::{APPEND, DELETE_PARENT, INSERT_CHILD, WRITE_PARENT, log_change};
 use super::schema;
 use super::session::{LOCK_WAIT_TIMEOUT, OpenTxn};
 use super::threads::{sleep, with_host};
@@ -115,15 +116,18 @@ impl ScriptRunner<'_> {
                 let element = with_host(|_, context| context.oracle.next_element());
                 let value = self.txn.lock(&list_row_key(list), LockWait::UpTo(LOCK_WAIT_TIMEOUT))?;
                 self.txn.put(list_row_key(list), append_element(value.as_ref(), element))?;
+                log_change(&mut self.txn, APPEND, list, element)?;
                 self.record(ListAction::Append { list: list as u32, element });
             }
             WorkloadOp::WritePadding(row, size) => {
                 self.txn.put(padding_row_key(row), vec![runtime::random_u64() as u8; size + 1].into())?;
                 self.txn.note_parent_update();
+                log_change(&mut self.txn, WRITE_PARENT, row, 0)?;
             }
             WorkloadOp::InsertChild(row, number) => {
                 if self.txn.lock_parent(&padding_row_key(row))? {
                     self.txn.put(child_key(row, number), Bytes::from_static(b"child"))?;
+                    log_change(&mut self.txn, INSERT_CHILD, row, 0)?;
                 }
             }
             WorkloadOp::DeletePadding(row) => self.delete_with_children(row)?,
@@ -223,6 +227,7 @@ impl ScriptRunner<'_> {
         }
         self.txn.delete(padding_row_key(row))?;
         self.txn.seal(&padding_row_key(row))?;
+        log_change(&mut self.txn, DELETE_PARENT, row, 0)?;
         for key in (0..CHILDREN).map(|number| child_key(row, number)) {
             if self.txn.get(&key, ReadMode::Latest)?.is_some() {
                 self.txn.delete(key)?;

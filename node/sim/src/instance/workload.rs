@@ -84,6 +84,7 @@ pub(crate) struct Workload {
     pub(crate) hot_rows: bool,
     /// Whether further clients increment counters under locks (`super::counters`).
     pub(crate) counters: bool,
+    pub(crate) binary_log: bool,
     /// Whether some transactions keep a snapshot open for seconds.
     pub(crate) idle_transactions: bool,
     pub(crate) cluster_row_locks: bool,
@@ -132,6 +133,7 @@ impl Workload {
             range_reads: false,
             hot_rows: false,
             counters: false,
+            binary_log: false,
             idle_transactions: false,
             cluster_row_locks: false,
         }

@@ -104,6 +104,13 @@ impl Simulation {
     }
 
     pub(super) fn check_final_state(&mut self) -> SimReport {
+        if self.context.oracle.workload.binary_log {
+            self.instances
+                .iter_mut()
+                .flatten()
+                .for_each(|instance| instance.read_whole_log(&mut self.context));
+            self.wait_for_quiescence();
+        }
         let oracle = &self.context.oracle;
         oracle.check_base_versions();
         oracle.check_stale_rejections();
@@ -139,6 +146,9 @@ impl Simulation {
         oracle.check_schema_changes();
         oracle.check_read_ranges();
         check_counters(oracle.committed());
+        if oracle.workload.binary_log {
+            assert!(oracle.log_events.replay() == ends, "the binary log leads to other rows");
+        }
         oracle.history.final_lists = ends;
         let anomalies = list_append::check(&oracle.history);
         if let Some(first) = anomalies.first() {

@@ -31,6 +31,11 @@ fn config_exposing(bug: SimBug, mut setup: SimConfig) -> SimConfig {
         }
         SimBug::PromiseLostWithDisk => (faults.lost_disk, faults.instance_crash) = (20, 25),
         SimBug::Core(InjectedBug::BarrierTrustsLease) => setup.schema_changes = true,
+        SimBug::Core(
+            InjectedBug::LogIgnoresDependencies
+            | InjectedBug::LogSkipsSlowCommit
+            | InjectedBug::LogHeadNotCompared,
+        ) => setup.binary_log = !setup.mixed_versions,
         _ => {}
     }
     setup
@@ -63,7 +68,7 @@ fn find_failing_seed(bug: SimBug) -> Option<(u64, String)> {
 
 /// The bugs that random runs must detect. Heartbeats behind bulk data and the forgotten lease have their own
 /// scenarios.
-const INJECTED_BUGS: [SimBug; 23] = [
+const INJECTED_BUGS: [SimBug; 26] = [
     SimBug::Core(InjectedBug::RepliesBeforeWrite),
     SimBug::Core(InjectedBug::SegmentDroppedEarly),
     SimBug::Core(InjectedBug::VersionForgotten),
@@ -87,6 +92,9 @@ const INJECTED_BUGS: [SimBug; 23] = [
     SimBug::Core(InjectedBug::DirectCommitIgnoresDependencies),
     SimBug::Core(InjectedBug::ReceivedReportedAsApplied),
     SimBug::Core(InjectedBug::RelayDropsLeaseHolders),
+    SimBug::Core(InjectedBug::LogIgnoresDependencies),
+    SimBug::Core(InjectedBug::LogSkipsSlowCommit),
+    SimBug::Core(InjectedBug::LogHeadNotCompared),
 ];
 
 #[test]
@@ -106,7 +114,9 @@ fn every_injected_bug_is_detected() {
 fn same_faults_pass_without_injected_bugs() {
     for (bug, seed) in INJECTED_BUGS.into_iter().flat_map(|bug| (0..20).map(move |seed| (bug, seed))) {
         let (usual, prone) = (SimConfig::random(seed), config_exposing(bug, SimConfig::random(seed)));
-        if (prone.faults, prone.schema_changes) != (usual.faults, usual.schema_changes) {
+        if (prone.faults, prone.schema_changes, prone.binary_log)
+            != (usual.faults, usual.schema_changes, usual.binary_log)
+        {
             println!("faults for {bug:?}, seed {seed}");
             Simulation::new(seed, SimConfig { injected_bug: SimBug::None, ..prone }).run();
         } // The other configurations are covered by `tests/random.rs`.

@@ -9,6 +9,7 @@ pub mod sha_crypt;
 use std::fmt;
 use std::net::IpAddr;
 
+use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::like::like_matches;
 use node_sql_types::literals::upper_hex;
 use serde::{Deserialize, Serialize};
@@ -84,6 +85,11 @@ const PRIVILEGES: &[(&str, &str)] = &[
     ("SYSTEM_USER", ""),
     ("SYSTEM_VARIABLES_ADMIN", ""),
     ("XA_RECOVER_ADMIN", ""),
+    // Those that MySQL 8.4 has added.
+    ("ALLOW_NONEXISTENT_DEFINER", ""),
+    ("FLUSH_PRIVILEGES", ""),
+    ("OPTIMIZE_LOCAL_TABLE", ""),
+    ("SET_ANY_DEFINER", ""),
 ];
 /// Index of the first dynamic privilege. SHOW GRANTS prints dynamic privileges on a separate line.
 const FIRST_DYNAMIC_PRIVILEGE: usize = 30;
@@ -111,6 +117,8 @@ privileges! {
     REPLICATION_CLIENT = "REPLICATION CLIENT", REPLICATION_SLAVE = "REPLICATION SLAVE",
     REPLICATION_APPLIER = "REPLICATION_APPLIER", REPLICATION_SLAVE_ADMIN = "REPLICATION_SLAVE_ADMIN",
     FILE = "FILE", SHOW_VIEW = "SHOW VIEW", SHOW_ROUTINE = "SHOW_ROUTINE", SYSTEM_USER = "SYSTEM_USER",
+    ALLOW_NONEXISTENT_DEFINER = "ALLOW_NONEXISTENT_DEFINER", FLUSH_PRIVILEGES = "FLUSH_PRIVILEGES",
+    OPTIMIZE_LOCAL_TABLE = "OPTIMIZE_LOCAL_TABLE", SET_ANY_DEFINER = "SET_ANY_DEFINER",
 }
 
 const fn const_str_eq(a: &str, b: &str) -> bool {
@@ -128,6 +136,35 @@ impl Privileges {
     pub const GRANT: Privileges = Privileges(1 << 63);
     /// All privileges except GRANT OPTION.
     pub const ALL: Privileges = Privileges((1 << PRIVILEGES.len()) - 1);
+    const ALL_IN_8_0: Privileges = Privileges(Self::ALLOW_NONEXISTENT_DEFINER.0 - 1);
+    /// The privileges that replace SET_USER_ID in MySQL 8.4.
+    const DEFINER: Privileges = Self::SET_ANY_DEFINER.union(Self::ALLOW_NONEXISTENT_DEFINER);
+
+    /// Adds the privileges that an upgrade to 8.4 grants. Stored accounts are not rewritten.
+    pub(crate) fn upgraded(self) -> Privileges {
+        match self {
+            _ if self.contains(Self::ALL_IN_8_0) => self.union(Self::ALL),
+            _ if self.contains(Self::SET_USER_ID) => self.union(Self::DEFINER),
+            _ => self,
+        }
+    }
+    /// Returns the set as that version names it.
+    pub fn in_version(self, version: EngineVersion) -> Privileges {
+        match version {
+            EngineVersion::V8_0 => self.without(Self::ALL.without(Self::ALL_IN_8_0)),
+            EngineVersion::V8_4 => self.upgraded().without(Self::SET_USER_ID),
+        }
+    }
+    /// Removes privileges, so that [`Self::upgraded`] does not bring them back.
+    fn revoked(self, revoked: Privileges) -> Privileges {
+        match revoked {
+            _ if revoked.contains(Self::SET_USER_ID) => self.without(revoked.union(Self::DEFINER)),
+            _ if revoked.intersects(Self::ALL.without(Self::ALL_IN_8_0)) => {
+                self.in_version(EngineVersion::V8_4).without(revoked)
+            }
+            _ => self.without(revoked),
+        }
+    }
 
     const fn named(name: &str) -> Privileges {
         let mut at = 0;
@@ -189,11 +226,7 @@ impl Privileges {
             .filter(move |(at, _)| self.0 & (1 << at) != 0)
             .map(|(_, (name, _))| *name)
     }
-    /// Returns the name of every privilege, with the letters of the non-global levels at which it can be
-    /// granted (see [`PRIVILEGES`]).
-    pub fn all_with_grant_levels() -> impl Iterator<Item = (&'static str, &'static str)> {
-        PRIVILEGES.iter().copied()
-    }
+
     /// Returns one flag per static privilege, for the privilege columns of `mysql.user`.
     pub fn user_table_flags(self) -> impl Iterator<Item = bool> {
         (0..FIRST_DYNAMIC_PRIVILEGE).map(move |at| self.0 & (1 << at) != 0)
@@ -506,10 +539,15 @@ impl Account {
         };
         let mut found = false;
         for grant in self.grants.iter_mut().filter(|grant| covers(&grant.on)) {
-            (grant.privileges, found) = (grant.privileges.without(privileges), true);
+            (grant.privileges, found) = (grant.privileges.revoked(privileges), true);
         }
         self.grants.retain(|grant| !grant.privileges.is_empty());
         found
+    }
+    /// Returns the account with its privileges as that version shows them.
+    pub fn in_version(mut self, version: EngineVersion) -> Account {
+        self.grants.iter_mut().for_each(|grant| grant.privileges = grant.privileges.in_version(version));
+        self
     }
     /// Returns the output lines of SHOW GRANTS.
     pub fn show_grants(&self) -> Vec<String> {
@@ -533,7 +571,8 @@ impl Account {
         let fixed = named(server.without(dynamic), Privileges::NONE);
         let mut lines = vec![format!("GRANT {fixed} ON *.* TO {to}{}", option(server))];
         if !dynamic.is_empty() {
-            let names: Vec<&str> = dynamic.names().collect();
+            let mut names: Vec<&str> = dynamic.names().collect();
+            names.sort_unstable();
             lines.push(format!("GRANT {} ON *.* TO {to}{}", names.join(","), option(server)));
         }
         let mut below = Vec::new();

@@ -3,6 +3,7 @@
 mod authentication;
 mod binary_log;
 mod definitions;
+mod engine_version;
 mod ineffective_settings;
 mod stored_program_scope;
 
@@ -14,6 +15,7 @@ use std::time::Duration;
 use node_locks::RwLock;
 use node_sql_types::charset::{Charset, is_valid_client_charset};
 use node_sql_types::collation::{Collation, charset_default_collation, collation_by_name};
+use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::time_zone::SqlTimeZone;
@@ -81,6 +83,7 @@ type VariableMap = HashMap<&'static str, Value>;
 
 /// The instance's global system variables.
 pub struct GlobalVariables {
+    pub version: EngineVersion,
     /// The initial values for new sessions.
     session_defaults: RwLock<Arc<VariableMap>>,
     /// Variables that have only global scope.
@@ -131,6 +134,7 @@ impl GlobalVariables {
             instance_defaults.insert("port", i64::from(info.port).into());
         }
         let all = Self {
+            version: engine_version::selected_version(&info.parameters)?,
             session_defaults: RwLock::default(),
             global_only: RwLock::default(),
             transaction_limit: TransactionSizeLimit::default(),
@@ -142,9 +146,8 @@ impl GlobalVariables {
             ineffective_parameters: RwLock::default(),
             log_parameters: RwLock::default(),
         };
-        for known in definitions::all()
-            .iter()
-            .filter(|known| known.with_alias_resolved(|target| target.name == known.name))
+        for known in
+            all.definitions().filter(|known| known.with_alias_resolved(|target| target.name == known.name))
         {
             all.put(known.name, all.default_value(known)?);
         }
@@ -166,7 +169,7 @@ impl GlobalVariables {
     }
     fn default_value(&self, variable: &VariableDef) -> SqlResult<Value> {
         let own = self.instance_defaults.get(variable.name).cloned();
-        own.map_or_else(|| validate_value(variable, &variable.default.into()), Ok)
+        own.map_or_else(|| validate_value(variable, &self.default_text(variable).into()), Ok)
     }
     fn put_with_linked_variable(&self, name: &'static str, value: Value) {
         let linked = linked_variable_assignment(name, &value);
@@ -188,7 +191,7 @@ impl GlobalVariables {
     ///
     /// Error 1193 for an unknown variable, 1238 for a session-only one.
     pub fn get(&self, name: &str) -> SqlResult<Value> {
-        let variable = definition(name)?;
+        let variable = self.definition(name)?;
         if variable.scopes == VariableScopes::Session {
             return Err(SqlError::new(1238, format!("Variable '{}' is a SESSION variable", variable.name)));
         }
@@ -235,7 +238,7 @@ impl GlobalVariables {
     }
     /// Returns every global variable, formatted for SHOW VARIABLES.
     pub fn list(&self) -> Vec<(&'static str, String)> {
-        let shown = definitions::all().iter().filter(|d| d.scopes != VariableScopes::Session);
+        let shown = self.definitions().filter(|d| d.scopes != VariableScopes::Session);
         shown
             .map(|d| {
                 (d.name, d.with_alias_resolved(|target| display_value(target, &self.value(target.name))))
@@ -307,7 +310,7 @@ impl SessionVariables {
         all
     }
     fn refresh_cached_values(&mut self) {
-        self.sql_mode = SqlMode::from_stored(&self.get_string("sql_mode"));
+        self.sql_mode = SqlMode::from_stored(&self.get_string("sql_mode")).with_version(self.globals.version);
         self.zone = SqlTimeZone::by_name(&self.get_string("time_zone")).unwrap_or_default();
         self.read_only = self.is_enabled("transaction_read_only");
         self.profiling = self.is_enabled("profiling");
@@ -386,11 +389,11 @@ impl SessionVariables {
     ///
     /// Error 1193 for an unknown variable.
     pub fn get(&self, name: &str) -> SqlResult<Value> {
-        Ok(self.value(definition(name)?.name))
+        Ok(self.value(self.globals.definition(name)?.name))
     }
     /// Like [`Self::get`], but fails with error 1238 for a global-only variable.
     pub fn get_session(&self, name: &str) -> SqlResult<Value> {
-        match definition(name)? {
+        match self.globals.definition(name)? {
             VariableDef { name, scopes: VariableScopes::Global, .. } => {
                 Err(SqlError::new(1238, format!("Variable '{name}' is a GLOBAL variable")))
             }
@@ -399,7 +402,7 @@ impl SessionVariables {
     }
     /// Returns whether the variable is reported to clients as signed.
     pub fn is_signed(&self, name: &str) -> SqlResult<bool> {
-        Ok(!matches!(definition(name)?.kind, VariableType::Int(..)))
+        Ok(!matches!(self.globals.definition(name)?.kind, VariableType::Int(..)))
     }
     /// Returns the global value of a variable, with the same errors as [`GlobalVariables::get`].
     pub fn get_global(&self, name: &str) -> SqlResult<Value> {
@@ -417,7 +420,7 @@ impl SessionVariables {
         name: &str,
         to: AssignedValue,
     ) -> SqlResult<Option<SqlError>> {
-        let variable = definition(name)?;
+        let variable = self.globals.definition(name)?;
         if matches!(variable.effect, VariableAssignmentEffect::ReadOnly | VariableAssignmentEffect::AtStartup)
         {
             return Err(SqlError::read_only_variable(variable.name));
@@ -559,7 +562,7 @@ impl SessionVariables {
         let shown = |d: &'static VariableDef| {
             d.with_alias_resolved(|target| display_value(target, &self.value(target.name)))
         };
-        definitions::all().iter().map(|d| (d.name, shown(d))).collect()
+        self.globals.definitions().map(|d| (d.name, shown(d))).collect()
     }
     /// Returns the variables assigned since the last call, with their values as SHOW VARIABLES displays them.
     pub fn take_assigned(&mut self) -> Vec<(&'static str, String)> {

@@ -16,6 +16,7 @@ use node_sql_parser::identifiers::canonical_database;
 use node_sql_types::charset::replace_unrepresentable;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
+use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::AllowedZeroDates;
@@ -388,6 +389,10 @@ impl<'a> Binder<'a> {
         self.resolve_table(name)
     }
 
+    pub(crate) fn engine_version(&self) -> EngineVersion {
+        self.ctx.session.variables.sql_mode().version()
+    }
+
     /// Looks up a table or view, and fails if it does not exist.
     pub(crate) fn resolve_table(&self, name: &QualifiedName) -> SqlResult<Arc<TableDef>> {
         let database = self.resolve_database(name.database.as_deref())?;
@@ -395,7 +400,10 @@ impl<'a> Binder<'a> {
             0 => self.ctx.catalog.table(&database, &name.name)?,
             _ => self.ctx.catalog.permanent_table(&database, &name.name)?,
         };
-        if let Some(table) = found {
+        let is_removed = self.engine_version().is_8_4()
+            && database == "information_schema"
+            && name.name.eq_ignore_ascii_case("TABLESPACES");
+        if let Some(table) = found.filter(|_| !is_removed) {
             return Ok(table);
         }
         self.require_database(&database)?;

@@ -71,11 +71,11 @@ impl Binder<'_> {
             Ast::Delete(rows, names) => {
                 self.bind_delete(&rows, &names).and_then(|it| self.check_invalid_numbers(it, rows.ignore))?
             }
-            Ast::Explain(form, inner) => {
+            Ast::Explain { format, into, statement: inner } => {
                 self.output.explain_tables = Some(Vec::new());
                 let query = self.bind_statement(*inner).and_then(|planned| self.query_to_explain(planned))?;
                 let tables = self.output.explain_tables.take().unwrap_or_default();
-                Statement::Explain(ExplainStatement { query, format: form, tables })
+                Statement::Explain(ExplainStatement { query, format, tables, into })
             }
             Ast::Set(parts) => {
                 self.output.cacheable = false;
@@ -301,7 +301,7 @@ impl Binder<'_> {
         routine.sql_mode = self.ctx.session.variables.sql_mode().to_string();
         (routine.definer, routine.creation_context) =
             (self.resolve_definer(definer)?, self.creation_charsets(&routine.database)?);
-        crate::ddl::stored_programs::compile_routine((*routine).clone())?;
+        crate::ddl::stored_programs::compile_routine((*routine).clone(), self.engine_version())?;
         Ok(routine)
     }
 
@@ -334,7 +334,7 @@ impl Binder<'_> {
             creation_context: made_with,
             ..trigger
         };
-        crate::ddl::stored_programs::compile_trigger(&on, &trigger)?;
+        crate::ddl::stored_programs::compile_trigger(&on, &trigger, self.engine_version())?;
         Ok((TableName::from_table(&on), Box::new(trigger)))
     }
 

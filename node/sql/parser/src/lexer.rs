@@ -6,9 +6,6 @@ use std::borrow::Cow;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
 
-/// The highest MySQL version whose executable comments are run.
-const EXECUTABLE_COMMENT_VERSION: u32 = 80_039;
-
 #[derive(Clone, Debug, PartialEq)]
 pub enum TokenKind {
     /// An unquoted keyword or identifier.
@@ -117,7 +114,7 @@ impl<'a> Lexer<'a> {
             let digits = self.bytes[self.at + 3..].iter().take(6).take_while(|b| b.is_ascii_digit()).count();
             let digits = if digits >= 5 { digits } else { 0 };
             let version = self.text[self.at + 3..self.at + 3 + digits].parse::<u32>().unwrap_or(0);
-            if version <= EXECUTABLE_COMMENT_VERSION {
+            if version <= self.mode.version().id() {
                 self.at += 3 + digits;
                 self.in_executable = true;
                 return Ok(());

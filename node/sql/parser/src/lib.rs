@@ -20,8 +20,10 @@ pub mod program_rules;
 pub mod redaction;
 pub mod stack_guard;
 
+use node_sql_catalog::catalog::View;
 use node_sql_catalog::catalog::{Routine, RoutineCharacteristics};
 use node_sql_types::collation::Collation;
+use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::ColumnType;
@@ -35,6 +37,12 @@ pub use parser::{ParsedStatement, parse, parse_statement};
 /// Returns the names of the columns that an expression references.
 pub fn referenced_column_names(text: &str) -> SqlResult<Vec<String>> {
     Ok(parse_expression_text(text)?.subexpressions().into_iter().filter_map(ast::Expr::column_name).collect())
+}
+
+/// Parses the query of a view, which stays valid when the engine version changes.
+pub fn parse_view(view: &View) -> SqlResult<ast::Statement> {
+    let parse_as = |version| parse(&view.query, SqlMode::from_stored(&view.sql_mode).with_version(version));
+    Ok(parse_as(EngineVersion::V8_0).or_else(|_| parse_as(EngineVersion::V8_4))?.0)
 }
 
 /// Parses a CREATE PROCEDURE or CREATE FUNCTION statement whose routine name includes its database.

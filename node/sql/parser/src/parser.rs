@@ -23,7 +23,7 @@ mod windows;
 use node_sql_catalog::name_case::fold_name;
 use node_sql_catalog::plan::{self, TableName};
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::keywords::is_reserved;
+use node_sql_types::keywords::is_reserved_in;
 use node_sql_types::sql_mode::SqlMode;
 
 use crate::ast::{QualifiedName, Statement};
@@ -320,9 +320,19 @@ impl<'a> Parser<'a> {
         self.advance();
         Some(name.clone())
     }
+    pub(crate) fn is_reserved(&self, word: &str) -> bool {
+        is_reserved_in(self.mode.version(), word)
+    }
+    pub(crate) fn is_8_4(&self) -> bool {
+        self.mode.version().is_8_4()
+    }
+    /// Fails if the next word starts syntax that MySQL 8.4 has removed.
+    pub(crate) fn reject_in_8_4(&self, words: &[&'static str]) -> SqlResult<()> {
+        self.reject_if(self.is_8_4() && self.is_any_keyword(words))
+    }
     /// Consumes an identifier, if one is next.
     pub(crate) fn try_identifier(&mut self) -> Option<String> {
-        let reserved = matches!(self.peek(), TokenKind::Word(word) if is_reserved(word));
+        let reserved = matches!(self.peek(), TokenKind::Word(word) if self.is_reserved(word));
         if reserved { None } else { self.try_word() }
     }
     pub(crate) fn parse_identifier(&mut self) -> SqlResult<String> {

@@ -145,7 +145,7 @@ fn check_allowed_in_function_or_trigger(kind: &str, word: &str, statement: &Stat
         _ if word == "CHECKSUM" => results(),
         _ if word == "STOP" => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
         Statement::Query(query) if query.into.is_empty() => results(),
-        Statement::Show(_) | Statement::Explain(..) | Statement::TableMaintenance { .. } => results(),
+        Statement::Show(_) | Statement::Explain { .. } | Statement::TableMaintenance { .. } => results(),
         Statement::Prepare(..) => not_allowed("Dynamic SQL"),
         Statement::Set(parts) if parts.iter().any(autocommit) => Err(SqlError::sp_cant_set_autocommit()),
         Statement::CreateTable(create) if create.temporary => Ok(()),

@@ -41,7 +41,7 @@ pub(crate) fn log_row(
     new: Option<&[Value]>,
 ) -> SqlResult<()> {
     let session = engine.context.session.lock();
-    let Some(origin) = super::origin(&session).filter(|_| old != new) else { return Ok(()) };
+    let Some(origin) = super::origin(&session) else { return Ok(()) };
     let checks_foreign_keys = session.variables.is_enabled("foreign_key_checks");
     let has_full_metadata = session.variables.get_string("binlog_row_metadata") == "FULL";
     drop(session);
@@ -53,6 +53,8 @@ pub(crate) fn log_row(
     let kind = match (old, new) {
         (None, _) => EventType::WRITE_ROWS,
         (_, None) => EventType::DELETE_ROWS,
+        // The images also tell 0 from -0.
+        _ if old == new && images.ends_with(&images[..images.len() / 2]) => return Ok(()),
         _ => EventType::UPDATE_ROWS,
     };
     let map = table_map(table);

@@ -205,7 +205,49 @@ pub(super) fn check_cascades(table: &TableDef, key: &ForeignKey) -> SqlResult<()
     Ok(())
 }
 
+fn missing_in_parent_error(code: u16, what: &str, key: &ForeignKey) -> SqlError {
+    let ForeignKey { name, parent_table, .. } = key;
+    SqlError::new(
+        code,
+        format!(
+            "Failed to add the foreign key constraint. Missing {what} for constraint '{name}' in the referenced table '{parent_table}'"
+        ),
+    )
+}
+
+/// Returns a unique index that consists of exactly these columns.
+fn find_unique_key<'t>(table: &'t TableDef, columns: &[String]) -> Option<&'t IndexDef> {
+    let columns = column_ordinals(table, columns);
+    table
+        .indexes
+        .iter()
+        .find(|index| index.unique && index.columns == columns && index.supports_foreign_key(&columns))
+}
+
 impl DdlExecutor<'_> {
+    fn requires_unique_parent_keys(&self) -> bool {
+        let variables = &self.engine.context.session.lock().variables;
+        variables.sql_mode().version().is_8_4() && variables.is_enabled("restrict_fk_on_non_standard_key")
+    }
+
+    /// Applies the rule of MySQL 8.4 that a foreign key must reference a whole unique key.
+    fn check_unique_parent_key(&self, key: &ForeignKey, parent: &TableDef) -> SqlResult<()> {
+        match self.requires_unique_parent_keys() && find_unique_key(parent, &key.parent_columns).is_none() {
+            true => Err(missing_in_parent_error(6125, "unique key", key)),
+            false => Ok(()),
+        }
+    }
+
+    /// Checks the foreign keys that were created before their parent table, as happens when a dump is loaded.
+    pub(super) fn check_earlier_references(&self, parent: &TableDef) -> SqlResult<()> {
+        if self.requires_unique_parent_keys() && parent.temporary.is_none() {
+            for reference in self.catalog.referencing_foreign_keys(parent)?.iter() {
+                self.check_unique_parent_key(reference.key(), parent)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Validates a foreign key and locks its parent table. Returns `None` for a self-reference, or for a
     /// missing parent while `foreign_key_checks` is off.
     pub(super) fn lock_parent_table(
@@ -231,17 +273,12 @@ impl DdlExecutor<'_> {
                 return Err(SqlError::new(1824, text));
             }
         };
-        let failed = |code, what: String| {
-            let text = format!(
-                "Failed to add the foreign key constraint. Missing {what} for constraint '{}' in the referenced table '{}'",
-                key.name, parent.name
-            );
-            Err(SqlError::new(code, text))
-        };
+        let failed = |code, what: String| Err(missing_in_parent_error(code, &what, key));
         if let Some(missing) = key.parent_columns.iter().find(|column| parent.column(column).is_none()) {
             return failed(3734, format!("column '{missing}'"));
         }
         check_types(table, key, parent)?;
+        self.check_unique_parent_key(key, parent)?;
         if self.foreign_key_checks
             && find_supporting_index(parent, &column_ordinals(parent, &key.parent_columns)).is_none()
         {
@@ -348,6 +385,10 @@ impl DdlExecutor<'_> {
                 })?;
                 if let Some(index) = renamed.dropped_supporting_index(&columns, &key.parent_columns) {
                     return Err(index_needed_by_foreign_key_error(index));
+                }
+                if let Some(index) = find_unique_key(old, &columns) {
+                    self.check_unique_parent_key(key, new)
+                        .map_err(|_| index_needed_by_foreign_key_error(index))?;
                 }
                 self.check_changed_types(&unchanged, key, new)?;
                 key.parent_database.clone_from(&new.database);

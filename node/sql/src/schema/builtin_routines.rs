@@ -7,6 +7,7 @@ use node_sql_catalog::catalog::Routine;
 use node_sql_catalog::schema::stored_program::CompiledRoutine;
 use node_sql_frontend::compile_routine;
 use node_sql_parser::parse_routine;
+use node_sql_types::engine_version::EngineVersion;
 
 /// Aurora's procedures in `mysql` that fail with error 1235. Most need a binary log or an external source.
 const UNSUPPORTED_PROCEDURES: &[&str] = &[
@@ -57,7 +58,7 @@ static ALL: LazyLock<Vec<Arc<CompiledRoutine>>> = LazyLock::new(|| {
         if !text.contains("SQL SECURITY DEFINER") {
             routine.characteristics.push_str("\n    SQL SECURITY INVOKER");
         }
-        compile_routine(routine).map(|mut compiled| {
+        compile_routine(routine, EngineVersion::V8_0).map(|mut compiled| {
             compiled.program.definer =
                 compiled.program.definer.map(|_| AccountName::new("mysql.session", "localhost"));
             compiled

@@ -110,3 +110,26 @@ impl SessionManager {
         log.purge(PurgeLimit::Bytes(variables.binary_log_bytes_max()))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::tests::TestServer;
+
+    #[test]
+    fn files_are_purged_after_the_retention_period() {
+        let server = TestServer::new()
+            .with_parameters(&[("binlog_format", "ROW"), ("borealis_binlog_retention_hours", "5")]);
+        let (sessions, mut client) = (server.sessions(), server.client());
+        sessions.configure_binary_log(Default::default()).unwrap();
+        let files_after = |hours: u32| {
+            let mut log = sessions.instance.binary_log(Default::default()).unwrap();
+            log.settings.now += hours * 3600;
+            sessions.apply_retention(&log).unwrap();
+            log.files().unwrap().len()
+        };
+        client.run("FLUSH BINARY LOGS");
+        assert_eq!([4, 6].map(files_after), [2, 1]);
+        client.run("CALL mysql.rds_set_configuration('binlog retention hours', 48); FLUSH BINARY LOGS");
+        assert_eq!([47, 49].map(files_after), [2, 1]);
+    }
+}

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use node_sql_catalog::catalog::{Catalog, ParameterMode};
 use node_sql_catalog::context::SessionContext;
-use node_sql_catalog::plan::{AssignmentTarget, CallStatement, Query, Statement, StatementPlan};
+use node_sql_catalog::plan::{
+    AssignmentTarget, CallStatement, ExplainStatement, Query, Statement, StatementPlan,
+};
 use node_sql_catalog::schema::stored_program::{CompiledRoutine, SqlFragment, StoredProgram};
 use node_sql_frontend::translate_program_statement;
 use node_sql_types::error::{RetryReason, SqlResult};
@@ -84,7 +86,9 @@ impl StatementRunner for ProcedureRunner<'_> {
     }
     fn run(&mut self, statement: &Statement, values: BindValues<'_>) -> SqlResult<()> {
         match statement {
-            Statement::Query(_) | Statement::Show(_) | Statement::Explain(_) => {
+            Statement::Query(_)
+            | Statement::Show(_)
+            | Statement::Explain(ExplainStatement { into: None, .. }) => {
                 self.session.execute_statement(statement, values, self.sink)
             }
             Statement::Execute { .. } => self.session.execute_statement(

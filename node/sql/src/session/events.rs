@@ -66,7 +66,7 @@ impl Session {
         let database = Some(event.database.as_str());
         let program = parse_program(
             &event.body,
-            SqlMode::from_stored(&event.sql_mode),
+            SqlMode::from_stored(&event.sql_mode).with_version(self.context.instance.variables.version),
             database,
             &[],
             ProgramKind::Procedure,

@@ -430,9 +430,12 @@ impl Session {
         self.begin_statement()?;
         let plan = self.engine.query_plan(&explained.query).map_err(|error| self.abort_statement(error))?;
         self.end_statement()?;
-        sink.columns(&explain::columns(explained.format))?;
-        for row in explain::rows(explained, &plan, actual) {
-            sink.row(&row)?;
+        let rows = explain::rows(explained, &plan, actual);
+        if let Some(variable) = &explained.into {
+            self.context.session.lock().set_user_variable(variable, rows[0][0].clone(), false)?;
+        } else {
+            sink.columns(&explain::columns(explained.format))?;
+            rows.iter().try_for_each(|row| sink.row(row))?;
         }
         sink.done(&self.completion())
     }

@@ -2,6 +2,7 @@
 
 mod applications;
 mod edge_cases;
+mod engine_version;
 mod introspection;
 mod parameters;
 mod regressions;

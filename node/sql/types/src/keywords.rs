@@ -3,6 +3,8 @@
 use std::collections::HashSet;
 use std::sync::LazyLock;
 
+use crate::engine_version::EngineVersion;
+
 /// Non-reserved keywords that cannot name a function. Following one with a parenthesis is a syntax error,
 /// even if such a function exists.
 const NON_FUNCTION_KEYWORDS: &str = "\
@@ -387,6 +389,14 @@ pub const FUNCTION_TOKENS: &[&str] = &[
 pub fn is_reserved(word: &str) -> bool {
     let upper = word.to_ascii_uppercase();
     RESERVED.binary_search(&upper.as_str()).is_ok()
+}
+
+/// Like [`is_reserved`], which answers for MySQL 8.0.
+pub fn is_reserved_in(version: EngineVersion, word: &str) -> bool {
+    let is_any =
+        |words: &[&str]| version.is_8_4() && words.iter().any(|known| known.eq_ignore_ascii_case(word));
+    is_any(&["MANUAL", "PARALLEL", "QUALIFY", "TABLESAMPLE"])
+        || is_reserved(word) && !is_any(&["MASTER_BIND", "MASTER_SSL_VERIFY_SERVER_CERT"])
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 pub mod charset;
 pub mod coercibility;
 pub mod collation;
+pub mod engine_version;
 pub mod error;
 pub mod interval;
 pub mod json;

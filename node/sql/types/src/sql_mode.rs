@@ -3,7 +3,10 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// A set of SQL modes. It is displayed as the value of `@@sql_mode`.
+use crate::engine_version::EngineVersion;
+
+/// A set of SQL modes. It is displayed as the value of `@@sql_mode`. It also carries the engine version, which
+/// is the only other setting that parsing depends on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SqlMode(u32);
 
@@ -56,6 +59,15 @@ impl SqlMode {
         (0..).zip(POSITIONS).map(|(own, position)| u64::from(self.0 >> own & 1) << position).sum()
     }
 
+    pub fn with_version(self, version: EngineVersion) -> Self {
+        if version.is_8_4() { self.union(Self::VERSION_8_4) } else { self.difference(Self::VERSION_8_4) }
+    }
+
+    pub fn version(self) -> EngineVersion {
+        if self.contains(Self::VERSION_8_4) { EngineVersion::V8_4 } else { EngineVersion::V8_0 }
+    }
+
+    const VERSION_8_4: Self = Self(1 << 31);
     /// The modes that `ANSI` turns on.
     const IMPLIED_BY_ANSI: Self = Self::REAL_AS_FLOAT
         .union(Self::PIPES_AS_CONCAT)

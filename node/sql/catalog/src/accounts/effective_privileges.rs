@@ -36,6 +36,7 @@ impl EffectivePrivileges {
     /// Adds the grants of an account or role.
     pub(crate) fn add_account(&mut self, account: &Account) {
         account.grants.iter().for_each(|grant| self.add(grant));
+        self.server = self.server.upgraded();
         self.admin_roles
             .extend(account.roles.iter().filter(|(_, admin)| *admin).map(|(role, _)| role.clone()));
     }

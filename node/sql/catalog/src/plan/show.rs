@@ -1,5 +1,6 @@
 //! Plans for SHOW and EXPLAIN statements.
 
+use node_sql_types::engine_version::EngineVersion;
 use std::sync::Arc;
 
 use super::{Query, TableName};
@@ -96,6 +97,8 @@ pub struct ExplainStatement {
     pub query: Query,
     pub format: ExplainFormat,
     pub tables: Vec<ExplainTable>,
+    /// The user variable that receives the plan instead of the client.
+    pub into: Option<String>,
 }
 
 /// A table in the FROM clause of an explained query.
@@ -110,12 +113,12 @@ pub struct ExplainTable {
 
 impl Show {
     /// Builds the result of SHOW PRIVILEGES.
-    pub fn privileges() -> Self {
+    pub fn privileges(version: EngineVersion) -> Self {
         let row = |line: &str| line.split('|').map(str::to_owned).collect();
         let mut rows: Vec<Vec<String>> = include_str!("privileges.txt").lines().map(row).collect();
         // Dynamic privileges have no description.
-        let dynamic = Privileges::all_with_grant_levels().filter(|(name, _)| name.contains('_'));
-        rows.extend(dynamic.map(|(name, _)| [name, "Server Admin", ""].map(str::to_owned).to_vec()));
+        let dynamic = Privileges::ALL.in_version(version).names().filter(|name| name.contains('_'));
+        rows.extend(dynamic.map(|name| [name, "Server Admin", ""].map(str::to_owned).to_vec()));
         Self::Rows { columns: &["Privilege", "Context", "Comment"], rows }
     }
 }

@@ -65,11 +65,7 @@ impl GlobalVariables {
         LogSettings {
             source: SourceId::parse(&self.value("server_uuid").text()).unwrap_or_default(),
             server_id: self.number("server_id") as u32,
-            server_version: self
-                .value("version")
-                .text()
-                .split('.')
-                .fold(0, |id, part| id * 100 + part.parse().unwrap_or(0)),
+            server_version: self.version.id(),
             file_bytes_max: self.number("max_binlog_size").min(self.binary_log_bytes_max() / FILES_PER_CAP),
             now,
         }

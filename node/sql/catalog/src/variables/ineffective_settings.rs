@@ -173,6 +173,12 @@ impl GlobalVariables {
         if self.set_log_parameter(name, variable.name, value) {
             return Ok(());
         }
+        if value.is_some() && !self.has(variable) {
+            let message =
+                format!("Setting '{}' has no effect: this engine version does not have it", variable.name);
+            self.ineffective_parameters.write().insert(name.to_owned(), message);
+            return Ok(());
+        }
         let default = self.default_value(variable)?;
         let parsed = value.map_or_else(|| Ok(default.clone()), |text| parse_parameter(name, variable, text));
         // Server options have more forms than variables.
@@ -228,7 +234,7 @@ fn normalize_parameter_name(name: &str) -> String {
 }
 
 /// Returns the variable that a parameter sets. Some server options are not named after their variable.
-fn parameter_definition(name: &str) -> SqlResult<&'static VariableDef> {
+pub(super) fn parameter_definition(name: &str) -> SqlResult<&'static VariableDef> {
     definition(match normalize_parameter_name(name).as_str() {
         "default_time_zone" => "time_zone",
         SKIP_HANDSHAKE => "character_set_client_handshake",
@@ -237,7 +243,7 @@ fn parameter_definition(name: &str) -> SqlResult<&'static VariableDef> {
 }
 
 /// Converts the text of the parameter `name` to a value of its variable.
-fn parse_parameter(name: &str, variable: &VariableDef, text: &str) -> SqlResult<Value> {
+pub(super) fn parse_parameter(name: &str, variable: &VariableDef, text: &str) -> SqlResult<Value> {
     let value = match (&variable.kind, text.parse()) {
         // A choice can be given by its position, as in `innodb_doublewrite=0`.
         (VariableType::Enum(_), Ok(position)) => validate_value(variable, &text.into())

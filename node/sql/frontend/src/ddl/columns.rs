@@ -119,7 +119,8 @@ impl Binder<'_> {
         }
         check_string_length(&mut column, strict)?;
         normalize_enum_members(&mut column, strict)?;
-        let allows_auto_increment = matches!(column.ty, Int { .. } | Float { .. } | Double { .. });
+        let allows_auto_increment = matches!(column.ty, Int { .. })
+            || matches!(column.ty, Float { .. } | Double { .. }) && !self.engine_version().is_8_4();
         if column.auto_increment && !allows_auto_increment {
             return Err(SqlError::wrong_field_spec(&column.name));
         }

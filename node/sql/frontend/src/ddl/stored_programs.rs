@@ -8,18 +8,19 @@ use node_sql_catalog::plan::TableName;
 use node_sql_catalog::schema::stored_program::{CompiledRoutine, StoredProgram};
 use node_sql_parser::parse_program;
 use node_sql_parser::program_rules::ProgramKind;
+use node_sql_types::engine_version::EngineVersion;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
 
 /// Parses and validates the body of a stored procedure or function.
-pub fn compile_routine(routine: Routine) -> SqlResult<CompiledRoutine> {
+pub fn compile_routine(routine: Routine, version: EngineVersion) -> SqlResult<CompiledRoutine> {
     let variable =
         |parameter: &RoutineParameter| Arc::new(ColumnDef::new(parameter.name.clone(), parameter.ty.clone()));
     let parameters: Vec<Arc<ColumnDef>> = routine.parameters.iter().map(variable).collect();
     let kind = if routine.returns.is_some() { ProgramKind::Function } else { ProgramKind::Procedure };
     let program = parse_program(
         &routine.body,
-        SqlMode::from_stored(&routine.sql_mode),
+        SqlMode::from_stored(&routine.sql_mode).with_version(version),
         Some(&routine.database),
         &parameters,
         kind,
@@ -34,7 +35,11 @@ pub fn compile_routine(routine: Routine) -> SqlResult<CompiledRoutine> {
 
 /// Parses the body of a trigger. The program's first variables are the columns of OLD, followed by those of
 /// NEW.
-pub fn compile_trigger(table: &TableDef, trigger: &Trigger) -> SqlResult<StoredProgram> {
+pub fn compile_trigger(
+    table: &TableDef,
+    trigger: &Trigger,
+    version: EngineVersion,
+) -> SqlResult<StoredProgram> {
     let rows: &[&str] = match trigger.event {
         TriggerEvent::Insert => &["NEW"],
         TriggerEvent::Update => &["OLD", "NEW"],
@@ -43,7 +48,7 @@ pub fn compile_trigger(table: &TableDef, trigger: &Trigger) -> SqlResult<StoredP
     let columns = rows.iter().flat_map(|row| table.columns.iter().map(move |column| (row, column)));
     let variables = columns.map(|(row, it)| ColumnDef::new(format!("{row}.{}", it.name), it.ty.clone()));
     let variables: Vec<_> = variables.map(Arc::new).collect();
-    let (mode, kind) = (SqlMode::from_stored(&trigger.sql_mode), ProgramKind::Trigger);
+    let (mode, kind) = (SqlMode::from_stored(&trigger.sql_mode).with_version(version), ProgramKind::Trigger);
     let program = parse_program(&trigger.body, mode, Some(&table.database), &variables, kind)?;
     let (definer, trigger_table) =
         (Some(AccountName::from_definer(&trigger.definer)), Some(TableName::from_table(table)));

@@ -7,10 +7,9 @@ use node_sql_parser::ast::{
     Expr, ExprKind, FunctionCall, JoinCondition, OrderItem, Query, QueryBody, Select, Statement, TableRef,
     Window,
 };
-use node_sql_parser::parse;
+use node_sql_parser::parse_view;
 use node_sql_parser::stack_guard;
 use node_sql_types::error::SqlResult;
-use node_sql_types::sql_mode::SqlMode;
 
 use crate::expression::functions::is_builtin;
 
@@ -30,7 +29,7 @@ pub struct ViewDependencies {
 /// Fails if the view's query cannot be parsed.
 pub fn view_dependencies(view: &View, database: &str) -> SqlResult<ViewDependencies> {
     stack_guard::with_stack_for_statement(view.query.len(), || {
-        let (statement, _) = parse(&view.query, SqlMode::from_stored(&view.sql_mode))?;
+        let statement = parse_view(view)?;
         let database = view.database.as_deref().unwrap_or(database);
         let mut walk =
             ViewDependencyCollector { database, ctes: Vec::new(), dependencies: ViewDependencies::default() };

@@ -193,6 +193,12 @@ impl Binder<'_> {
         })
     }
 
+    /// Requires SET_USER_ID, or the privilege that replaces it in MySQL 8.4.
+    fn authorize_definer(&self, principal: &Principal, in_8_4: Privileges) -> SqlResult<()> {
+        let required = if self.engine_version().is_8_4() { in_8_4 } else { Privileges::SET_USER_ID };
+        principal.require_global(Privileges::SUPER.union(required))
+    }
+
     /// Requires SET_USER_ID to drop, rename or create an account that is named as the DEFINER of views or
     /// stored programs, because that would orphan those objects or adopt orphaned ones.
     fn check_no_orphaned_objects<'w>(
@@ -201,7 +207,7 @@ impl Binder<'_> {
         operation: &str,
         mut accounts: impl Iterator<Item = &'w AccountName>,
     ) -> SqlResult<()> {
-        if principal.require_global(Privileges::SUPER.union(Privileges::SET_USER_ID)).is_ok() {
+        if self.authorize_definer(principal, Privileges::ALLOW_NONEXISTENT_DEFINER).is_ok() {
             return Ok(());
         }
         let definers = self.ctx.catalog.definers()?;
@@ -222,7 +228,10 @@ impl Binder<'_> {
         let Some(requested) = requested.filter(|requested| *requested != principal.account) else {
             return Ok(principal.account.to_string());
         };
-        principal.require_global(Privileges::SUPER.union(Privileges::SET_USER_ID))?;
+        self.authorize_definer(&principal, Privileges::SET_ANY_DEFINER)?;
+        if self.ctx.catalog.accounts()?.get(&requested).is_none() {
+            self.authorize_definer(&principal, Privileges::ALLOW_NONEXISTENT_DEFINER)?;
+        }
         self.authorize_system_user_change(&principal, &requested)?;
         self.authorize_aurora_role_use(&principal, &requested)?;
         Ok(requested.to_string())

@@ -61,14 +61,15 @@ impl Binder<'_> {
             // For KILL, the session checks who owns the target connection, once the connection ID has been
             // evaluated.
             Ast::Kill { .. } => Ok(()),
-            // Checked like FLUSH, once the time has been evaluated.
-            Ast::PurgeLogsBefore(_) => Ok(()),
+            Ast::PurgeLogsBefore(_) => {
+                principal()?.require_global(Privileges::SUPER.union(Privileges::BINLOG_ADMIN))
+            }
             // Only the binder can tell system variables from local variables; see `authorize_resolved`.
             Ast::Set(_) => Ok(()),
             // A plan that the parser built directly is checked by `authorize_parser_built_plan`.
             Ast::Preplanned(_) => Ok(()),
             Ast::Grant { routine, on, .. } => self.check_grant_target_visible(*routine, on),
-            Ast::Explain(_, inner) => self.authorize(inner),
+            Ast::Explain { statement, .. } => self.authorize(statement),
             Ast::Restricted { required: required_sets, statement } => {
                 required_sets.iter().try_for_each(|any| principal()?.require_global(*any))?;
                 self.authorize(statement)

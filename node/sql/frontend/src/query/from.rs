@@ -11,9 +11,8 @@ use node_sql_parser::ast::{
     BinaryOp, Expr, ExprKind, IndexHint, JoinCondition, JoinKind, LockWaitPolicy, LockingClause,
     QualifiedName, Query, QueryBody, SelectListItem, Statement, TableRef,
 };
-use node_sql_parser::{parse, parse_expression_text};
+use node_sql_parser::{parse_expression_text, parse_view};
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::select::{BoundQuery, SelectOptions};
@@ -335,7 +334,7 @@ impl Binder<'_> {
         if self.mode.view_depth == MAX_VIEW_DEPTH {
             return Err(SqlError::too_high_level_of_nesting());
         }
-        let (statement, _) = parse(&view.query, SqlMode::from_stored(&view.sql_mode))?;
+        let statement = parse_view(view)?;
         let Statement::Query(mut query) = statement else { return Err(invalid_view_error(table)) };
         // As in MySQL, a view with ALGORITHM = TEMPTABLE or with a set operation is read without locks.
         let is_lockable = table.id != 0 && !view.temptable && matches!(query.body, QueryBody::Select(_));

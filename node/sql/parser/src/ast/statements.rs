@@ -238,7 +238,11 @@ pub enum Statement {
     Update(Box<RowSelectionClauses>, Vec<Assignment>),
     /// DELETE, with the names or aliases of its target tables. The list is empty for a single-table DELETE.
     Delete(Box<RowSelectionClauses>, Vec<QualifiedName>),
-    Explain(ExplainFormat, Box<Statement>),
+    Explain {
+        format: ExplainFormat,
+        into: Option<String>,
+        statement: Box<Statement>,
+    },
     CreateDatabase {
         name: String,
         if_not_exists: bool,

@@ -321,6 +321,10 @@ impl Parser<'_> {
         let name = words.join(" ");
         let found = if name == "USAGE" { Some(Privileges::NONE) } else { Privileges::by_name(&name) };
         let Some(found) = found else { return Err(crate::lexer::syntax_error(self.text, start)) };
+        if found.in_version(self.mode.version()) != found {
+            let error = crate::lexer::syntax_error(self.text, start);
+            return Err(if self.is_8_4() { SqlError::new(1149, error.message) } else { error });
+        }
         Ok((Some(found), self.parse_optional_paren_list(Self::parse_identifier)?))
     }
 

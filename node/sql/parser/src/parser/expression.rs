@@ -423,7 +423,7 @@ impl Parser<'_> {
             _ if called && is_non_function_keyword(&upper) => return Err(self.skip_token().unexpected()),
             // With a space before the parenthesis, some built-in names refer to stored functions instead.
             _ if !called || self.has_space_before_paren(word) => return self.parse_column_or_call(),
-            _ if !is_reserved(word) || is_reserved_function_name(word) => {
+            _ if !self.is_reserved(word) || is_reserved_function_name(word) => {
                 return self.parse_function_call();
             }
             _ => return self.parse_column_or_call(),

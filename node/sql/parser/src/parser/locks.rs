@@ -18,6 +18,7 @@ impl Parser<'_> {
         let tables = self.parse_list(|p| {
             let table = p.parse_table_name()?;
             let alias = p.parse_table_alias()?.unwrap_or_else(|| table.table.clone());
+            p.reject_in_8_4(&["LOW_PRIORITY"])?;
             let write = !p.skip_word("READ");
             p.skip_word(if write { "LOW_PRIORITY" } else { "LOCAL" });
             if write {
@@ -52,6 +53,7 @@ impl Parser<'_> {
             if p.is_any_keyword(&["BINARY", "LOGS"]) {
                 binary_log = Some(BinaryLogChange::Rotate);
             }
+            p.reject_in_8_4(&["HOSTS"])?;
             let is_log_type =
                 p.skip_any_keyword(&["BINARY", "ENGINE", "ERROR", "GENERAL", "RELAY", "SLOW"]).is_some();
             let all = ["PRIVILEGES", "LOGS", "HOSTS", "STATUS", "USER_RESOURCES", "OPTIMIZER_COSTS"];
@@ -63,6 +65,7 @@ impl Parser<'_> {
                 "STATUS" => RELOAD.union(Privileges::FLUSH_STATUS),
                 "USER_RESOURCES" => RELOAD.union(Privileges::FLUSH_USER_RESOURCES),
                 "OPTIMIZER_COSTS" => RELOAD.union(Privileges::FLUSH_OPTIMIZER_COSTS),
+                "PRIVILEGES" if p.is_8_4() => RELOAD.union(Privileges::FLUSH_PRIVILEGES),
                 _ => RELOAD,
             });
             Ok(())

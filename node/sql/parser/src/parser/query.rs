@@ -3,12 +3,11 @@
 use node_sql_catalog::name_case::fold_name;
 use node_sql_functions::{JsonTableColumn, JsonTableFallback, JsonTableSpec};
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::keywords::is_reserved;
 
 use super::{MAX_JOIN_TABLES, MAX_SET_OPERANDS, Parser};
 use crate::ast::{
     CollationSpec, Cte, Expr, IndexHint, IntoTarget, JoinCondition, JoinKind, Limit, LockWaitPolicy,
-    LockingClause, Query, QueryBody, Select, SelectListItem, SetOp, TableRef, WithClause,
+    LockingClause, OrderItem, Query, QueryBody, Select, SelectListItem, SetOp, TableRef, WithClause,
 };
 use crate::lexer::TokenKind;
 
@@ -69,6 +68,19 @@ impl Parser<'_> {
         Ok(WithClause { recursive, queries })
     }
 
+    /// Parses an optional GROUP BY clause, and also returns whether it has ROLLUP.
+    fn parse_group_by(&mut self) -> SqlResult<(Vec<OrderItem>, bool)> {
+        if self.is_8_4() && self.peek_ahead(3) == &TokenKind::Op("(") && self.skip_word("GROUP BY ROLLUP") {
+            return Ok((
+                self.parse_paren_list(|p| Ok(OrderItem { expr: p.parse_expr()?, descending: false }))?,
+                true,
+            ));
+        }
+        let terms = self.parse_grouping_terms("GROUP BY")?;
+        let has_rollup = !terms.is_empty() && self.skip_word("WITH ROLLUP");
+        Ok((terms, has_rollup))
+    }
+
     /// Parses an optional `INTO @a, @b` or `INTO OUTFILE 'name'`.
     fn parse_select_into(&mut self, into: &mut Vec<IntoTarget>) -> SqlResult<()> {
         if !self.skip_word("INTO") {
@@ -126,7 +138,7 @@ impl Parser<'_> {
             // An identifier here is a variable of a stored program.
             TokenKind::Int(digits) if digits.parse::<u64>().is_ok() => self.parse_primary(),
             TokenKind::Param => self.parse_primary(),
-            TokenKind::Word(word) if !is_reserved(word) => self.parse_primary(),
+            TokenKind::Word(word) if !self.is_reserved(word) => self.parse_primary(),
             _ => Err(self.unexpected()),
         }
     }
@@ -220,8 +232,7 @@ impl Parser<'_> {
             select.from = Some(self.parse_table_refs()?);
         }
         select.filter = self.parse_if_keyword("WHERE", Self::parse_expr)?;
-        select.group_by = self.parse_grouping_terms("GROUP BY")?;
-        select.rollup = !select.group_by.is_empty() && self.skip_word("WITH ROLLUP");
+        (select.group_by, select.rollup) = self.parse_group_by()?;
         select.having = self.parse_if_keyword("HAVING", Self::parse_expr)?;
         select.windows = self.parse_list_if_keyword("WINDOW", |p| {
             Ok((p.parse_identifier()?, p.parse_after_keyword("AS", Self::parse_window)?))

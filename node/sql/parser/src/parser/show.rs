@@ -173,7 +173,7 @@ impl Parser<'_> {
                 ShowKind::Query(ROUTINES.replace('?', &format!("'{kind}'")), "Name")
             }
             "VOLUME" if self.skip_word("STATUS") => ShowKind::Computed(Show::Volume),
-            "PRIVILEGES" => ShowKind::Computed(Show::privileges()),
+            "PRIVILEGES" => ShowKind::Computed(Show::privileges(self.mode.version())),
             "VARIABLES" => show_variables_query("variables", scope),
             "STATUS" => show_variables_query("status", scope),
             "DATABASES" | "SCHEMAS" => query(DATABASES, "Database"),

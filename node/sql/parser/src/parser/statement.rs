@@ -64,6 +64,12 @@ impl Parser<'_> {
         }
         let TokenKind::Word(word) = self.peek() else { return Err(self.unexpected()) };
         let word = word.to_ascii_uppercase();
+        if self.is_8_4()
+            && matches!(word.as_str(), "CHANGE" | "PURGE" | "RESET" | "SHOW" | "START" | "STOP")
+            && self.is_any_keyword_at(1, &["MASTER", "SLAVE"])
+        {
+            return Err(self.skip_token().unexpected());
+        }
         self.reject_unsupported_admin(&word)?;
         match word.as_str() {
             "SELECT" | "VALUES" | "TABLE" | "WITH" | "UPDATE" | "DELETE" => {
@@ -234,7 +240,8 @@ impl Parser<'_> {
     fn parse_explain(&mut self) -> SqlResult<Statement> {
         let analyze = self.skip_word("ANALYZE");
         let mut form = if analyze { ExplainFormat::Analyze } else { ExplainFormat::Traditional };
-        if self.skip_word("FORMAT") {
+        let has_format = self.skip_word("FORMAT");
+        if has_format {
             self.expect_op("=")?;
             let name = self.parse_identifier_or_string()?;
             form = match name.to_ascii_uppercase().as_str() {
@@ -248,10 +255,28 @@ impl Parser<'_> {
                 _ => return Err(SqlError::unknown_explain_format(&name)),
             };
         }
+        let mut into = None;
+        if self.is_8_4() && !analyze && self.skip_word("INTO") {
+            let TokenKind::UserVar(name) = self.peek() else { return Err(self.unexpected()) };
+            self.advance();
+            let refused =
+                |code, format| Err(SqlError::new(code, format!("EXPLAIN INTO does not support {format}.")));
+            match form {
+                ExplainFormat::Json => into = Some(name.to_ascii_lowercase()),
+                ExplainFormat::Tree => return refused(6007, "FORMAT=TREE"),
+                _ if has_format => return refused(6007, "FORMAT=TRADITIONAL"),
+                _ => return refused(6006, "implicit FORMAT"),
+            }
+        }
         let statement = ["SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE", "WITH", "TABLE"];
         if self.is_any_keyword(&statement) || self.is_op("(") {
-            return Ok(Statement::Explain(form, Box::new(self.nested(Self::parse_any_statement)?)));
+            return Ok(Statement::Explain {
+                format: form,
+                into,
+                statement: Box::new(self.nested(Self::parse_any_statement)?),
+            });
         }
+        self.reject_if(into.is_some())?;
         let kind = ShowKind::Columns(self.parse_qualified_name()?, false);
         let like = match self.peek() {
             TokenKind::Str(_) => Some(self.parse_string()?),
@@ -386,6 +411,12 @@ impl Parser<'_> {
                 return Err(SqlError::new(1690, text));
             }
             self.skip_word("BUCKETS");
+            if self.is_8_4()
+                && !drops
+                && self.skip_any_keyword(&["MANUAL UPDATE", "AUTO UPDATE"]) == Some("AUTO UPDATE")
+            {
+                return Err(SqlError::unsupported("automatic updates of histograms"));
+            }
             let buckets = (!drops).then_some(buckets as u32);
             return Ok(Statement::Histograms { table: tables.remove(0), columns, buckets });
         }

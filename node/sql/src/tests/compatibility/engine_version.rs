@@ -1,0 +1,83 @@
+//! The behaviour that `borealis_engine_version` changes. The error codes are those of MySQL 8.0.33 and 8.4.2.
+
+use crate::tests::{TestClient, TestServer};
+
+fn upgrade(server: &TestServer) -> TestServer {
+    server.with_parameters(&[("borealis_engine_version", "8.4")])
+}
+
+fn code(client: &mut TestClient, sql: &str) -> u16 {
+    client.try_run(sql).err().map_or(0, |error| error.code)
+}
+
+#[test]
+fn each_version_has_its_own_syntax_and_variables() {
+    let mut clients = [TestServer::new(), upgrade(&TestServer::new())].map(|server| server.client());
+    for (sql, expected) in [
+        ("CREATE TABLE t (a INT)", [0, 0]),
+        ("SHOW MASTER STATUS", [0, 1064]),
+        ("SHOW SLAVE STATUS", [0, 1064]),
+        ("RESET SLAVE", [0, 1064]),
+        ("FLUSH HOSTS", [0, 1064]),
+        ("LOCK TABLES t LOW_PRIORITY WRITE; UNLOCK TABLES", [0, 1064]),
+        ("SELECT 1 AS qualify", [0, 1064]),
+        ("CREATE PROCEDURE p() SELECT 1 AS parallel", [0, 1064]),
+        ("SELECT 1 AS master_bind", [1064, 0]),
+        ("SELECT 1 /*!80400 + missing */", [0, 1054]),
+        ("CREATE TABLE f (id DOUBLE AUTO_INCREMENT PRIMARY KEY)", [0, 1063]),
+        ("SELECT @@have_ssl", [0, 1193]),
+        ("SET restrict_fk_on_non_standard_key = OFF", [1193, 0]),
+        ("SELECT * FROM information_schema.tablespaces", [0, 1109]),
+        ("EXPLAIN INTO @plan SELECT 1", [1064, 6006]),
+        ("EXPLAIN FORMAT=JSON INTO @plan SELECT 1", [1064, 0]),
+        ("CREATE VIEW v AS SELECT a, COUNT(*) FROM t GROUP BY ROLLUP (a)", [1064, 0]),
+    ] {
+        assert_eq!(clients.each_mut().map(|client| code(client, sql)), expected, "{sql}");
+    }
+    let [_, new] = &mut clients;
+    new.run("INSERT INTO t VALUES (1), (2)");
+    assert_eq!(new.rows("SELECT VERSION(), JSON_VALID(@plan), COUNT(*) FROM v"), "8.4.7,1,3");
+}
+
+#[test]
+fn foreign_keys_need_a_unique_key() {
+    let mut client = upgrade(&TestServer::new()).client();
+    for (sql, expected) in [
+        ("CREATE TABLE p (a INT, b INT, UNIQUE (a, b), UNIQUE u (b), KEY (b))", 0),
+        ("CREATE TABLE c (a INT, FOREIGN KEY (a) REFERENCES p (a))", 6125),
+        ("CREATE TABLE c (a INT, FOREIGN KEY (a) REFERENCES p (b))", 0),
+        ("ALTER TABLE c ADD FOREIGN KEY (a) REFERENCES p (a)", 6125),
+        ("ALTER TABLE p DROP KEY u", 1553),
+        ("SET foreign_key_checks = 0; CREATE TABLE early (a INT, FOREIGN KEY (a) REFERENCES late (a))", 0),
+        ("CREATE TABLE late (a INT, KEY (a))", 6125),
+        ("SET restrict_fk_on_non_standard_key = OFF; CREATE TABLE late (a INT, KEY (a))", 0),
+        ("SET restrict_fk_on_non_standard_key = ON; ALTER TABLE early ADD b INT", 0),
+    ] {
+        assert_eq!(code(&mut client, sql), expected, "{sql}");
+    }
+}
+
+#[test]
+fn upgrade_keeps_definitions_and_replaces_set_user_id() {
+    let old = TestServer::new();
+    old.client().run(
+        "CREATE TABLE t (manual INT CHECK (manual > 0), twice INT AS (manual * 2));
+        CREATE VIEW v AS SELECT manual, twice FROM t;
+        CREATE TRIGGER broken BEFORE INSERT ON t FOR EACH ROW DO (SELECT 1 AS manual);
+        CREATE USER u; GRANT SET_USER_ID, CREATE VIEW ON *.* TO u",
+    );
+    let new = upgrade(&old);
+    let (mut admin, mut user) = (new.client(), new.login("u", "localhost").unwrap());
+    assert_eq!(code(&mut admin, "INSERT INTO t (`manual`) VALUES (2)"), 1064);
+    admin.run("DROP TRIGGER broken; INSERT INTO t (`manual`) VALUES (2); ALTER TABLE t ADD c INT");
+    assert_eq!(admin.rows("SELECT * FROM v"), "2,4");
+
+    assert!(user.rows("SHOW GRANTS").contains("GRANT ALLOW_NONEXISTENT_DEFINER,SET_ANY_DEFINER ON"));
+    admin.run("CREATE DATABASE d; CREATE USER other; REVOKE ALLOW_NONEXISTENT_DEFINER ON *.* FROM u");
+    let codes = ["nobody", "other"]
+        .map(|definer| code(&mut user, &format!("CREATE DEFINER = {definer} VIEW d.w AS SELECT 1")));
+    assert_eq!(codes, [1227, 0]);
+    assert_eq!(code(&mut user, "FLUSH PRIVILEGES"), 1227);
+    admin.run("GRANT FLUSH_PRIVILEGES ON *.* TO u");
+    user.run("FLUSH PRIVILEGES");
+}

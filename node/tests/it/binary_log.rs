@@ -1,0 +1,279 @@
+//! The binary log in combination with other features. `compat/binary_log` tests it with real clients.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use mysql::Conn;
+use mysql::prelude::Queryable;
+
+use crate::harness::{DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, poll, query_value, run};
+
+pub(crate) const LOG_ON: &str =
+    "  parameters: {binlog_format: ROW, gtid_mode: 'ON', borealis_local_write_forwarding: 'ON'}\n";
+const WRITE_ROWS: u8 = 30;
+
+type Position = (String, u32);
+
+/// A minimal replication client, which logs in as an account without a password.
+struct Dump(TcpStream);
+
+impl Dump {
+    fn start(cluster: &PlaygroundFixture, endpoint: &str, (file, offset): &Position, follows: bool) -> Self {
+        let port = mysql::Opts::from(cluster.address(endpoint)).get_tcp_port();
+        let mut dump = Self(TcpStream::connect(("127.0.0.1", port)).unwrap());
+        dump.0.set_read_timeout(Some(DEFAULT_TIMEOUT)).unwrap();
+        dump.receive().unwrap();
+        dump.send(1, &[&[0, 0x82, 8, 0, 0, 0, 0, 1, 45], &[0; 23], b"cdc\0\0caching_sha2_password\0"]);
+        while dump.receive().unwrap()[0] != 0 {}
+        dump.send(0, &[b"\x03SET @source_binlog_checksum = 'CRC32'"]);
+        dump.receive().unwrap();
+        dump.send(
+            0,
+            &[&[0x12], &offset.to_le_bytes(), &[u8::from(!follows), 0, 9, 0, 0, 0], file.as_bytes()],
+        );
+        dump
+    }
+
+    fn send(&mut self, sequence: u8, parts: &[&[u8]]) {
+        let payload = parts.concat();
+        self.0.write_all(&[&[payload.len() as u8, 0, 0, sequence], &payload[..]].concat()).unwrap();
+    }
+
+    fn receive(&mut self) -> Result<Vec<u8>, u16> {
+        let mut header = [0; 4];
+        self.0.read_exact(&mut header).unwrap();
+        let mut payload = vec![0; u32::from_le_bytes(header) as usize & 0xff_ffff];
+        self.0.read_exact(&mut payload).unwrap();
+        if payload[0] == 0xff { Err(u16::from_le_bytes([payload[1], payload[2]])) } else { Ok(payload) }
+    }
+
+    fn events(mut self) -> Result<Vec<Vec<u8>>, u16> {
+        let mut events = Vec::new();
+        while let [0, event @ ..] = &self.receive()?[..] {
+            events.push(event.to_vec());
+        }
+        Ok(events)
+    }
+}
+
+fn read(cluster: &PlaygroundFixture, endpoint: &str, from: &Position) -> Result<Vec<Vec<u8>>, u16> {
+    Dump::start(cluster, endpoint, from, false).events()
+}
+
+/// Returns the values that the events insert into a table with one INT column.
+fn inserted(events: &[Vec<u8>]) -> Vec<u32> {
+    let rows = events
+        .iter()
+        .filter(|event| event[4] == WRITE_ROWS)
+        .flat_map(|event| event[31..event.len() - 4].chunks(5));
+    rows.map(|row| u32::from_le_bytes(row[1..].try_into().unwrap())).collect()
+}
+
+/// Waits until the log is open, and returns its end.
+pub(crate) fn position(session: &mut Conn) -> Position {
+    let status: mysql::Row = poll(DEFAULT_TIMEOUT, || session.query_first("SHOW BINARY LOG STATUS").unwrap())
+        .expect("the log opens");
+    (status.get(0).unwrap(), status.get(1).unwrap())
+}
+
+/// Returns the details of the events of one type.
+pub(crate) fn shown(session: &mut Conn, (file, offset): &Position, kind: &str) -> Vec<String> {
+    let events: Vec<(String, u64, String, u64, u64, String)> =
+        session.query(format!("SHOW BINLOG EVENTS IN '{file}' FROM {offset}")).unwrap();
+    events.into_iter().filter(|event| event.2 == kind).map(|event| event.5).collect()
+}
+
+fn start(manifest: &TestManifest) -> (PlaygroundFixture, Conn, Position) {
+    let cluster = PlaygroundFixture::up(manifest, &[]);
+    let mut session = cluster.connect_with_long_timeout(&cluster.write_endpoints()[0]);
+    for sql in
+        ["CREATE USER cdc", "GRANT REPLICATION SLAVE ON *.* TO cdc", "CREATE TABLE t (id INT PRIMARY KEY)"]
+    {
+        run(&mut session, sql);
+    }
+    let start = position(&mut session);
+    (cluster, session, start)
+}
+
+fn run_all(session: &mut Conn, script: &str) {
+    script.split(';').for_each(|sql| run(session, sql));
+}
+
+fn small() -> TestManifest {
+    TestManifest { extra_spec: LOG_ON, ..TestManifest::small() }
+}
+
+#[test]
+fn only_commits_are_logged_and_positions_survive_a_failover() {
+    let (cluster, mut session, start) = start(&TestManifest { instances: 2, ..small() });
+    run_all(
+        &mut session,
+        "BEGIN; INSERT INTO t VALUES (1); SAVEPOINT s; INSERT INTO t VALUES (90); ROLLBACK TO s",
+    );
+    assert_eq!(error_code(&session.query_drop("INSERT INTO t VALUES (91), (1)")), Some(1062));
+    run_all(
+        &mut session,
+        "INSERT IGNORE INTO t VALUES (1), (2); COMMIT; BEGIN; INSERT INTO t VALUES (92); ROLLBACK",
+    );
+    run_all(&mut session, "SET sql_log_bin = 0; INSERT INTO t VALUES (93); SET sql_log_bin = 1");
+    session.exec_drop("INSERT INTO t VALUES (?)", (3,)).unwrap();
+    run_all(
+        &mut cluster.connect(&cluster.replica()),
+        "SET aurora_replica_read_consistency = SESSION; INSERT INTO t VALUES (4)",
+    );
+    for id in [5, 94] {
+        run_all(
+            &mut cluster.connect("cluster"),
+            &format!("XA START '{id}'; INSERT INTO t VALUES ({id}); XA END '{id}'; XA PREPARE '{id}'"),
+        );
+    }
+    let before = read(&cluster, "cluster", &start).unwrap();
+    assert_eq!(inserted(&before), [1, 2, 3, 4]);
+    assert_eq!(read(&cluster, &cluster.replica(), &start).unwrap(), before);
+
+    let old = cluster.writer();
+    cluster.playground(&["kill", &old]);
+    cluster.wait_for_another_writer(&old);
+    run_all(&mut cluster.connect("cluster"), "XA COMMIT '5'; XA ROLLBACK '94'");
+    let after = read(&cluster, "cluster", &start).unwrap();
+    assert!(after.starts_with(&before));
+    assert_eq!(inserted(&after), [1, 2, 3, 4, 5]);
+    assert_eq!(read(&cluster, "cluster", &(start.0, start.1 + 1)), Err(1236));
+}
+
+#[test]
+fn large_and_grouped_commits_of_several_writers_are_logged_once() {
+    let (cluster, mut session, _) = start(&TestManifest { mode: "MultiMaster", instances: 2, ..small() });
+    run_all(
+        &mut session,
+        "CREATE TABLE hot (id INT PRIMARY KEY, n INT); INSERT INTO hot VALUES (0, 0), (1, 0)",
+    );
+    let (start, writers) = (position(&mut session), cluster.write_endpoints());
+    std::thread::scope(|scope| {
+        for number in 0..8 {
+            let mut session = cluster.connect_with_long_timeout(&writers[number % 2]);
+            scope.spawn(move || {
+                if number < 2 {
+                    let numbers =
+                        "WITH RECURSIVE s (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s WHERE n < 199)";
+                    run(
+                        &mut session,
+                        &format!(
+                            "INSERT INTO t {numbers} SELECT {number} * 40000 + a.n * 200 + b.n FROM s a, s b"
+                        ),
+                    );
+                }
+                (0..200).for_each(|_| {
+                    run(&mut session, &format!("UPDATE hot SET n = n + 1 WHERE id = {}", number % 2))
+                });
+            });
+        }
+    });
+    let events = read(&cluster, &writers[0], &start).unwrap();
+    assert!(read(&cluster, &writers[1], &start).unwrap() == events);
+    let mut ids = inserted(&events);
+    ids.sort_unstable();
+    assert!(ids.into_iter().eq(0..80_000));
+    for id in [0, 1] {
+        let updates = events.iter().filter(|event| event[4] == WRITE_ROWS + 1 && event[33] == id);
+        assert!(updates.map(|event| u16::from_le_bytes([event[37], event[38]])).eq(0..800));
+    }
+}
+
+#[test]
+fn log_needs_privileges_and_has_no_passwords() {
+    let (cluster, mut session, start) = start(&small());
+    run_all(&mut session, "CREATE USER u IDENTIFIED BY 'secret1'; ALTER USER u IDENTIFIED BY 'secret2'; SET PASSWORD FOR u = 'secret3';
+        PREPARE s FROM 'ALTER USER u IDENTIFIED WITH mysql_native_password BY \"secret4\"'; EXECUTE s");
+    let statements = shown(&mut session, &start, "Query");
+    assert_eq!(statements.len(), 4);
+    assert!(statements.iter().all(|sql| !sql.contains("secret") && sql.contains(" AS ")), "{statements:?}");
+
+    run(&mut session, "REVOKE REPLICATION SLAVE ON *.* FROM cdc");
+    assert_eq!(read(&cluster, "cluster", &start), Err(1227));
+    let mut user =
+        Conn::new(cluster.address("cluster").user(Some("cdc")).pass(Some("")).db_name(None::<&str>)).unwrap();
+    for sql in [
+        "SHOW BINLOG EVENTS",
+        "SHOW MASTER STATUS",
+        "SHOW BINARY LOGS",
+        "FLUSH BINARY LOGS",
+        "PURGE BINARY LOGS TO 'a'",
+        "PURGE BINARY LOGS BEFORE NOW()",
+        "SET sql_log_bin = 0",
+    ] {
+        assert_eq!(error_code(&user.query_drop(sql)), Some(1227), "{sql}");
+    }
+}
+
+#[test]
+fn stalled_reader_holds_back_neither_writes_nor_retention() {
+    const CAP: f64 = 8e6;
+    let (cluster, mut session, start) = start(&small());
+    run(&mut session, "CREATE TABLE large (body LONGTEXT)");
+    let stalled = Dump::start(&cluster, "cluster", &start, true);
+    (0..30).for_each(|_| run(&mut session, "INSERT INTO large VALUES (REPEAT('x', 1000000))"));
+    let wait_for_size = |is_large| {
+        poll(DEFAULT_TIMEOUT, || ((cluster.metric("it-0", "binlog_bytes") > CAP) == is_large).then_some(()))
+    };
+    wait_for_size(true).expect("the log grows");
+    run_all(&mut session, &format!("SET GLOBAL borealis_binlog_max_bytes = {CAP}; INSERT INTO t VALUES (1)"));
+    wait_for_size(false).expect("the log is purged");
+    assert_eq!(cluster.metric("it-0", "binlog_readers"), 1.0);
+    assert_eq!(stalled.events(), Err(1236));
+}
+
+#[test]
+fn settings_change_files_and_events() {
+    let (cluster, mut session, start) = start(&small());
+    run_all(&mut session, "SET GLOBAL max_binlog_size = 4096, GLOBAL binlog_row_metadata = FULL");
+    (0..30).for_each(|id| run(&mut session, &format!("INSERT INTO t VALUES ({id})")));
+    let (events, end) = (read(&cluster, "cluster", &start).unwrap(), position(&mut session));
+    assert!(inserted(&events).into_iter().eq(0..30) && end.0 > start.0);
+    assert!(
+        events.concat().windows(5).any(|bytes| bytes == b"\x04\x03\x02id"),
+        "table maps have column names"
+    );
+    assert_eq!(
+        query_value(&mut session, "SELECT GTID_SUBSET(CONCAT(@@server_uuid, ':1-30'), @@gtid_executed)"),
+        1
+    );
+    run(&mut session, "PURGE BINARY LOGS BEFORE NOW() - INTERVAL 1 HOUR");
+    assert_eq!(read(&cluster, "cluster", &start).unwrap(), events);
+    run(&mut session, &format!("PURGE BINARY LOGS TO '{}'", end.0));
+    assert_eq!(read(&cluster, "cluster", &start), Err(1236));
+}
+
+/// Asserts that old positions are refused even when the new history has grown past them.
+fn assert_new_history(cluster: &PlaygroundFixture, abandoned: &[Position]) -> Position {
+    let mut session = cluster.connect("cluster");
+    let start = position(&mut session);
+    run_all(&mut session, "TRUNCATE t; INSERT INTO t VALUES (7); INSERT INTO t VALUES (8)");
+    assert_eq!(inserted(&read(cluster, "cluster", &start).unwrap()), [7, 8]);
+    abandoned.iter().for_each(|old| assert_eq!(read(cluster, "cluster", old), Err(1236), "{old:?}"));
+    start
+}
+
+#[test]
+fn positions_of_an_abandoned_history_are_refused() {
+    let manifest =
+        TestManifest { extra_spec: "  parameters: {binlog_format: ROW}\n  backtrackWindow: 1h\n", ..small() };
+    let (cluster, _, start) = start(&manifest);
+    let mut abandoned = vec![start];
+    cluster.playground(&["snapshot", "early"]);
+    cluster.wait_for_restore_point();
+    let time = cluster.archive().restorable_ranges().unwrap()[0].1.to_string();
+    for command in [&["backtrack", "--to", &time][..], &["restore", "early"], &["restore", "early"]] {
+        cluster.playground(command);
+        abandoned.push(assert_new_history(&cluster, &abandoned));
+    }
+    assert_new_history(&cluster.clone_with(&[]), &abandoned);
+
+    for (manifest, is_on) in [(TestManifest::small(), 0), (manifest, 1)] {
+        cluster.playground(&["down", "--keep-data"]);
+        cluster.replace_manifest(&manifest.yaml());
+        cluster.restart();
+        assert_eq!(query_value(&mut cluster.connect("cluster"), "SELECT @@log_bin"), is_on);
+    }
+    assert_new_history(&cluster, &abandoned);
+}
