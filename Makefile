@@ -299,7 +299,7 @@ bench-zones: ## Compare with Galera when the three zones have a network delay be
 	  --tests oltp_update_index,oltp_read_write,one_client,hot_row --output bench/zones.md
 
 bench-options: ## Measure the cost of TLS between nodes, a backtrack window and the binary log
-	bench/options.sh --subjects binlog --output bench/binary-log.md
+	@bench/options.sh --subjects binlog --output bench/binary-log.md
 	@bench/options.sh
 
 bench-analytics: ## Compare the 22 queries of CH-benCHmark with MySQL 8.0

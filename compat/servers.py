@@ -133,7 +133,9 @@ def mysql_home(directory: Path) -> Path:
 class Borealis:
     name = "Borealis"
 
-    def __init__(self, directory: Path, mode: str = "single-master", parameters: Mapping[str, str] | None = None) -> None:
+    def __init__(
+        self, directory: Path, mode: str = "single-master", parameters: Mapping[str, str] | None = None
+    ) -> None:
         self.directory = directory
         with example_manifest(mode, parameters) as manifest:
             run(NODE, "playground", "up", "-f", manifest, "--data-dir", directory, "--port", "0", "--detach")

@@ -34,8 +34,8 @@ def compare_events(cache: Path) -> int:
         cleanup.callback((borealis := Borealis(directory / "borealis", parameters=PARAMETERS)).stop)
         query(mysql.login, "RESET MASTER")
         expected, found = (events.logged(cache, server.login, directory) for server in (mysql, borealis))
-        for ours, theirs in zip(found, expected, strict=True):
-            require_equal(dict(enumerate(ours)), dict(enumerate(theirs)), "the events")
+        require_equal(dict(enumerate(found[0])), dict(enumerate(expected[0])), "the rows events")
+        require_equal(dict(enumerate(found[1])), dict(enumerate(expected[1])), "the parsed events")
         return len(found[0])
 
 
@@ -86,7 +86,9 @@ def follow(cache: Path, mode: str, kinds: list[type[Reader]], kills: int, seed: 
 
 def run(cache: Path, kills: int, seed: int, *, is_quick: bool) -> str:
     """A quick run leaves out Debezium and mysqlbinlog."""
-    kinds: list[type[Reader]] = [Replica, PythonReader, *([] if is_quick else [MysqlBinlog, Debezium])]
+    kinds: list[type[Reader]] = [Replica, PythonReader]
+    if not is_quick:
+        kinds += [MysqlBinlog, Debezium]
     compared = compare_events(cache)
     transactions = sum(follow(cache, mode, kinds, kills, seed) for mode in ("single-master", "multi-master"))
     return (

@@ -47,7 +47,8 @@ def require_equal(found: object, expected: object, what: str) -> None:
             require_equal(found.get(key), expected.get(key), f"{what}, {key}")
     elif found != expected:
         ours, theirs = repr(found), repr(expected)
-        start = max(0, len(os.path.commonprefix([ours, theirs])) - 100)
+        common = next((at for at, (a, b) in enumerate(zip(ours, theirs, strict=False)) if a != b), 0)
+        start = max(0, common - 100)
         raise SystemExit(f"{what}: found {ours[start:]:.400}, expected {theirs[start:]:.400}")
 
 

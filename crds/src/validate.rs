@@ -214,11 +214,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
     let is_secret_name = secret_name.as_deref().is_none_or(is_subdomain);
     require(is_secret_name, "spec.credentials.secretName", rules::SECRET_NAME);
     require(parameters.keys().all(|key| is_variable_name(key)), "spec.parameters", rules::PARAMETER_NAMES);
-    require(
-        matches!(engine_version.as_deref(), None | Some("8.0" | "8.4")),
-        "spec.engineVersion",
-        rules::ENGINE_VERSION,
-    );
+    require(engine_version.as_deref().is_none_or(is_version), "spec.engineVersion", rules::ENGINE_VERSION);
     require(image.as_deref().is_none_or(is_image_reference), "spec.image", rules::IMAGE);
     let parsed_window = backtrack_window.as_deref().map(parse_backtrack_window);
     require(parsed_window != Some(None), "spec.backtrackWindow", rules::BACKTRACK_WINDOW);
@@ -233,9 +229,8 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
     realism.iter().for_each(|realism| realism.validate(*mode, &mut require));
     pod_settings::validation::validate(spec, &mut require);
     let single = matches!(mode, ClusterMode::SingleMaster);
-    let has_single_master_parameters =
-        parameters.keys().any(|name| SINGLE_MASTER_PARAMETERS.contains(&name.as_str()));
-    require(single || !has_single_master_parameters, "spec.parameters", rules::REALISM_MODE);
+    let needs_single = parameters.keys().any(|name| SINGLE_MASTER_PARAMETERS.contains(&name.as_str()));
+    require(single || !needs_single, "spec.parameters", rules::REALISM_MODE);
     require(single || promotion_tiers.is_empty(), "spec.promotionTiers", rules::TIER_MODE);
     let tiers = validate_tiers(promotion_tiers, valid_name, &mut require);
     let instance_ordinal = |instance: &str| parse_ordinal(name, instance);
@@ -353,6 +348,10 @@ fn effective_parameters(spec: &AuroraClusterSpec) -> BTreeMap<String, String> {
     all.extend(is_copy.then(|| ("event_scheduler".to_owned(), "OFF".to_owned())));
     all.extend(spec.parameters.iter().map(|(key, value)| (key.clone(), value.to_string())));
     all
+}
+
+fn is_version(text: &str) -> bool {
+    matches!(text, "8.0" | "8.4")
 }
 
 /// Parses the ordinal from an instance name: 2 for `shop-2` in cluster `shop`.

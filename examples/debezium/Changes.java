@@ -6,33 +6,34 @@ import java.util.Properties;
 
 /** Prints each row of the database `app`, and then each change, as JSON. Arguments are properties, as NAME=VALUE. */
 public class Changes {
-    private static final String DEFAULTS = """
-        name=borealis
-        topic.prefix=borealis
-        connector.class=io.debezium.connector.mysql.MySqlConnector
-        database.hostname=127.0.0.1
-        database.user=admin
-        database.server.id=1001
-        database.include.list=app
-        include.schema.changes=false
-        tombstones.on.delete=false
-        converter.schemas.enable=false
-        offset.storage.file.filename=offsets.dat
-        offset.flush.interval.ms=0
-        schema.history.internal=io.debezium.storage.file.history.FileSchemaHistory
-        schema.history.internal.file.filename=schema-history.dat
-        connect.keep.alive.interval.ms=3000
-        retriable.restart.connector.wait.ms=1000
-        """;
 
-    public static void main(String[] arguments) throws IOException {
-        Properties properties = new Properties();
-        properties.load(new StringReader(DEFAULTS + String.join("\n", arguments)));
-        properties.setProperty("database.password", System.getenv("MYSQL_PWD"));
-        DebeziumEngine.create(Json.class)
-            .using(properties)
-            .notifying(change -> System.out.println(change.value()))
-            .build()
-            .run();
-    }
+  private static final String DEFAULTS = """
+  name=borealis
+  topic.prefix=borealis
+  connector.class=io.debezium.connector.mysql.MySqlConnector
+  database.hostname=127.0.0.1
+  database.user=admin
+  database.server.id=1001
+  database.include.list=app
+  include.schema.changes=false
+  tombstones.on.delete=false
+  converter.schemas.enable=false
+  offset.storage.file.filename=offsets.dat
+  offset.flush.interval.ms=0
+  schema.history.internal=io.debezium.storage.file.history.FileSchemaHistory
+  schema.history.internal.file.filename=schema-history.dat
+  connect.keep.alive.interval.ms=3000
+  retriable.restart.connector.wait.ms=1000
+  """;
+
+  public static void main(String[] arguments) throws IOException {
+    Properties properties = new Properties();
+    properties.load(new StringReader(DEFAULTS + String.join("\n", arguments)));
+    properties.setProperty("database.password", System.getenv("MYSQL_PWD"));
+    DebeziumEngine.create(Json.class)
+      .using(properties)
+      .notifying(change -> System.out.println(change.value()))
+      .build()
+      .run();
+  }
 }

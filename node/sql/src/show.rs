@@ -179,13 +179,8 @@ pub(crate) fn run(
                 );
                 found.grants.iter().for_each(|grant| account.grant(&grant.on, grant.privileges));
             }
-            let rows = account
-                .clone()
-                .in_version(ctx.instance.variables.version)
-                .show_grants()
-                .into_iter()
-                .map(|line| vec![line.into()])
-                .collect();
+            let account = account.in_version(ctx.instance.variables.version);
+            let rows = account.show_grants().into_iter().map(|line| vec![line.into()]).collect();
             let heading = format!("Grants for {}", account.name);
             return Ok((varchar_columns(&[&heading]), rows));
         }

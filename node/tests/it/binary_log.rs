@@ -1,11 +1,14 @@
 //! The binary log in combination with other features. `compat/binary_log` tests it with real clients.
 
+#![cfg(test)]
+
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use mysql::Conn;
 use mysql::prelude::Queryable;
 
+use crate::cluster_locks::wait_until_blocked;
 use crate::harness::{DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, poll, query_value, run};
 
 pub(crate) const LOG_ON: &str =
@@ -178,6 +181,27 @@ fn large_and_grouped_commits_of_several_writers_are_logged_once() {
         let updates = events.iter().filter(|event| event[4] == WRITE_ROWS + 1 && event[33] == id);
         assert!(updates.map(|event| u16::from_le_bytes([event[37], event[38]])).eq(0..800));
     }
+}
+
+/// This is how gh-ost swaps tables.
+#[test]
+fn waiting_rename_precedes_the_waiting_writes_of_all_instances() {
+    let (cluster, mut session, _) = start(&TestManifest { mode: "MultiMaster", instances: 2, ..small() });
+    run_all(&mut session, "CREATE TABLE ghost LIKE t; LOCK TABLES t WRITE");
+    std::thread::scope(|scope| {
+        for (instance, sql) in [
+            ("it-0", "INSERT INTO t VALUES (1)"),
+            ("it-1", "INSERT INTO t VALUES (2)"),
+            ("it-0", "RENAME TABLE t TO old, ghost TO t"),
+        ] {
+            let mut client = cluster.connect_with_long_timeout(instance);
+            let id = client.connection_id();
+            scope.spawn(move || run(&mut client, sql));
+            wait_until_blocked(&mut cluster.connect(instance), id);
+        }
+        run(&mut session, "UNLOCK TABLES");
+    });
+    assert_eq!(query_value(&mut session, "SELECT COUNT(*) FROM t"), 2);
 }
 
 #[test]

@@ -45,7 +45,7 @@ fn start_waiting<'scope>(
     waiter
 }
 
-fn wait_until_blocked(observer: &mut Conn, connection: u32) {
+pub(crate) fn wait_until_blocked(observer: &mut Conn, connection: u32) {
     let query = format!(
         "SELECT COUNT(*) FROM information_schema.processlist WHERE id = {connection} AND state LIKE 'Waiting for%'"
     );

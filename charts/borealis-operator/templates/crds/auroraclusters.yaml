@@ -1,10 +1,10 @@
-{{- if and .Values.crds.create (include "operator.definition.ours" (list . "bf3ee577b1c525fc" "auroraclusters.borealis.dev")) }}
+{{- if and .Values.crds.create (include "operator.definition.ours" (list . "929525dd51335f05" "auroraclusters.borealis.dev")) }}
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    borealis.dev/fingerprint: "bf3ee577b1c525fc"
+    borealis.dev/fingerprint: "929525dd51335f05"
   name: auroraclusters.borealis.dev
 spec:
   group: borealis.dev
@@ -618,6 +618,15 @@ spec:
                 x-kubernetes-validations:
                 - message: endpoint names must consist of lowercase letters, digits or '-', start with a letter, and end with a letter or digit
                   rule: self.all(name, name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$'))
+              engineVersion:
+                description: |-
+                  Major version of Aurora MySQL to behave like: "8.0" (version 3, the default) or "8.4". A change causes a
+                  rolling restart and keeps the data. Version 8.4 requires TLS from clients by default.
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: engineVersion must be 8.0 or 8.4
+                  rule: self in ['8.0', '8.4']
               hibernated:
                 default: false
                 description: |-

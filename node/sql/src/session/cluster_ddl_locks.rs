@@ -1,5 +1,5 @@
 //! Metadata locks for schema changes across instances, for `borealis_row_locks = CLUSTER`
-//! (`docs/rfcs/0019-lock-server.md`).
+//! (`docs/rfcs/0019-lock-server.md`) and for the binary log.
 //!
 //! A schema change takes the same kind of cluster lock as LOCK TABLES. The other instances then wait for their
 //! open transactions on the tables, and make later statements wait. Statements pay nothing for this while no

@@ -129,8 +129,19 @@ struct MetadataLockWaiter {
     is_victim: bool,
 }
 
+/// Gives the schema changes in the cluster's lock queue priority over writes, before they ask for their locks here.
+#[derive(Default)]
+pub(super) struct Reservations {
+    /// The version of the queue.
+    pub(super) version: u64,
+    pub(super) tables: Vec<MetadataLockKey>,
+    /// The locks that any queued request needs. Holding back their owners would cause a deadlock.
+    pub(super) needed: Vec<MetadataLockKey>,
+}
+
 #[derive(Default)]
 struct MetadataLockState {
+    reservations: Reservations,
     held: HashMap<MetadataLockKey, SmallVec<[(u64, MetadataLockMode); 2]>>,
     waiting: HashMap<u64, MetadataLockWaiter>,
     /// Connections waiting for a schema change to finish, possibly one on another instance.
@@ -144,6 +155,12 @@ struct MetadataLockState {
 impl MetadataLockState {
     fn held(&self, key: MetadataLockKey) -> &[(u64, MetadataLockMode)] {
         self.held.get(&key).map_or(&[], |held| held)
+    }
+    fn is_reserved(&self, owner: u64, (key, mode): (MetadataLockKey, MetadataLockMode)) -> bool {
+        let Reservations { tables, needed, .. } = &self.reservations;
+        mode == MetadataLockMode::Write
+            && tables.contains(&key)
+            && !needed.iter().flat_map(|key| self.held(*key)).any(|(holder, _)| *holder == owner)
     }
     /// Returns the other owners that hold the lock in an incompatible mode.
     fn conflicting_holders(
@@ -179,6 +196,7 @@ impl MetadataLockState {
         let others = self.waiting.iter().filter(|(waiter, _)| **waiter != owner);
         let first = others.filter(|(waiter, waiting_request)| {
             self.has_priority(**waiter, waiting_request, (key, requested))
+                && !self.is_reserved(**waiter, waiting_request.requested[0])
         });
         self.conflicting_holders(owner, (key, requested)).chain(first.map(|(waiter, _)| *waiter)).collect()
     }
@@ -251,6 +269,15 @@ impl MetadataLockManager {
         DdlWaitGuard { locks: self, connection }
     }
 
+    pub(super) fn reserve(&self, reservations: Reservations) {
+        let mut state = self.state.lock();
+        if reservations.version >= state.reservations.version
+            && !std::mem::replace(&mut state.reservations, reservations).tables.is_empty()
+        {
+            self.changed.notify_all();
+        }
+    }
+
     /// Acquires the requested metadata locks in order. On error, none of them is held.
     fn acquire(
         &self,
@@ -263,7 +290,11 @@ impl MetadataLockManager {
         let mut taken = 0;
         loop {
             let is_victim = state.waiting.remove(&owner).is_some_and(|waiter| waiter.is_victim);
-            while !is_victim && taken < all.len() && state.blockers(owner, all[taken]).is_empty() {
+            while !is_victim
+                && taken < all.len()
+                && state.blockers(owner, all[taken]).is_empty()
+                && !state.is_reserved(owner, all[taken])
+            {
                 let (key, mode) = all[taken];
                 state.held.entry(key).or_default().push((owner, mode));
                 taken += 1;

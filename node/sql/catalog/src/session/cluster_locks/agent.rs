@@ -110,6 +110,7 @@ struct AgentLoop {
 impl AgentLoop {
     fn run_once(&mut self) -> SqlResult<()> {
         let state = self.locks.table_lock_state(&self.stop)?;
+        self.instance.table_locks.reserve(state.reservations());
         self.update_mirrors(&state)?;
         let has_fence_row = self.close_revoked_sessions()?;
         let locks = &self.locks;

@@ -16,7 +16,7 @@ use super::rows::{
 };
 use super::{ClusterLocks, InstanceHealth, InstanceProcess, POLL_INTERVAL, RequestGuard, locks_lost};
 use crate::context::SessionContext;
-use crate::session::table_locks::{LockWaitLimits, MetadataLockSet};
+use crate::session::table_locks::{LockWaitLimits, MetadataLockMode, MetadataLockSet, Reservations};
 use crate::storage::catalog_rows::{
     all_tables_range, databases_range, decode, next_table_id_key, scan_all, table_key,
 };
@@ -24,11 +24,23 @@ use crate::storage::row_store::{Key, ReadFreshness, ReadMode, StoreTxn};
 
 /// The table lock queue and the participant rows, from one snapshot.
 pub(super) struct TableLockState {
+    version: u64,
     pub(super) queue: LockQueue,
     pub(super) participants: Vec<ParticipantRow>,
 }
 
 impl TableLockState {
+    pub(super) fn reservations(&self) -> Reservations {
+        let mut all = Reservations { version: self.version, ..Reservations::default() };
+        for request in &self.queue.requests {
+            for (key, mode) in request.scope.iter().flat_map(TableLockScope::metadata_locks) {
+                all.needed.push(key);
+                all.tables.extend((mode == MetadataLockMode::Exclusive && !request.granted).then_some(key));
+            }
+        }
+        all
+    }
+
     pub(super) fn participant(&self, process: InstanceProcess) -> Option<&ParticipantRow> {
         self.participants.iter().find(|participant| participant.process == process)
     }
@@ -72,7 +84,6 @@ impl ClusterLocks {
     ) -> SqlResult<ClusterTableLock> {
         let limits = LockWaitLimits::for_session(context);
         let (session, killed) = (context.session.lock().cluster_locks.clone(), &limits.killed);
-        let _wait_state = context.instance.table_locks.register_ddl_wait(limits.connection);
         let metadata_locks = scope.metadata_locks();
         let fence_token = self.verified_fence_token(&session, killed)?;
         let request = LockRequest {
@@ -82,6 +93,9 @@ impl ClusterLocks {
         let id = request.id;
         let guard = self.enqueue(&table_queue_key(), request, false, (&session, killed))?;
         let guard = guard.expect("a request that may wait is always appended");
+        // A tool that swaps tables unlocks them as soon as it sees this session waiting.
+        context.instance.table_locks.reserve(self.table_lock_state(killed)?.reservations());
+        let _wait_state = context.instance.table_locks.register_ddl_wait(limits.connection);
         let _pending = local.mark_pending_in_cluster();
         loop {
             self.wait_for_participants(id, &limits)?;
@@ -171,7 +185,7 @@ impl ClusterLocks {
         let queue = LockQueue::read(&mut *txn, &table_queue_key())?;
         let rows = scan_all(&mut *txn, &participants_range(), ReadMode::Snapshot)?;
         let participants = rows.iter().map(|(_, row)| decode(row)).collect::<SqlResult<_>>()?;
-        let state = Arc::new(TableLockState { queue, participants });
+        let state = Arc::new(TableLockState { version, queue, participants });
         // At an odd version, the snapshot may or may not include the change that is being published.
         if version.is_multiple_of(2) {
             *self.table_state.lock() = Some((version, state.clone()));
