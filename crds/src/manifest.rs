@@ -258,7 +258,7 @@ mod tests {
     #[test]
     fn unknown_field_error_lists_allowed_fields() {
         let errors = parse_errors(&format!("{HEAD}spec: {{replicas: 3, storage: {{disks: 6}}}}"));
-        assert!(errors.contains("spec.replicas: unknown field; allowed fields: mode, image"), "{errors}");
+        assert!(errors.contains("spec.replicas: unknown field; allowed fields: mode, engine"), "{errors}");
         assert!(
             errors.contains("spec.storage.disks: unknown field; allowed fields: nodes, size"),
             "{errors}"

@@ -1,4 +1,4 @@
-//! The thread that turns the binary log on and off, sequences it while nobody reads it, and purges it.
+//! The thread that turns the binary log on and off, sequences it while no client reads it, and purges it.
 
 use std::io;
 use std::sync::Arc;

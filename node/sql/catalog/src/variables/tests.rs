@@ -126,9 +126,7 @@ fn ineffective_values_are_reported_by_set_and_parameters() {
     let globals = started_with(false, &[]);
     let mut session = SessionVariables::new(&globals);
     let mut checked = 0;
-    for variable in
-        definitions::all().iter().filter(|it| it.with_alias_resolved(|meant| meant.name == it.name))
-    {
+    for variable in globals.definitions().filter(|it| it.with_alias_resolved(|meant| meant.name == it.name)) {
         let (name, effect) = (variable.name, variable.effect);
         if matches!(
             effect,
@@ -159,7 +157,8 @@ fn ineffective_values_are_reported_by_set_and_parameters() {
             Err(error) => assert!(matches!(error.code, 1235 | 1238), "{name}: {error}"),
         }
         globals.set_parameter(name, Some(&value)).expect(name);
-        assert!(globals.ineffective_parameters().contains_key(name), "{name}");
+        let is_reported = globals.ineffective_parameters().contains_key(name);
+        assert!(if name == "log_bin" { globals.requests_binary_log() } else { is_reported }, "{name}");
         if effect != VariableAssignmentEffect::StoredOnly {
             assert_eq!([globals.value(name), session.value(name)], [before.clone(), before], "{name}");
         }
@@ -177,18 +176,18 @@ fn parameters_report_effective_values() {
         &[
             ("collation_server", "latin1_bin"),
             ("character_set_server", "latin1"),
-            ("log_bin", "changes"),
+            ("large_pages", "ON"),
             ("lower_case_table_names", "2"),
             ("skip_name_resolve", "ON"),
             ("sql_mode", "PAD_CHAR_TO_FULL_LENGTH,ANSI_QUOTES"),
         ],
     );
-    let shown = ["collation_server", "log_bin", "lower_case_table_names", "sql_mode"]
+    let shown = ["collation_server", "large_pages", "lower_case_table_names", "sql_mode"]
         .map(|name| globals.value(name).text().into_owned());
     assert_eq!(shown, ["latin1_bin", "0", "0", "ANSI_QUOTES"]);
     let reported = globals.ineffective_parameters();
-    assert_eq!(reported.keys().collect::<Vec<_>>(), ["log_bin", "lower_case_table_names", "sql_mode"]);
-    assert!(reported["log_bin"].ends_with("The value in force is 'OFF'"), "{reported:?}");
+    assert_eq!(reported.keys().collect::<Vec<_>>(), ["large_pages", "lower_case_table_names", "sql_mode"]);
+    assert!(reported["large_pages"].ends_with("The value in force is 'OFF'"), "{reported:?}");
     let globals = started_with(false, &[("character_set_server", "latin1")]);
     assert_eq!(globals.value("collation_server"), "latin1_swedish_ci".into());
 }
@@ -198,13 +197,13 @@ fn options_of_innodb_and_the_binary_log_never_stop_a_start() {
     let parameters = [
         ("aurora_parallel_query", "1"),
         ("aws_default_s3_role", "arn:aws:iam::123456789012:role/load"),
-        ("binlog_format", "OFF"),
+        ("binlog_format", "MIXED"),
         ("default_authentication_plugin", "sha256_password"),
         ("enforce-gtid-consistency", "true"),
-        ("gtid-mode", "ON"),
+        ("gtid-mode", "sometimes"),
         ("innodb_buffer_pool_size", "{DBInstanceClassMemory*3/4}"),
         ("innodb_doublewrite", "0"),
-        ("log_bin", "mysql-bin"),
+        ("log_bin_index", "mysql-bin.index"),
         ("server_audit_events", "CONNECT,QUERY"),
     ];
     let reported = started_with(false, &parameters).ineffective_parameters();
