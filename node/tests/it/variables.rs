@@ -246,7 +246,10 @@ fn every_implemented_variable_has_an_observable_effect() {
         "these act without a demonstration, or have one and do not act: {unmatched:?}"
     );
     for (_, file, test) in IN_OTHER_TESTS {
-        assert!(file.contains(&format!("#[test]\nfn {test}()")), "there is no test {test}");
+        assert!(
+            file.replace("\n    ", "\n").contains(&format!("#[test]\nfn {test}()")),
+            "there is no test {test}"
+        );
     }
 
     let cluster = PlaygroundFixture::up(&TestManifest { instances: 2, ..TestManifest::small() }, &[]);
