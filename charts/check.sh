@@ -93,6 +93,7 @@ check "a NetworkPolicy allows write forwarding" holds \
   "instance:shopports:-{port:7400,protocol:TCP}-{port:3306,protocol:TCP}" policy
 check "a NetworkPolicy allows the console's SQL" holds \
   "{matchLabels:{app.kubernetes.io/name:borealis-operator}}ports:-{port:3306,protocol:TCP}" policy
+check "the engine version is passed on" holds 'engineVersion: "8.4"' render shop "$cluster" --set engineVersion=8.4
 check "numeric parameters become strings" holds 'max_connections: "200"' \
   render shop "$cluster" --set parameters.max_connections=200
 check "realism is passed on" holds "preset: Aurora" \

@@ -10,7 +10,7 @@ spec:
   image: {{ . }}
   {{- end }}
   {{- with .Values.engineVersion }}
-  engineVersion: {{ printf "%.1f" (float64 .) | quote }}
+  engineVersion: {{ quote . }}
   {{- end }}
   {{- with .Values.maintenance }}
   maintenance: {{- toYaml . | nindent 4 }}
