@@ -108,7 +108,9 @@ impl SimInstance {
                 let is_last = with_host(|instance, context| instance.have_clients_stopped(context));
                 match sequence_and_read(&log, &mut reader) {
                     Err(error) if error.code == 1236 => assert_eq!(error.message, "Binary log is not open"),
-                    _ => {}
+                    result => with_host(move |instance, context| {
+                        context.log(|| format!("instance {}: binary log: {result:?}", instance.index))
+                    }),
                 }
                 if is_last {
                     return with_host(|instance, _| instance.background_clients -= 1);

@@ -105,6 +105,14 @@ impl Simulation {
 
     pub(super) fn check_final_state(&mut self) -> SimReport {
         if self.context.oracle.workload.binary_log {
+            // A shutdown that began before the faults ended may have left no writer.
+            (0..self.instances.len()).for_each(|index| self.start_instance(index));
+            let has_writer =
+                |all: &Simulation| all.instances.iter().flatten().any(|one| one.writable_stream().is_some());
+            assert!(
+                self.run_until(self.context.now + PROGRESS_TIMEOUT, has_writer),
+                "no writer can sequence the log"
+            );
             self.instances
                 .iter_mut()
                 .flatten()
@@ -147,7 +155,7 @@ impl Simulation {
         oracle.check_read_ranges();
         check_counters(oracle.committed());
         if oracle.workload.binary_log {
-            assert!(oracle.log_events.replay() == ends, "the binary log leads to other rows");
+            assert_eq!(oracle.log_events.replay(), ends, "the binary log leads to other rows");
         }
         oracle.history.final_lists = ends;
         let anomalies = list_append::check(&oracle.history);
