@@ -43,7 +43,7 @@ impl EngineTxn {
         self.compute_dependencies()?;
         let (first, floor) = self.reserve_stamps(transactions.len() as u64);
         for (counter, (header, events)) in (first.counter..).zip(transactions) {
-            for (key, value) in outbox::rows(Stamp { counter, ..first }, floor, header, events) {
+            for (key, value) in outbox::rows(Stamp { counter, ..first }, floor, header, &events) {
                 // No other transaction knows this key, so it needs neither a lock nor a read.
                 record_lock(&mut self.locked, &key, LockMode::Exclusive, false, None);
                 self.locked_key_bytes += key.len();

@@ -76,7 +76,8 @@ pub struct BinaryLog {
     pub killed: Arc<AtomicBool>,
 }
 
-/// The extent of an open log.
+/// The extent of an open log. Both sets are empty while GTIDs are off.
+#[derive(Default)]
 pub struct LogStatus {
     pub current: LogFile,
     pub executed: GtidSet,
@@ -129,6 +130,9 @@ impl BinaryLog {
     pub fn status(&self) -> SqlResult<Option<LogStatus>> {
         self.transaction(|txn| {
             let Some(head) = Head::read_open(txn, self.settings.source)? else { return Ok(None) };
+            if !head.current.has_gtids {
+                return Ok(Some(LogStatus { current: head.current, ..LogStatus::default() }));
+            }
             let purged =
                 head.file(txn, head.first_file)?.map(|file| file.previous_gtids()).unwrap_or_default();
             let executed = GtidSet::before(head.current.source, head.current.next_gtid());

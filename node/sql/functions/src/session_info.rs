@@ -168,9 +168,8 @@ fn system_variable(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let (scope, name) = (args.text(0)?, args.text(1)?);
     if ["gtid_executed", "gtid_purged"].iter().any(|set| name.eq_ignore_ascii_case(set)) {
         let status = ctx.instance.flush_binary_log(&ctx.instance.binary_log(args.kill_signal().flag())?)?;
-        let set = status
-            .filter(|status| status.current.has_gtids)
-            .map(|it| if name.eq_ignore_ascii_case("gtid_purged") { it.purged } else { it.executed });
+        let set =
+            status.map(|it| if name.eq_ignore_ascii_case("gtid_purged") { it.purged } else { it.executed });
         return Ok(set.unwrap_or_default().to_string().into());
     }
     if scope == "global" {

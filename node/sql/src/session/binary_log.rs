@@ -131,8 +131,7 @@ impl Session {
             // A replica cannot tell which position its rows correspond to.
             ShowBinaryLog::Status if !self.store.is_writable() => Ok(()),
             ShowBinaryLog::Status => {
-                let file = status.current;
-                let gtids = if file.has_gtids { status.executed.to_string() } else { String::new() };
+                let (file, gtids) = (status.current, status.executed.to_string());
                 row(&[file_name(file.number).into(), file.size().into(), "".into(), "".into(), gtids.into()])
             }
             ShowBinaryLog::Files => log

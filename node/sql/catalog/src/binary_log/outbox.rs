@@ -3,8 +3,9 @@
 use bytes::{Buf, BufMut, Bytes, TryGetError};
 use node_binlog::TransactionHeader;
 use node_core::ids::VersionVector;
+use node_sql_types::error::SqlResult;
 
-use super::Index;
+use super::{Index, corrupt_row};
 use crate::storage::row_store::Key;
 
 /// The limit for the events of one transaction. Positions have 32 bits, and a file has up to 1 GiB before its last
@@ -33,19 +34,28 @@ pub fn rank(applied: &VersionVector) -> (u64, u64) {
 }
 
 /// Returns the rows of an entry. All commits of the process with a counter below `floor` must have returned.
-pub fn rows(stamp: Stamp, floor: u64, header: TransactionHeader, events: Vec<u8>) -> Vec<(Key, Bytes)> {
-    let events = Bytes::from(events);
-    let is_inline = events.len() <= INLINE_BYTES_MAX;
-    let (process, counter, count) = (stamp.process, stamp.counter, events.len().div_ceil(CHUNK_BYTES) as u32);
-    let body =
-        if is_inline { Body::Inline(events.clone()) } else { Body::Chunks { process, counter, count } };
+pub fn rows(stamp: Stamp, floor: u64, header: TransactionHeader, events: &[u8]) -> Vec<(Key, Bytes)> {
+    let mut chunks: Vec<Bytes> = events.chunks(CHUNK_BYTES).map(compress).collect();
+    let (process, counter, count) = (stamp.process, stamp.counter, chunks.len() as u32);
+    let inline = chunks.pop_if(|chunk| count == 1 && chunk.len() <= INLINE_BYTES_MAX);
+    let mut value = Vec::with_capacity(64 + inline.as_ref().map_or(0, Bytes::len));
+    let body = inline.map_or(Body::Chunks { process, counter, count }, Body::Inline);
     let record = Record { header, body };
-    let mut value = Vec::with_capacity(64 + events.len().min(INLINE_BYTES_MAX));
     [stamp.rank.0, stamp.rank.1, floor].into_iter().for_each(|number| value.put_u64(number));
     record.encode(&mut value);
-    let chunks =
-        record.chunk_keys().into_iter().zip(events.chunks(CHUNK_BYTES).map(|chunk| events.slice_ref(chunk)));
+    let chunks = record.chunk_keys().into_iter().zip(chunks);
     chunks.chain([(Index::Outbox.key(&[process, counter]), value.into())]).collect()
+}
+
+/// Every storage node and instance copies each byte, and the two images of an updated row are mostly equal.
+fn compress(events: &[u8]) -> Bytes {
+    Bytes::copy_from_slice(&lz4_flex::compress_prepend_size(events))
+}
+
+/// Returns the events of a chunk or an inline body.
+pub(super) fn decompress(stored: &[u8]) -> SqlResult<Vec<u8>> {
+    let (size, block) = lz4_flex::block::uncompressed_size(stored).map_err(corrupt_row)?;
+    lz4_flex::decompress(block, size.min(CHUNK_BYTES)).map_err(corrupt_row)
 }
 
 pub(super) struct Entry {

@@ -3,7 +3,7 @@
 use node_binlog::{DumpStart, EventWriter, FIRST_POSITION, GtidSet, LogFile, StoredEvent, parse_file_name};
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::outbox::{Body, Page, Record};
+use super::outbox::{Body, Page, Record, decompress};
 use super::{BinaryLog, Head, Index, corrupt_row};
 use crate::storage::row_store::ReadMode;
 
@@ -166,12 +166,12 @@ impl LogReader {
         let events = self.writer.start_transaction(header, index);
         self.send(&events, sink)?;
         if let Body::Inline(events) = &record.body {
-            self.send_stored(record, events, sink)?;
+            self.send_stored(record, &decompress(events)?, sink)?;
         }
         let mut pending = Vec::new();
         for key in record.chunk_keys() {
             let chunk = log.transaction(|txn| Ok(txn.get(&key, ReadMode::Snapshot)?))?;
-            pending.extend_from_slice(&chunk.ok_or_else(missing_file)?);
+            pending.extend(decompress(&chunk.ok_or_else(missing_file)?)?);
             let sent = self.send_stored(record, &pending, sink)?;
             pending.drain(..sent);
         }

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::Query;
+use crate::accounts::Privileges;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShowBinaryLog {
@@ -38,10 +39,12 @@ pub enum BinaryLogChange {
 }
 
 impl BinaryLogChange {
+    /// PURGE needs any one of these.
+    pub const PURGE_PRIVILEGES: Privileges = Privileges::SUPER.union(Privileges::BINLOG_ADMIN);
+
     /// Returns the plan of a PURGE statement.
     pub fn into_purge(self) -> super::Statement {
-        use crate::accounts::Privileges;
-        let required_privileges = vec![Privileges::SUPER.union(Privileges::BINLOG_ADMIN)];
+        let required_privileges = vec![Self::PURGE_PRIVILEGES];
         super::Statement::Flush { required_privileges, clears_login_cache: false, binary_log: Some(self) }
     }
 }

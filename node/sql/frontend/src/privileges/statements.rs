@@ -7,10 +7,9 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use node_sql_catalog::accounts::{AccountName, Privileges};
-use node_sql_catalog::plan::ShowBinaryLog;
 use node_sql_catalog::plan::{
-    AlterAction, Ddl, EventSpec, HandlerStatement, LockStatement, PartitionChange, SetItem, Show, Statement,
-    TableName, Transaction,
+    AlterAction, BinaryLogChange, Ddl, EventSpec, HandlerStatement, LockStatement, PartitionChange, SetItem,
+    Show, ShowBinaryLog, Statement, TableName, Transaction,
 };
 use node_sql_catalog::session::xa::XaStatement;
 use node_sql_parser::ast::{AlterItem, QualifiedName, ShowKind, Statement as Ast};
@@ -61,9 +60,7 @@ impl Binder<'_> {
             // For KILL, the session checks who owns the target connection, once the connection ID has been
             // evaluated.
             Ast::Kill { .. } => Ok(()),
-            Ast::PurgeLogsBefore(_) => {
-                principal()?.require_global(Privileges::SUPER.union(Privileges::BINLOG_ADMIN))
-            }
+            Ast::PurgeLogsBefore(_) => principal()?.require_global(BinaryLogChange::PURGE_PRIVILEGES),
             // Only the binder can tell system variables from local variables; see `authorize_resolved`.
             Ast::Set(_) => Ok(()),
             // A plan that the parser built directly is checked by `authorize_parser_built_plan`.
