@@ -78,6 +78,7 @@ impl Journal {
 
     fn push_row(&mut self, row: &RowChange<'_>, savepoint: usize) {
         let flags = STATEMENT_END | if row.checks_foreign_keys { 0 } else { NO_FOREIGN_KEY_CHECKS };
+        self.rows.reserve(row.table_map.len() + row.images.len() + 32);
         let previous = self.open_event.replace((row.kind, flags));
         let open = self.marks.last().copied().filter(|last| {
             previous == self.open_event

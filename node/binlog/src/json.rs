@@ -20,7 +20,7 @@ const DECIMAL_COLUMN: u8 = 246;
 /// A type and the data that follows it.
 type Encoded = (u8, Vec<u8>);
 
-pub(crate) fn encode_document(document: &Json) -> Vec<u8> {
+pub fn encode_document(document: &Json) -> Vec<u8> {
     let (kind, mut data) = encode(document);
     data.insert(0, kind);
     data

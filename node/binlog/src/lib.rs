@@ -22,5 +22,6 @@ pub use event::{EventType, StoredEvent};
 pub use file::{EventWriter, FIRST_POSITION, LogFile, TransactionHeader, file_name, parse_file_name};
 pub use gtid::{GtidSet, SourceId};
 pub use journal::{Change, Journal, Origin, RowChange};
+pub use json::encode_document;
 pub use query::QueryEvent;
 pub use table_map::{Column, TableMap, put_row_image};

@@ -103,7 +103,7 @@ pub fn encode_zero_value(ty: &ColumnType) -> Vec<u8> {
     }
 }
 
-fn width(kind: IntKind) -> usize {
+pub(crate) fn width(kind: IntKind) -> usize {
     match kind {
         IntKind::Tiny => 1,
         IntKind::Small => 2,

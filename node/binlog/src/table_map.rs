@@ -8,7 +8,7 @@ use node_sql_types::types::{ColumnType, GeometryKind, LobKind, Value};
 
 use crate::event::{bitmap, put_length, put_with_length};
 use crate::json::encode_document;
-use crate::record_format::{encode_text, encode_value, encode_zero_value, string_bytes};
+use crate::record_format::{encode_text, encode_value, encode_zero_value, string_bytes, width};
 
 // The column types that differ from those of the client protocol.
 const VARCHAR: u8 = 15;
@@ -174,6 +174,10 @@ pub fn put_row_image<'a>(
 ) -> SqlResult<()> {
     out.extend(bitmap(row.clone().map(|(_, value)| value.is_null())));
     for (ty, value) in row.filter(|(_, value)| !value.is_null()) {
+        if let (ColumnType::Int { kind, .. }, Value::Int(number)) = (ty, value) {
+            out.put_int_le(*number, width(*kind));
+            continue;
+        }
         let Some(capacity) = max_bytes(ty) else {
             out.extend(encode_value(ty, value));
             continue;

@@ -33,17 +33,21 @@ const ATTEMPTS_MAX: u32 = 50;
 /// The indexes of the hidden table.
 #[derive(Clone, Copy)]
 enum Index {
-    Head = 2,
-    ClosedFiles = 3,
     Pages = 4,
     Chunks = 5,
     Outbox = 6,
+    // Every instance reads these, and a read also caches the keys that follow, so they come last.
+    ClosedFiles = 7,
+    Head = 8,
 }
 
 impl Index {
     fn key(self, numbers: &[u64]) -> Key {
-        let prefix = LOG_TABLE.to_be_bytes().into_iter().chain([0, self as u8]);
-        prefix.chain(numbers.iter().flat_map(|number| number.to_be_bytes())).collect()
+        let mut key = Vec::with_capacity(6 + 8 * numbers.len());
+        key.extend(LOG_TABLE.to_be_bytes());
+        key.extend([0, self as u8]);
+        numbers.iter().for_each(|number| key.extend(number.to_be_bytes()));
+        key.into()
     }
 
     fn range(self, start: &[u64], end: u64) -> KeyRange {

@@ -45,7 +45,7 @@ pub(crate) fn log_row(
     let checks_foreign_keys = session.variables.is_enabled("foreign_key_checks");
     let has_full_metadata = session.variables.get_string("binlog_row_metadata") == "FULL";
     drop(session);
-    let mut images = Vec::new();
+    let mut images = Vec::with_capacity(512);
     for row in old.into_iter().chain(new) {
         let cells = table.columns.iter().zip(row).filter(|(column, _)| is_logged(column));
         put_row_image(&mut images, cells.map(|(column, value)| (&column.ty, value)))?;

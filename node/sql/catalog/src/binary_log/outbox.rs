@@ -11,8 +11,8 @@ use crate::storage::row_store::Key;
 /// The limit for the events of one transaction. Positions have 32 bits, and a file has up to 1 GiB before its last
 /// transaction.
 pub const JOURNAL_BYTES_MAX: usize = 2 << 30;
-/// Larger events are stored in chunks, which sequencing does not copy.
-const INLINE_BYTES_MAX: usize = 8 << 10;
+/// Events that are larger after compression are stored in chunks. That costs a row, but sequencing does not copy it.
+const INLINE_BYTES_MAX: usize = 640;
 pub const CHUNK_BYTES: usize = 128 << 10;
 
 /// Identifies an entry, and sorts it after all entries that its transaction depends on.
@@ -49,7 +49,7 @@ pub fn rows(stamp: Stamp, floor: u64, header: TransactionHeader, events: &[u8]) 
 
 /// Every storage node and instance copies each byte, and the two images of an updated row are mostly equal.
 fn compress(events: &[u8]) -> Bytes {
-    Bytes::copy_from_slice(&lz4_flex::compress_prepend_size(events))
+    lz4_flex::compress_prepend_size(events).into_boxed_slice().into()
 }
 
 /// Returns the events of a chunk or an inline body.
