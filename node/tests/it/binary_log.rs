@@ -186,13 +186,17 @@ fn large_and_grouped_commits_of_several_writers_are_logged_once() {
 /// This is how gh-ost swaps tables.
 #[test]
 fn waiting_rename_precedes_the_waiting_writes_of_all_instances() {
+    ["it-0", "it-1"].into_iter().for_each(swap_tables_on);
+}
+
+fn swap_tables_on(renaming: &str) {
     let (cluster, mut session, _) = start(&TestManifest { mode: "MultiMaster", instances: 2, ..small() });
     run_all(&mut session, "CREATE TABLE ghost LIKE t; LOCK TABLES t WRITE");
     std::thread::scope(|scope| {
         for (instance, sql) in [
             ("it-0", "INSERT INTO t VALUES (1)"),
             ("it-1", "INSERT INTO t VALUES (2)"),
-            ("it-0", "RENAME TABLE t TO old, ghost TO t"),
+            (renaming, "RENAME TABLE t TO old, ghost TO t"),
         ] {
             let mut client = cluster.connect_with_long_timeout(instance);
             let id = client.connection_id();
@@ -202,6 +206,44 @@ fn waiting_rename_precedes_the_waiting_writes_of_all_instances() {
         run(&mut session, "UNLOCK TABLES");
     });
     assert_eq!(query_value(&mut session, "SELECT COUNT(*) FROM t"), 2);
+}
+
+#[test]
+fn bound_values_are_logged_like_literals() {
+    use mysql::Value::{Date, Double, NULL, Time, UInt};
+    let (cluster, mut session, _) = start(&small());
+    run(
+        &mut session,
+        "CREATE TABLE v (a MEDIUMINT, b BIGINT UNSIGNED, c DECIMAL(5,2), d FLOAT, e TIMESTAMP(3), f TIME(1),
+        g ENUM('x', 'y'), h BIT(9), i JSON, j CHAR(3) CHARSET latin1, k BLOB, l YEAR)",
+    );
+    let start = position(&mut session);
+    let values = vec![
+        "-7".into(),
+        UInt(u64::MAX),
+        Double(1.005),
+        "0.1".into(),
+        Date(2024, 2, 29, 23, 59, 59, 999_500),
+        Time(true, 1, 2, 3, 4, 50_000),
+        2.into(),
+        300.into(),
+        "[1.50]".into(),
+        "é".into(),
+        vec![0_u8, 255].into(),
+        NULL,
+    ];
+    session.exec_drop("INSERT INTO v VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", values).unwrap();
+    run(
+        &mut session,
+        "INSERT INTO v VALUES (-7, ~0, 1.01, 0.1, '2024-03-01', '-26:03:04.1', 'y', 300, '[1.5]', 'é', x'00ff', NULL)",
+    );
+    let events = read(&cluster, "cluster", &start).unwrap();
+    let rows: Vec<_> = events
+        .iter()
+        .filter(|event| event[4] == WRITE_ROWS)
+        .map(|event| &event[19..event.len() - 4])
+        .collect();
+    assert_eq!(rows[0], rows[1]);
 }
 
 #[test]

@@ -218,8 +218,8 @@ impl Session {
         }
         self.end_snapshot()?;
         self.commit()?;
+        self.explicit_locks.cluster_tables.drain(..).for_each(|lock| lock.release(&self.context));
         self.explicit_locks.tables = None;
-        self.explicit_locks.cluster_tables.clear();
         self.context.session.lock().locked_tables = None;
         self.plans = PlanCache::default();
         Ok(())

@@ -62,6 +62,19 @@ pub struct ClusterTableLock {
 }
 
 impl ClusterTableLock {
+    /// Releases the locks, and then holds back the writes that a queued schema change must precede. Call this before
+    /// releasing the local locks, because this instance may not have seen the change's request until now.
+    pub fn release(self, context: &SessionContext) {
+        let (locks, killed) = (self.guard.locks.clone(), LockWaitLimits::for_session(context).killed);
+        drop(self);
+        // Without access to the volume, the writes cannot commit either.
+        if !locks.is_release_failing.load(Ordering::Relaxed)
+            && let Ok(state) = locks.table_lock_state(&killed)
+        {
+            context.instance.table_locks.reserve(state.reservations());
+        }
+    }
+
     /// Returns whether the table is one of the locked tables.
     pub fn covers(&self, database: &str, table: &str) -> bool {
         let mut targets = self.guard.request.scope.iter().flat_map(TableLockScope::targets);
