@@ -37,6 +37,17 @@ impl Simulation {
     /// Asserts that writes make progress, on every instance in multi-master mode.
     pub(super) fn assert_progress(&mut self) {
         let begin = self.context.now;
+        // A shutdown that began before the faults ended must not leave an instance missing.
+        let is_staying = |all: &Simulation| {
+            all.instances.iter().flatten().all(|one| !one.shutting_down || one.stepped_down)
+        };
+        assert!(self.run_until(begin + PROGRESS_TIMEOUT, is_staying), "a shutdown does not finish");
+        for index in 0..self.instances.len() {
+            if self.instances[index].as_ref().is_some_and(|instance| instance.stepped_down) {
+                self.stop_instance(index);
+            }
+            self.start_instance(index);
+        }
         if !self.wait_for_commits(PROGRESS_TIMEOUT / MS) {
             self.print_state();
             panic!("no progress {} ms after all faults have ended", PROGRESS_TIMEOUT / MS);
@@ -51,6 +62,10 @@ impl Simulation {
         assert!(
             has_caught_up && self.wait_for_commits(PROGRESS_TIMEOUT / MS),
             "an instance has not caught up"
+        );
+        assert!(
+            self.instances.iter().flatten().all(|one| !one.stepped_down),
+            "an instance has stepped down without a fault"
         );
         self.context.oracle.available_since = self.context.now;
         self.run_for(HEALTHY_PHASE_MS);
@@ -105,14 +120,6 @@ impl Simulation {
 
     pub(super) fn check_final_state(&mut self) -> SimReport {
         if self.context.oracle.workload.binary_log {
-            // A shutdown that began before the faults ended may have left no writer.
-            (0..self.instances.len()).for_each(|index| self.start_instance(index));
-            let has_writer =
-                |all: &Simulation| all.instances.iter().flatten().any(|one| one.writable_stream().is_some());
-            assert!(
-                self.run_until(self.context.now + PROGRESS_TIMEOUT, has_writer),
-                "no writer can sequence the log"
-            );
             self.instances
                 .iter_mut()
                 .flatten()
