@@ -239,3 +239,17 @@ fn binary_log_can_be_turned_on_for_every_release() {
         assert!(matches!(&tables[..], [table] if table.ends_with("(kept.many)")), "{release}: {tables:?}");
     }
 }
+
+#[test]
+fn every_release_can_move_to_version_8_4() {
+    if !are_installed(&["mysql", "xz"]) {
+        return;
+    }
+    for release in RELEASES {
+        let manifest = text_of("stored.yaml")
+            + "  engineVersion: '8.4'\n  parameters: {require_secure_transport: 'OFF'}\n";
+        let cluster = PlaygroundFixture::from_data_archive(&manifest, &file(&format!("{release}.tar.xz")));
+        assert_eq!(query_value(&mut cluster.connect("cluster"), "SELECT VERSION() LIKE '8.4.%'"), 1);
+        assert_expected_results(&cluster, release, &cluster.writer());
+    }
+}
