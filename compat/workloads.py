@@ -17,6 +17,7 @@ class Workload(NamedTuple):
 
 WORKLOADS = {
     "parameters": Workload("random statements with bound parameters", 50_000, 400, 96.0),
+    "values": Workload("functions and conversions on random column values, also bound", 50_000, 2_500, 100.0),
     "side-effects": Workload("random statements that call a counting function", 5_000, 300, 99.0),
     "forwarding": Workload("random sessions on a forwarding replica, compared with the writer", 200, 20, 100.0),
     "schedules": Workload("random schedules of transactions on one writer", 5_000, 100, 93.0),
@@ -32,12 +33,15 @@ def compare(part: str, servers: tuple[MySql, Borealis], seed: int, count: int, l
     import parameters
     import schedules
     import side_effects
+    import values
     from statements import Server
 
     mysql, borealis = servers
     pair = [Server(server.login, server.revive) for server in servers]
     if part == "parameters":
         return parameters.compare(pair, seed, count, log)
+    if part == "values":
+        return values.compare(pair, seed, count, log)
     if part == "side-effects":
         return side_effects.compare(pair, seed, count, log)
     if part == "forwarding":

@@ -2,6 +2,8 @@
 
 use std::io::Write;
 
+use node_sql_types::types::{format_double, format_float};
+
 use crate::codec::{put_lenenc, put_lenenc_bytes};
 use crate::constants::status;
 use crate::constants::{capability, column_flag, column_type};
@@ -178,25 +180,12 @@ fn put_number(out: &mut Vec<u8>, shape: ColumnFormat, value: &Value<'_>) -> std:
         {
             write!(out, "{number:.*}", usize::from(shape.decimals))
         }
-        Value::Double(number) if shape.kind == column_type::FLOAT => put_float(out, number as f32),
-        Value::Double(number) => put_double(out, number),
+        Value::Double(number) if shape.kind == column_type::FLOAT => {
+            out.write_all(format_float(number as f32).as_bytes())
+        }
+        Value::Double(number) => out.write_all(format_double(number).as_bytes()),
         Value::Null | Value::Bytes(_) => Ok(()),
     }
-}
-
-/// Writes the shortest decimal that round-trips, with an exponent where MySQL uses one.
-fn put_double(out: &mut Vec<u8>, number: f64) -> std::io::Result<()> {
-    let size = number.abs();
-    if number == 0.0 || (1e-15..1e15).contains(&size) || size >= 1e15 && number.fract() != 0.0 {
-        write!(out, "{number}")
-    } else {
-        write!(out, "{number:e}")
-    }
-}
-
-/// Writes a FLOAT with six significant digits, as MySQL does.
-fn put_float(out: &mut Vec<u8>, number: f32) -> std::io::Result<()> {
-    put_double(out, format!("{number:.5e}").parse().unwrap_or(f64::from(number)))
 }
 
 pub(crate) fn put_binary_row(out: &mut Vec<u8>, shapes: &[ColumnFormat], values: &[Value<'_>]) {

@@ -561,8 +561,13 @@ fn read_cell(from: ValueRef<'_>, ty: Option<&ColumnType>, cell: &mut Value) {
         (ValueRef::Text(v), Some(StorageClass::Real)) => {
             Value::Double(String::from_utf8_lossy(v).trim().parse().unwrap_or(0.0))
         }
+        // A user variable or parameter has the widest type, but is displayed with the scale of its value.
         (ValueRef::Text(v), Some(StorageClass::Decimal))
-            if ty.is_some_and(|t| t.decimals() > 0 && !v.contains(&b'.')) =>
+            if ty.is_some_and(|t| {
+                t.decimals() > 0
+                    && !matches!(t, ColumnType::Decimal { precision: 65, scale: 30, .. })
+                    && !v.contains(&b'.')
+            }) =>
         {
             written(String::from_utf8_lossy(v).into_owned())
         }

@@ -10,10 +10,12 @@ use node_sql_catalog::context::{Warning, WarningLevel};
 use node_sql_catalog::parameters::ParameterType;
 use node_sql_catalog::plan::IsolationLevel;
 use node_sql_catalog::storage::encoding::{push_values, read_values};
+use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, Value};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
 
 use crate::session::StatementCompletion;
 pub use node_sql_catalog::session::forwarding::{
@@ -28,6 +30,9 @@ pub(crate) struct ForwardedSessionState {
     pub(crate) found_rows: u64,
     /// The name of each user variable, and whether it holds a DECIMAL.
     pub(crate) user_variables: Vec<(String, bool)>,
+    /// The collations of the user variables that have one. Earlier releases omit this.
+    #[serde(default)]
+    pub(crate) collations: HashMap<String, Collation>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -18,6 +18,7 @@ use node_sql_catalog::schema::stored_program::{
     Block, CompiledRoutine, ConditionHandler, ProgramStatement, SqlFragment, StoredProgram,
 };
 use node_sql_catalog::session::retry::MAX_ATTEMPTS;
+use node_sql_catalog::session::user_variable_type::UserVariableType;
 use node_sql_catalog::variables::NO_EFFECT_WARNING;
 use node_sql_types::error::{RetryReason, SqlError, SqlResult};
 use node_sql_types::types::Value;
@@ -200,10 +201,6 @@ pub(crate) fn run(
         ProgramControlFlow::Return(value) => Ok(Some(value)),
         _ => Ok(None),
     }
-}
-
-fn is_true(value: &Value) -> bool {
-    !value.is_null() && node_sql_types::numeric_order::parse_leading_double(&value.text()) != 0.0
 }
 
 /// Returns condition 1329 (no data), which is neither an error nor a warning but can trigger a handler.
@@ -527,7 +524,10 @@ impl<'p> Interpreter<'p, '_> {
                 })?;
                 self.runner.context().session.lock().row_count = found.is_some().into();
                 let Some(row) = found else { return self.raise(no_data_condition()) };
-                targets.iter().zip(row).try_for_each(|(target, value)| self.set(target, value))
+                let mut assignments = targets.iter().zip(row).zip(query.columns.iter());
+                assignments.try_for_each(|((target, value), column)| {
+                    self.set_typed(target, value, (&column.ty).into())
+                })
             }
             Statement::Set(items) => {
                 let before = (items.len() > 1).then(|| self.locals.clone());
@@ -546,7 +546,11 @@ impl<'p> Interpreter<'p, '_> {
             }
             Statement::CallProcedure(one) => {
                 let outs = call(one, bind_locals(self.locals), self.runner)?;
-                outs.into_iter().try_for_each(|(target, value)| self.set(&target, value))
+                let called = self.runner.procedure(&one.database, &one.name)?;
+                let parameters = called.routine.parameters.iter().filter(|it| it.mode != ParameterMode::In);
+                parameters
+                    .zip(outs)
+                    .try_for_each(|(it, (target, value))| self.set_typed(&target, value, (&it.ty).into()))
             }
             other => self.runner.run(other, bind_locals(self.locals)),
         }
@@ -569,14 +573,17 @@ impl<'p> Interpreter<'p, '_> {
     }
 
     fn set(&mut self, target: &AssignmentTarget, value: Value) -> SqlResult<()> {
+        self.set_typed(target, value, UserVariableType::default())
+    }
+
+    fn set_typed(&mut self, target: &AssignmentTarget, value: Value, ty: UserVariableType) -> SqlResult<()> {
         match target {
             AssignmentTarget::Local(slot) => self.assign(*slot, value),
             AssignmentTarget::Parameter(_) => {
                 Err(SqlError::internal("a statement parameter cannot be assigned inside a stored program"))
             }
             AssignmentTarget::User(name) => {
-                let item = SetItem::User { name: name.clone(), value: SetValue::Constant(value) };
-                self.runner.run(&Statement::Set(vec![item]), bind_locals(self.locals))
+                self.runner.context().session.lock().set_user_variable(name, value, ty)
             }
         }
     }
@@ -613,7 +620,7 @@ impl<'p> Interpreter<'p, '_> {
     }
 
     fn evaluate_condition(&mut self, piece: &SqlFragment) -> SqlResult<bool> {
-        Ok(is_true(&self.evaluate(piece)?))
+        Ok(self.evaluate(piece)? == Value::Int(1))
     }
 }
 

@@ -76,9 +76,9 @@ impl<'a> FunctionOrTriggerRunner<'a> {
         let session = || self.engine.context.session.lock();
         match item {
             SetItem::User { name, value } => {
-                let decimal = value.is_decimal();
+                let ty = value.user_variable_type();
                 let value = evaluate(value)?.unwrap_or(Value::Null);
-                session().set_user_variable(name, value, decimal)
+                session().set_user_variable(name, value, ty)
             }
             // A function or trigger must not change `autocommit`, because the calling statement has already
             // started under the current setting.

@@ -257,12 +257,21 @@ pub struct CreationCharsets {
     pub client: String,
     pub connection: String,
     pub database: String,
+    /// The collation of variables that are declared without one, unless it is the server's default. Releases before
+    /// 0.2.0 always used that default, and their programs keep it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub variables: Option<Collation>,
 }
 
 impl std::default::Default for CreationCharsets {
     fn default() -> Self {
         let default_name = || Collation::default().name().to_owned();
-        Self { client: "utf8mb4".to_owned(), connection: default_name(), database: default_name() }
+        Self {
+            client: "utf8mb4".to_owned(),
+            connection: default_name(),
+            database: default_name(),
+            variables: None,
+        }
     }
 }
 

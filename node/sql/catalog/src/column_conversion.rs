@@ -105,13 +105,17 @@ impl ColumnConverter<'_> {
                 self.reject_or_warn_truncated(SqlError::too_long(name, self.row), name, Value::Text(text))
             }
             ColumnType::Binary(length) => {
-                let mut padded = self.truncate_to_byte_length(value, *length as usize, name)?;
+                let mut padded = self.truncate_to_byte_length(
+                    fit_double_to_length(value, *length),
+                    *length as usize,
+                    name,
+                )?;
                 padded.resize(*length as usize, 0);
                 Ok(Value::Bytes(padded))
             }
-            ColumnType::VarBinary(length) => {
-                self.truncate_to_byte_length(value, *length as usize, name).map(Value::Bytes)
-            }
+            ColumnType::VarBinary(length) => self
+                .truncate_to_byte_length(fit_double_to_length(value, *length), *length as usize, name)
+                .map(Value::Bytes),
             ColumnType::Blob(kind) => {
                 self.truncate_to_byte_length(value, kind.max_bytes(), name).map(Value::Bytes)
             }
@@ -413,7 +417,12 @@ impl ColumnConverter<'_> {
         let when = |at| if timestamp { zone.resolve_local(at) } else { (at, true) };
         let parsed = begin.map(|begin| when(begin.value));
         let exists_in_zone = parsed.is_none_or(|(_, exists_in_zone)| exists_in_zone);
-        let parsed = parsed.map(|(at, _)| at);
+        let digits = if date { 0 } else { column.ty.decimals() };
+        if parsed.is_some_and(|(at, _)| at.overflows_when_rounded(digits)) {
+            return self.reject_or_warn(SqlError::datetime_overflow(), shown(DateTime::default()));
+        }
+        // The fraction is rounded first, so a DATE column stores 23:59:59.5 as the next day.
+        let parsed = parsed.map(|(at, _)| at.round(digits));
         let timestamps = MICROS_PER_SECOND..=i64::from(i32::MAX) * MICROS_PER_SECOND + 999_999;
         let parsed = parsed.filter(|at| !timestamp || timestamps.contains(&at.to_micros()));
         if let Some(at) = parsed
@@ -630,12 +639,18 @@ fn decimal_to_double(parts: &DecimalParts) -> f64 {
     format!("{sign}0.{digits}0e{}", parts.exponent).parse().unwrap_or(0.0)
 }
 
-/// Uses scientific notation for a double whose plain representation is longer than the column.
+/// Rounds a double that is longer than a string column to as many digits as fit, with or without an exponent.
 fn fit_double_to_length(value: Value, length: u32) -> Value {
-    match value {
-        Value::Double(number) if value.text().len() > length as usize => format!("{number:e}").into(),
-        other => other,
-    }
+    let fits = |text: &str| text.len() <= length as usize;
+    let number = match value {
+        Value::Double(number) if !fits(&value.text()) => number,
+        other => return other,
+    };
+    let rounded = (0..=16).rev().filter_map(|decimals| format!("{number:.decimals$e}").parse::<f64>().ok());
+    let mut forms = rounded
+        .filter(|it| it.is_finite())
+        .flat_map(|it| [Value::Double(it).text().into_owned(), format!("{it:e}")]);
+    forms.find(|text| fits(text)).map_or(value, Value::Text)
 }
 
 /// Returns the value stored for an invalid ENUM member.

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_sql_types::error::SqlError;
-use node_sql_types::types::{ColumnMeta, ColumnType, Value};
+use node_sql_types::types::{ColumnMeta, Value};
 use serde::{Deserialize, Serialize};
 
 use crate::accounts::Privileges;
@@ -25,6 +25,7 @@ use crate::fault_injection::InjectedFault;
 use crate::load_data::LoadDataFormat;
 use crate::parameters::ParameterContext;
 use crate::schema::stored_program::StoredProgram;
+use crate::session::user_variable_type::UserVariableType;
 use crate::session::xa::XaStatement;
 
 pub use accounts::{AccountChange, AccountPolicyOption, AccountSpec, RoleSelection};
@@ -605,9 +606,8 @@ pub enum SetValue {
 }
 
 impl SetValue {
-    /// Returns whether the assigned value is a DECIMAL.
-    pub fn is_decimal(&self) -> bool {
-        let decimal = |column: &ColumnMeta| matches!(column.ty, ColumnType::Decimal { .. });
-        matches!(self, Self::Expression(query) if query.columns.first().is_some_and(decimal))
+    pub fn user_variable_type(&self) -> UserVariableType {
+        let Self::Expression(query) = self else { return UserVariableType::default() };
+        query.columns.first().map(|column| (&column.ty).into()).unwrap_or_default()
     }
 }

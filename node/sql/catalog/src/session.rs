@@ -10,4 +10,5 @@ pub mod profiling;
 pub mod retry;
 pub mod table_locks;
 pub mod tracking;
+pub mod user_variable_type;
 pub mod xa;

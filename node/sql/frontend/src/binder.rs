@@ -161,6 +161,8 @@ pub(crate) struct BindInput<'a> {
     pub(crate) locals: Arc<Vec<LocalVariable>>,
     /// Inside a trigger: the trigger's table.
     pub(crate) trigger_table: Option<TableName>,
+    /// The type of the variable or function result that receives the statement's value.
+    pub(crate) assigned_type: Option<ColumnType>,
     /// For LOAD DATA: the column or variable that receives each input field.
     pub(crate) load_data_fields: Vec<IntoTarget>,
     pub(crate) only_full_group_by: bool,
@@ -187,6 +189,7 @@ impl<'a> Binder<'a> {
                 is_client_statement: false,
                 locals: Arc::default(),
                 trigger_table: None,
+                assigned_type: None,
                 load_data_fields: Vec::new(),
                 only_full_group_by: ctx.session.variables.sql_mode().contains(SqlMode::ONLY_FULL_GROUP_BY),
                 collation: ctx.session.variables.connection_collation(),

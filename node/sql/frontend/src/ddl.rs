@@ -336,6 +336,7 @@ impl Binder<'_> {
             client: variable("character_set_client")?,
             connection: variable("collation_connection")?,
             database: collation.name().to_owned(),
+            variables: (collation != Collation::default()).then_some(collation),
         })
     }
 

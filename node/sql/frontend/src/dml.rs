@@ -15,7 +15,7 @@ use node_sql_catalog::plan::{
 };
 use node_sql_parser::ast::{
     self, Assignment, Expr, ExprKind, InsertStatement, InsertValues, IntoTarget, LoadDataSource,
-    QualifiedName, QueryBody, RowSelectionClauses, Select, SelectListItem, TableRef,
+    QualifiedName, QueryBody, RowSelectionClauses, SelectListItem, TableRef,
 };
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::error::{SqlError, SqlResult};
@@ -85,15 +85,10 @@ impl Binder<'_> {
                         source_columns.iter().map(|column| SelectListItem::Expr(column.clone(), None)),
                     );
                 }
-                // In INSERT … SELECT, division results keep all their internal decimal digits, unless MySQL
-                // would first write the rows to a temporary table.
-                let as_read = |select: &Select| !select.distinct && select.group_by.is_empty();
-                let exact = matches!(&query.body, QueryBody::Select(select) if as_read(select));
-                let all_digits = exact && query.with.queries.is_empty();
-                let mut rows = self.bind_query(
-                    &query,
-                    SelectOptions { unrounded: all_digits, ..SelectOptions::default() },
-                )?;
+                let exact = matches!(&query.body, QueryBody::Select(select) if assignment::keeps_quotient_digits(select));
+
+                let mut rows =
+                    self.bind_query(&query, SelectOptions { unrounded: exact, ..SelectOptions::default() })?;
                 if rows.columns.len() != columns.len() + source_columns.len() {
                     return Err(SqlError::column_count(1));
                 }

@@ -305,20 +305,22 @@ impl Binder<'_> {
         self.output.cacheable = false;
         let decimal = u8::from(type_class(&value.ty) == TypeClass::Decimal);
         let sql = sql!(
-            "set_user_variable({},{},{}{})",
+            "set_user_variable({},{},{},{}{})",
             quote_text(name),
-            value.sql(),
+            value.unrounded().sql(),
             decimal,
+            value.ty.collation().map_or(0, |collation| usize::from(collation.info().id)),
             self.record_variable_use(name)
         );
-        Ok(TypedExpr::new(sql, value.ty))
+        Ok(TypedExpr { digits: value.digits, ..TypedExpr::new(sql, value.ty) })
     }
 
     fn bind_user_variable(&mut self, name: &str) -> TypedExpr {
         // A user variable has the type of its current value, so the plan cannot be cached.
         self.output.cacheable = false;
         let sql = sql!("user_variable({}{})", quote_text(name), self.record_variable_use(name));
-        if self.ctx.session.decimal_variables.contains(name) {
+        let assigned = self.ctx.session.user_variable_type(name);
+        if assigned.is_decimal {
             // A decimal user variable has the widest DECIMAL type, but is displayed with the scale of its
             // current value.
             return TypedExpr { digits: DecimalScale::Dynamic, ..TypedExpr::new(sql, decimal(65, 30)) };
@@ -326,7 +328,10 @@ impl Binder<'_> {
         let value = self.ctx.session.user_variables.get(name);
         let ty = value.and_then(type_of_number).unwrap_or(match value {
             Some(Value::Bytes(_)) => ColumnType::Blob(LobKind::Long),
-            _ => ColumnType::Text { kind: LobKind::Long, collation: self.input.collation },
+            _ => ColumnType::Text {
+                kind: LobKind::Long,
+                collation: assigned.collation.unwrap_or(self.input.collation),
+            },
         });
         TypedExpr::new(sql, ty).with_coercibility(Coercibility::Implicit)
     }

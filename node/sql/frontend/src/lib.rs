@@ -20,6 +20,7 @@ mod show;
 mod sql;
 mod statements;
 pub mod system_tables;
+mod variable_assignment;
 
 use std::sync::Arc;
 
@@ -27,12 +28,12 @@ use node_sql_catalog::catalog::{Catalog, ColumnDef, TableDef};
 use node_sql_catalog::context::{SessionHost, SessionState};
 use node_sql_catalog::parameters::{ParameterBinding, ParameterContext};
 use node_sql_catalog::plan::{Query, Statement, StatementPlan, TableAccess};
-use node_sql_catalog::schema::stored_program::{SqlFragment, StoredProgram};
+use node_sql_catalog::schema::stored_program::{FragmentTarget, SqlFragment, StoredProgram};
 use node_sql_parser::stack_guard::with_stack_for_statement;
 use node_sql_parser::{ParsedStatement, parse_expression_text, parse_statement, statement_time_limit};
 use node_sql_types::error::SqlResult;
 use node_sql_types::sql_mode::SqlMode;
-use node_sql_types::types::{ColumnMeta, ColumnType, Value};
+use node_sql_types::types::{ColumnMeta, Value};
 
 pub use ddl::partition_expression::{PartitionExpression, analyze_partition_expression};
 pub use ddl::stored_programs::{compile_routine, compile_trigger};
@@ -106,6 +107,12 @@ fn parse_and_bind_program_statement(
     let mut binder = binder::Binder::new(ctx, &piece.text);
     binder.assignments.names = assigned;
     binder.input.locals = piece.locals.clone();
+    binder.input.assigned_type = match piece.target {
+        Some(FragmentTarget::Variable(slot)) => Some(program.variables[slot].ty.clone()),
+        Some(FragmentTarget::Result) => program.returns.clone(),
+        None => None,
+    };
+    binder.input.collation = program.collation.unwrap_or(binder.input.collation);
     binder.mode.database = Some(program.database.clone());
     binder.mode.definer.clone_from(&program.definer);
     binder.input.trigger_table.clone_from(&program.trigger_table);
@@ -148,12 +155,8 @@ pub fn translate_for_column(
     });
     binder.scopes.push(scope::Scope::new());
     let mut value = binder.bind_expr(&expr)?;
-    // Only the JSON conversions apply to a generated column, whose stored values must not change between releases.
-    if let Some(ty) = column
-        .filter(|it| it.generated.is_none() || it.ty == ColumnType::Json || value.ty == ColumnType::Json)
-        .map(|it| &it.ty)
-    {
-        value = value.coerce_for_assignment(ty);
+    if let Some(column) = column {
+        value = value.coerce_for_assignment(&column.ty);
     }
     // Check privileges, because a table created by an earlier release may have an expression that reads other
     // tables.

@@ -14,12 +14,13 @@ use node_sql_parser::ast::{
     AlterItem, CollationSpec, Expr, ExprKind, IntoTarget, Limit, QualifiedName, Query as AstQuery, QueryBody,
     Select, SelectListItem, SetAssignment, Statement as Ast,
 };
+use node_sql_parser::column_types::with_collation;
 use node_sql_parser::identifiers::{check_database_name, check_name, check_table_name};
 use node_sql_parser::parse;
 use node_sql_parser::program_rules::check_trigger_row_references;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
-use node_sql_types::types::{ColumnMeta, Value};
+use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::binder::Binder;
 use super::performance_schema::plan_system_table_truncate;
@@ -120,8 +121,8 @@ impl Binder<'_> {
             Ast::Call(name, arguments) => {
                 Statement::CallProcedure(self.bind_procedure_call(name, arguments)?)
             }
-            Ast::CreateRoutine { routine, if_not_exists, definer } => {
-                let routine = self.bind_new_routine(routine, definer)?;
+            Ast::CreateRoutine { routine, collations, if_not_exists, definer } => {
+                let routine = self.bind_new_routine(routine, &collations, definer)?;
                 Statement::Ddl(Ddl::CreateRoutine { routine, if_not_exists })
             }
             Ast::Diagnostics { stacked, condition, items } => {
@@ -274,6 +275,10 @@ impl Binder<'_> {
 
     fn bind_procedure_call(&mut self, name: QualifiedName, arguments: Vec<Expr>) -> SqlResult<CallStatement> {
         let database = self.resolve_database(name.database.as_deref())?;
+        // The call itself reports a missing procedure, after the privilege check.
+        let called = self.ctx.catalog.routine(&database, &name.name, false).ok().flatten();
+        let mut types =
+            called.iter().flat_map(|called| &called.routine.parameters).map(|parameter| &parameter.ty);
         let argument = |value: Expr| -> SqlResult<(Query, Option<AssignmentTarget>)> {
             let target = match &value.kind {
                 ExprKind::UserVar(name) => Some(AssignmentTarget::User(name.clone())),
@@ -283,7 +288,7 @@ impl Binder<'_> {
                 }
                 _ => None,
             };
-            Ok((self.plan_value_query(&value)?, target))
+            Ok((self.plan_assigned_value(&value, types.next().unwrap_or(&ColumnType::Null))?, target))
         };
         let arguments = arguments.into_iter().map(argument).collect::<SqlResult<_>>()?;
         self.output.cacheable = false;
@@ -294,6 +299,7 @@ impl Binder<'_> {
     fn bind_new_routine(
         &self,
         mut routine: Box<Routine>,
+        collations: &[CollationSpec],
         definer: Option<AccountName>,
     ) -> SqlResult<Box<Routine>> {
         self.fill_default_database(&mut routine.database)?;
@@ -301,6 +307,12 @@ impl Binder<'_> {
         routine.sql_mode = self.ctx.session.variables.sql_mode().to_string();
         (routine.definer, routine.creation_context) =
             (self.resolve_definer(definer)?, self.creation_charsets(&routine.database)?);
+        let default = routine.creation_context.variables.unwrap_or_default();
+        let types =
+            routine.parameters.iter_mut().map(|parameter| &mut parameter.ty).chain(&mut routine.returns);
+        for (ty, collation) in types.zip(collations) {
+            *ty = with_collation(ty.clone(), collation.resolve_or(default)?);
+        }
         crate::ddl::stored_programs::compile_routine((*routine).clone(), self.engine_version())?;
         Ok(routine)
     }
@@ -382,6 +394,9 @@ impl Binder<'_> {
         {
             return self.plan_wide_select(&select.items);
         }
+        if !query.into.is_empty() || self.input.assigned_type.is_some() {
+            return self.plan_assigned_row(query);
+        }
         let selected = self.bind_query(query, SelectOptions::default())?;
         Ok(self.finish_query(&selected.sql, selected.columns))
     }
@@ -438,7 +453,11 @@ impl Binder<'_> {
                 // In an assignment to a user variable, an unquoted word is a column or local variable, not a
                 // string.
                 let word = matches!(value.kind, ExprKind::Column { .. });
-                let value = if word { self.bind_set_expression(value) } else { self.bind_set_value(value) };
+                let value = if word {
+                    self.bind_set_expression(value, &ColumnType::Null)
+                } else {
+                    self.bind_set_value(value)
+                };
                 SetItem::User { name, value: value? }
             }
             SetAssignment::System(scope, name, value) => {
@@ -453,9 +472,12 @@ impl Binder<'_> {
                         Some(Expr { kind: ExprKind::Str(word), start, end })
                             if self.input.text.get(start..end) == Some(&word) =>
                         {
-                            self.bind_set_expression(Expr { start, end, ..Expr::column(&word) })?
+                            self.bind_set_expression(
+                                Expr { start, end, ..Expr::column(&word) },
+                                &local.column.ty,
+                            )?
                         }
-                        Some(value) => self.bind_set_expression(value)?,
+                        Some(value) => self.bind_set_expression(value, &local.column.ty)?,
                     };
                     return Ok(SetItem::Local { target: AssignmentTarget::Local(local.slot), value });
                 }
@@ -465,8 +487,8 @@ impl Binder<'_> {
         })
     }
 
-    fn bind_set_expression(&mut self, value: Expr) -> SqlResult<SetValue> {
-        Ok(SetValue::Expression(Box::new(self.plan_value_query(&value)?)))
+    fn bind_set_expression(&mut self, value: Expr, ty: &ColumnType) -> SqlResult<SetValue> {
+        Ok(SetValue::Expression(Box::new(self.plan_assigned_value(&value, ty)?)))
     }
 
     fn bind_set_value(&mut self, value: Expr) -> SqlResult<SetValue> {
@@ -476,7 +498,7 @@ impl Binder<'_> {
             ExprKind::Bool(value) => Value::Int(i64::from(value)),
             ExprKind::Int(value) if i64::try_from(value).is_ok() => Value::Int(value as i64),
             ExprKind::Column { qualifier, name } if qualifier.is_empty() => Value::Text(name),
-            _ => return self.bind_set_expression(value),
+            _ => return self.bind_set_expression(value, &ColumnType::Null),
         }))
     }
 }

@@ -20,21 +20,15 @@ use super::string::{collation_weights, text_or_bytes};
 pub(super) const AGGREGATES: &[(&str, c_int, AggregateFactory)] = &[
     ("my_sum", 1, || Box::new(ExactSum { average: false, ..ExactSum::default() })),
     ("my_average", 1, || Box::new(ExactSum { average: true, ..ExactSum::default() })),
-    ("my_sum_real", 1, || Box::new(FloatSum { average: false, ..FloatSum::default() })),
-    ("my_avg_real", 1, || Box::new(FloatSum { average: true, ..FloatSum::default() })),
     ("my_bit_and", 1, || BitAggregate::boxed(|ones, rows| ones == rows)),
     ("my_bit_or", 1, || BitAggregate::boxed(|ones, _| ones > 0)),
     ("my_bit_xor", 1, || BitAggregate::boxed(|ones, _| ones % 2 == 1)),
     ("my_binary_and", 1, || Box::new(BinaryBitAggregate { all: None, join: |a, b| a & b })),
     ("my_binary_or", 1, || Box::new(BinaryBitAggregate { all: None, join: |a, b| a | b })),
     ("my_binary_xor", 1, || Box::new(BinaryBitAggregate { all: None, join: |a, b| a ^ b })),
-    ("my_stddev_pop", 1, || Box::new(Variance { take_sqrt: true, ..Variance::default() })),
-    ("my_stddev_samp", 1, || Box::new(Variance { take_sqrt: true, sample: true, ..Variance::default() })),
-    ("my_var_pop", 1, || Box::new(Variance::default())),
-    ("my_var_samp", 1, || Box::new(Variance { sample: true, ..Variance::default() })),
     ("my_any_value", 1, || Box::new(AnyValue(None))),
     ("only_row", 1, || Box::new(ScalarSubquery::default())),
-    ("my_group_concat", 3, || Box::new(GroupConcat::default())),
+    ("my_group_concat", -1, || Box::new(GroupConcat::default())),
 ];
 
 /// An exact sum of integers and decimals. For an average, the result is `'sum count'`, which `dec_average`
@@ -116,33 +110,6 @@ impl Aggregate for ExactSum {
     }
 }
 
-#[derive(Default)]
-struct FloatSum {
-    total: f64,
-    count: u64,
-    average: bool,
-}
-
-impl Aggregate for FloatSum {
-    fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
-        self.total += args.double(0)?;
-        self.count += 1;
-        Ok(())
-    }
-    fn inverse(&mut self, args: &Args<'_>) -> FunctionResult<()> {
-        self.total -= args.double(0)?;
-        self.count -= 1;
-        Ok(())
-    }
-    fn finish(&mut self, _: &SessionContext) -> FunctionResult {
-        Ok(match (self.count, self.average) {
-            (0, _) => Value::Null,
-            (_, false) => self.total.into(),
-            (count, true) => (self.total / count as f64).into(),
-        })
-    }
-}
-
 /// BIT_AND, BIT_OR and BIT_XOR on integers, computed by counting the rows in which each bit is set.
 struct BitAggregate {
     ones: [u64; 64],
@@ -202,51 +169,6 @@ impl Aggregate for BinaryBitAggregate {
     }
 }
 
-/// The state of the variance and standard deviation aggregates. Uses Welford's one-pass algorithm, which is
-/// numerically stable.
-#[derive(Default)]
-struct Variance {
-    count: u64,
-    mean: f64,
-    squares: f64,
-    sample: bool,
-    take_sqrt: bool,
-}
-
-impl Aggregate for Variance {
-    fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
-        let value = args.double(0)?;
-        self.count += 1;
-        let from_old = value - self.mean;
-        self.mean += from_old / self.count as f64;
-        self.squares += from_old * (value - self.mean);
-        Ok(())
-    }
-    fn inverse(&mut self, args: &Args<'_>) -> FunctionResult<()> {
-        let (value, count) = (args.double(0)?, self.count as f64);
-        self.count -= 1;
-        if self.count == 0 {
-            (self.mean, self.squares) = (0.0, 0.0);
-            return Ok(());
-        }
-        let from_new = value - self.mean;
-        self.mean = (count * self.mean - value) / (count - 1.0);
-        self.squares = (self.squares - from_new * (value - self.mean)).max(0.0);
-        Ok(())
-    }
-    fn finish(&mut self, _: &SessionContext) -> FunctionResult {
-        let divisor = self.count.saturating_sub(u64::from(self.sample));
-        if divisor == 0 {
-            return Err(NullOrError::Null);
-        }
-        let variance = self.squares / divisor as f64;
-        if !variance.is_finite() {
-            return Err(SqlError::new(1690, "DOUBLE value is out of range in 'std()'").into());
-        }
-        Ok(if self.take_sqrt { variance.sqrt() } else { variance }.into())
-    }
-}
-
 struct AnyValue(Option<Value>);
 
 impl Aggregate for AnyValue {
@@ -286,21 +208,23 @@ impl Aggregate for ScalarSubquery {
     }
 }
 
-/// The state of GROUP_CONCAT, which is called as `my_group_concat(value, separator, collation)`. A non-empty
-/// collation means DISTINCT. Distinct values are sorted, unless the collation is prefixed with `=`, which
-/// keeps the input order.
+/// The state of GROUP_CONCAT, which is called as `my_group_concat(separator, mode, value, collation, …)`. The mode is
+/// `all`, `distinct`, or `sorted` for DISTINCT without ORDER BY.
 #[derive(Default)]
 struct GroupConcat {
     /// The concatenated values so far. They are kept as bytes, so that invalid UTF-8 produces a binary
     /// result.
     text: Option<Vec<u8>>,
-    distinct_keys: HashSet<Vec<u8>>,
-    sorted: BTreeMap<Vec<u8>, Vec<u8>>,
+    distinct_keys: HashSet<RowKey>,
+    sorted: BTreeMap<RowKey, Vec<u8>>,
     separator: Vec<u8>,
     buffered_bytes: usize,
     /// Rows were omitted because `MAX_BUFFERED_BYTES` was reached.
     truncated: bool,
 }
+
+/// The sort key of each argument.
+type RowKey = Vec<Vec<u8>>;
 
 /// Returns a key that sorts like the value.
 fn sort_key(value: Cell<'_>, text: &[u8], collation: &str) -> Vec<u8> {
@@ -319,7 +243,16 @@ const MAX_BUFFERED_BYTES: usize = 64 << 20;
 
 impl Aggregate for GroupConcat {
     fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
-        let (value, separator, distinct) = (args.bytes(0)?, args.bytes(1)?, args.text(2)?);
+        let (separator, mode, positions) = (args.bytes(0)?, args.text(1)?, (2..args.len()).step_by(2));
+        let parts = positions.clone().map(|at| args.bytes(at)).collect::<FunctionResult<Vec<_>>>()?;
+        args.check_memory_limit(parts.iter().map(|part| part.len()).sum())?;
+        let value = parts.concat();
+        let key = || -> FunctionResult<RowKey> {
+            positions
+                .zip(&parts)
+                .map(|(at, text)| Ok(sort_key(args.get(at), text, &args.text(at + 1)?)))
+                .collect()
+        };
         if self.buffered_bytes >= MAX_BUFFERED_BYTES {
             self.truncated = true;
             return Ok(());
@@ -327,22 +260,22 @@ impl Aggregate for GroupConcat {
         let before = self.buffered_bytes;
         self.buffered_bytes += value.len() + separator.len();
         memory_reservation::reserve_memory(self.buffered_bytes)?;
-        if let Some(collation) = distinct.strip_prefix('=') {
-            if !self.distinct_keys.insert(collation_weights(&value, collation)) {
+        if mode == "distinct" {
+            if !self.distinct_keys.insert(key()?) {
                 self.buffered_bytes = before;
                 return Ok(());
             }
-        } else if !distinct.is_empty() {
-            let key = sort_key(args.get(0), &value, &distinct);
+        } else if mode == "sorted" {
+            let key = key()?;
             if self.sorted.contains_key(&key) {
                 self.buffered_bytes = before;
             }
-            self.sorted.entry(key).or_insert_with(|| value.into_owned());
+            self.sorted.entry(key).or_insert(value);
             self.separator = separator.into_owned();
             return Ok(());
         }
         match &mut self.text {
-            None => self.text = Some(value.into_owned()),
+            None => self.text = Some(value),
             Some(text) => {
                 text.extend_from_slice(&separator);
                 text.extend_from_slice(&value);

@@ -51,7 +51,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     }),
     function("week(date[, text]) int? 3", |args, ctx| {
         let mode = match args.len() {
-            1 => ctx.session.lock().variables.get_int("default_week_format"),
+            1 => default_week_mode(ctx),
             _ => args.get(1).int().unwrap_or(0),
         };
         map_date(args, ctx, |d| year_and_week(d, mode).1)
@@ -72,7 +72,15 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
 ];
 
 /// Internal SQL functions that appear only in generated SQLite queries.
-pub(super) const HELPERS: &[(&str, ScalarFn)] = &[("my_extract", extract)];
+pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
+    ("my_extract", extract),
+    // Rounds a DATETIME to seconds. One with zero parts is truncated instead, without a warning.
+    ("whole_seconds", |args, _| {
+        let text = args.text(0)?;
+        Ok(parse_datetime_prefix(&text)
+            .map_or_else(|| text.split('.').next().into(), |parsed| parsed.value.format(0).into()))
+    }),
+];
 
 /// The day number of 1970-01-01, as returned by MySQL's TO_DAYS.
 const DAYS_BEFORE_1970: i64 = 719_528;
@@ -102,6 +110,10 @@ pub(super) fn weekday(at: DateTime) -> usize {
 
 pub(super) fn day_of_year(at: DateTime) -> i64 {
     days_since_epoch(at) - days_from_civil(i64::from(at.year), 1, 1) + 1
+}
+
+fn default_week_mode(ctx: &SessionContext) -> i64 {
+    ctx.session.lock().variables.get_int("default_week_format")
 }
 
 /// Returns the year and week number in one of WEEK()'s eight modes. Odd modes start weeks on Monday, and
@@ -150,7 +162,7 @@ fn extract(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
             "YEAR" => i64::from(at.year),
             "QUARTER" => i64::from(at.month.div_ceil(3)),
             "MONTH" => number * 100 + i64::from(at.month),
-            "WEEK" => year_and_week(at, 0).1,
+            "WEEK" => year_and_week(at, default_week_mode(ctx)).1,
             "DAY" => i64::from(at.day),
             "HOUR" => number * 100 + clock / 3_600_000_000,
             "MINUTE" => number * 100 + clock / 60_000_000 % 60,

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use node_sql_catalog::context::{SessionContext, WarningLevel};
 use node_sql_catalog::storage::encoding::Cell;
+use node_sql_types::error::SqlError;
 
 use node_sql_types::interval::{Interval, add_interval, micros, parse_composite_interval, unit_components};
 use node_sql_types::numeric_order::parse_leading_double;
@@ -166,7 +167,9 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("to_datetime", |args, ctx| {
         let (at, digits) = (read_datetime_per_sql_mode(args, ctx)?, precision_arg(args, 1));
         // Rounding up to the next second is date arithmetic, which needs a complete date.
-        if (at.month == 0 || at.day == 0) && at.round(digits).second != at.second {
+        if (at.month == 0 || at.day == 0) && at.round(digits).second != at.second
+            || at.overflows_when_rounded(digits)
+        {
             return warn_overflow(ctx);
         }
         Ok(at.format(digits).into())
@@ -200,7 +203,7 @@ fn datetime_with_time_arg(
     at: usize,
     ctx: &SessionContext,
 ) -> FunctionResult<Option<DateTime>> {
-    let text = args.text(at)?;
+    let text = apply_utc_offset(args.text(at)?, || session_zone(ctx));
     let invalid = || parse_allowed_invalid_date(args.get(at), &text, ctx).filter(|_| text.trim().len() > 10);
     Ok(parse_datetime_with_time(&text).or_else(invalid))
 }
@@ -377,7 +380,6 @@ fn seconds_to_micros(arg: Cell<'_>) -> FunctionResult<i64> {
     let rounded = |seconds: f64| (seconds * 1e6).round() as i64;
     let micros = match arg {
         Cell::Int(value) => value.checked_mul(MICROS_PER_SECOND),
-        Cell::Double(value) => Some(rounded(value)),
         other => match other.text().as_deref().and_then(parse_decimal) {
             Some((value, scale)) => rescale(value, scale, 6)
                 .and_then(|value| i64::try_from(value).ok())
@@ -445,7 +447,8 @@ fn date_add(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
 }
 
 fn warn_overflow(ctx: &SessionContext) -> FunctionResult {
-    ctx.session.lock().warn(WarningLevel::Warning, 1441, "Datetime function: datetime field overflow");
+    let error = SqlError::datetime_overflow();
+    ctx.session.lock().warn(WarningLevel::Warning, error.code, error.message);
     Err(NullOrError::Null)
 }
 
@@ -535,6 +538,8 @@ fn timestamp_diff(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
 
 /// MySQL's Unix time ends before 3001-01-19.
 const UNIX_TIME_END: i64 = 32_536_771_200;
+/// Outside this range, UNIX_TIMESTAMP returns 0 and CONVERT_TZ returns its argument.
+const CONVERTIBLE_MICROS: std::ops::Range<i64> = MICROS_PER_SECOND..UNIX_TIME_END * MICROS_PER_SECOND;
 
 /// UNIX_TIMESTAMP(). The argument is in the session's time zone, or in UTC if a second argument follows.
 fn unix_timestamp(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
@@ -546,9 +551,7 @@ fn unix_timestamp(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         return Ok(Value::Int(0));
     };
     let utc = if args.len() > 1 { at } else { session_zone(ctx).local_to_utc(at) };
-    let micros = Some(utc.to_micros())
-        .filter(|micros| (0..UNIX_TIME_END * MICROS_PER_SECOND).contains(micros))
-        .unwrap_or(0);
+    let micros = Some(utc.to_micros()).filter(|micros| CONVERTIBLE_MICROS.contains(micros)).unwrap_or(0);
     match text.rsplit_once('.') {
         Some((integer_part, fraction))
             if (integer_part.contains(':') || integer_part.len() > 8) && !fraction.is_empty() =>
@@ -629,7 +632,12 @@ fn convert_tz(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let zone = |n: usize| SqlTimeZone::by_name(&args.text(n)?).ok_or(NullOrError::Null);
     let (from, to) = (zone(1)?, zone(2)?);
     let at = read_datetime(args, 0, ctx)?;
-    let later = to.utc_to_local(from.local_to_utc(at)).to_micros() - at.to_micros();
+    let utc = from.local_to_utc(at);
+    let later = if CONVERTIBLE_MICROS.contains(&utc.to_micros()) {
+        to.utc_to_local(utc).to_micros() - at.to_micros()
+    } else {
+        0
+    };
     let moved = add_interval(at, micros(later));
     Ok(moved.map(|d| d.format(if d.micros == 0 { 0 } else { 6 })).into())
 }

@@ -21,19 +21,23 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         let (format, at) = (args.text(1)?, read_datetime_allow_zeros(args, 0, ctx)?);
         let has = |all: [&str; 2]| all.iter().any(|name| format.contains(name));
         // A zero date has no month or weekday name.
-        if at.month == 0 && (has(["%M", "%b"]) || (at.year == 0 && has(["%W", "%a"]))) {
+        if format.is_empty() || at.month == 0 && (has(["%M", "%b"]) || (at.year == 0 && has(["%W", "%a"]))) {
             return Err(NullOrError::Null);
         }
         Ok(format_datetime(at, &format, session_locale_names(ctx)).into())
     })
     .length(max_formatted_length),
-    function("format_bytes(text) text? 17", |args, _| {
+    function("format_bytes(real) text? 17", |args, _| {
         let value = args.double(0)?;
-        Ok(format_with_unit(value, &BYTE_UNITS).unwrap_or_else(|| format!("{value:>4} bytes")).into())
+        Ok(format_with_unit(value, &BYTE_UNITS)
+            .unwrap_or_else(|| format!("{:>4} bytes", value as i64))
+            .into())
     }),
-    function("format_pico_time(text) text? 17", |args, _| {
+    function("format_pico_time(real) text? 17", |args, _| {
         let value = args.double(0)?;
-        Ok(format_with_unit(value, &PICOSECOND_UNITS).unwrap_or_else(|| format!("{value:>3} ps")).into())
+        Ok(format_with_unit(value, &PICOSECOND_UNITS)
+            .unwrap_or_else(|| format!("{:>3} ps", value as i64))
+            .into())
     }),
     function("time_format(time, text) text? 255", time_format).length(max_formatted_length),
 ];
@@ -87,6 +91,10 @@ fn format_with_unit(value: f64, units: &[(&str, f64)]) -> Option<String> {
 fn time_format(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let format = args.text(1)?;
     let time = read_time(args, 0, ctx)?;
+    let needs_date = |specifier: &str| specifier.starts_with(|c| "MbWawDjUuVvXx".contains(c));
+    if format.is_empty() || format.replace("%%", "").split('%').skip(1).any(needs_date) {
+        return Err(NullOrError::Null);
+    }
     let of_day = DateTime::from_micros(time.abs() % 3_600_000_000);
     let clock = DateTime { hour: (time.abs() / 3_600_000_000) as u32, ..of_day };
     let sign = if time < 0 { "-" } else { "" };
@@ -232,12 +240,13 @@ fn take_number(text: &mut &str, max_digits: usize) -> Option<u32> {
     digits.parse().ok()
 }
 
-/// Consumes one of `names` from the start of `text`, ignoring case, and returns its index in `names`.
+/// Consumes a word, and returns the index of the only name that starts with it, ignoring case.
 fn take_name(text: &mut &str, names: &[&str]) -> Option<usize> {
-    let begins = |name: &&str| text.get(..name.len()).is_some_and(|begin| begin.eq_ignore_ascii_case(name));
-    let found = names.iter().position(begins)?;
-    *text = text.get(names[found].len()..)?;
-    Some(found)
+    let (word, rest) = text.split_at(text.bytes().take_while(u8::is_ascii_alphabetic).count());
+    *text = rest;
+    let mut found = (0..names.len())
+        .filter(|at| names[*at].get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word)));
+    found.next().filter(|_| found.next().is_none())
 }
 
 impl DateFormatParser {
@@ -269,7 +278,16 @@ impl DateFormatParser {
                 let missing = 6 - (before - text.len()) as u32;
                 self.at.micros = number * 10_u32.pow(missing);
             }
-            'p' => self.afternoon = Some(take_name(text, &["AM", "PM"])? == 1),
+            'p' => {
+                let (mut word, rest) = text.split_at_checked(2)?;
+                // AM or PM must follow an hour of the 12-hour clock.
+                *self.afternoon.as_mut()? =
+                    take_name(&mut word, &["AM", "PM"]).filter(|_| word.is_empty())? == 1;
+                *text = rest;
+            }
+            '#' => *text = text.trim_start_matches(|c: char| c.is_ascii_digit()),
+            '.' => *text = text.trim_start_matches(|c: char| c.is_ascii_punctuation()),
+            '@' => *text = text.trim_start_matches(char::is_alphabetic),
             'M' => self.at.month = take_name(text, &english.months)? as u32 + 1,
             'b' => self.at.month = take_name(text, &english.short_months)? as u32 + 1,
             'W' => self.weekday = Some(take_name(text, &english.days)? as u32),
@@ -318,9 +336,9 @@ impl DateFormatParser {
             self.at.hour = self.at.hour % 12 + if afternoon { 12 } else { 0 };
         }
         if let Some(day) = self.day_of_year.filter(|d| *d > 0) {
-            let (_, month, day) =
+            let (year, month, day) =
                 civil_from_days(days_from_civil(i64::from(self.at.year), 1, 1) + i64::from(day) - 1);
-            (self.at.month, self.at.day) = (month, day);
+            (self.at.year, self.at.month, self.at.day) = (year as u32, month, day);
         }
         if let (Some(week), Some(weekday)) = (self.week, self.weekday) {
             (self.at.year, self.at.month, self.at.day) = self.date_from_week(week, weekday)?;
@@ -356,13 +374,16 @@ fn str_to_date(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let found = read.parse_format(&format, &mut rest).and_then(|()| read.finish());
     let zeros = AllowedZeroDates::from_sql_mode(ctx.session.lock().variables.sql_mode());
     let is_date = |at: &DateTime| at.is_valid() || parse_zero_date(&at.format(0), zeros).is_some();
-    let Some(at) = found.filter(|at| kind == "t" || is_date(at)) else {
+    let Some(at) = found.filter(|at| kind == "t" && at.day <= 31 || is_date(at)) else {
         let text = format!("Incorrect datetime value: '{text}' for function str_to_date");
         ctx.session.lock().warn(WarningLevel::Warning, 1411, text);
         return Err(NullOrError::Null);
     };
     let (kind, shown) = match &*kind {
-        "t" => ("time", format_time(at.time_micros(), precision_arg(args, 3))),
+        "t" => (
+            "time",
+            format_time(i64::from(at.day) * 86_400_000_000 + at.time_micros(), precision_arg(args, 3)),
+        ),
         "d" => ("date", at.format_date()),
         _ => ("datetime", at.format(precision_arg(args, 3))),
     };

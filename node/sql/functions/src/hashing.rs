@@ -108,14 +108,7 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         Ok(address.is_some_and(|address| address.to_ipv4_mapped().is_some()).into())
     }),
     function("is_ipv6(text) truth 1", |args, _| Ok(parse_ipv6(&args.text(0)?).is_some().into())),
-    function("is_uuid(text) truth? 1", |args, _| {
-        let text = args.text(0)?;
-        let inner = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or(&text);
-        let dashes: Vec<usize> = inner.match_indices('-').map(|(at, _)| at).collect();
-        let digits = inner.bytes().filter(u8::is_ascii_hexdigit).count();
-        let dashed = dashes == [8, 13, 18, 23] && inner.len() == 36;
-        Ok((digits == 32 && (dashed || inner.len() == 32)).into())
-    }),
+    function("is_uuid(text) truth? 1", |args, _| Ok(uuid_digits(&args.text(0)?).is_some().into())),
     function("md5(bytes) text 32", |args, _| Ok(lower_hex(&Md5::digest(args.bytes(0)?)).into())),
     function("sha sha1(bytes) text 40", |args, _| Ok(lower_hex(&Sha1::digest(args.bytes(0)?)).into())),
     function("sha2(bytes, bytes) text? 128", |args, _| {
@@ -180,13 +173,11 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
 
 /// Internal UUID functions that the MySQL-to-SQLite translator calls in the SQL that it generates.
 pub(super) const HELPERS: &[(&str, ScalarFn)] = &[("uuid_to_bin", |args, _| {
-    let digits: String = args.text(0)?.chars().filter(char::is_ascii_hexdigit).collect();
-    if digits.len() != 32 {
-        return Err(invalid_uuid_error(&args.text(0)?, "uuid_to_bin"));
-    }
+    let text = args.text(0)?;
+    let digits = uuid_digits(&text).ok_or_else(|| invalid_uuid_error(&text, "uuid_to_bin"))?;
     match args.get(1).int() {
-        Some(1..) => unhex(&[&digits[12..16], &digits[8..12], &digits[..8], &digits[16..]].concat()),
-        _ => unhex(&digits),
+        None | Some(0) => unhex(&digits),
+        _ => unhex(&[&digits[12..16], &digits[8..12], &digits[..8], &digits[16..]].concat()),
     }
 })];
 
@@ -194,6 +185,14 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[("uuid_to_bin", |args, _| {
 fn statement_digest(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult<performance_schema::Digest> {
     let ansi_quotes = ctx.session.lock().variables.sql_mode().contains(SqlMode::ANSI_QUOTES);
     Ok(performance_schema::digest(&args.text(0)?, ansi_quotes))
+}
+
+/// Returns the 32 digits of a valid UUID.
+fn uuid_digits(text: &str) -> Option<String> {
+    let inner = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or(text);
+    let is_dashed = inner.len() == 36 && inner.match_indices('-').map(|(at, _)| at).eq([8, 13, 18, 23]);
+    let digits: String = inner.chars().filter(char::is_ascii_hexdigit).collect();
+    (digits.len() == 32 && (is_dashed || text.len() == 32)).then_some(digits)
 }
 
 fn invalid_uuid_error(value: &str, function: &str) -> NullOrError {

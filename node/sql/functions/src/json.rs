@@ -1,25 +1,23 @@
-//! JSON functions and path evaluation. Documents are passed as text in MySQL's format, and a SQLite subtype
+//! JSON functions. Documents are passed as text in MySQL's format, and a SQLite subtype
 //! distinguishes them from strings between function calls.
 
-use std::collections::{BTreeMap, HashSet};
-use std::ffi::c_int;
+use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 
-use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::context::{KillSignal, SessionContext};
-use node_sql_catalog::session::memory_reservation;
 use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::{Json, JsonNumber, JsonObject, JsonParseError, TOO_DEEP, sorted_members};
-use node_sql_types::numeric_order::parse_leading_double;
-use node_sql_types::temporal::{parse_datetime_prefix, parse_time_prefix};
 use node_sql_types::types::Value;
 use serde_json::value::RawValue;
 
 use super::hashing::base64;
-use super::result_limits::{DEFAULT_PACKET_BYTES, MIN_PACKET_BYTES, result_too_large_error};
+use super::json_path::{
+    JsonPathLeg, find_by_path, parse_path, path_selects_one_value, single_target_path_arg, try_parse_path,
+};
+use super::result_limits::{DEFAULT_PACKET_BYTES, MIN_PACKET_BYTES};
 use super::signature::{BuiltinFunction, function};
-use super::sqlite_binding::{Aggregate, AggregateFactory, Args, FunctionResult, NullOrError, ScalarFn};
+use super::sqlite_binding::{Args, FunctionResult, NullOrError, ScalarFn};
 
 /// The MySQL functions in this module, with their signatures and implementations.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
@@ -110,17 +108,6 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
             _ => true.into(),
         })
     }),
-    // Returns a JSON scalar as a string that can then be converted to a number. Null, arrays and objects
-    // yield `0`.
-    ("json_scalar", |args, _| {
-        Ok(match document(args, 0)? {
-            Json::Bool(truth) => u8::from(truth).to_string().into(),
-            Json::String(text) => text.into(),
-            number @ Json::Numeric(_) => number.to_string().into(),
-            _ => "0".into(),
-        })
-    }),
-    ("json_for_column", json_for_column),
     // `json_bytes(type number, bytes)`: MySQL's JSON representation of a binary value.
     ("json_bytes", |args, _| Ok(format!("base64:type{}:{}", args.int(0)?, base64(&args.bytes(1)?)).into())),
     ("scalar_weight", |args, _| match args.get(0) {
@@ -144,16 +131,9 @@ pub(super) const JSON_RESULT_HELPERS: &[(&str, ScalarFn)] = &[
     ("json_truth", |args, _| Ok(if args.int(0)? == 0 { "false" } else { "true" }.into())),
 ];
 
-pub(super) const AGGREGATES: &[(&str, c_int, AggregateFactory)] = &[
-    ("json_max", 1, || Box::new(JsonMinMax { greatest: true, best: None })),
-    ("json_min", 1, || Box::new(JsonMinMax { greatest: false, best: None })),
-    ("json_group_array", 1, || Box::new(JsonArrayAgg(Vec::new(), JsonAggregateSize(0)))),
-    ("json_group_object", 2, || Box::new(JsonObjectAgg(JsonObject::new(), JsonAggregateSize(0)))),
-];
-
 /// Returns a key that sorts documents as MySQL does: null, numbers, strings, objects (fewer members first),
 /// arrays, booleans.
-fn json_sort_key(document: &Json) -> Vec<u8> {
+pub(super) fn json_sort_key(document: &Json) -> Vec<u8> {
     let mut out = Vec::new();
     match document {
         Json::Null => out.push(0),
@@ -174,23 +154,28 @@ fn json_sort_key(document: &Json) -> Vec<u8> {
         Json::Object(members) => {
             out.push(3);
             out.extend((members.len() as u32).to_be_bytes());
-            out.extend(document.to_string().as_bytes());
+            for (name, value) in sorted_members(members) {
+                push_nested_key(name.as_bytes(), &mut out);
+                push_nested_key(&json_sort_key(value), &mut out);
+            }
         }
         Json::Array(items) => {
             out.push(4);
-            for item in items {
-                out.push(1);
-                // Escape zero bytes in an element's sort key, because a zero byte terminates the element.
-                json_sort_key(item).iter().for_each(|byte| match byte {
-                    0 => out.extend([0, 0xff]),
-                    byte => out.push(*byte),
-                });
-                out.extend([0, 1]);
-            }
+            items.iter().for_each(|item| push_nested_key(&json_sort_key(item), &mut out));
         }
         Json::Bool(value) => out.extend([5, u8::from(*value)]),
     }
     out
+}
+
+/// Appends a part of a sort key. Each byte is copied unchanged except 0, and the part ends with `[0, 1]`.
+fn push_nested_key(key: &[u8], out: &mut Vec<u8>) {
+    out.push(1);
+    key.iter().for_each(|byte| match byte {
+        0 => out.extend([0, 0xff]),
+        byte => out.push(*byte),
+    });
+    out.extend([0, 1]);
 }
 
 /// Serializes a function's JSON result, subject to `max_allowed_packet`. A result that is no longer than the
@@ -276,7 +261,7 @@ pub(super) fn json_value_arg(args: &Args<'_>, at: usize) -> Json {
 }
 
 /// Reads an argument as an object key, which must not be NULL.
-fn member_name_arg(args: &Args<'_>, at: usize) -> SqlResult<String> {
+pub(super) fn member_name_arg(args: &Args<'_>, at: usize) -> SqlResult<String> {
     args.text(at).map(String::from).map_err(|_| SqlError::json_document_null_key())
 }
 
@@ -291,166 +276,6 @@ fn json_object(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
         map.insert(member_name_arg(args, at)?, json_value_arg(args, at + 1));
     }
     json_result(args, &Json::Object(map))
-}
-
-/// One leg (step) of a JSON path, such as `.name` or `[3]`.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) enum JsonPathLeg {
-    Member(String),
-    AnyMember,
-    Index(usize),
-    /// An index counted from the end; 0 is the last element.
-    FromLast(usize),
-    /// `[a to b]`: the first and last index.
-    Range(Box<[JsonPathLeg; 2]>),
-    AnyIndex,
-    /// `**`: the value and all its descendants.
-    Descendants,
-}
-
-pub(super) fn parse_path(path: &str) -> SqlResult<Vec<JsonPathLeg>> {
-    try_parse_path(path).ok_or_else(|| SqlError::invalid_json_path(path))
-}
-
-fn try_parse_path(path: &str) -> Option<Vec<JsonPathLeg>> {
-    let mut rest = path.trim().strip_prefix('$')?;
-    let mut steps = Vec::new();
-    while !rest.is_empty() {
-        rest = rest.trim_start();
-        let (step, after) = if let Some(after) = rest.strip_prefix("**") {
-            (JsonPathLeg::Descendants, after)
-        } else if let Some(after) = rest.strip_prefix('.') {
-            parse_member_leg(after.trim_start())?
-        } else {
-            let (inside, after) = rest.strip_prefix('[')?.split_once(']')?;
-            match (inside.trim(), inside.split_once(" to ")) {
-                ("*", _) => (JsonPathLeg::AnyIndex, after),
-                (_, Some((first, last))) => (
-                    JsonPathLeg::Range(Box::new([parse_array_index(first)?, parse_array_index(last)?])),
-                    after,
-                ),
-                (one, None) => (parse_array_index(one)?, after),
-            }
-        };
-        steps.push(step);
-        rest = after;
-    }
-    if steps.last() == Some(&JsonPathLeg::Descendants) { None } else { Some(steps) }
-}
-
-/// Parses `*`, `name` or `"name"`, and returns the remaining input.
-fn parse_member_leg(text: &str) -> Option<(JsonPathLeg, &str)> {
-    if let Some(after) = text.strip_prefix('*') {
-        return Some((JsonPathLeg::AnyMember, after));
-    }
-    if text.starts_with('"') {
-        return Json::parse_string_prefix(text)
-            .map(|(name, length)| (JsonPathLeg::Member(name), &text[length..]));
-    }
-    let (name, after) = text.split_at(text.find(['.', '[', '*', ' ']).unwrap_or(text.len()));
-    (!name.is_empty()).then(|| (JsonPathLeg::Member(name.to_owned()), after))
-}
-
-/// Parses an array index: `3`, `last` or `last-3`.
-fn parse_array_index(text: &str) -> Option<JsonPathLeg> {
-    let position = |digits: &str| digits.trim().parse::<u32>().ok().map(|position| position as usize);
-    Some(match text.trim().strip_prefix("last") {
-        Some("") => JsonPathLeg::FromLast(0),
-        Some(back) => JsonPathLeg::FromLast(position(back.trim().strip_prefix('-')?)?),
-        None => JsonPathLeg::Index(position(text)?),
-    })
-}
-
-impl JsonPathLeg {
-    /// Returns the index that this leg selects in an array of `length` elements. It may be out of bounds.
-    pub(super) fn resolve_index(&self, length: usize) -> Option<usize> {
-        match self {
-            Self::Index(at) => Some(*at),
-            Self::FromLast(back) => length.checked_sub(back + 1),
-            _ => None,
-        }
-    }
-}
-
-/// Returns the values that a JSON path selects, without duplicates. Each leg of the path takes time and
-/// memory linear in the document size, no matter how many `**` wildcards precede that leg.
-pub(super) fn find_by_path<'d>(
-    document: &'d Json,
-    path: &[JsonPathLeg],
-    kill: &KillSignal,
-) -> SqlResult<Vec<&'d Json>> {
-    let (mut values, mut next) = (vec![document], Vec::new());
-    for step in path {
-        kill.check()?;
-        let mut visited = HashSet::new();
-        for value in &values {
-            match step {
-                JsonPathLeg::Descendants => push_descendants(value, &mut visited, &mut next),
-                step => push_children(value, step, &mut next),
-            }
-        }
-        // Remove duplicates: after `**`, the leg `[0]` selects a scalar twice, once as an element of its
-        // array and once as itself.
-        if values.len() > 1
-            && matches!(step, JsonPathLeg::Index(_) | JsonPathLeg::FromLast(_) | JsonPathLeg::Range(_))
-        {
-            next.retain(|value| visited.insert(std::ptr::from_ref(*value)));
-        }
-        std::mem::swap(&mut values, &mut next);
-        next.clear();
-    }
-    Ok(values)
-}
-
-fn push_children<'d>(value: &'d Json, step: &JsonPathLeg, matches: &mut Vec<&'d Json>) {
-    // For array indexing, a non-array is treated as a one-element array.
-    let items = value.items();
-    match (step, value) {
-        (JsonPathLeg::Member(name), Json::Object(map)) => matches.extend(map.get(name)),
-        (JsonPathLeg::AnyMember, Json::Object(map)) => matches.extend(map.values()),
-        (JsonPathLeg::AnyIndex, Json::Array(_)) => matches.extend(items),
-        (JsonPathLeg::Range(ends), _) => {
-            let [first, last] = &**ends;
-            // A range that starts before the array's first element starts at the first element.
-            let first = first.resolve_index(items.len()).unwrap_or(0);
-            let last = last.resolve_index(items.len()).map_or(0, |last| (last + 1).min(items.len()));
-            matches.extend(items.get(first..last).into_iter().flatten());
-        }
-        _ => matches.extend(step.resolve_index(items.len()).and_then(|at| items.get(at))),
-    }
-}
-
-/// Appends a value and all its descendants, skipping those already `visited`.
-fn push_descendants<'d>(value: &'d Json, visited: &mut HashSet<*const Json>, matches: &mut Vec<&'d Json>) {
-    if !visited.insert(value) {
-        return;
-    }
-    matches.push(value);
-    match value {
-        Json::Object(map) => map.values().for_each(|inner| push_descendants(inner, visited, matches)),
-        Json::Array(items) => items.iter().for_each(|inner| push_descendants(inner, visited, matches)),
-        _ => {}
-    }
-}
-
-fn path_selects_one_value(steps: &[JsonPathLeg]) -> bool {
-    !steps.iter().any(|s| {
-        matches!(
-            s,
-            JsonPathLeg::AnyMember | JsonPathLeg::AnyIndex | JsonPathLeg::Range(_) | JsonPathLeg::Descendants
-        )
-    })
-}
-
-/// Parses a path argument that must not contain wildcards or ranges.
-pub(super) fn single_target_path_arg(args: &Args<'_>, at: usize) -> FunctionResult<Vec<JsonPathLeg>> {
-    args.kill_signal().check()?;
-    let steps = parse_path(&args.text(at)?)?;
-    if path_selects_one_value(&steps) {
-        Ok(steps)
-    } else {
-        Err(SqlError::invalid_json_path_wildcard().into())
-    }
 }
 
 /// Parses only the value at a path like `$.a.b`, which is much faster than building the whole document. Returns `None`
@@ -474,13 +299,14 @@ fn json_extract(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
         return json_result(args, &member?);
     }
     let document = document(args, 0)?;
-    let (mut all, mut visited) = (Vec::new(), HashSet::new());
+    let mut all = Vec::new();
     let mut single = args.len() == 2;
     for at in 1..args.len() {
         let steps = parse_path(&args.text(at)?)?;
         single &= path_selects_one_value(&steps);
-        let values = find_by_path(&document, &steps, args.kill_signal())?.into_iter();
-        all.extend(values.filter(|value| args.len() == 2 || visited.insert(std::ptr::from_ref(*value))));
+        all.extend(find_by_path(&document, &steps, args.kill_signal())?);
+        // Each value takes at least a byte of the result.
+        args.check_packet_limit("json_extract", all.len().saturating_sub(args.max_string_length()))?;
     }
     match all.as_slice() {
         [] => Err(NullOrError::Null),
@@ -515,7 +341,12 @@ pub(super) fn modify_at_path(target: &mut Json, steps: &[JsonPathLeg], new: Json
             None => {}
         },
         (JsonPathLeg::Index(_) | JsonPathLeg::FromLast(_), Json::Array(items)) => {
-            let Some(at) = step.resolve_index(items.len()) else { return };
+            let Some(at) = step.resolve_index(items.len()) else {
+                if adds {
+                    items.insert(0, new);
+                }
+                return;
+            };
             match items.get_mut(at) {
                 Some(inner) => modify_at_path(inner, rest, new, mode),
                 None if adds => items.push(new),
@@ -525,11 +356,10 @@ pub(super) fn modify_at_path(target: &mut Json, steps: &[JsonPathLeg], new: Json
         (JsonPathLeg::Index(0) | JsonPathLeg::FromLast(0), other) => {
             // On a value that is not an array, `[0]` and `[last]` select the value itself. Skip all such path
             // legs at once, because recursing for each one could overflow the stack.
-            let no_op_legs = rest
-                .iter()
-                .take_while(|step| matches!(step, JsonPathLeg::Index(0) | JsonPathLeg::FromLast(0)));
+            let no_op_legs = rest.iter().take_while(|step| step.selects_non_array());
             modify_at_path(other, &rest[no_op_legs.count()..], new, mode);
         }
+        (JsonPathLeg::FromLast(_), other) if adds => *other = Json::Array(vec![new, std::mem::take(other)]),
         (JsonPathLeg::Index(_), other) if adds => *other = Json::Array(vec![std::mem::take(other), new]),
         _ => {}
     }
@@ -544,20 +374,29 @@ fn json_modify(args: &Args<'_>, mode: JsonModifyMode) -> FunctionResult {
     json_result(args, &document)
 }
 
-fn remove_at_path(target: &mut Json, steps: &[JsonPathLeg]) {
-    let Some((step, rest)) = steps.split_first() else { return };
-    match (step, target) {
-        (JsonPathLeg::Member(name), Json::Object(map)) if rest.is_empty() => _ = map.remove(name),
+/// Returns true if the path selects `target` itself, which the caller must then remove.
+fn remove_at_path(target: &mut Json, steps: &[JsonPathLeg]) -> bool {
+    let is_array = matches!(target, Json::Array(_));
+    let Some(first) = steps.iter().position(|step| is_array || !step.selects_non_array()) else {
+        return true;
+    };
+    let selects = |inner: &mut Json| remove_at_path(inner, &steps[first + 1..]);
+    match (&steps[first], target) {
         (JsonPathLeg::Member(name), Json::Object(map)) => {
-            map.get_mut(name).into_iter().for_each(|inner| remove_at_path(inner, rest))
+            if map.get_mut(name).is_some_and(selects) {
+                map.remove(name);
+            }
         }
-        (_, Json::Array(items)) => match step.resolve_index(items.len()).filter(|at| *at < items.len()) {
-            Some(at) if rest.is_empty() => _ = items.remove(at),
-            Some(at) => remove_at_path(&mut items[at], rest),
-            None => {}
-        },
+        (step, Json::Array(items)) => {
+            if let Some(at) = step.resolve_index(items.len())
+                && items.get_mut(at).is_some_and(selects)
+            {
+                items.remove(at);
+            }
+        }
         _ => {}
     }
+    false
 }
 
 fn json_remove(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
@@ -570,39 +409,6 @@ fn json_remove(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
         remove_at_path(&mut document, &steps);
     }
     json_result(args, &document)
-}
-
-/// `json_for_column(document, kind)`: converts a JSON scalar for a numeric or temporal column.
-fn json_for_column(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
-    let kind = args.text(1)?;
-    let is_number = matches!(&*kind, "INTEGER" | "DECIMAL" | "DOUBLE");
-    let (value, is_valid) = match document(args, 0)? {
-        Json::Bool(truth) if is_number => (truth.into(), true),
-        Json::Numeric(JsonNumber::Double(number)) if is_number => (Value::Double(number), true),
-        number @ Json::Numeric(_) if is_number => (number.to_string().into(), true),
-        Json::String(text) if kind == "INTEGER" => match text.trim_start().parse::<i128>() {
-            Ok(_) => (text.into(), true),
-            Err(_) => (Value::Double(parse_leading_double(&text).trunc()), false),
-        },
-        Json::String(text) if is_number => match text.trim_start().parse::<f64>() {
-            Ok(_) => (text.into(), true),
-            Err(_) => (Value::Double(parse_leading_double(&text)), false),
-        },
-        Json::String(text)
-            if parse_datetime_prefix(&text).is_some() || parse_time_prefix(&text).is_some() =>
-        {
-            (text.into(), true)
-        }
-        _ => (Value::Int(0), false),
-    };
-    if !is_valid {
-        ctx.session.lock().warn(
-            WarningLevel::Warning,
-            3156,
-            format!("Invalid JSON value for CAST to {kind}"),
-        );
-    }
-    Ok(value)
 }
 
 pub(super) fn json_equals(a: &Json, b: &Json) -> bool {
@@ -644,11 +450,14 @@ fn document_at_path(args: &Args<'_>) -> FunctionResult<Json> {
     if args.len() < 2 {
         return Ok(document);
     }
-    find_by_path(&document, &parse_path(&args.text(1)?)?, args.kill_signal())?
-        .first()
-        .copied()
-        .cloned()
-        .ok_or(NullOrError::Null)
+    let path = parse_path(&args.text(1)?)?;
+    match find_by_path(&document, &path, args.kill_signal())?[..] {
+        [] => Err(NullOrError::Null),
+        [only] if path_selects_one_value(&path) => Ok(only.clone()),
+        // Only their number is needed.
+        ref all if args.name() == "json_length" => Ok(Json::Array(vec![Json::Null; all.len()])),
+        _ => Err(SqlError::invalid_json_path_wildcard().into()),
+    }
 }
 
 fn type_name(value: &Json) -> &'static str {
@@ -662,70 +471,6 @@ fn type_name(value: &Json) -> &'static str {
         Json::String(_) => "STRING",
         Json::Array(_) => "ARRAY",
         Json::Object(_) => "OBJECT",
-    }
-}
-
-/// The number of bytes that JSON_ARRAYAGG or JSON_OBJECTAGG has added to its result so far.
-struct JsonAggregateSize(usize);
-
-impl JsonAggregateSize {
-    /// Counts the size of a row's arguments plus a per-element overhead, and fails if the aggregate's result
-    /// exceeds its size limit.
-    fn add(&mut self, args: &Args<'_>, function: &str) -> SqlResult<()> {
-        self.0 += args.string_lengths().sum::<usize>() + size_of::<Json>();
-        match args.exceeded_aggregate_limit(self.0) {
-            Some(limit) => Err(result_too_large_error(function, limit)),
-            None => memory_reservation::reserve_memory(self.0),
-        }
-    }
-}
-
-/// MIN or MAX of JSON values. Holds the best document so far with its sort key.
-struct JsonMinMax {
-    greatest: bool,
-    best: Option<(Vec<u8>, String)>,
-}
-
-impl Aggregate for JsonMinMax {
-    fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
-        let sort_key = json_sort_key(&document(args, 0)?);
-        if self.best.as_ref().is_none_or(|(best, _)| (sort_key > *best) == self.greatest && sort_key != *best)
-        {
-            self.best = Some((sort_key, args.text(0)?.into_owned()));
-        }
-        Ok(())
-    }
-    fn finish(&mut self, _: &SessionContext) -> FunctionResult {
-        Ok(self.best.as_ref().map(|(_, text)| text.clone()).into())
-    }
-}
-
-struct JsonArrayAgg(Vec<Json>, JsonAggregateSize);
-
-impl Aggregate for JsonArrayAgg {
-    fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
-        self.1.add(args, "json_arrayagg")?;
-        self.0.push(json_value_arg(args, 0));
-        Ok(())
-    }
-    fn finish(&mut self, _: &SessionContext) -> FunctionResult {
-        let items = std::mem::take(&mut self.0);
-        if items.is_empty() { Err(NullOrError::Null) } else { Ok(Json::Array(items).to_string().into()) }
-    }
-}
-
-struct JsonObjectAgg(JsonObject, JsonAggregateSize);
-
-impl Aggregate for JsonObjectAgg {
-    fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
-        let name = member_name_arg(args, 0)?;
-        self.1.add(args, "json_objectagg")?;
-        self.0.insert(name, json_value_arg(args, 1));
-        Ok(())
-    }
-    fn finish(&mut self, _: &SessionContext) -> FunctionResult {
-        let map = std::mem::take(&mut self.0);
-        if map.is_empty() { Err(NullOrError::Null) } else { Ok(Json::Object(map).to_string().into()) }
     }
 }
 

@@ -1,6 +1,6 @@
 //! SQL functions that merge, compare and search JSON documents.
 
-use std::borrow::Cow;
+use std::collections::HashSet;
 use std::fmt;
 
 use node_sql_catalog::context::{KillSignal, SessionContext};
@@ -9,11 +9,13 @@ use node_sql_types::json::{Json, JsonObject, sorted_members};
 use node_sql_types::like::like_matches_cancellable;
 
 use super::json::{
-    JsonModifyMode, JsonPathLeg, check_argument_size, document, find_by_path, json_equals, json_result,
-    json_value_arg, modify_at_path, parse_path, single_target_path_arg, write_with_size_limit,
+    JsonModifyMode, check_argument_size, document, json_equals, json_result, json_value_arg, modify_at_path,
+    write_with_size_limit,
 };
+use super::json_path::{JsonPathLeg, find_by_path, parse_path, single_target_path_arg};
 use super::signature::{BuiltinFunction, function};
-use super::sqlite_binding::{Args, FunctionResult, NullOrError};
+use super::sqlite_binding::{Args, FunctionResult, NullOrError, ScalarFn};
+use super::string::like_rule;
 
 /// The MySQL functions in this module, with their signatures and implementations.
 pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
@@ -56,13 +58,12 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
     function("json_contains_path(document, document, document, …) truth?, of document", |args, _| {
         let document = document(args, 0)?;
         let all = parse_one_or_all(args, 1)?;
-        let mut present = 0;
         for at in 2..args.len() {
-            present += usize::from(
-                !find_by_path(&document, &parse_path(&args.text(at)?)?, args.kill_signal())?.is_empty(),
-            );
+            if find_by_path(&document, &parse_path(&args.text(at)?)?, args.kill_signal())?.is_empty() == all {
+                return Ok((!all).into());
+            }
         }
-        Ok(if all { present + 2 == args.len() } else { present > 0 }.into())
+        Ok(all.into())
     }),
     function("json_depth(document) int?, of document", |args, _| Ok(depth(&document(args, 0)?).into())),
     function("json_merge json_merge_preserve(json, json, …) json?, of document", |args, _| {
@@ -97,19 +98,12 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         let document = document(args, 0)?;
         write_with_size_limit(args, |out| write_pretty(&document, 0, out))
     }),
-    function("json_search(json, json, json, …) json?, of document", json_search),
-    function("json_storage_size(text) int?", |args, _| {
-        Ok((document(args, 0)?.to_string().len() as i64).into())
-    }),
-    function("json_value(document, document) text? 512, of document, in utf8mb4_0900_bin", |args, _| {
-        let document = document(args, 0)?;
-        match find_by_path(&document, &parse_path(&args.text(1)?)?, args.kill_signal())?.as_slice() {
-            [Json::String(text)] => Ok(text.as_str().into()),
-            [one] if !one.is_null() => Ok(one.to_string().into()),
-            _ => Err(NullOrError::Null),
-        }
+    function("json_storage_size(document) int?", |args, _| {
+        Ok((node_binlog::encode_document(&document(args, 0)?).len() as i64).into())
     }),
 ];
+
+pub(super) const JSON_RESULT_HELPERS: &[(&str, ScalarFn)] = &[("my_json_search", json_search)];
 
 /// Parses a `one` or `all` argument. Returns true for `all`.
 fn parse_one_or_all(args: &Args<'_>, at: usize) -> FunctionResult<bool> {
@@ -203,25 +197,35 @@ fn into_array_elements(value: Json) -> Vec<Json> {
     if let Json::Array(items) = value { items } else { vec![value] }
 }
 
-/// JSON_SEARCH(document, one or all, pattern, escape, path, …): returns the paths of strings that match a
-/// LIKE pattern.
+/// `my_json_search(document, collation, one or all, pattern[, escape, path, …])`: returns the paths of strings that
+/// match a LIKE pattern.
 fn json_search(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let document = document(args, 0)?;
-    let all = parse_one_or_all(args, 1)?;
-    let pattern = args.text(2)?;
-    if args.len() > 3 && args.text(3).is_ok_and(|escape| !matches!(&*escape, "" | "\\")) {
-        return Err(SqlError::unsupported("JSON_SEARCH with another escape character").into());
-    }
-    let path_prefixes = (4..args.len()).map(|at| args.text(at)).collect::<FunctionResult<Vec<_>>>()?;
+    let (rule, all, pattern) = (like_rule(&args.text(1)?), parse_one_or_all(args, 2)?, args.text(3)?);
+    let escape = match args.get(4).text().filter(|escape| !escape.is_empty()) {
+        Some(escape) => escape.parse().map_err(|_| SqlError::wrong_arguments("ESCAPE"))?,
+        None => '\\',
+    };
+    let kill = args.kill_signal();
+    let is_match =
+        &|text: &str| like_matches_cancellable(text, &pattern, Some(escape), rule, || kill.is_set());
     let mut searcher = JsonSearch {
         args,
-        pattern: &pattern,
-        path_prefixes: &path_prefixes,
+        is_match,
+        roots: HashSet::new(),
+        found: HashSet::new(),
         all,
         matches: Vec::new(),
         matched_bytes: 0,
     };
-    searcher.visit(&document, &mut "$".to_owned())?;
+    if args.len() <= 5 {
+        searcher.visit(&document, &mut "$".to_owned(), true)?;
+    }
+    for at in 5..args.len() {
+        let roots = find_by_path(&document, &parse_path(&args.text(at)?)?, kill)?;
+        searcher.roots = roots.into_iter().map(std::ptr::from_ref).collect();
+        searcher.visit(&document, &mut "$".to_owned(), false)?;
+    }
     match searcher.matches.len() {
         0 => Err(NullOrError::Null),
         1 => json_result(args, &searcher.matches[0]),
@@ -231,9 +235,10 @@ fn json_search(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 
 struct JsonSearch<'a> {
     args: &'a Args<'a>,
-    pattern: &'a str,
-    /// If not empty, only paths that start with one of these are returned.
-    path_prefixes: &'a [Cow<'a, str>],
+    is_match: &'a dyn Fn(&str) -> bool,
+    /// The values that the current path argument selects.
+    roots: HashSet<*const Json>,
+    found: HashSet<*const Json>,
     all: bool,
     matches: Vec<Json>,
     /// The total length of the matched paths.
@@ -241,36 +246,31 @@ struct JsonSearch<'a> {
 }
 
 impl JsonSearch<'_> {
-    fn visit(&mut self, value: &Json, path: &mut String) -> FunctionResult<()> {
+    fn visit(&mut self, value: &Json, path: &mut String, is_below_root: bool) -> FunctionResult<()> {
+        let in_scope = is_below_root || self.roots.contains(&std::ptr::from_ref(value));
         let (length, kill) = (path.len(), self.args.kill_signal());
         match value {
             _ if !self.all && !self.matches.is_empty() => {}
-            Json::String(text) => {
-                let in_scope = self.path_prefixes.is_empty()
-                    || self.path_prefixes.iter().any(|begin| path.starts_with(&**begin));
-                if in_scope
-                    && like_matches_cancellable(text, self.pattern, Some('\\'), None, || kill.is_set())
-                {
-                    self.matched_bytes += length;
-                    self.args.check_packet_limit("json_search", self.matched_bytes)?;
-                    self.matches.push(Json::from(path.as_str()));
-                }
+            Json::String(text) if in_scope && (self.is_match)(text) && self.found.insert(value) => {
+                self.matched_bytes += length;
+                self.args.check_packet_limit("json_search", self.matched_bytes)?;
+                self.matches.push(Json::from(path.as_str()));
             }
             Json::Array(items) => {
                 for (at, item) in items.iter().enumerate() {
                     path.push_str(&format!("[{at}]"));
-                    self.visit(item, path)?;
+                    self.visit(item, path, in_scope)?;
                     path.truncate(length);
                 }
             }
             Json::Object(map) => {
                 for (key, inner) in sorted_members(map) {
-                    let plain = key.chars().all(|c| c.is_alphanumeric() || c == '_')
+                    let plain = key.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '$'))
                         && !key.starts_with(|c: char| c.is_ascii_digit())
                         && !key.is_empty();
                     let name = if plain { key.clone() } else { Json::from(key.as_str()).to_string() };
                     path.push_str(&format!(".{name}"));
-                    self.visit(inner, path)?;
+                    self.visit(inner, path, in_scope)?;
                     path.truncate(length);
                 }
             }

@@ -2,17 +2,15 @@
 
 use std::iter::repeat_n;
 
-use node_sql_catalog::catalog::ColumnDef;
-use node_sql_catalog::column_conversion::ColumnConverter;
 use node_sql_catalog::context::{KillSignal, SessionContext};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::Json;
-use node_sql_types::temporal::AllowedZeroDates;
-use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
 use serde::{Deserialize, Serialize};
 
-use super::json::{document, find_by_path, parse_path};
+use super::json::document;
+use super::json_conversion::{convert_json, convert_strictly};
+use super::json_path::{find_by_path, parse_path};
 use super::sqlite_binding::{Args, FunctionResult, NullOrError, ScalarFn};
 
 /// A `path COLUMNS (…)` clause.
@@ -78,7 +76,7 @@ impl JsonTableSpec {
                     JsonTableColumn::Ordinality(_) => Json::from(number),
                     JsonTableColumn::Exists { name, ty, path } => {
                         let exists = !find_by_path(item, &parse_path(path)?, kill)?.is_empty();
-                        convert_to_column(Value::from(exists), name, ty).map_err(NullOrError::Error)?
+                        encode_cell(convert_strictly(exists.into(), name, ty)?)
                     }
                     JsonTableColumn::Value { name, ty, path, on_empty, on_error } => {
                         match find_by_path(item, &parse_path(path)?, kill)?.as_slice() {
@@ -87,7 +85,7 @@ impl JsonTableSpec {
                             })?,
                             values => column_value(values, name, ty).or_else(|error| {
                                 apply_on_empty_or_error(on_error, name, ty, || {
-                                    map_conversion_error(error, name, ty)
+                                    map_conversion_error(error, name)
                                 })
                             })?,
                         }
@@ -118,57 +116,37 @@ impl JsonTableSpec {
 /// Converts the JSON values that a column's path matched to the value of that JSON_TABLE column.
 fn column_value(values: &[&Json], name: &str, ty: &ColumnType) -> SqlResult<Json> {
     let value = match values {
-        [one] if *ty == ColumnType::Json => Value::Text(one.to_string()),
-        many if *ty == ColumnType::Json => {
-            Value::Text(Json::Array(many.iter().copied().cloned().collect()).to_string())
+        [_, _, ..] if *ty == ColumnType::Json => {
+            Value::Text(Json::Array(values.iter().copied().cloned().collect()).to_string())
         }
-        [Json::Null] => return Ok(Json::Null),
-        [Json::Bool(value)] if ty.collation().is_none() => Value::from(*value),
-        [Json::String(text)] => Value::from(text.as_str()),
-        [scalar @ (Json::Bool(_) | Json::Numeric(_))] => Value::Text(scalar.to_string()),
+        [one] if *ty == ColumnType::Json || !matches!(one, Json::Array(_) | Json::Object(_)) => {
+            convert_json(one, name, ty)?
+        }
         _ => {
             let message = "Can't store an array or an object in the scalar JSON_TABLE column";
             return Err(SqlError::wrong_json_table_value(message, name));
         }
     };
-    convert_to_column(value, name, ty)
+    Ok(encode_cell(value))
 }
 
 /// Maps a conversion error to the error that MySQL reports for JSON_TABLE.
-fn map_conversion_error(error: SqlError, name: &str, ty: &ColumnType) -> SqlError {
+fn map_conversion_error(error: SqlError, name: &str) -> SqlError {
     match error.code {
-        1366 if ty.collation().is_none() => {
-            let kind = match ty {
-                ColumnType::Int { .. } => "INTEGER",
-                ColumnType::Decimal { .. } => "DECIMAL",
-                _ => "DOUBLE",
-            };
-            SqlError::invalid_json_value_for_cast(kind, name)
-        }
         1264 | 1265 | 1292 | 1406 => SqlError::jt_value_out_of_range(name),
         _ => error,
     }
 }
 
-/// Converts a value to the column's type, encoded as JSON for SQLite to read back.
-fn convert_to_column(value: Value, name: &str, ty: &ColumnType) -> SqlResult<Json> {
-    let column = ColumnDef::new(name, ty.clone());
-    let zeros = AllowedZeroDates::default();
-    let converted = ColumnConverter {
-        strict: true,
-        row: 1,
-        zone: SqlTimeZone::UTC,
-        zero_dates: zeros,
-        warn: &mut |_, _| {},
-    }
-    .convert(value, &column)?;
-    Ok(match converted {
+/// Encodes a value as JSON for SQLite to read back.
+fn encode_cell(value: Value) -> Json {
+    match value {
         Value::Null => Json::Null,
         Value::Int(value) => value.into(),
         Value::UInt(value) => value.into(),
         Value::Double(value) => value.into(),
         other => Json::from(&*other.text()),
-    })
+    }
 }
 
 fn apply_on_empty_or_error(
@@ -189,7 +167,7 @@ fn apply_on_empty_or_error(
                 )
             })?;
             column_value(&[&value], name, ty)
-                .map_err(|error| NullOrError::Error(map_conversion_error(error, name, ty)))
+                .map_err(|error| NullOrError::Error(map_conversion_error(error, name)))
         }
     }
 }

@@ -14,15 +14,21 @@ mod crypto;
 mod date;
 mod date_format;
 mod division;
+mod float_aggregates;
 mod geometry;
 mod gtid;
 mod hashing;
 mod json;
+mod json_aggregates;
+mod json_conversion;
 mod json_merge_search;
+mod json_path;
 mod json_schema;
 mod json_table;
 mod number;
+mod number_format;
 mod regexp;
+mod regexp_syntax;
 mod result_limits;
 mod session_info;
 mod signature;
@@ -88,6 +94,8 @@ const FUNCTION_GROUPS: &[FunctionGroup] = &[
     (json_merge_search::FUNCTIONS, json_table::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
     (json_schema::FUNCTIONS, &[], DETERMINISTIC | READS_JSON_SUBTYPE, false),
     (json::FUNCTIONS, json::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
+    (&[], json_conversion::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
+    (&[], json_merge_search::JSON_RESULT_HELPERS, DETERMINISTIC | RETURNS_JSON, false),
     (&[], json::JSON_RESULT_HELPERS, DETERMINISTIC | RETURNS_JSON, false),
 ];
 
@@ -111,7 +119,11 @@ fn function_registry() -> &'static HashMap<String, Vec<SqliteFunction>> {
             "many_arguments".to_owned(),
             SqliteFunction::new(FunctionKind::ArgumentPack, -1, DETERMINISTIC | READS_JSON_SUBTYPE),
         );
-        for (flags, functions) in [(0, aggregate::AGGREGATES), (RETURNS_JSON, json::AGGREGATES)] {
+        for (flags, functions) in [
+            (0, aggregate::AGGREGATES),
+            (0, float_aggregates::AGGREGATES),
+            (RETURNS_JSON, json_aggregates::AGGREGATES),
+        ] {
             for (name, arguments, make) in functions {
                 add(
                     (*name).to_owned(),

@@ -1,16 +1,17 @@
 //! Numeric SQL functions. Exact decimals are passed as strings, and integer overflow is an error.
 
-use node_sql_catalog::column_conversion::{integer_value, rounded_integer};
+use node_sql_catalog::column_conversion::{self, integer_value, rounded_integer};
 use node_sql_catalog::context::{SessionContext, WarningLevel};
 use node_sql_catalog::storage::encoding::Cell;
 use node_sql_types::error::SqlError;
 use node_sql_types::numeric_order::{decimal_parts, parse_leading_double, parse_leading_number};
 use node_sql_types::sql_mode::SqlMode;
-use node_sql_types::types::{Value, format_float};
+use node_sql_types::types::{Value, format_float, shortest_decimal};
 use num_bigint::BigInt;
 
 use super::big_decimal::{BigDecimal, decimal_overflow_error};
 use super::division::scale_of_quotient;
+use super::number_format::{convert_base, format_fixed, format_number};
 use super::signature::{BuiltinFunction, function};
 use super::sqlite_binding::{Args, FunctionResult, NullOrError, ScalarFn};
 use super::string::length_arg;
@@ -284,17 +285,6 @@ pub(super) fn decimal_text(value: i128, scale: u32) -> String {
     if scale == 0 { format!("{sign}{integer}") } else { format!("{sign}{integer}.{fraction}") }
 }
 
-/// Formats a double with a fixed number of decimals, padding its shortest representation with zeros.
-fn format_fixed(value: f64, decimals: usize) -> String {
-    let shortest = value.to_string();
-    let own = shortest.split_once('.').map_or(0, |(_, fraction)| fraction.len());
-    match own <= decimals {
-        true if decimals == 0 => shortest,
-        true => format!("{shortest}{}{:0<2$}", if own == 0 { "." } else { "" }, "", decimals - own),
-        false => format!("{value:.decimals$}"),
-    }
-}
-
 /// Divides, rounding half away from zero.
 fn divide_rounded(value: i128, by: i128) -> i128 {
     let (quotient, rest) = (value / by, value % by);
@@ -360,7 +350,7 @@ impl NumericValue {
 }
 
 /// Reads an argument as an arbitrary-precision decimal.
-fn big_decimal_arg(args: &Args<'_>, at: usize) -> FunctionResult<BigDecimal> {
+pub(super) fn big_decimal_arg(args: &Args<'_>, at: usize) -> FunctionResult<BigDecimal> {
     BigDecimal::parse(args.get(at)).ok_or(NullOrError::Null)
 }
 
@@ -371,7 +361,7 @@ fn aligned_big_decimals(args: &Args<'_>) -> FunctionResult<(BigInt, BigInt, u32)
     Ok((a.digits_at_scale(scale, false), b.digits_at_scale(scale, false), scale))
 }
 
-fn number(args: &Args<'_>, at: usize) -> FunctionResult<NumericValue> {
+pub(super) fn number(args: &Args<'_>, at: usize) -> FunctionResult<NumericValue> {
     NumericValue::from_cell(args.get(at)).ok_or(NullOrError::Null)
 }
 
@@ -510,9 +500,8 @@ fn integer_divide(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     }
     // Doubles are divided using their shortest decimal representation.
     let digits = |number: NumericValue, at: usize| match number {
-        NumericValue::Real(value) => {
-            BigDecimal::parse(Cell::Text(value.to_string().as_bytes())).ok_or_else(bigint_overflow_error)
-        }
+        NumericValue::Real(value) => BigDecimal::parse(Cell::Text(shortest_decimal(value).as_bytes()))
+            .ok_or_else(bigint_overflow_error),
         _ => big_decimal_arg(args, at),
     };
     i64::try_from(digits(a, 0)?.divide(&digits(b, 1)?, 0).digits)
@@ -585,7 +574,7 @@ fn round_or_truncate(
     divide: fn(i128, i128) -> i128,
     round_real: fn(f64) -> f64,
 ) -> FunctionResult {
-    let (number, digits) = (number(args, 0)?, args.int(1)?.clamp(-81, 81) as i32);
+    let (number, digits) = (number(args, 0)?, args.int(1)?.clamp(-308, 309) as i32);
     let without =
         |value: i128, places: u32| power_of_ten(places).map_or(0, |unit| divide(value, unit) * unit);
     match number {
@@ -596,12 +585,17 @@ fn round_or_truncate(
         NumericValue::Decimal(..) | NumericValue::BigDecimal(_) => {
             big_decimal_arg(args, 0)?.round_or_truncate(digits, divide(1, 2) == 0).to_value()
         }
-        NumericValue::Real(value) => {
-            let factor = 10_f64.powi(digits);
-            let scaled = value * factor;
-            let shortened = scaled.is_finite() && factor != 0.0;
-            Ok(if shortened { round_real(scaled) / factor } else { value }.into())
-        }
+        NumericValue::Real(value) => Ok(round_double(value, digits, round_real).into()),
+    }
+}
+
+/// Scales by a power of ten and back, as MySQL does. A negative power is not exact, so it divides instead.
+pub(super) fn round_double(value: f64, digits: i32, round: fn(f64) -> f64) -> f64 {
+    let factor = 10_f64.powf(digits.abs().into());
+    match value * factor {
+        _ if digits < 0 => round(value / factor) * factor,
+        scaled if scaled.is_finite() => round(scaled) / factor,
+        _ => value,
     }
 }
 
@@ -625,8 +619,13 @@ fn cast_decimal(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
         return decimal_result(value.clamp(1 - limit, limit - 1), scale);
     }
     let number = match number {
+        // A string with an exponent or trailing text keeps the digits that a double would lose.
+        NumericValue::Real(value) if value.abs() < 1e66 && matches!(args.get(0), Cell::Text(_)) => {
+            let text = column_conversion::decimal_text(&decimal_parts(&args.bytes(0)?).0, scale as _);
+            BigDecimal::parse(Cell::Text(text.as_bytes()))
+        }
         // Round the shortest decimal representation, not the binary value.
-        NumericValue::Real(value) => BigDecimal::parse(Cell::Text(value.to_string().as_bytes())),
+        NumericValue::Real(value) => BigDecimal::parse(Cell::Text(shortest_decimal(value).as_bytes())),
         _ => BigDecimal::parse(args.get(0)),
     };
     let number = number.ok_or(NullOrError::Null)?.rounded(scale);
@@ -697,79 +696,6 @@ fn leading_integer(text: &str) -> i128 {
 pub(super) fn unsigned_from_bits(bits: i64) -> Value {
     if bits >= 0 { Value::Int(bits) } else { Value::Text((bits as u64).to_string()) }
 }
-
-/// Converts a number between bases. A negative base means that the number is signed.
-fn convert_base(text: &str, from: i64, to: i64, ctx: &SessionContext) -> FunctionResult {
-    if text.is_empty() || ![from, to].iter().all(|base| (2..=36).contains(&base.abs())) {
-        return Err(NullOrError::Null);
-    }
-    let text = text.trim();
-    let (negative, digits) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
-    let base = from.unsigned_abs() as u32;
-    if !digits.starts_with(|c: char| c.is_digit(base)) {
-        super::warn_truncated(ctx, "DECIMAL", text);
-    }
-    let magnitude = digits
-        .chars()
-        .map_while(|c| c.to_digit(base))
-        .fold(0u64, |n, d| n.saturating_mul(u64::from(base)).saturating_add(u64::from(d)));
-    let value = if negative { (magnitude as i64).wrapping_neg() as u64 } else { magnitude };
-    let signed = to < 0 && (value as i64) < 0;
-    let mut rest = if signed { (value as i64).unsigned_abs() } else { value };
-    // Digits are generated least significant first.
-    let mut digits = Vec::new();
-    while rest > 0 || digits.is_empty() {
-        let digit = char::from_digit((rest % to.unsigned_abs()) as u32, 36).unwrap_or('0');
-        digits.push(digit.to_ascii_uppercase());
-        rest /= to.unsigned_abs();
-    }
-    digits.extend(signed.then_some('-'));
-    Ok(digits.iter().rev().collect::<String>().into())
-}
-
-/// `FORMAT(x, digits[, locale])`: formats a number with thousands separators.
-fn format_number(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
-    let (number, digits) = (number(args, 0)?, args.int(1)?.clamp(0, 30) as u32);
-    let text = match number {
-        NumericValue::Real(value) => format_fixed(value, digits as usize),
-        _ => big_decimal_arg(args, 0)?.rounded(digits).to_value()?.text().into_owned(),
-    };
-    let locale = args.get(2).text().unwrap_or_default();
-    let style = LOCALE_NUMBER_FORMATS
-        .iter()
-        .find(|(.., of)| of.split(' ').any(|one| one.eq_ignore_ascii_case(&locale)));
-    let (point, separator, groups, _) = style.copied().unwrap_or(('.', ",", 3, ""));
-    let (integer, fraction) = text.split_once('.').unwrap_or((&text, ""));
-    let (sign, integer) = integer.split_at(usize::from(integer.starts_with('-')));
-    let mut grouped = sign.to_owned();
-    for (n, c) in integer.char_indices() {
-        let left = integer.len() - n;
-        let begins = left == 3 || left > 3 && (left - 3).is_multiple_of(groups);
-        grouped.push_str(if n > 0 && begins { separator } else { "" });
-        grouped.push(c);
-    }
-    if !fraction.is_empty() {
-        grouped.push(point);
-        grouped.push_str(fraction);
-    }
-    Ok(grouped.into())
-}
-
-/// Number formats by locale. Each entry has the decimal point, the group separator, the size of each digit
-/// group to the left of the last three digits, and the locales that use the format.
-const LOCALE_NUMBER_FORMATS: &[(char, &str, usize, &str)] = &[
-    ('.', ",", 2, "en_IN ta_IN te_IN"),
-    ('.', "", 3, "ar_SA sr_RS sr_YU"),
-    ('.', "'", 3, "de_CH"),
-    (',', "'", 3, "it_CH rm_CH"),
-    (',', "\u{a0}", 3, "bg_BG"),
-    (',', " ", 3, "cs_CZ es_CR et_EE fi_FI lv_LV mk_MK ru_RU sk_SK sv_FI sv_SE"),
-    (',', "", 3, "ca_ES de_AT el_GR eu_ES fr_BE fr_CA fr_CH fr_FR fr_LU gl_ES hr_HR it_IT nl_BE nl_NL"),
-    (',', "", 3, "pl_PL pt_BR pt_PT sl_SI"),
-    (',', ".", 3, "be_BY da_DK de_BE de_DE de_LU es_AR es_BO es_CL es_CO es_EC es_ES es_PY es_UY"),
-    (',', ".", 3, "es_VE fo_FO hu_HU id_ID is_IS lt_LT mn_MN nb_NO no_NO ro_RO ru_UA sq_AL"),
-    (',', ".", 3, "tr_TR uk_UA vi_VN"),
-];
 
 /// Computes the AVG of decimals as `dec_average('sum count', scale)`. The first argument holds the sum and
 /// the row count, separated by a space.

@@ -11,6 +11,7 @@ use node_sql_catalog::session::memory_reservation;
 use node_sql_types::error::SqlError;
 use node_sql_types::types::Value;
 
+use super::regexp_syntax::{LineMode, needs_line_mode, translate_pattern};
 use super::sqlite_binding::{Args, FunctionResult, ScalarFn};
 
 /// The regular expression functions. The first three arguments of each are `c` or `i` (whether the collation
@@ -31,17 +32,19 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
 
 const BACKTRACK_LIMIT: usize = 1_000_000;
 
+const MAX_CACHED_PATTERNS: usize = 8;
 const MAX_COMPILED_BYTES: usize = 1 << 20;
 
 struct CachedRegex {
     compiled_pattern: String,
     flags: String,
+    has_line_mode: bool,
     regex: Rc<Regex>,
 }
 
 thread_local! {
-    /// The most recently compiled pattern. A query usually uses the same one for every row.
-    static LAST_REGEX: RefCell<Option<CachedRegex>> = const { RefCell::new(None) };
+    /// The most recently compiled patterns. A query usually uses the same ones for every row.
+    static CACHE: RefCell<Vec<CachedRegex>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Returns the compiled pattern of a call. `match_type_arg` is the index of its optional match type argument.
@@ -50,32 +53,42 @@ fn compiled_pattern(args: &Args<'_>, match_type_arg: usize) -> FunctionResult<Rc
     if args.len() > match_type_arg {
         flags.push_str(&args.text(match_type_arg)?);
     }
-    LAST_REGEX.with_borrow_mut(|last| {
-        if let Some(last) =
-            last.as_ref().filter(|last| last.compiled_pattern == *pattern && last.flags == flags)
-        {
-            return Ok(last.regex.clone());
+    let has_line_mode = needs_line_mode(&args.text(1)?);
+    CACHE.with_borrow_mut(|cache| {
+        let is_same = |it: &&CachedRegex| {
+            it.compiled_pattern == *pattern && it.flags == flags && it.has_line_mode == has_line_mode
+        };
+        if let Some(cached) = cache.iter().find(is_same) {
+            return Ok(cached.regex.clone());
         }
-        let regex = Rc::new(compile(&pattern, &flags)?);
-        *last = Some(CachedRegex { compiled_pattern: pattern.into_owned(), flags, regex: regex.clone() });
+        let regex = Rc::new(compile(&pattern, &flags, has_line_mode)?);
+        cache.insert(
+            0,
+            CachedRegex {
+                compiled_pattern: pattern.into_owned(),
+                flags,
+                has_line_mode,
+                regex: regex.clone(),
+            },
+        );
+        cache.truncate(MAX_CACHED_PATTERNS);
         Ok(regex)
     })
 }
 
-fn compile(pattern: &str, flags: &str) -> Result<Regex, SqlError> {
+fn compile(pattern: &str, flags: &str, has_line_mode: bool) -> Result<Regex, SqlError> {
     if pattern.is_empty() {
         return Err(SqlError::regexp_illegal_argument());
     }
-    validate_pattern(pattern)?;
-    let mut builder = RegexBuilder::new(&translate_pattern(pattern));
+    let [is_multiline, dot_matches_all, is_unix] = ['m', 'n', 'u'].map(|flag| flags.contains(flag));
+    let mode = has_line_mode.then_some(LineMode { is_multiline, dot_matches_all, is_unix });
+    let mut builder = RegexBuilder::new(&translate_pattern(pattern, mode)?);
     builder.backtrack_limit(BACKTRACK_LIMIT).delegate_size_limit(MAX_COMPILED_BYTES);
     for flag in flags.chars() {
         match flag {
             'c' | 'i' => builder.case_insensitive(flag == 'i'),
             'm' => builder.multi_line(true),
             'n' => builder.dot_matches_new_line(true),
-            // The `u` flag selects Unix line endings. It has no effect, because no other line endings are
-            // recognized.
             'u' => &mut builder,
             _ => return Err(SqlError::wrong_arguments("regexp_like")),
         };
@@ -119,129 +132,6 @@ fn map_regex_error(error: &Error, pattern: &str) -> SqlError {
     SqlError::new(code, text)
 }
 
-/// POSIX character classes and their Unicode definitions.
-const POSIX_CLASSES: &[(&str, &str)] = &[
-    ("alnum", r"\p{Alphabetic}\p{Nd}"),
-    ("alpha", r"\p{Alphabetic}"),
-    ("ascii", r"\x00-\x7F"),
-    ("blank", r"\t\p{Zs}"),
-    ("cntrl", r"\p{Cc}"),
-    ("digit", r"\p{Nd}"),
-    ("graph", r"^\s\p{Cc}"),
-    ("lower", r"\p{Lowercase}"),
-    ("print", r"^\p{Cc}"),
-    ("punct", r"\p{P}"),
-    ("space", r"\s"),
-    ("upper", r"\p{Uppercase}"),
-    ("word", r"\w"),
-    ("xdigit", r"0-9A-Fa-f"),
-];
-
-fn expand_posix_classes(mut pattern: String) -> String {
-    if pattern.contains("[:") {
-        for (name, members) in POSIX_CLASSES {
-            let others = members.strip_prefix('^').map_or_else(|| format!("^{members}"), str::to_owned);
-            pattern = pattern.replace(&format!("[:{name}:]"), &format!("[{members}]"));
-            pattern = pattern.replace(&format!("[:^{name}:]"), &format!("[{others}]"));
-        }
-    }
-    pattern
-}
-
-/// Translates a MySQL pattern to the regex library's syntax. An unknown escape matches the character itself.
-fn translate_pattern(pattern: &str) -> String {
-    const KNOWN_ESCAPES: &str = "abdefhknprstuvwxzABDGHKNPSUWXZ";
-    let (mut out, mut rest) = (String::with_capacity(pattern.len()), pattern);
-    while let Some((before, escaped)) = rest.split_once('\\') {
-        out.push_str(before);
-        let Some(c) = escaped.chars().next() else { return out + "\\" };
-        rest = &escaped[c.len_utf8()..];
-        match c {
-            'Q' => {
-                let (literal, after) = rest.split_once("\\E").unwrap_or((rest, ""));
-                literal.chars().for_each(|c| {
-                    out.push_str(if c.is_ascii_punctuation() { "\\" } else { "" });
-                    out.push(c);
-                });
-                rest = after;
-            }
-            'R' => out.push_str("(?:\\r\\n|[\\n\\x0B\\x0C\\r\\x{85}\\x{2028}\\x{2029}])"),
-            c if c.is_ascii_alphabetic() && !KNOWN_ESCAPES.contains(c) => out.push(c),
-            c => out.extend(['\\', c]),
-        }
-    }
-    expand_posix_classes(out + rest)
-}
-
-/// Validates a repetition such as `{2}`, `{2,}` or `{2,5}`, and returns the rest of the pattern.
-fn check_repetition(rest: &str) -> Result<&str, SqlError> {
-    let wrong = SqlError::regexp_bad_interval;
-    let (inside, after) = rest.split_once('}').ok_or_else(wrong)?;
-    let (min, max) = inside.split_once(',').unwrap_or((inside, inside));
-    let number = |digits: &str| digits.trim().parse::<u32>().map_err(|_| wrong());
-    if !max.is_empty() && number(min)? > number(max)? {
-        return Err(SqlError::regexp_max_lt_min());
-    }
-    number(min).map(|_| after)
-}
-
-/// Validates repetitions and bracket expressions: brackets must be closed, classes known and ranges
-/// ascending.
-fn validate_pattern(pattern: &str) -> Result<(), SqlError> {
-    let unclosed = SqlError::regexp_missing_close_bracket;
-    let mut rest = pattern;
-    while let Some(at) = rest.find(['[', '\\', '{']) {
-        let found = rest.as_bytes()[at];
-        rest = &rest[at + 1..];
-        if found == b'{' {
-            rest = check_repetition(rest)?;
-            continue;
-        }
-        if found == b'\\' {
-            rest = rest.get(rest.chars().next().map_or(0, char::len_utf8)..).unwrap_or_default();
-            // Skip the braces of escapes such as `\p{L}` and `\x{41}`.
-            let named = rest.strip_prefix('{').and_then(|named| named.split_once('}'));
-            rest = named.map_or(rest, |(_, after)| after);
-            continue;
-        }
-        rest = rest.strip_prefix('^').unwrap_or(rest);
-        let mut before = None;
-        let mut first = true;
-        loop {
-            if let Some(class) = rest.strip_prefix("[:") {
-                let (name, after) = class.split_once(":]").ok_or_else(unclosed)?;
-                let name = name.trim_start_matches('^');
-                if !POSIX_CLASSES.iter().any(|(known, _)| *known == name) {
-                    return Err(SqlError::regexp_illegal_argument());
-                }
-                (rest, before, first) = (after, None, false);
-                continue;
-            }
-            let mut chars = rest.chars();
-            let next = chars.next().ok_or_else(unclosed)?;
-            rest = chars.as_str();
-            if next == ']' && !first {
-                break;
-            }
-            first = false;
-            if next == '\\' {
-                chars.next().ok_or_else(unclosed)?;
-                (rest, before) = (chars.as_str(), None);
-                continue;
-            }
-            if next == '-'
-                && let Some(from) = before
-                && let Some(to) = rest.chars().next().filter(|to| !matches!(to, ']' | '[' | '\\'))
-                && to < from
-            {
-                return Err(SqlError::regexp_invalid_range());
-            }
-            before = Some(next);
-        }
-    }
-    Ok(())
-}
-
 /// Returns the byte offset for an optional 1-based character position argument.
 fn search_start_offset(args: &Args<'_>, text: &str, at: usize) -> FunctionResult<usize> {
     if args.len() <= at {
@@ -265,15 +155,22 @@ fn find_occurrence(
     let regex = compiled_pattern(args, match_type_arg)?;
     let begin = search_start_offset(args, text, from)?;
     let number = if args.len() > from + 1 { args.int(from + 1)?.max(1) } else { 1 };
-    let number = usize::try_from(number).unwrap_or(usize::MAX);
-    let found = regex
-        .find_iter(&text[begin..])
-        .take_while(|_| !args.kill_signal().is_set())
-        .nth(number - 1)
-        .transpose();
-    args.kill_signal().check()?;
-    let found = found.map_err(|_| SqlError::regexp_time_out())?;
-    Ok(found.map(|found| (begin + found.start(), begin + found.end())))
+    // Only REGEXP_INSTR hides the text before the start from anchors and lookbehind.
+    let hidden = if args.name() == "regexp_instr" { begin } else { 0 };
+    let (text, mut from, mut range) = (&text[hidden..], begin - hidden, None);
+    for _ in 0..number {
+        args.kill_signal().check()?;
+        let found = if from > text.len() { Ok(None) } else { regex.find_from_pos(text, from) };
+        let Some(found) = found.map_err(|_| SqlError::regexp_time_out())? else { return Ok(None) };
+        (from, range) =
+            (next_search_offset(text, found.range()), Some((hidden + found.start(), hidden + found.end())));
+    }
+    Ok(range)
+}
+
+/// Unlike the library's iterator, MySQL also finds an empty match directly after another match.
+fn next_search_offset(text: &str, found: std::ops::Range<usize>) -> usize {
+    found.end + if found.is_empty() { text[found.end..].chars().next().map_or(1, char::len_utf8) } else { 0 }
 }
 
 /// Implements REGEXP_INSTR as `regexp_instr(flags, text, pattern, position, occurrence, return option, match
@@ -299,7 +196,7 @@ fn regexp_replace(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let mut from = search_start_offset(args, &text, 4)?;
     let number = if args.len() > 5 { args.int(5)?.max(0) } else { 0 };
     let (mut out, mut copied, mut count) = (String::new(), 0, 0);
-    while from <= text.len() && (number == 0 || count < number) {
+    while !text.is_empty() && from <= text.len() && (number == 0 || count < number) {
         args.kill_signal().check()?;
         let found = regex.captures_from_pos(&*text, from).map_err(|_| SqlError::regexp_time_out())?;
         let Some((full_match, groups)) = found.and_then(|groups| Some((groups.get(0)?, groups))) else {
@@ -312,8 +209,7 @@ fn regexp_replace(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
             expand_replacement(&new, &groups, &mut append)?;
             copied = full_match.end();
         }
-        let next = text[full_match.end()..].chars().next().map_or(1, char::len_utf8);
-        from = full_match.end() + if full_match.end() == full_match.start() { next } else { 0 };
+        from = next_search_offset(&text, full_match.range());
     }
     if count == 0 {
         return Ok(text.into_owned().into());

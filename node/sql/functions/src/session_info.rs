@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::context::SessionContext;
+use node_sql_catalog::session::user_variable_type::UserVariableType;
+use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 
@@ -96,8 +98,12 @@ pub(super) const VOLATILE_HELPERS: &[(&str, ScalarFn)] = &[
     }),
     ("last_of", |args, _| Ok(args.get(args.len() - 1).to_value())),
     ("set_user_variable", |args, ctx| {
-        let (name, value, decimal) = (args.text(0)?, args.get(1).to_value(), args.int(2)? != 0);
-        ctx.session.lock().set_user_variable(&name, value.clone(), decimal)?;
+        let (name, value) = (args.text(0)?, args.get(1).to_value());
+        let ty = UserVariableType {
+            is_decimal: args.int(2)? != 0,
+            collation: Collation::by_id(args.int(3)? as u16),
+        };
+        ctx.session.lock().set_user_variable(&name, value.clone(), ty)?;
         Ok(value)
     }),
     ("system_variable", system_variable),

@@ -200,7 +200,7 @@ pub(super) trait Aggregate {
     fn step(&mut self, args: &Args<'_>) -> FunctionResult<()>;
     /// Removes a row that has left the window frame.
     fn inverse(&mut self, _args: &Args<'_>) -> FunctionResult<()> {
-        Err(SqlError::internal("this aggregate cannot be used as a window function").into())
+        Err(SqlError::unsupported("this aggregate over a moving window frame").into())
     }
     /// Returns the current result. A window function calls this repeatedly.
     fn finish(&mut self, ctx: &SessionContext) -> FunctionResult;

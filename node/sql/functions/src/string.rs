@@ -72,11 +72,11 @@ pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
         Ok(value_from_chars(args, arg_as_chars(args, 0)?.trim_start_matches(' ').to_owned()))
     }),
     function("make_set(whole, text, …) like, as any", |args, _| {
-        let bits = args.int(0)?;
+        let bits = bit_pattern(args)?;
         let chosen = (1..args.len().min(65)).filter(|n| bits >> (n - 1) & 1 == 1);
-        let parts: Vec<_> = chosen.filter_map(|n| args.get(n).text()).collect();
+        let parts: Vec<_> = chosen.filter_map(|n| args.bytes(n).ok()).collect();
         args.check_memory_limit(parts.iter().map(|part| part.len() + 1).sum())?;
-        Ok(parts.join(",").into())
+        Ok(text_or_bytes(parts.join(&b',')))
     })
     .length(|it| Some(max_joined_length(it, 1))),
     function("mid substr substring(text, whole[, whole]) like", substring).length(max_substring_length),
@@ -163,9 +163,6 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("find_in_set", find_in_set),
     // `fitted(charset, text)`: replaces characters that the character set cannot represent.
     ("fitted", |args, _| Ok(replace_unrepresentable(&args.text(0)?, &args.text(1)?).into_owned().into())),
-    // Concatenates one row's values for GROUP_CONCAT, which is limited by `group_concat_max_len` instead of
-    // the packet size.
-    ("group_concat_row", |args, _| concat(args, |bytes| args.check_memory_limit(bytes))),
     // `in_length(text, length, column)`: truncates a string, or fails in strict mode, as a table column
     // would.
     ("in_length", |args, ctx| {
@@ -180,7 +177,7 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     }),
     ("my_bytes", |args, _| Ok(Value::Bytes(args.bytes(0)?.into_owned()))),
     ("my_char", char_from_codes),
-    ("my_concat", |args, _| concat(args, |bytes| args.check_packet_limit("concat", bytes))),
+    ("my_concat", concat),
     ("like_prefix", |args, _| {
         let collation =
             u16::try_from(args.int(1)?).ok().and_then(Collation::by_id).ok_or(NullOrError::Null)?;
@@ -205,10 +202,9 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     }),
 ];
 
-/// Concatenates all arguments. `fits` checks the result length before it is built.
-fn concat(args: &Args<'_>, fits: impl Fn(usize) -> FunctionResult<()>) -> FunctionResult {
+fn concat(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let parts = (0..args.len()).map(|at| args.bytes(at)).collect::<FunctionResult<Vec<_>>>()?;
-    fits(joined_byte_length(&parts, 0))?;
+    args.check_packet_limit("concat", joined_byte_length(&parts, 0))?;
     Ok(text_or_bytes(parts.concat()))
 }
 
@@ -408,21 +404,39 @@ fn pad_string(args: &Args<'_>, join: fn(String, &str) -> String) -> FunctionResu
     Ok(value_from_chars(args, text))
 }
 
+/// Trailing spaces count, even in a PAD SPACE collation.
+fn equals_without_padding(rule: CollationRule, a: &[u8], b: &[u8]) -> bool {
+    let spaces = |text: &[u8]| text.iter().rev().take_while(|byte| **byte == b' ').count();
+    compare(rule, a, b).is_eq() && spaces(a) == spaces(b)
+}
+
 /// Implements LOCATE as `my_locate(needle, text, from, collation)`. As in MySQL, a match must have the same
 /// byte length as the needle, so `é` finds `É` but `e` does not.
 fn locate(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
-    let (needle, text, from) = (args.text(0)?, args.text(1)?, args.int(2)?);
+    let read = |at| {
+        if let Cell::Bytes(_) = args.get(1) {
+            arg_bytes_as_chars(args, at).map(Into::into)
+        } else {
+            args.text(at)
+        }
+    };
+    let (needle, text, from) = (read(0)?, read(1)?, args.int(2)?);
     let comparison = comparison_for_collation(&args.text(3)?);
     let Ok(skipped) = usize::try_from(from.saturating_sub(1)) else { return Ok(Value::Int(0)) };
     let starts = text.char_indices().map(|(at, _)| at).chain([text.len()]);
     let matches_at = |at: usize| {
         let piece = text.get(at..at + needle.len());
-        piece.is_some_and(|piece| compare(comparison, piece.as_bytes(), needle.as_bytes()).is_eq())
+        piece.is_some_and(|piece| equals_without_padding(comparison, piece.as_bytes(), needle.as_bytes()))
     };
     let found =
         (1..).zip(starts).skip(skipped).find(|(_, at)| args.kill_signal().is_set() || matches_at(*at));
     args.kill_signal().check()?;
     Ok(Value::Int(found.map_or(0, |(number, _)| number)))
+}
+
+/// Returns the rule by which LIKE compares characters, or `None` if they must be identical.
+pub(super) fn like_rule(collation: &str) -> Option<CollationRule> {
+    comparison_by_sqlite_name(collation).filter(|_| collation.starts_with("ci"))
 }
 
 /// Implements LIKE as `my_like(text, pattern, escape, collation)`. The collation `bytes` treats each byte as
@@ -440,7 +454,7 @@ fn like(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
             killed,
         )
     } else {
-        let by = comparison_by_sqlite_name(&collation).filter(|_| collation.starts_with("ci"));
+        let by = like_rule(&collation);
         like_matches_cancellable(&args.text(0)?, &args.text(1)?, escape, by, killed)
     };
     args.kill_signal().check()?;
@@ -518,21 +532,24 @@ fn find_in_set(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     if set.is_empty() {
         return Ok(Value::Int(0));
     }
-    // Trailing spaces count, even in a PAD SPACE collation.
-    let spaces = |text: &[u8]| text.iter().rev().take_while(|byte| **byte == b' ').count();
-    let matches = |piece| compare(comparison, piece, &needle).is_eq() && spaces(piece) == spaces(&needle);
+    let matches = |piece| equals_without_padding(comparison, piece, &needle);
     let mut parts = set.split(|b| *b == b',');
     let found = parts.position(|piece| args.kill_signal().is_set() || matches(piece));
     args.kill_signal().check()?;
     Ok(Value::Int(found.map_or(0, |n| n as i64 + 1)))
 }
 
+/// Reads the first argument as 64 bits, which may be those of an unsigned number.
+fn bit_pattern(args: &Args<'_>) -> FunctionResult<i64> {
+    args.text(0)?.parse::<u64>().map_or_else(|_| args.int(0), |bits| Ok(bits as i64))
+}
+
 /// Implements `EXPORT_SET(bits, on, off[, separator[, number of bits]])`, which writes `on` or `off` for each
 /// bit.
 fn export_set(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
-    let (bits, on, off) = (args.int(0)?, arg_as_chars(args, 1)?, arg_as_chars(args, 2)?);
+    let (bits, on, off) = (bit_pattern(args)?, arg_as_chars(args, 1)?, arg_as_chars(args, 2)?);
     let separator = if args.len() > 3 { arg_as_chars(args, 3)? } else { ",".to_owned() };
-    let count = args.get(4).int().filter(|n| (0..=64).contains(n)).unwrap_or(64);
+    let count = if args.len() > 4 { (args.int(4)? as u64).min(64) } else { 64 };
     let ones = (0..count).filter(|n| bits >> n & 1 == 1).count();
     let (zeros, between) = (count as usize - ones, args.bytes(3).map_or(1, |separator| separator.len()));
     let values = ones * args.bytes(1)?.len() + zeros * args.bytes(2)?.len();
@@ -554,7 +571,8 @@ fn soundex(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
         _ => '0',
     };
     let binary = has_binary_arg(args);
-    let is_letter = |c: &char| if binary { c.is_ascii_alphabetic() } else { c.is_alphabetic() };
+    let is_letter =
+        |c: &char| if binary { c.is_ascii_alphabetic() } else { c.is_ascii_alphabetic() || *c >= 'À' };
     let mut chars = text.chars().filter(is_letter).map(|c| c.to_ascii_uppercase());
     let Some(first) = chars.next() else { return Ok("".into()) };
     let (mut all, mut last) = (String::from(first), code(first));
@@ -571,12 +589,14 @@ fn soundex(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 fn insert(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let (text, at, count, new) = (arg_as_chars(args, 0)?, args.int(1)?, args.int(2)?, arg_as_chars(args, 3)?);
     let chars: Vec<char> = text.chars().collect();
-    // The position may be past the last character as long as it is within the byte length.
+    // The position may be just past the last character, if that is within the byte length.
     let bytes = if has_binary_arg(args) { chars.len() } else { text.len() };
     let Some(start) = usize::try_from(at.saturating_sub(1)).ok().filter(|start| *start < bytes) else {
         return Ok(value_from_chars(args, text));
     };
-    let start = start.min(chars.len());
+    if start > chars.len() {
+        return Ok(value_from_chars(args, text));
+    }
     let end = usize::try_from(count).map_or(chars.len(), |n| start.saturating_add(n).min(chars.len()));
     let removed =
         if has_binary_arg(args) { end - start } else { chars[start..end].iter().map(|c| c.len_utf8()).sum() };

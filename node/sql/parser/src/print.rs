@@ -287,6 +287,10 @@ pub trait ExprPrinter {
     fn print_json_value(&mut self, call: &FunctionCall) -> Option<String> {
         let (call, ty) = match call.args.as_slice() {
             [Expr { kind: ExprKind::Cast(inner, ty), .. }] => match &inner.kind {
+                // Naming the character set would change the collation.
+                ExprKind::Function(call) if matches!(ty, ColumnType::Char { .. }) => {
+                    (&**call, cast_type_name(ty)?.split(' ').next()?.to_owned())
+                }
                 ExprKind::Function(call) => (&**call, cast_type_name(ty)?),
                 _ => return None,
             },

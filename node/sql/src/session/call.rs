@@ -155,8 +155,11 @@ impl Session {
         let mut session = self.context.session.lock();
         for (position, (target, value)) in values.into_iter().enumerate() {
             if let AssignmentTarget::User(name) = target {
-                let decimal = matches!(types.get(position), Some(ColumnType::Decimal { .. }));
-                session.set_user_variable(&name, value, decimal)?;
+                session.set_user_variable(
+                    &name,
+                    value,
+                    types.get(position).map(|ty| (*ty).into()).unwrap_or_default(),
+                )?;
             }
         }
         Ok(())

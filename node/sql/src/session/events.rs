@@ -70,6 +70,7 @@ impl Session {
             database,
             &[],
             ProgramKind::Procedure,
+            Some(&event.creation_context),
         )?;
         self.run_program(&program, &mut DiscardSink)
     }

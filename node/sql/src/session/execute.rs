@@ -432,7 +432,11 @@ impl Session {
         self.end_statement()?;
         let rows = explain::rows(explained, &plan, actual);
         if let Some(variable) = &explained.into {
-            self.context.session.lock().set_user_variable(variable, rows[0][0].clone(), false)?;
+            self.context.session.lock().set_user_variable(
+                variable,
+                rows[0][0].clone(),
+                Default::default(),
+            )?;
         } else {
             sink.columns(&explain::columns(explained.format))?;
             rows.iter().try_for_each(|row| sink.row(row))?;
@@ -641,10 +645,11 @@ impl Session {
         if plan.translated.parameter_count != parameters.len() {
             return Err(SqlError::wrong_arguments("EXECUTE"));
         }
-        let declared_type = |name| match self.context.session.lock().decimal_variables.contains(name) {
-            true => ParameterType::Decimal,
-            false => ParameterType::Text,
-        };
+        let declared_type =
+            |name: &String| match self.context.session.lock().user_variable_type(name).is_decimal {
+                true => ParameterType::Decimal,
+                false => ParameterType::Text,
+            };
         let declared_types: Vec<_> = using.iter().map(declared_type).collect();
         let bound =
             BindValues { names: using, parameters, declared_types: &declared_types, ..BindValues::default() };

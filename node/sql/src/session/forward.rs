@@ -10,6 +10,7 @@ use node_sql_catalog::plan::{Ddl, Query, SetItem, Statement, Transaction, Variab
 use node_sql_catalog::session::forwarding::{
     ForwardRequestError, ForwardedSession, WriteForwarder, WriteForwardingEndpoint,
 };
+use node_sql_catalog::session::user_variable_type::UserVariableType;
 use node_sql_catalog::session::xa::XaStatement;
 use node_sql_catalog::storage::row_store::{ReadFreshness, StoreError, TxnOptions};
 use node_sql_types::error::{SqlError, SqlResult};
@@ -323,9 +324,10 @@ impl Session {
         (session.last_insert_id, session.row_count) = (session_state.last_insert_id, session_state.row_count);
         session.found_rows = session_state.found_rows;
         session.user_variables.clear();
-        session.decimal_variables.clear();
-        for ((name, decimal), value) in session_state.user_variables.into_iter().zip(values) {
-            session.set_user_variable(&name, value, decimal)?;
+        session.user_variable_types.clear();
+        for ((name, is_decimal), value) in session_state.user_variables.into_iter().zip(values) {
+            let collation = session_state.collations.get(&name).copied();
+            session.set_user_variable(&name, value, UserVariableType { is_decimal, collation })?;
         }
         Ok(())
     }
@@ -361,12 +363,23 @@ impl Session {
 
 /// Returns the session state to forward, and the values of its user variables.
 fn session_state(session: &SessionState) -> (ForwardedSessionState, Vec<&Value>) {
-    let decimal = |name: &String| session.decimal_variables.contains(name);
+    let decimal = |name: &String| session.user_variable_type(name).is_decimal;
     let of_user = session.user_variables.iter().map(|(name, value)| ((name.clone(), decimal(name)), value));
     let (user_variables, values) = of_user.unzip();
+    let collations = session
+        .user_variable_types
+        .iter()
+        .filter_map(|(name, ty)| Some((name.clone(), ty.collation?)))
+        .collect();
     let (last_insert_id, row_count) = (session.last_insert_id, session.row_count);
     (
-        ForwardedSessionState { last_insert_id, row_count, found_rows: session.found_rows, user_variables },
+        ForwardedSessionState {
+            last_insert_id,
+            row_count,
+            found_rows: session.found_rows,
+            user_variables,
+            collations,
+        },
         values,
     )
 }

@@ -69,9 +69,9 @@ impl Session {
                 )?;
             }
             SetItem::User { name, value } => {
-                let decimal = value.is_decimal();
+                let ty = value.user_variable_type();
                 let value = assigned.unwrap_or(Value::Null);
-                self.context.session.lock().set_user_variable(name, value, decimal)?;
+                self.context.session.lock().set_user_variable(name, value, ty)?;
             }
             // The interpreter assigns a stored program's local variables.
             SetItem::Local { .. } => {}

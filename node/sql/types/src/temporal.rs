@@ -49,6 +49,9 @@ pub fn civil_from_days(days: i64) -> (i64, u32, u32) {
     (year_of_era + era * 400 + i64::from(month <= 2), month, day)
 }
 
+/// 9999-12-31 23:59:59.999999 in Unix microseconds.
+const MAX_DATETIME_MICROS: i64 = 253_402_300_799_999_999;
+
 impl DateTime {
     pub fn add_seconds(self, seconds: i32) -> Self {
         match seconds {
@@ -56,13 +59,14 @@ impl DateTime {
             seconds => Self::from_micros(self.to_micros() + i64::from(seconds) * 1_000_000),
         }
     }
-    /// Converts Unix microseconds to a UTC datetime.
+    /// Converts Unix microseconds to a UTC datetime. A time after the year 9999 becomes the largest datetime.
     pub fn from_micros(micros: i64) -> Self {
+        let micros = micros.min(MAX_DATETIME_MICROS);
         let seconds = micros.div_euclid(1_000_000);
         let (year, month, day) = civil_from_days(seconds.div_euclid(86_400));
         let of_day = seconds.rem_euclid(86_400) as u32;
         Self {
-            year: year.clamp(0, 9999) as u32,
+            year: year.max(0) as u32,
             month,
             day,
             hour: of_day / 3600,
@@ -113,7 +117,12 @@ impl DateTime {
             let Self { year, month, day, .. } = self;
             return if time.day == 1 { Self { year, month, day, ..time } } else { self };
         }
-        Self::from_micros((self.to_micros() + unit / 2).div_euclid(unit) * unit)
+        Self::from_micros((self.to_micros() + unit / 2).min(MAX_DATETIME_MICROS).div_euclid(unit) * unit)
+    }
+    /// Returns whether rounding would pass the year 9999, in which case [`Self::round`] truncates.
+    pub fn overflows_when_rounded(self, fsp: u8) -> bool {
+        self.year == 9999
+            && self.to_micros() + 10_i64.pow(6 - u32::from(fsp.min(6))) / 2 > MAX_DATETIME_MICROS
     }
 }
 

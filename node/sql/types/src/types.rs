@@ -85,13 +85,25 @@ impl<T: Into<Value>> From<Option<T>> for Value {
     }
 }
 
+/// Returns the shortest digits that round-trip, without an exponent.
+pub fn shortest_decimal(v: f64) -> String {
+    let text = v.to_string();
+    match text.split_once('.') {
+        // If the exact value ends in 25, the default format rounds up. A fixed precision rounds to even, like MySQL.
+        Some((_, fraction)) if text.len() > 16 && text.ends_with('3') => {
+            Some(format!("{v:.*}", fraction.len())).filter(|even| even.parse() == Ok(v)).unwrap_or(text)
+        }
+        _ => text,
+    }
+}
+
 /// Formats a double as MySQL does, with the shortest digits that round-trip. From 1e15 upward it uses an
 /// exponent, unless there is a fraction.
 pub fn format_double(v: f64) -> String {
     match v.abs() {
         0.0 => if v.is_sign_negative() { "-0" } else { "0" }.to_owned(),
-        1e-15..1e15 => format!("{v}"),
-        1e15.. if v.fract() != 0.0 => format!("{v}"),
+        1e-15..1e15 => shortest_decimal(v),
+        1e15.. if v.fract() != 0.0 => shortest_decimal(v),
         _ => format!("{v:e}"),
     }
 }

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use node_locks::Mutex;
+use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
 use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::time_zone::SqlTimeZone;
-use node_sql_types::types::Value;
+use node_sql_types::types::{ColumnType, Value};
 
 use crate::accounts::AccountName;
 use crate::catalog::{ColumnDef, Routine};
@@ -24,11 +25,19 @@ pub struct LocalVariable {
     pub column: Arc<ColumnDef>,
 }
 
+/// What receives the value of an expression.
+#[derive(Clone, Copy)]
+pub enum FragmentTarget {
+    Variable(usize),
+    Result,
+}
+
 /// A SQL statement or expression inside a stored program.
 pub struct SqlFragment {
     pub text: String,
     /// The variables in scope, innermost last.
     pub locals: Arc<Vec<LocalVariable>>,
+    pub target: Option<FragmentTarget>,
     /// The cached plan, with the catalog version for which it was built. Set only if the plan does not depend
     /// on the session.
     plan: Mutex<Option<(u64, Arc<StatementPlan>)>>,
@@ -36,7 +45,10 @@ pub struct SqlFragment {
 
 impl SqlFragment {
     pub fn new(text: String, locals: Arc<Vec<LocalVariable>>) -> Self {
-        Self { text, locals, plan: Mutex::default() }
+        Self { text, locals, target: None, plan: Mutex::default() }
+    }
+    pub fn assigned_to(self, target: FragmentTarget) -> Self {
+        Self { target: Some(target), ..self }
     }
     /// Returns the fragment's cached plan if it was built for this catalog version, and otherwise plans the
     /// fragment again.
@@ -152,6 +164,8 @@ pub struct StoredProgram {
     /// The default database when the program was created.
     pub database: Option<String>,
     pub sql_mode: SqlMode,
+    /// The collation of literals; `None` means the session's.
+    pub collation: Option<Collation>,
     /// The account whose privileges apply; `None` means the invoker's.
     pub definer: Option<AccountName>,
     /// The definer's default roles.
@@ -163,6 +177,8 @@ pub struct StoredProgram {
     pub trigger_table: Option<TableName>,
     /// Whether the body contains a RETURN statement.
     pub has_return: bool,
+    /// A function's return type.
+    pub returns: Option<ColumnType>,
 }
 
 impl StoredProgram {

@@ -11,6 +11,7 @@ use node_sql_types::types::Value;
 
 use crate::context::SessionState;
 use crate::plan::{SetItem, SetValue};
+use crate::session::user_variable_type::UserVariableType;
 
 /// Limit on retries of a statement after a table definition has changed.
 pub const MAX_ATTEMPTS: u32 = 5;
@@ -18,8 +19,8 @@ pub const MAX_ATTEMPTS: u32 = 5;
 /// An undo log of user variables for the running statements, used when a statement is retried.
 #[derive(Clone, Debug, Default)]
 pub struct UserVariableUndo {
-    /// Previous values, at most one per variable and statement, each with whether it was a decimal.
-    entries: Vec<(String, Option<(Value, bool)>)>,
+    /// Previous values, at most one per variable and statement, each with its type.
+    entries: Vec<(String, Option<(Value, UserVariableType)>)>,
     /// Index in `entries` at which each nested statement starts, outermost first.
     statement_starts: Vec<usize>,
 }
@@ -29,7 +30,7 @@ impl UserVariableUndo {
         self.statement_starts.last().copied().unwrap_or(0)
     }
     /// Records a variable's previous value, unless the current statement has already done so.
-    fn record(&mut self, name: &str, value: Option<(Value, bool)>) {
+    fn record(&mut self, name: &str, value: Option<(Value, UserVariableType)>) {
         let statement_entries = &self.entries[self.current_statement_start()..];
         if !self.statement_starts.is_empty() && !statement_entries.iter().any(|(known, _)| known == name) {
             self.entries.push((name.to_owned(), value));
@@ -76,9 +77,9 @@ impl SessionState {
             .split_off(self.statement.variable_undo.current_statement_start());
         for (name, value) in statement_entries {
             match value {
-                Some((value, decimal)) => self.put_user_variable(&name, value, decimal),
+                Some((value, ty)) => self.put_user_variable(&name, value, ty),
                 None => {
-                    self.decimal_variables.remove(&name);
+                    self.user_variable_types.remove(&name);
                     self.user_variables.remove(&name);
                     None
                 }
@@ -86,21 +87,26 @@ impl SessionState {
         }
         self.clear_warnings();
     }
+    pub fn user_variable_type(&self, name: &str) -> UserVariableType {
+        self.user_variable_types.get(name).copied().unwrap_or_default()
+    }
     /// Executes `SET @name = value`.
-    pub fn set_user_variable(&mut self, name: &str, value: Value, decimal: bool) -> SqlResult<()> {
+    pub fn set_user_variable(&mut self, name: &str, value: Value, ty: UserVariableType) -> SqlResult<()> {
         self.reserve_variable_memory(name, &value)?;
-        let before = self.put_user_variable(name, value, decimal);
+        let before = self.put_user_variable(name, value, ty);
         self.statement.variable_undo.record(name, before);
         self.unreported.other = true;
         Ok(())
     }
-    fn put_user_variable(&mut self, name: &str, value: Value, decimal: bool) -> Option<(Value, bool)> {
-        let was_decimal = match decimal {
-            true => !self.decimal_variables.insert(name.to_owned()),
-            false => self.decimal_variables.remove(name),
-        };
+    fn put_user_variable(
+        &mut self,
+        name: &str,
+        value: Value,
+        ty: UserVariableType,
+    ) -> Option<(Value, UserVariableType)> {
+        let old_type = self.user_variable_types.insert(name.to_owned(), ty).unwrap_or_default();
         match self.user_variables.entry(name.to_owned()) {
-            Entry::Occupied(mut known) => Some((known.insert(value), was_decimal)),
+            Entry::Occupied(mut known) => Some((known.insert(value), old_type)),
             Entry::Vacant(new) => {
                 new.insert(value);
                 None

@@ -23,7 +23,7 @@ impl Binder<'_> {
         }
         let sql_mode = self.ctx.session.variables.sql_mode();
         if let Some(body) = &event.body {
-            parse_program(body, sql_mode, None, &[], ProgramKind::Procedure)?;
+            parse_program(body, sql_mode, None, &[], ProgramKind::Procedure, None)?;
         }
         let timing = match schedule {
             None => None,

@@ -24,13 +24,15 @@ pub fn compile_routine(routine: Routine, version: EngineVersion) -> SqlResult<Co
         Some(&routine.database),
         &parameters,
         kind,
+        Some(&routine.creation_context),
     )?;
     if kind == ProgramKind::Function && !program.has_return {
         return Err(SqlError::sp_noreturn(format!("{}.{}", routine.database, routine.name)));
     }
     let invoker = node_sql_parser::parse_characteristics(&routine.characteristics)?.invoker == Some(true);
     let definer = (!invoker).then(|| AccountName::from_definer(&routine.definer));
-    Ok(CompiledRoutine { routine, program: StoredProgram { definer, ..program } })
+    let returns = routine.returns.clone();
+    Ok(CompiledRoutine { routine, program: StoredProgram { definer, returns, ..program } })
 }
 
 /// Parses the body of a trigger. The program's first variables are the columns of OLD, followed by those of
@@ -49,7 +51,14 @@ pub fn compile_trigger(
     let variables = columns.map(|(row, it)| ColumnDef::new(format!("{row}.{}", it.name), it.ty.clone()));
     let variables: Vec<_> = variables.map(Arc::new).collect();
     let (mode, kind) = (SqlMode::from_stored(&trigger.sql_mode).with_version(version), ProgramKind::Trigger);
-    let program = parse_program(&trigger.body, mode, Some(&table.database), &variables, kind)?;
+    let program = parse_program(
+        &trigger.body,
+        mode,
+        Some(&table.database),
+        &variables,
+        kind,
+        Some(&trigger.creation_context),
+    )?;
     let (definer, trigger_table) =
         (Some(AccountName::from_definer(&trigger.definer)), Some(TableName::from_table(table)));
     Ok(StoredProgram { definer, trigger_table, ..program })

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use node_sql_catalog::catalog::{ColumnDef, TableDef};
 use node_sql_catalog::column_conversion::u64_from_be_bytes;
-use node_sql_parser::ast::{Expr, ExprKind, Query, QueryBody, SelectListItem};
+use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Query, QueryBody, Select, SelectListItem};
 use node_sql_types::charset::first_unrepresentable;
 use node_sql_types::error::SqlResult;
 use node_sql_types::json;
@@ -12,6 +12,7 @@ use node_sql_types::types::{ColumnType, Value};
 
 use super::super::binder::Binder;
 use super::super::sql::{Sql, quote_text, sql};
+use crate::expression::aggregates::has_aggregate;
 use crate::expression::coerce::integer_literal;
 use crate::expression::parameters::parameter_type;
 use crate::expression::type_rules::{
@@ -52,10 +53,14 @@ impl Binder<'_> {
             let checked = sql!("utf8mb3_text({},{})", assigned.sql(), quote_text(&column.name));
             return Ok(assigned.with_sql(checked));
         }
-        let is_column = assigned.is_column() || matches!(value.kind, ExprKind::Column { .. });
-        Ok(self
-            .coerce_temporal_for_assignment(assigned, returns_operand_unchanged(value), is_column, ty)
-            .coerce_for_assignment(ty))
+        Ok(self.coerce_assigned(assigned, value, ty))
+    }
+
+    /// Coerces a value for a column, or for a stored program's variable or parameter.
+    pub(crate) fn coerce_assigned(&self, value: TypedExpr, written: &Expr, ty: &ColumnType) -> TypedExpr {
+        let is_column = value.is_column() || matches!(written.kind, ExprKind::Column { .. });
+        self.coerce_temporal_for_assignment(value, returns_operand_unchanged(written), is_column, ty)
+            .coerce_for_assignment(ty)
     }
 
     /// Returns whether a value for a string column may have four-byte characters although the client has declared
@@ -90,13 +95,13 @@ impl Binder<'_> {
         }
         if is_column && to == TypeClass::Int && from != TypeClass::Time {
             let datetime = ColumnType::DateTime(fsp(&value.ty));
-            return TypedExpr::new(value.coerce_to(&datetime), datetime).as_number();
+            return TypedExpr::new(value.coerce_to(&datetime), datetime);
         }
         value
     }
 
     /// Coerces the result columns of a query to the types of the target columns.
-    pub(super) fn coerce_rows_for_assignment(
+    pub(crate) fn coerce_rows_for_assignment(
         &mut self,
         query: &Query,
         selected: &BoundQuery,
@@ -172,6 +177,9 @@ impl TypedExpr {
             (from, _) if from.is_temporal() && *ty == ColumnType::Year => {
                 Self::new(sql!("my_year({})", value.as_datetime()), ColumnType::Year)
             }
+            (from, TypeClass::Int) if from.is_temporal() => {
+                value.rounded_to_seconds().unwrap_or(value).as_number()
+            }
             (from, to) if (from.is_temporal() || is_enum_or_set(&value.ty)) && to.is_number() => {
                 value.as_number()
             }
@@ -207,7 +215,8 @@ impl TypedExpr {
         match type_class(ty) {
             _ if *ty == ColumnType::Json => self.cast(ty).sql(),
             class if self.ty == *ty && (class.is_temporal() || self.is_table_column()) => self.sql(),
-            TypeClass::Date | TypeClass::Time => self.cast(ty).sql(),
+            TypeClass::Time => self.cast(ty).sql(),
+            TypeClass::Date => self.cast(&ColumnType::DateTime(0)).cast(ty).sql(),
             TypeClass::DateTime => self.cast(&ColumnType::DateTime(fsp(ty))).sql(),
             _ => sql!(
                 "as_stored({},{})",
@@ -216,6 +225,19 @@ impl TypedExpr {
             ),
         }
     }
+}
+
+/// Returns whether INSERT … SELECT stores all digits of a quotient. MySQL's temporary table for DISTINCT or GROUP BY
+/// rounds them, except that arithmetic on aggregates is computed afterwards.
+pub(super) fn keeps_quotient_digits(select: &Select) -> bool {
+    let is_rounded = |expr: &Expr| {
+        let is_computed_later = matches!(expr.kind, ExprKind::Binary(..)) && has_aggregate(expr);
+        !is_computed_later
+            && (expr.contains_call(|call| call.name == "avg")
+                || expr.contains(|part| matches!(part.kind, ExprKind::Binary(BinaryOp::Divide, ..))))
+    };
+    !select.distinct
+        && (select.group_by.is_empty() || !select.items.iter().filter_map(|item| item.expr()).any(is_rounded))
 }
 
 /// Returns MySQL's name for the conversion of a JSON scalar to a column, or `None` if the column gets the JSON text.

@@ -8,6 +8,7 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, IntKind, LobKind, Value};
 
 use super::functions::argument_count_error;
+use super::functions::json::with_text_keys;
 use super::type_rules::{
     TypeClass, decimal, fixed_scale, max_char_length, operand_precision_and_scale, returned_argument_type,
     type_class,
@@ -49,6 +50,10 @@ fn window_value_type(ty: &ColumnType) -> ColumnType {
         ColumnType::Bit(_) => ColumnType::BIGINT_UNSIGNED,
         ty => window_result_type(returned_argument_type(ty)),
     }
+}
+
+fn float_aggregate_prefix(over: &Sql) -> &'static str {
+    if over.is_empty() { "my" } else { "window" }
 }
 
 /// Wraps an aggregate in a scalar subquery with the given FROM clause.
@@ -279,20 +284,29 @@ impl Binder<'_> {
                 if args.len() != 1 + usize::from(call.name == "json_objectagg") {
                     return Err(argument_count_error(&call.name));
                 }
-                let sql_function =
-                    if call.name == "json_arrayagg" { "json_group_array" } else { "json_group_object" };
-                let list = self.json_argument_list(args, &call.args);
+                let (sql_function, args) = match args {
+                    [_] => ("json_group_array", args.to_vec()),
+                    _ => ("json_group_object", with_text_keys(args.to_vec())),
+                };
+                let list = self.json_argument_list(&args, &call.args);
                 TypedExpr::new(sql!("{}({}){}", sql_function, list, over), ColumnType::Json)
             }
             name => {
                 let sql_function = match name {
-                    "std" | "stddev" | "stddev_pop" => "my_stddev_pop",
-                    "stddev_samp" => "my_stddev_samp",
-                    "var_samp" => "my_var_samp",
-                    _ => "my_var_pop",
+                    "std" | "stddev" | "stddev_pop" => "stddev_pop",
+                    "stddev_samp" => "stddev_samp",
+                    "var_samp" => "var_samp",
+                    _ => "var_pop",
                 };
                 TypedExpr::new(
-                    sql!("{}({}{}){}", sql_function, distinct, first.as_real(), over),
+                    sql!(
+                        "{}_{}({}{}){}",
+                        float_aggregate_prefix(over),
+                        sql_function,
+                        distinct,
+                        first.as_real(),
+                        over
+                    ),
                     ColumnType::DOUBLE,
                 )
             }
@@ -347,7 +361,8 @@ impl Binder<'_> {
         let operand = sql!("{}{}{}", distinct, number.sql(), suffix);
         let more = self.div_precision_increment();
         if !exact {
-            let sql = sql!("my_{}_real({}){}", call.name.as_str(), operand, over);
+            let sql =
+                sql!("{}_{}_real({}){}", float_aggregate_prefix(over), call.name.as_str(), operand, over);
             let more = if call.name == "avg" { u32::from(more) } else { 0 };
             let Some(digits) = fixed_scale(&number.ty).map(|digits| digits + more) else {
                 return TypedExpr::new(sql, ColumnType::DOUBLE);
@@ -391,24 +406,19 @@ impl Binder<'_> {
             _ => arg.bit_as_bytes(),
         };
         let args: Vec<TypedExpr> = args.iter().map(in_bytes).collect();
-        let (value, collation) = match args.as_slice() {
-            // MySQL first writes a non-constant IF or CASE result to a temporary table, so it gets the scale
-            // of its type instead of that of the selected branch.
-            [only] if !only.constant && only.branch_scale_sql().is_some() => {
-                (only.sql(), only.ty.sqlite_collation())
-            }
-            [only] => (only.as_string(), only.ty.sqlite_collation()),
-            _ => {
-                let all = sql!("group_concat_row({})", Sql::join(args.iter().map(TypedExpr::sql), ","));
-                (all, self.common_collation(&args).sqlite_name())
-            }
+        // MySQL first writes a non-constant IF or CASE result to a temporary table, so it gets the scale of its
+        // type instead of that of the selected branch.
+        let text = |arg: &TypedExpr| {
+            if !arg.constant && arg.branch_scale_sql().is_some() { arg.sql() } else { arg.as_string() }
         };
-        // For DISTINCT, pass the collation that detects duplicates. Without ORDER BY it also sorts the
-        // values.
-        let distinct = match (call.distinct, call.order_by.is_empty()) {
-            (false, _) => String::new(),
-            (true, true) => collation.to_owned(),
-            (true, false) => format!("={collation}"),
+        let order = |arg: &TypedExpr| {
+            if type_class(&arg.ty) == TypeClass::Double { "dec" } else { arg.ty.sqlite_collation() }
+        };
+        let values = Sql::join(args.iter().map(|arg| sql!("{},'{}'", text(arg), order(arg))), ",");
+        let mode = match (call.distinct, call.order_by.is_empty()) {
+            (false, _) => "all",
+            (true, true) => "sorted",
+            (true, false) => "distinct",
         };
         let mut terms = call.order_by.clone();
         // An integer in ORDER BY is the position of an argument.
@@ -426,7 +436,7 @@ impl Binder<'_> {
             // GROUP_CONCAT outputs rows with equal sort keys in reverse input order.
             false => sql!(" ORDER BY {},next_number() DESC", self.bind_order_terms(&terms)?),
         };
-        let sql = sql!("my_group_concat({},{},'{}'{})", value, separator, distinct, order);
+        let sql = sql!("my_group_concat({},'{}',{}{})", separator, mode, values, order);
         let max_length = self.ctx.session.variables.get_int("group_concat_max_len");
         let length = u32::try_from(max_length).unwrap_or(u32::MAX);
         let collation = self.common_collation(&args);

@@ -27,8 +27,11 @@ impl TypedExpr {
         {
             return self.bit_as_bytes().cast(ty);
         }
-        if numeric && self.ty == ColumnType::Json {
-            // JSON numbers are rounded, whereas strings are truncated.
+        let is_integer = matches!(ty, ColumnType::Int { .. });
+        if is_integer && let Some(rounded) = self.rounded_to_seconds() {
+            return Self { nullable: self.nullable, ..rounded.cast(ty) };
+        }
+        if numeric && !is_integer && self.ty == ColumnType::Json {
             return Self::new(sql!("json_scalar({})", self.sql()), decimal(65, 30)).cast(ty);
         }
         if *ty == ColumnType::Year && type_class(&self.ty).is_temporal() {

@@ -234,6 +234,8 @@ impl TypedExpr {
         let number = self.as_number();
         match type_class(&number.ty) {
             TypeClass::Double => number.sql(),
+            // SQLite's own conversion ignores digits after the 19th, and so can round the wrong way.
+            TypeClass::Decimal if precision_and_scale(&number.ty).0 > 19 => sql!("my_num({})", number.sql()),
             _ => sql!("CAST({} AS REAL)", number.sql()),
         }
     }
@@ -242,6 +244,12 @@ impl TypedExpr {
     pub(crate) fn as_bitwise_operand(&self) -> Sql {
         if let TypedExprKind::NumberWithInteger { integer, .. } = &self.node {
             return integer.clone();
+        }
+        if self.ty == ColumnType::Json {
+            return sql!("to_bits(json_integer({}))", self.sql());
+        }
+        if let Some(rounded) = self.rounded_to_seconds() {
+            return rounded.as_bitwise_operand();
         }
         if self.numeric_value_differs_from_text() {
             return self.as_number().as_bitwise_operand();
@@ -253,6 +261,23 @@ impl TypedExpr {
             (TypeClass::Int, _) if !self.ty.can_exceed_i64() => self.sql(),
             (TypeClass::Decimal, None) => sql!("cast_int({})", self.sql()),
             _ => sql!("to_bits({})", self.check_bigint_range(self.sql())),
+        }
+    }
+
+    /// Rounds a time that has a fraction. Rounding its digits instead would turn 23:59:59.5 into 235960.
+    pub(crate) fn rounded_to_seconds(&self) -> Option<Self> {
+        match self.ty {
+            _ if self.has_own_numeric_value() || matches!(self.node, TypedExprKind::CastParameter { .. }) => {
+                None
+            }
+            ColumnType::Time(1..) => {
+                Some(Self::new(self.coerce_to(&ColumnType::Time(0)), ColumnType::Time(0)))
+            }
+            ColumnType::DateTime(1..) | ColumnType::Timestamp(1..) => {
+                let sql = sql!("whole_seconds({})", self.sql());
+                Some(Self::new(sql, ColumnType::DateTime(0)))
+            }
+            _ => None,
         }
     }
 
@@ -287,6 +312,7 @@ impl TypedExpr {
                 sql!("('0000-00-00 ' || ltrim({},'-'))", self.sql())
             }
             _ if type_class(&self.ty) == TypeClass::Time => sql!("of_today({})", self.sql()),
+            _ if self.ty == ColumnType::Json => self.mark_date_source(self.sql()),
             _ => self.sql(),
         }
     }
@@ -306,6 +332,7 @@ impl TypedExpr {
     pub(crate) fn mark_date_source(&self, sql: Sql) -> Sql {
         match self.ty {
             ColumnType::Date | ColumnType::DateTime(_) if self.is_column() => sql!("CAST({} AS BLOB)", sql),
+            ColumnType::Json => sql!("my_json_unquote({})", sql),
             _ if type_class(&self.ty) == TypeClass::Blob => sql!("CAST({} AS TEXT)", sql),
             _ => sql,
         }
@@ -317,6 +344,7 @@ impl TypedExpr {
             (DecimalScale::Extended, ColumnType::Decimal { scale: scale @ ..6, .. }) => {
                 sql!("num_truncate(num_round({},6),{})", self.unrounded().sql(), *scale)
             }
+            (_, ColumnType::Json) => self.as_real(),
             _ => self.sql(),
         }
     }

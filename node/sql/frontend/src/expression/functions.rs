@@ -5,6 +5,7 @@
 //! their binding depends on more than the argument types.
 
 mod control_flow;
+pub(super) mod json;
 mod numbers;
 mod strings;
 mod temporal;
@@ -23,7 +24,7 @@ use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, GeometryKind, LobKind};
 
-use super::type_rules::{TypeClass, is_enum_or_set, max_char_length, type_class, varchar};
+use super::type_rules::{TypeClass, max_char_length, type_class, varchar};
 use super::typed_expr::TypedExpr;
 use crate::binder::Binder;
 use crate::sql::{Sql, quote_text, sql};
@@ -81,6 +82,7 @@ fn special_case_functions() -> &'static HashMap<&'static str, &'static SpecialCa
     ALL.get_or_init(|| {
         let all = [
             control_flow::FUNCTIONS,
+            json::FUNCTIONS,
             numbers::FUNCTIONS,
             strings::FUNCTIONS,
             temporal::FUNCTIONS,
@@ -121,29 +123,6 @@ const MISC_FUNCTIONS: &[SpecialCaseFunction] = &[
             Ok(value.clone())
         }
         _ => Err(SqlError::wrong_arguments("NAME_CONST")),
-    }),
-    special_case_function("json_quote", (1, 1), |binder, call| {
-        let args = binder.bind_args(call)?;
-        if is_number_or_temporal(&args[0]) || args[0].ty == ColumnType::Json {
-            return Err(SqlError::incorrect_type());
-        }
-        binder.bind_by_signature(call, args)
-    }),
-    special_case_function("json_valid", (1, 1), |binder, call| {
-        let args = binder.bind_args(call)?;
-        if is_number_or_temporal(&args[0]) {
-            return Ok(super::coerce::integer_literal(0));
-        }
-        binder.bind_by_signature(call, args)
-    }),
-    // The parser rewrites `JSON_VALUE(… RETURNING type)` as a call with a single argument: a CAST of the call
-    // without RETURNING.
-    special_case_function("json_value", (1, 2), |binder, call| match call.args.as_slice() {
-        [value] => binder.bind_expr(value),
-        _ => {
-            let args = binder.bind_args(call)?;
-            binder.bind_by_signature(call, args)
-        }
     }),
     special_case_function("version", (0, 0), |binder, call| {
         let length = binder.ctx.session.variables.get("version")?.text().len() as u32;
@@ -254,10 +233,11 @@ fn coerce_argument(arg_type: ArgType, value: &TypedExpr, written: Option<&Expr>)
         ArgType::Text => value.as_string(),
         ArgType::Bytes => value.as_bytes(),
         ArgType::Integer if value.numeric_value_differs_from_text() => value.as_number().sql(),
+        ArgType::Integer if value.has_own_integer() => value.as_bitwise_operand(),
         ArgType::Integer if is_text => {
             sql!("to_bits({})", value.sql())
         }
-        ArgType::Integer if value.has_own_integer() => value.as_bitwise_operand(),
+        ArgType::Integer if type_class(&value.ty) == TypeClass::Double => value.sql(),
         ArgType::Integer => value.as_string(),
         ArgType::Real if is_text || value.numeric_value_differs_from_text() => value.as_number().sql(),
         ArgType::Real => value.unrounded().sql(),
@@ -358,9 +338,8 @@ impl Binder<'_> {
         let Some(signature) = signatures().get(&*call.name) else {
             return Err(SqlError::internal("a built-in function has no signature"));
         };
-        if signature.requires_json_arg && (is_number_or_temporal(&args[0]) || is_enum_or_set(&args[0].ty)) {
-            let reason = "a JSON string or JSON type is required";
-            return Err(SqlError::invalid_type_for_json(&call.name, reason));
+        if signature.requires_json_arg {
+            json::require_document(call, &args[0])?;
         }
         let returns_string =
             matches!(signature.return_type, ReturnType::SameAsInput | ReturnType::DerivedText);
@@ -500,7 +479,9 @@ impl Binder<'_> {
         list.push(self.view_definer().unwrap_or_else(|| Sql::text("NULL")));
         for (arg, parameter) in call.args.iter().zip(&found.routine.parameters) {
             self.expect_type(arg, super::parameters::parameter_type(&parameter.ty));
-            list.push(self.bind_expr(arg)?.as_string());
+            let value = self.bind_expr(arg)?;
+            let value = self.coerce_assigned(value, arg, &parameter.ty);
+            list.push(if type_class(&parameter.ty).is_number() { value.sql() } else { value.as_string() });
         }
         self.output.calls_functions = true;
         self.output.accesses.record_function_call(&database, &call.name);

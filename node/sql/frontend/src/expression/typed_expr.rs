@@ -151,7 +151,7 @@ impl TypedExpr {
         match self.node {
             TypedExprKind::NumberWithInteger { .. } => true,
             TypedExprKind::Conditional(_) => type_class(&self.ty) == TypeClass::Double,
-            _ => false,
+            _ => self.ty == ColumnType::Json,
         }
     }
 

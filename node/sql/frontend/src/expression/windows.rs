@@ -149,13 +149,13 @@ impl Binder<'_> {
             }
             _ => 0,
         });
-        let (precision, scale) = precision_and_scale(&value.ty);
+        let (_, scale) = precision_and_scale(&value.ty);
         let scale = digits[0].max(digits[1]).max(scale.into());
         let (sql, unit) = match order_class {
             // Scale decimals to integers, because floating-point offsets would be inexact.
-            TypeClass::Decimal if usize::from(precision) + scale <= 18 => {
+            TypeClass::Decimal if scale <= 9 => {
                 let unit = 10_i64.pow(scale as u32);
-                (sql!("cast_int(num_mul({},{}))", value.sql(), unit), Some(unit))
+                (sql!("CAST(num_round(num_mul({},{}),0) AS NUMERIC)", value.sql(), unit), Some(unit))
             }
             TypeClass::Int if !value.ty.can_exceed_i64() => (value.sql(), None),
             _ if order_class.is_number() => (value.as_real(), None),
@@ -177,12 +177,19 @@ impl Binder<'_> {
 
     fn interval_microseconds(&mut self, amount: &Expr, unit: &str, window_name: &str) -> SqlResult<Sql> {
         let amount = self.bind_expr(amount)?;
-        let written = amount.literal_value().map(|value| value.text().into_owned());
+        let is_bound_count = amount.is_parameter() && !unit.contains('_');
+        let written =
+            if is_bound_count { Some("1".into()) } else { amount.literal_value().map(|value| value.text()) };
         let span = written.and_then(|written| parse_interval(&written, unit));
         let micros = span.ok_or_else(|| invalid_frame_bound_error(window_name))?.exact_micros();
         let micros = micros.ok_or_else(|| SqlError::unsupported(format!("RANGE with INTERVAL … {unit}")))?;
         if micros < 0 {
             Err(invalid_frame_bound_error(window_name))
+        } else if is_bound_count {
+            // Only seconds can have a fraction.
+            let count =
+                if unit == "SECOND" { amount.sql() } else { sql!("CAST({} + 0.5 AS INTEGER)", amount.sql()) };
+            Ok(sql!("({} * {})", count, micros))
         } else {
             Ok(Sql::text(micros.to_string()))
         }

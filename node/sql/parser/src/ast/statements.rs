@@ -260,6 +260,8 @@ pub enum Statement {
     /// CREATE PROCEDURE or CREATE FUNCTION. Session settings such as `sql_mode` are added later, when the
     /// statement is planned.
     CreateRoutine {
+        /// What was written for each parameter, and then for the return type.
+        collations: Vec<CollationSpec>,
         routine: Box<Routine>,
         if_not_exists: bool,
         definer: Option<AccountName>,

@@ -16,8 +16,8 @@ use node_sql_types::types::{ColumnType, StorageClass, format_double};
 
 use super::Parser;
 use crate::ast::{
-    AlterItem, ColumnSpec, CreateTable, CreateView, ForeignKeySpec, Statement, TableElement, TableOptions,
-    ViewOrProgramOptions,
+    AlterItem, CollationSpec, ColumnSpec, CreateTable, CreateView, ForeignKeySpec, Statement, TableElement,
+    TableOptions, ViewOrProgramOptions,
 };
 use crate::column_types::with_collation;
 use crate::identifiers::check_database_name;
@@ -169,24 +169,27 @@ impl Parser<'_> {
         let if_not_exists = self.skip_word("IF NOT EXISTS");
         let (database, name) = self.parse_program_name()?.into_parts();
         let start = self.start();
+        let mut collations = Vec::new();
+        let mut parse_type = |p: &mut Self| {
+            p.parse_program_type().map(|(ty, collation)| {
+                collations.push(collation);
+                ty
+            })
+        };
         let parameter = |p: &mut Self| {
             // Function parameters have no IN, OUT or INOUT mode.
             let modes: &[_] =
                 &[("INOUT", ParameterMode::InOut), ("IN", ParameterMode::In), ("OUT", ParameterMode::Out)];
             let mode = p.skip_one_of(if function { &[] } else { modes }).unwrap_or(ParameterMode::In);
-            Ok(RoutineParameter { name: p.parse_identifier()?, mode, ty: p.parse_program_type()? })
+            Ok(RoutineParameter { name: p.parse_identifier()?, mode, ty: parse_type(p)? })
         };
         let parameters = self.parse_paren_list_or_empty(parameter)?;
         let written = Some(self.text[start + 1..self.end() - 1].to_owned());
-        let returns = if function {
-            Some(self.parse_after_keyword("RETURNS", Self::parse_program_type)?)
-        } else {
-            None
-        };
+        let returns = if function { Some(self.parse_after_keyword("RETURNS", parse_type)?) } else { None };
         let (characteristics, body) = (self.parse_characteristics()?.to_string(), self.take_remaining_text());
         let routine = Routine { database, name, parameters, returns, body, ..Routine::default() };
         let routine = Box::new(Routine { characteristics, parameters_sql: written, ..routine });
-        Ok(Statement::CreateRoutine { routine, if_not_exists, definer })
+        Ok(Statement::CreateRoutine { routine, collations, if_not_exists, definer })
     }
 
     /// Parses a routine's characteristics, in any order.
@@ -217,13 +220,14 @@ impl Parser<'_> {
     }
 
     /// Parses the type of a stored program's variable, parameter or return value.
-    pub(crate) fn parse_program_type(&mut self) -> SqlResult<ColumnType> {
+    pub(crate) fn parse_program_type(&mut self) -> SqlResult<(ColumnType, CollationSpec)> {
         let (ty, collation) = self.parse_column_type()?;
         if collation.collation.is_some() && collation.charset.is_none() {
-            let feature = "COLLATE with no CHARACTER SET in SP parameters, RETURNS, DECLARE";
-            return Err(SqlError::unsupported(feature));
+            return Err(SqlError::unsupported(
+                "COLLATE with no CHARACTER SET in SP parameters, RETURNS, DECLARE",
+            ));
         }
-        Ok(with_collation(ty, collation.resolve_or(Collation::default())?))
+        Ok((with_collation(ty, collation.resolve_or(Collation::default())?), collation))
     }
 
     /// Consumes the rest of the statement and returns its text. A program body is parsed later, when its

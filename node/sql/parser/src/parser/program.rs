@@ -2,22 +2,26 @@
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::ColumnDef;
+use node_sql_catalog::catalog::{ColumnDef, CreationCharsets};
 use node_sql_catalog::schema::stored_program::{
-    Block, ConditionHandler, HandlerCondition, LocalVariable, ProgramStatement, Signal, SqlFragment,
-    StoredProgram,
+    Block, ConditionHandler, FragmentTarget, HandlerCondition, LocalVariable, ProgramStatement, Signal,
+    SqlFragment, StoredProgram,
 };
+use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::sql_mode::SqlMode;
 
 use super::Parser;
 use super::statement::CONDITION_ITEMS;
+use crate::column_types::with_collation;
 use crate::lexer::{TokenKind, tokenize};
 use crate::program_rules::{LabelStack, ProgramKind, check_allowed_in_program, check_unique_declaration};
 
 /// The variables, cursors, conditions and labels declared so far in a stored program.
 #[derive(Default)]
 struct ProgramScope {
+    /// The collation of variables that are declared without one.
+    collation: Collation,
     variables: Vec<Arc<ColumnDef>>,
     cursors: Vec<SqlFragment>,
     /// The variables in scope, innermost last.
@@ -52,10 +56,15 @@ pub fn parse_program(
     database: Option<&str>,
     parameters: &[Arc<ColumnDef>],
     kind: ProgramKind,
+    charsets: Option<&CreationCharsets>,
 ) -> SqlResult<StoredProgram> {
     let tokens = tokenize(text, sql_mode)?;
     let mut parser = Parser::new(text, sql_mode, &tokens);
-    let mut scope = ProgramScope { kind, ..ProgramScope::default() };
+    let mut scope = ProgramScope {
+        kind,
+        collation: charsets.and_then(|it| it.variables).unwrap_or_default(),
+        ..ProgramScope::default()
+    };
     for (n, parameter) in parameters.iter().enumerate() {
         let others = parameters[..n].iter().map(|other| other.name.as_str());
         check_unique_declaration(1330, "parameter", &parameter.name, others)?;
@@ -73,11 +82,13 @@ pub fn parse_program(
         cursors: scope.cursors,
         database: database.map(str::to_owned),
         sql_mode,
+        collation: charsets.and_then(|it| Collation::by_name(&it.connection)),
         definer: None,
         definer_roles: Vec::new(),
         definer_error: None,
         trigger_table: None,
         has_return: scope.has_return,
+        returns: None,
     })
 }
 
@@ -152,7 +163,9 @@ impl Parser<'_> {
                 return Err(SqlError::sp_badreturn());
             }
             scope.has_return = true;
-            return Ok(ProgramStatement::Return(self.parse_expression_as_query(scope)?));
+            return Ok(ProgramStatement::Return(
+                self.parse_expression_as_query(scope)?.assigned_to(FragmentTarget::Result),
+            ));
         }
         if let Some(word) = self.skip_any_keyword(&["OPEN", "CLOSE"]) {
             let cursor = self.parse_cursor_name(scope)?;
@@ -209,12 +222,12 @@ impl Parser<'_> {
 
     fn parse_loop(&mut self, label: Option<String>, scope: &mut ProgramScope) -> SqlResult<ProgramStatement> {
         let word = self.skip_any_keyword(&["LOOP", "WHILE", "REPEAT"]).unwrap_or_default();
-        let condition = if word == "WHILE" { Some(self.parse_expression_as_query(scope)?) } else { None };
+        let condition = if word == "WHILE" { Some(self.parse_condition_as_query(scope)?) } else { None };
         if condition.is_some() {
             self.expect_word("DO")?;
         }
         let body = self.parse_program_statements(&[if word == "REPEAT" { "UNTIL" } else { "END" }], scope)?;
-        let until = self.parse_if_keyword("UNTIL", |p| p.parse_expression_as_query(scope))?;
+        let until = self.parse_if_keyword("UNTIL", |p| p.parse_condition_as_query(scope))?;
         self.expect_word("END")?;
         self.expect_word(word)?;
         self.parse_end_label(label.as_ref())?;
@@ -224,6 +237,10 @@ impl Parser<'_> {
     /// Parses an expression and wraps it in a SELECT for later evaluation.
     fn parse_expression_as_query(&mut self, scope: &ProgramScope) -> SqlResult<SqlFragment> {
         Ok(scope.sql_fragment(format!("SELECT {}", self.capture_source(Self::parse_expr)?)))
+    }
+
+    fn parse_condition_as_query(&mut self, scope: &ProgramScope) -> SqlResult<SqlFragment> {
+        Ok(scope.sql_fragment(format!("SELECT ({}) IS TRUE", self.capture_source(Self::parse_expr)?)))
     }
 
     fn parse_cursor_name(&mut self, scope: &ProgramScope) -> SqlResult<usize> {
@@ -285,8 +302,11 @@ impl Parser<'_> {
                 scope.conditions.push((name, condition));
             } else {
                 let all = self.parse_list(Self::parse_identifier)?;
-                let ty = self.parse_program_type()?;
+                let (ty, collation) = self.parse_program_type()?;
+                let ty = with_collation(ty, collation.resolve_or(scope.collation)?);
                 let default = self.parse_if_keyword("DEFAULT", |p| p.parse_expression_as_query(scope))?;
+                let default =
+                    default.map(|it| it.assigned_to(FragmentTarget::Variable(scope.variables.len())));
                 let mut slots = Vec::new();
                 for name in all {
                     let others = scope.locals[outer_counts.0..].iter().map(|local| local.name.as_str());
@@ -361,7 +381,7 @@ impl Parser<'_> {
     fn parse_if_statement(&mut self, scope: &mut ProgramScope) -> SqlResult<ProgramStatement> {
         let mut arms = Vec::new();
         while arms.is_empty() || self.skip_word("ELSEIF") {
-            let condition = self.parse_expression_as_query(scope)?;
+            let condition = self.parse_condition_as_query(scope)?;
             self.expect_word("THEN")?;
             arms.push((condition, self.parse_program_statements(&["ELSEIF", "ELSE", "END"], scope)?));
         }

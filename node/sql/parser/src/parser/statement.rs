@@ -195,7 +195,7 @@ impl Parser<'_> {
         let sql_mode = self.mode.intersection(SqlMode::NO_BACKSLASH_ESCAPES);
         let start = self.start();
         self.skip_to_statement_end();
-        parse_program(&self.text[start..self.end()], sql_mode, None, &[], ProgramKind::Statement)
+        parse_program(&self.text[start..self.end()], sql_mode, None, &[], ProgramKind::Statement, None)
     }
 
     /// Parses the rest of GET DIAGNOSTICS.

@@ -33,7 +33,7 @@ fn session_value_is_read_only() {
 fn no_function_of_the_table_grows_a_string_beyond_the_packet() {
     let server = TestServer::new();
     let mut client = client_with_small_packet(&server);
-    client.run("SET @text = REPEAT(CONCAT('a', CHAR(39 USING utf8mb4)), 900), @format = REPEAT('%M%f', 450)");
+    client.run("SET @text = REPEAT(CONCAT('a', CHAR(39 USING utf8mb4)), 900), @format = REPEAT('%r%f', 450)");
     client.run("SET @json = JSON_ARRAY(@text)");
     let mut too_long = Vec::new();
     for (name, signature) in signatures() {

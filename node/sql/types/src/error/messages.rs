@@ -186,6 +186,7 @@ messages! {
     /// The statement's nesting would overflow the thread's stack.
     1436 nested_too_deeply() "Thread stack overrun: the statement is nested too deeply"
     1439 too_big_displaywidth(defines, most) "Display width out of range for column '{defines}' (max = {most})"
+    1441 datetime_overflow() "Datetime function: datetime field overflow"
     1443 view_prevent_update(by, statement, alias) "The definition of table '{by}' prevents operation {statement} on table '{alias}'."
     1445 sp_cant_set_autocommit() "Not allowed to set autocommit from a stored function or trigger"
     /// The definer of a stored program or view does not exist. `who` must already be quoted.

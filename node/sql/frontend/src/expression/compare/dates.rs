@@ -2,20 +2,28 @@
 
 use std::borrow::Cow;
 
-use node_sql_parser::ast::Expr;
+use node_sql_parser::ast::{Expr, ExprKind};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal::{self, AllowedZeroDates};
 use node_sql_types::time_zone::apply_utc_offset;
 use node_sql_types::types::{ColumnType, Value};
 
 use crate::binder::Binder;
-use crate::dml::references_columns;
 use crate::expression::type_rules::{TypeClass, fsp, type_class};
 use crate::expression::typed_expr::{TypedExpr, TypedExprKind};
 use crate::sql::{Sql, sql};
 
 pub(crate) fn is_date(value: &TypedExpr) -> bool {
     matches!(type_class(&value.ty), TypeClass::Date | TypeClass::DateTime)
+}
+
+/// Returns whether a constant string is converted to the value's type before they are compared.
+pub(super) fn converts_constants(value: &TypedExpr) -> bool {
+    is_date(value) || is_time_column(value)
+}
+
+fn is_time_column(value: &TypedExpr) -> bool {
+    type_class(&value.ty) == TypeClass::Time && value.is_table_column()
 }
 
 fn is_text(value: &TypedExpr) -> bool {
@@ -64,9 +72,9 @@ fn compare_dates(left: &TypedExpr, right: &TypedExpr) -> (Sql, Sql) {
     }
     let digits = fsp(&left.ty).max(fsp(&right.ty));
     // When a DATETIME literal is compared with a TIME column, only its time part is used.
-    let is_time = |one: &TypedExpr| type_class(&one.ty) == TypeClass::Time && one.is_table_column();
+
     let is_datetime = |one: &TypedExpr| type_class(&one.ty) == TypeClass::DateTime && one.is_literal();
-    if is_time(left) && is_datetime(right) || is_time(right) && is_datetime(left) {
+    if is_time_column(left) && is_datetime(right) || is_time_column(right) && is_datetime(left) {
         let time = |side: &TypedExpr| sql!("to_time({},{})", side.sql(), digits);
         return (time(left).collate("time"), time(right));
     }
@@ -102,19 +110,26 @@ impl Binder<'_> {
         let day = |text: &TypedExpr| {
             TypedExpr::new(sql!("substr(datetime_or_zero({}),1,10)", text.as_datetime()), ColumnType::Date)
         };
-        let is_constant_string = |value: &TypedExpr, written| {
-            is_text(value)
-                && matches!(value.node, TypedExprKind::TemporalString { folded: None, .. })
-                && !references_columns(written)
+        // A stored program's variable is constant during a statement.
+        let references_columns = |written: &Expr| {
+            written.contains(|part| matches!(&part.kind, ExprKind::Column { qualifier, name } if self.find_local_variable(qualifier, name).is_none()))
         };
         // MySQL's join optimizer adds this conversion, and a single-table UPDATE or DELETE bypasses it.
         let is_single_table_change = !self.scope().targets.is_empty() && self.scope().tables.len() == 1;
+        let is_read_as_string = |value: &TypedExpr, written| {
+            is_text(value)
+                && match value.node {
+                    TypedExprKind::TemporalString { folded: None, .. } => !references_columns(written),
+                    TypedExprKind::Conditional(_) => is_single_table_change || !references_columns(written),
+                    _ => false,
+                }
+        };
         match (&left.ty, &right.ty) {
             // MySQL converts a constant once, from its string form.
-            _ if is_date(&left) && is_constant_string(&right, written[1]) => {
+            _ if is_date(&left) && is_read_as_string(&right, written[1]) => {
                 (left, right.clone().with_sql(right.sql()))
             }
-            _ if is_date(&right) && is_constant_string(&left, written[0]) => {
+            _ if is_date(&right) && is_read_as_string(&left, written[0]) => {
                 (left.clone().with_sql(left.sql()), right)
             }
             _ if !written.into_iter().all(references_columns) || is_single_table_change => (left, right),
@@ -219,9 +234,9 @@ impl Binder<'_> {
         local
     }
 
-    /// Folds a constant string operand into a literal if the other operand is a date.
+    /// Folds a constant string operand into a literal if the other operand is a date or a TIME column.
     pub(crate) fn fold_date_operands(&self, left: TypedExpr, right: TypedExpr) -> (TypedExpr, TypedExpr) {
-        match (is_date(&left), is_date(&right)) {
+        match (converts_constants(&left), converts_constants(&right)) {
             (true, _) => {
                 let right = self.fold_string_constant(&right);
                 (left, right)
@@ -236,6 +251,9 @@ impl Binder<'_> {
     pub(super) fn unify_temporal_operands(&self, all: &mut [TypedExpr]) {
         let has_dates = all.iter().any(is_date);
         let Some((value, others)) = all.split_first_mut() else { return };
+        if is_time_column(value) {
+            others.iter_mut().for_each(|other| *other = self.fold_string_constant(other));
+        }
         // Beside a number, strings are compared with a TIME as times.
         if type_class(&value.ty) == TypeClass::Time
             && others.iter().any(|other| type_class(&other.ty).is_number())

@@ -89,7 +89,7 @@ impl Binder<'_> {
         let several = items.len() > 1;
         if several {
             self.binary_operands_as_strings(&mut all);
-        } else if is_date(&all[0]) {
+        } else if super::dates::converts_constants(&all[0]) {
             all[1] = self.fold_string_constant(&all[1]);
         }
         if let ([one, other], [item]) = (all.as_slice(), items) {

@@ -297,7 +297,10 @@ impl Binder<'_> {
             && args.iter().any(|arg| matches!(arg.ty, ColumnType::Time(_) | ColumnType::Year))
         {
             let number = sql!("{}({})", sql_function, Sql::join(args.iter().map(TypedExpr::as_real), ","));
-            TypedExprKind::StringWithNumber(sql, Box::new(TypedExpr::new(number, ColumnType::DOUBLE)))
+            let integers = Sql::join(args.iter().map(TypedExpr::as_bitwise_operand), ",");
+            let number = TypedExpr::new(number, ColumnType::DOUBLE)
+                .with_integer(|_| sql!("{}({})", sql_function, integers));
+            TypedExprKind::StringWithNumber(sql, Box::new(number))
         } else if args.iter().any(TypedExpr::is_time_without_date) || mixes_bound_time(&args) {
             // Such a time has the zero date, so it competes by its time only with other values of that date.
             let has_date = |arg: &TypedExpr| sql!("{} >= '0000-00-01'", arg.sql());

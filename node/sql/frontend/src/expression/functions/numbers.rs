@@ -55,7 +55,7 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     }),
     special_case_function("rand", (0, 1), |binder, call| {
         let mut args = binder.bind_args(call)?;
-        if args.first().is_some_and(|seed| seed.is_literal() || seed.is_parameter()) {
+        if args.first().is_some_and(|seed| seed.constant || seed.is_literal() || seed.is_parameter()) {
             // RAND with a constant seed produces one random sequence for the whole statement. Number each
             // such call, so that it gets its own sequence.
             binder.random_calls += 1;
@@ -168,6 +168,9 @@ impl Binder<'_> {
                     Some(None) => u32::from(scale),
                 };
                 TypedExpr::new(sql, decimal(integer_digits + result_scale + carry, result_scale))
+            }
+            _ if number.ty.can_exceed_i64() => {
+                TypedExpr::new(sql!("unsigned_math('+',{},0)", sql), number.ty)
             }
             _ => TypedExpr::new(sql, number.ty),
         })

@@ -180,6 +180,13 @@ impl Binder<'_> {
         let mut args: Vec<TypedExpr> = args.iter().map(form).collect();
         // Unlike `=`, FIELD compares strings in the collation of its first argument.
         if type_class(&args[0].ty) == TypeClass::Text {
+            // A parameter has the collation of the first argument that has a type of its own.
+            if args[0].is_parameter()
+                && let Some(collation) =
+                    args.iter().find(|arg| !arg.is_parameter()).and_then(TypedExpr::collation)
+            {
+                args[0].ty = varchar(max_char_length(&args[0].ty), collation);
+            }
             args[0].coercibility = Coercibility::Explicit;
             self.convert_binary_arguments(&mut args);
         }

@@ -21,7 +21,7 @@ pub(super) const FUNCTIONS: &[SpecialCaseFunction] = &[
     special_case_function("at_time_zone", (2, 2), |binder, call| binder.bind_at_time_zone(call)),
     special_case_function("convert_tz", (3, 3), |binder, call| {
         let args = binder.bind_temporal_args(call)?;
-        let (at, digits) = (args[0].as_date(), argument_fraction_digits(&args[0]));
+        let (at, digits) = (args[0].as_date(), datetime_fraction_digits(&args[0]));
         let sql = sql!("to_datetime(convert_tz({},{},{}),{})", at, args[1].sql(), args[2].sql(), digits);
         Ok(TypedExpr::new(sql, ColumnType::DateTime(digits)))
     }),
@@ -183,6 +183,14 @@ fn argument_fraction_digits(value: &TypedExpr) -> u8 {
     }
 }
 
+/// Like [`argument_fraction_digits`], for a value that is read as a datetime. `'1999-01-01'` is not a valid time.
+fn datetime_fraction_digits(value: &TypedExpr) -> u8 {
+    match value.string_literal() {
+        Some(text) if parse_datetime_prefix(text).is_some() => fraction_digits(text),
+        _ => argument_fraction_digits(value),
+    }
+}
+
 /// Returns the highest fractional seconds precision among the arguments.
 fn max_fsp(args: &[TypedExpr]) -> u8 {
     let of = |arg: &TypedExpr| match type_class(&arg.ty) {
@@ -235,11 +243,11 @@ impl Binder<'_> {
         let first = args[0].as_date();
         let (sql, digits) = match args.get(1) {
             Some(time) => {
-                let digits = max_fsp(&args);
+                let digits = datetime_fraction_digits(&args[0]).max(max_fsp(&args[1..]));
                 (sql!("add_time(to_datetime({},{}),{},1,{})", first, digits, time.sql(), digits), digits)
             }
             None => {
-                let digits = argument_fraction_digits(&args[0]);
+                let digits = datetime_fraction_digits(&args[0]);
                 (sql!("to_datetime({},{})", first, digits), digits)
             }
         };
@@ -332,7 +340,7 @@ impl Binder<'_> {
         let digits = match args.first() {
             // For a string that is not a valid date, the result has six decimals.
             Some(arg) if arg.string_literal().is_some_and(|text| parse_datetime_prefix(text).is_none()) => 6,
-            first => first.map_or(0, argument_fraction_digits).into(),
+            first => first.map_or(0, datetime_fraction_digits).into(),
         };
         let sql = match args.first().and_then(|arg| self.utc_column(arg)) {
             Some(utc) => sql!("unix_timestamp({},'utc')", utc),
@@ -359,7 +367,7 @@ impl Binder<'_> {
         let ty = match args[1].literal_value() {
             Some(Value::Text(format)) => {
                 let time = ["%H", "%h", "%I", "%i", "%s", "%S", "%T", "%r", "%k", "%l", "%f"];
-                let date = ["%Y", "%y", "%m", "%c", "%d", "%e", "%M", "%b", "%j", "%D"];
+                let date = ["%Y", "%y", "%m", "%c", "%M", "%b", "%j", "%X", "%x"];
                 let has = |parts: &[&str]| parts.iter().any(|part| format.contains(part));
                 let digits = if format.contains("%f") { 6 } else { 0 };
                 match (has(&date), has(&time)) {

@@ -377,6 +377,9 @@ impl Binder<'_> {
         }
         let nested = matches!(query.body, QueryBody::Nested(_) | QueryBody::Values(_));
         let positions: Option<Vec<usize>> = query.order_by.iter().map(position_of).collect();
+        // JSON is sorted by a computed key.
+        let positions =
+            positions.filter(|all| all.iter().all(|position| columns[position - 1].ty != ColumnType::Json));
         if let Some(positions) = positions.filter(|_| !nested) {
             let term = |(position, item): (&usize, &OrderItem)| {
                 sql!("{}{}{}", *position, collate_clause(&columns[position - 1].ty), direction(item))
