@@ -3,7 +3,7 @@
 grammar.py combines types freely but has few values. This does the opposite, to reach rounding ties, month ends and so on.
 """
 
-import datetime
+import datetime as dt
 import json
 import random
 import re
@@ -38,9 +38,9 @@ class Values(random.Random):
     def decimal(self, scale: int) -> str:
         return f"{self.integer(7)}.{self.randrange(10 ** (scale - 1)):0{scale - 1}}{self.choice('5550123489')}"
 
-    def date(self) -> datetime.date:
-        first = datetime.date(self.randint(1965, 2040), self.choice([1, 3, self.randint(1, 12)]), 1)
-        return first + datetime.timedelta(self.choice([self.randint(-4, 4), self.randint(0, 30)]))
+    def date(self) -> dt.date:
+        first = dt.date(self.randint(1965, 2040), self.choice([1, 3, self.randint(1, 12)]), 1)
+        return first + dt.timedelta(self.choice([self.randint(-4, 4), self.randint(0, 30)]))
 
     def time(self, hours: int) -> str:
         clock = f"{self.randint(1, hours):02}:{self.randrange(60):02}:{self.randrange(60):02}"

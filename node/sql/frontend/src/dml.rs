@@ -85,10 +85,9 @@ impl Binder<'_> {
                         source_columns.iter().map(|column| SelectListItem::Expr(column.clone(), None)),
                     );
                 }
-                let exact = matches!(&query.body, QueryBody::Select(select) if assignment::keeps_quotient_digits(select));
-
+                let unrounded = assignment::keeps_quotient_digits(&query);
                 let mut rows =
-                    self.bind_query(&query, SelectOptions { unrounded: exact, ..SelectOptions::default() })?;
+                    self.bind_query(&query, SelectOptions { unrounded, ..SelectOptions::default() })?;
                 if rows.columns.len() != columns.len() + source_columns.len() {
                     return Err(SqlError::column_count(1));
                 }

@@ -1,6 +1,6 @@
 //! Plans the values of variables, parameters and function results, which are converted like those of columns.
 //!
-//! A user variable has no type of its own, for which these functions take [`ColumnType::Null`].
+//! A user variable has no type of its own, so for one these functions take [`ColumnType::Null`].
 
 use node_sql_catalog::plan::Query;
 use node_sql_parser::ast::{Expr, IntoTarget, Query as AstQuery};

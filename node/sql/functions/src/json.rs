@@ -383,7 +383,8 @@ fn remove_at_path(target: &mut Json, steps: &[JsonPathLeg]) -> bool {
     let selects = |inner: &mut Json| remove_at_path(inner, &steps[first + 1..]);
     match (&steps[first], target) {
         (JsonPathLeg::Member(name), Json::Object(map)) => {
-            if map.get_mut(name).is_some_and(selects) {
+            let is_selected = map.get_mut(name).is_some_and(selects);
+            if is_selected {
                 map.remove(name);
             }
         }

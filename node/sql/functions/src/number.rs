@@ -113,6 +113,10 @@ pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
             None => big_decimal_arg(args, 0)?.rounded(scale).to_value(),
         }
     }),
+    // Replaces a negative decimal by -1, which an unsigned column rejects.
+    ("for_unsigned", |args, _| {
+        Ok(if number(args, 0)?.to_f64() < 0.0 { "-1".into() } else { args.get(0).to_value() })
+    }),
     ("float_text", |args, _| Ok(format_float(args.double(0)? as f32).into())),
     ("my_interval", |args, _| {
         let Ok(value) = args.double(0) else { return Ok(Value::Int(-1)) };

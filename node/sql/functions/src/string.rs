@@ -529,7 +529,8 @@ fn quote(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
 fn find_in_set(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let comparison = comparison_for_collation(&args.text(2)?);
     let (needle, set) = (args.bytes(0)?, args.bytes(1)?);
-    if set.is_empty() {
+    // MySQL does not search a list that has fewer bytes than the string.
+    if set.is_empty() || set.len() < needle.len() {
         return Ok(Value::Int(0));
     }
     let matches = |piece| equals_without_padding(comparison, piece, &needle);

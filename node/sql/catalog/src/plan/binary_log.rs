@@ -19,7 +19,7 @@ pub enum ShowBinaryLog {
 
 impl ShowBinaryLog {
     /// The columns of SHOW BINLOG EVENTS, in the notation of [`super::Show::Empty`].
-    pub const EVENT_COLUMNS: &str = "Log_name Pos## Event_type Server_id## End_log_pos## Info";
+    pub const EVENT_COLUMNS: &str = "Log_name Pos## Event_type Server_id# End_log_pos## Info";
 
     pub fn columns(&self) -> &'static str {
         match self {

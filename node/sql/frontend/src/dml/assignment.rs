@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use node_sql_catalog::catalog::{ColumnDef, TableDef};
 use node_sql_catalog::column_conversion::u64_from_be_bytes;
-use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Query, QueryBody, Select, SelectListItem};
+use node_sql_parser::ast::{BinaryOp, Expr, ExprKind, Query, QueryBody, SelectListItem};
 use node_sql_types::charset::first_unrepresentable;
 use node_sql_types::error::SqlResult;
 use node_sql_types::json;
@@ -186,8 +186,7 @@ impl TypedExpr {
             // For an unsigned column, a negative fraction must cause an out-of-range error instead of being
             // rounded to 0.
             (TypeClass::Decimal, TypeClass::Int) if ty.is_unsigned() && !value.is_literal() => {
-                let original = value.sql();
-                let sql = sql!("(CASE WHEN num_sign({}) < 0 THEN '-1' ELSE {} END)", &original, &original);
+                let sql = sql!("for_unsigned({})", value.sql());
                 value.with_sql(sql)
             }
             // `whole_number` returns either an integer or a real, so the expression has no static type.
@@ -229,7 +228,8 @@ impl TypedExpr {
 
 /// Returns whether INSERT … SELECT stores all digits of a quotient. MySQL's temporary table for DISTINCT or GROUP BY
 /// rounds them, except that arithmetic on aggregates is computed afterwards.
-pub(super) fn keeps_quotient_digits(select: &Select) -> bool {
+pub(super) fn keeps_quotient_digits(query: &Query) -> bool {
+    let QueryBody::Select(select) = &query.body else { return false };
     let is_rounded = |expr: &Expr| {
         let is_computed_later = matches!(expr.kind, ExprKind::Binary(..)) && has_aggregate(expr);
         !is_computed_later

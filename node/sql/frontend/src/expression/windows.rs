@@ -186,10 +186,10 @@ impl Binder<'_> {
         if micros < 0 {
             Err(invalid_frame_bound_error(window_name))
         } else if is_bound_count {
-            // Only seconds can have a fraction.
-            let count =
-                if unit == "SECOND" { amount.sql() } else { sql!("CAST({} + 0.5 AS INTEGER)", amount.sql()) };
-            Ok(sql!("({} * {})", count, micros))
+            // Only seconds can have a fraction. SQLite allows no function here, and rejects a negative offset.
+            let count = amount.sql();
+            let rounded = sql!("CAST({} + 0.5 - ({} + 0 < 0) AS INTEGER)", &count, &count);
+            Ok(sql!("({} * {})", if unit == "SECOND" { count } else { rounded }, micros))
         } else {
             Ok(Sql::text(micros.to_string()))
         }

@@ -72,7 +72,6 @@ fn compare_dates(left: &TypedExpr, right: &TypedExpr) -> (Sql, Sql) {
     }
     let digits = fsp(&left.ty).max(fsp(&right.ty));
     // When a DATETIME literal is compared with a TIME column, only its time part is used.
-
     let is_datetime = |one: &TypedExpr| type_class(&one.ty) == TypeClass::DateTime && one.is_literal();
     if is_time_column(left) && is_datetime(right) || is_time_column(right) && is_datetime(left) {
         let time = |side: &TypedExpr| sql!("to_time({},{})", side.sql(), digits);
@@ -112,7 +111,10 @@ impl Binder<'_> {
         };
         // A stored program's variable is constant during a statement.
         let references_columns = |written: &Expr| {
-            written.contains(|part| matches!(&part.kind, ExprKind::Column { qualifier, name } if self.find_local_variable(qualifier, name).is_none()))
+            written.contains(|part| match &part.kind {
+                ExprKind::Column { qualifier, name } => self.find_local_variable(qualifier, name).is_none(),
+                _ => false,
+            })
         };
         // MySQL's join optimizer adds this conversion, and a single-table UPDATE or DELETE bypasses it.
         let is_single_table_change = !self.scope().targets.is_empty() && self.scope().tables.len() == 1;

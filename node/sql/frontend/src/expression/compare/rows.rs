@@ -92,6 +92,12 @@ impl<'a> Binder<'a> {
                 TypedExpr::new(right.as_bitwise_operand(), ColumnType::BIGINT)
             }
             (TypeClass::Int, TypeClass::Decimal | TypeClass::Text) => right.cast(&ColumnType::BIGINT),
+            (TypeClass::Time, TypeClass::Text) if !right.is_literal() => {
+                TypedExpr::new(sql!("time_or_zero({},6)", right.sql()), ColumnType::Time(6))
+            }
+            (TypeClass::Date | TypeClass::DateTime, TypeClass::Text) if right.has_own_temporal_value() => {
+                right.clone().with_sql(right.sql())
+            }
             (TypeClass::Text | TypeClass::Blob, r) if r.is_number() || r.is_temporal() => {
                 let text = sql!("my_text({})", right.as_string());
                 TypedExpr::new(text, varchar(max_char_length(&right.ty), self.input.collation))
