@@ -233,8 +233,7 @@ pub(super) fn keeps_quotient_digits(query: &Query) -> bool {
     let is_rounded = |expr: &Expr| {
         let is_computed_later = matches!(expr.kind, ExprKind::Binary(..)) && has_aggregate(expr);
         !is_computed_later
-            && (expr.contains_call(|call| call.name == "avg")
-                || expr.contains(|part| matches!(part.kind, ExprKind::Binary(BinaryOp::Divide, ..))))
+            && expr.contains(|part| matches!(part.kind, ExprKind::Binary(BinaryOp::Divide, ..)))
     };
     !select.distinct
         && (select.group_by.is_empty() || !select.items.iter().filter_map(|item| item.expr()).any(is_rounded))
