@@ -233,6 +233,8 @@ impl Simulation {
 
     /// Like [`Simulation::new`], but the disks start with the rows of a checkpoint from another simulation.
     pub fn from_checkpoint(seed: u64, setup: SimConfig, checkpoint: VolumeCheckpoint) -> Simulation {
+        // The check of the binary log replays it on an empty volume.
+        let setup = SimConfig { binary_log: false, ..setup };
         Simulation::build(seed, setup, WIRE_VERSION, Some(Rc::new(checkpoint)))
     }
 
